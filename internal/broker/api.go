@@ -78,7 +78,7 @@ func (b *Broker) peers() adapter.Peers {
 func (b *Broker) node() adapter.Node {
 	return adapter.Node{
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
-		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.spool.Size,
+		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) },
 
 		Budget: b.budget,

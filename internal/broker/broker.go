@@ -32,13 +32,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/presence"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -87,7 +89,9 @@ type Broker struct {
 	address string // of the cluster port, as other nodes dial it
 
 	store     *msgstore.Store
-	spool     *spool.Spool
+	txns      *txn.Manager
+	outboxes  *outbox.Manager
+	groups    *group.Manager
 	port      *peer.Port
 	meta      *meta.Store
 	router    *router.Router
@@ -258,7 +262,8 @@ func (b *Broker) openData() (err error) {
 	if err := b.forgetStalePacketIDs(); err != nil {
 		return err
 	}
-	return b.id.skipSpooledIncarnations(b.store)
+	b.txns = txn.New(b.store)
+	return nil
 }
 
 // measureDisk registers a metric for the use of the message store's disk, if the system provides
@@ -303,24 +308,16 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Budget:        b.budget,
-		Dedup:         b.dedupLimits(),
-		Defaults:      func() queue.Options { return b.settings.load().Options },
-		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
-		HasMoved:      func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
-		AwaitsRepeats: func(id message.SessionID) bool { return b.cluster.AwaitsRepeats(id) },
-		HasForked:     func(id message.SessionID) bool { return b.cluster.HasForked(id) },
+		Budget:    b.budget,
+		Defaults:  func() queue.Options { return b.settings.load().Options },
+		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
+		HasMoved:  func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
+		HasForked: func(id message.SessionID) bool { return b.cluster.HasForked(id) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)
 		},
-		Redispatch: func(ended message.SessionID, d queue.Delivery, stored bool, done func(error)) {
-			b.router.Redispatch(ended, d, stored, done)
-		},
-		NewID: func() message.ID { return b.nextIDs(1) },
-		HasOnlineMember: func(but message.SessionID, group, filter string) bool {
-			return b.cluster.MayRedispatch() && b.router.HasOnlineMember(but, group, filter)
-		},
+		Txns:       b.txns,
 		OnAccepted: b.sys.OnQueued,
 		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
 			b.notifier.MessageDrop(id, m, qos, reason)
@@ -339,13 +336,15 @@ func (b *Broker) openEngine() (err error) {
 	cfg := b.cfg
 	b.routing.Store(routerSettings(cfg))
 	b.router = router.New(router.Config{
-		Self: b.id.node, Incarnation: b.id.incarnation, Queues: b.queues, Links: b.port,
+		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: b.port,
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
 		Settings: b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
-		MaxCopies: int(cfg.Bytes("outgoing_clustering_buffer_size")),
-		Losses:    b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
+		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
+	if err := b.openDelivery(); err != nil {
+		return err
+	}
 	b.openStandIns()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.presence = newAnnouncer(b)
@@ -364,7 +363,7 @@ func (b *Broker) openEngine() (err error) {
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
-		Spool: b.spool, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns, StoreID: b.store.Lineage().Store,
+		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),

@@ -25,8 +25,6 @@ func (b *Broker) followExpiration() {
 const (
 	// sweepInterval is the time between two deletions of expired messages from the queues.
 	sweepInterval = 5 * time.Second
-	// sweepsPerSpoolSweep makes the sweeps of spools rarer, because each reads the whole spool.
-	sweepsPerSpoolSweep = 12
 )
 
 // readLifetime returns the value of a default expiry, 0 for never.
@@ -49,10 +47,6 @@ func sweepExpired(ctx context.Context, b *Broker) {
 		if err := b.queues.DropExpired(ctx); err != nil && ctx.Err() == nil {
 			b.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
 		}
-		for _, m := range b.meta.Members() {
-			if sweeps%sweepsPerSpoolSweep == 0 && !m.Up && m.ID != b.id.node {
-				b.router.DropExpiredSpooled(ctx, m.ID)
-			}
-		}
+
 	}
 }

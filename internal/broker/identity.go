@@ -15,10 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // metaDir is the subdirectory with the node id and the Raft state, so that they can only be deleted
@@ -99,19 +97,6 @@ func (id *identity) markClusterFound() error {
 		return fmt.Errorf("could not record that this node has found its cluster: %w", err)
 	}
 	return nil
-}
-
-// skipSpooledIncarnations raises the incarnation above those in the spools, which outlive a wipe of the metadata. A
-// receiver would otherwise take new frames for duplicates of the spooled ones.
-func (id *identity) skipSpooledIncarnations(store *msgstore.Store) error {
-	last, err := spool.LastIncarnation(store)
-	if err != nil {
-		return fmt.Errorf("reading the spools: %w", err)
-	}
-	if last < id.incarnation {
-		return nil
-	}
-	return id.setIncarnation(last + 1)
 }
 
 func (id *identity) setIncarnation(n uint32) error {

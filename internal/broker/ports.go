@@ -23,7 +23,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -60,11 +59,7 @@ func (b *Broker) openClusterPort() error {
 			}
 		}
 	}
-	b.spool = spool.New(spool.Config{
-		Self: b.id.node, Store: b.store, Sessions: lateSessions{b}, Max: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		Drops:  func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
-		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
-	})
+
 	secret := b.sys.Secret(b.cfg.String("distributed_cookie"))
 	b.consoleSecret = sync.OnceValue(func() [32]byte {
 		if secret.IsShort() { // it could be guessed from its signatures
@@ -88,8 +83,8 @@ func (b *Broker) openClusterPort() error {
 		},
 		OnDuplicate:      b.fail,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
-		Spool:            b.spool, AckTimeout: b.cfg.Duration("link_ack_timeout"),
-		MaxFrame: int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
+		AckTimeout:       b.cfg.Duration("link_ack_timeout"),
+		MaxFrame:         int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
 		Logger: b.log.With("part", "peer"), Metrics: b.metrics,
 	})
 	if err != nil {
@@ -208,7 +203,6 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	b.cluster.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
 	b.holder.RegisterGRPC(g)
-	b.standIns.RegisterGRPC(g)
 	srv.Register(g)
 	group.Go(func() error {
 		err := g.Serve(b.port.GRPC())

@@ -5,11 +5,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
@@ -27,7 +24,8 @@ func (b *Broker) openReplicas() (err error) {
 	cfg := replica.Config{
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
-		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		OnCopyUsed: func() { b.cluster.HoldJobs() },
+OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
 		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
@@ -43,13 +41,9 @@ func (b *Broker) openReplicas() (err error) {
 
 func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
-		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Router: b.router, Store: b.store, Spool: b.spool,
-		Dedup: b.dedupLimits(), Losses: b.losses, Logger: b.log.With("part", "replica"),
+		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
+		Losses: b.losses, Logger: b.log.With("part", "replica"),
 	})
-}
-
-func (b *Broker) dedupLimits() queue.DedupLimits {
-	return queue.DedupLimits{Messages: b.cfg.Int("max_remembered_messages"), Nodes: b.cfg.Int("max_remembered_nodes")}
 }
 
 func (b *Broker) replicaSettings() replica.Settings {
@@ -77,11 +71,4 @@ func (b *Broker) divergedStoreError(holder string) error {
 		"To keep the messages of both, run \"mqadmin cluster remove node=%s\" on another node, or force a recovery there if it has no majority. "+
 		"Then delete %s, start this node, and join it to the cluster again",
 		b.cfg.String("message_store.directory"), holder, b.name, b.id.dir)
-}
-
-// lateSessions gives the spool the metadata, which is opened after it.
-type lateSessions struct{ b *Broker }
-
-func (s lateSessions) Session(id message.SessionID) (*state.Session, bool) {
-	return s.b.meta.Session(id)
 }

@@ -26,10 +26,9 @@ func (b *Broker) drain(isPlanned bool) {
 		b.log.Warn("some connections did not close before the shutdown timeout", "error", err)
 	}
 	_ = b.listeners.Close(ctx)
-	if err := b.router.AwaitRedispatched(ctx); err != nil {
-		b.log.Warn("some undelivered messages of shared subscriptions could not be passed to other subscribers before the shutdown", "error", err)
-	}
 	b.cluster.FinishWills(ctx)
+	b.groups.Stop()
+	b.groups.Save()
 	if isPlanned && len(b.meta.Members()) > 1 {
 		switch err := b.sealStore(ctx, timeout/6); {
 		case err == nil:
@@ -48,7 +47,7 @@ func (b *Broker) drain(isPlanned bool) {
 func (b *Broker) finishExchanges(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b.cluster.BeginStop()
+	b.cluster.AnnounceClosing(ctx)
 	if n := b.sessions.Finish(ctx, shutdownReason); n > 0 {
 		b.log.Warn("some clients did not finish their messages in flight within a third of shutdown_timeout; "+
 			"raise it, or lower max_inflight_messages", "clients", n)
@@ -60,15 +59,15 @@ func (b *Broker) finishExchanges(ctx context.Context, limit time.Duration) {
 func (b *Broker) sealStore(ctx context.Context, limit time.Duration) error {
 	catchingUp, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b.queues.FinishRedispatch(catchingUp)
 	notCurrent := b.replica.AwaitCurrent(catchingUp)
 
 	resting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b.router.AwaitNotes(resting)
 	if err := b.cluster.StopExchanging(resting); err != nil {
 		b.log.Warn("some messages between this node and others were still unanswered at the shutdown", "error", err)
 	}
+	b.groups.Save()
+	b.outboxes.Stop()
 	if notCurrent != nil {
 		return notCurrent
 	}

@@ -17,8 +17,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -112,7 +115,9 @@ type Parts struct {
 	Queues   *queue.Manager
 	Sessions *session.Manager
 	Port     *peer.Port
-	Spool    peer.Spool
+	Outboxes *outbox.Manager
+	Groups   *group.Manager
+	Txns     *txn.Manager
 	Metrics  *metrics.Registry
 	Losses   *loss.Ledger
 	Bans     *cluster.Bans
@@ -124,6 +129,7 @@ type Parts struct {
 func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
-		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica, Spool: b.spool,
+		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
+		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns,
 	}
 }

@@ -251,7 +251,7 @@ func (c *Cluster) askMembers() (isDone bool) {
 	}
 	u.mu.Unlock()
 	if isReleased {
-		c.redispatchOffline()
+		c.cfg.Groups.Wake()
 	}
 	return !isBehind && len(c.listUnmerged()) == 0
 }

@@ -35,17 +35,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Reason codes with which the cluster closes connections (MQTT 5.0 §2.4).
@@ -82,12 +83,6 @@ type Queues interface {
 	Each(fn func(queue.Info) bool)
 	// OutdateSubscriptions makes each queue check its copy of the subscriptions at the next Open.
 	OutdateSubscriptions()
-	// RedispatchOffline redispatches unsent messages of shared groups whose members have been offline since
-	// this process started.
-	RedispatchOffline()
-	// CountRedispatching returns the number of ended or moved sessions whose messages for shared groups are
-	// still on this node.
-	CountRedispatching() int
 }
 
 // Records reads the durable sessions on this node's disk. Implemented by msgstore.Store.
@@ -98,24 +93,12 @@ type Records interface {
 
 // Router removes and announces routes, and delivers spooled messages. Implemented by router.Router.
 type Router interface {
-	handover.Streams
 	// RemoveClean removes the routes of a clean session that has ended.
 	RemoveClean(id message.SessionID)
 	// AwaitRetained waits until the retained messages that any reachable member has routed are committed.
 	AwaitRetained(ctx context.Context)
 	// AnnounceAgain announces the routes of this node again.
 	AnnounceAgain()
-	// HasOnlineMember reports whether a member of a shared group other than except is online.
-	HasOnlineMember(except message.SessionID, group, filter string) bool
-	// DiscardSpooled deletes the messages spooled for a node up to index whose sessions have ended, and returns
-	// their number.
-	DiscardSpooled(node message.NodeID, index uint64) int
-	// ForwardSpooled takes the frames out of the spool for an unreachable member whose sessions no longer wait for it.
-	// It returns the number of frames that it has read.
-	ForwardSpooled(ctx context.Context, m *state.Member) (frames int)
-	// Reroute delivers a frame that was spooled for a former member to the present owners of its sessions. done gets
-	// the part that has to stay in the spool, nil for none. isForeign: the node never was a member of this cluster.
-	Reroute(gone message.NodeID, f peer.Frame, isForeign bool, done func(rest peer.Frame))
 }
 
 // Listeners accepts MQTT connections. Implemented by listener.Manager.
@@ -134,18 +117,18 @@ type Config struct {
 	Port                   *peer.Port
 	Sessions               Sessions
 	Queues                 Queues
-	HandoverQueues         handover.Queues // the same ones
+	HandoverQueues         *queue.Manager // the same ones
 	Records                Records
 	Router                 Router
-	Spool                  Spools
+	Txns                   *txn.Manager
+	Outboxes               *outbox.Manager
+	Groups                 *group.Manager
 	Listeners              Listeners
 	Replicas               Replicas
 	StandIns               StandIns
 	Stalls                 *stall.Detector
 	// RegistersAlone returns allow_register_during_netsplit.
 	RegistersAlone func() bool
-	// StoreID is the id of the message store.
-	StoreID msgstore.StoreID
 	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.
 	ReassignAfter func() time.Duration
 	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the queue on the
@@ -194,9 +177,6 @@ type Cluster struct {
 	replaced       replacedConnections
 	holdsWills     atomic.Bool         // see FinishWills
 	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
-	staleSpools    sync.Map            // nodes whose spool here may hold messages for durable sessions that have ended
-	copiedFrom     sync.Map            // nodes whose spool here may hold messages for sessions that were fetched from their replica
-	rerouting      sync.Map            // nodes for which rerouteSpool runs
 	reconciling    *semaphore.Weighted // held by reconcile
 	takeovers      sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
 	willReconcile  atomic.Bool         // see reconcileLater
@@ -215,10 +195,11 @@ type Cluster struct {
 
 	// Restarts.
 	catchUp       catchUp
-	stopping      sync.Map    // nodes that have announced their stop, until their link is up again
-	keepsBacklogs atomic.Bool // see MayRedispatch
+	stopping      sync.Map         // nodes that have announced their stop, until their link is up again
+	jobsHeld      chan struct{}    // see HoldJobs
+	membersLostAt monotonic.Atomic // see KnowsAllMembers
 
-	counters struct{ downs, ended *metrics.Counter }
+	counters struct{ downs *metrics.Counter }
 }
 
 // New returns a Cluster; Run starts it.
@@ -234,17 +215,20 @@ func New(cfg Config) *Cluster {
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.initHandover()
 	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
-	c.counters.ended = cfg.Metrics.Counter("cluster_spool_ended", "Messages that were deleted from the disk buffer (spool) for an "+
-		"unreachable node, because the sessions of their recipients had ended.")
+	c.jobsHeld = make(chan struct{}, 1)
+	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountLoans() > 0 {
+		c.keepJobs()
+	}
 	return c
 }
 
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
-		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.clientOf, Streams: c.cfg.Router, Ending: &c.ending, NameOf: c.nameOf,
-		StandIns: c.cfg.StandIns, Store: c.cfg.StoreID, AwaitSteady: c.awaitSteady,
+		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
+		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf,
+		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
-		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PartSize: queue.PartSize, Go: c.wg.Go, Schedule: c.addTask,
+		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)
@@ -267,7 +251,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.publishOrphans)
 	c.wg.Go(c.watchSeparated)
 	c.wg.Go(c.locateMembers)
-	c.wg.Go(c.forwardSpooled)
+	c.wg.Go(c.releaseJobs)
 	c.wg.Go(c.adoptSessions)
 	<-ctx.Done()
 	c.stop()
@@ -299,9 +283,7 @@ func (c *Cluster) announceStart() {
 	c.cfg.Router.AnnounceAgain()
 	c.reconcile()
 	close(c.reconciled)
-	c.cfg.Queues.RedispatchOffline()
 	c.wg.Go(c.takeOverUnowned)
-	c.wg.Go(c.rerouteLeftovers)
 	c.finishJoin(false)
 }
 

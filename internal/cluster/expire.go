@@ -19,42 +19,12 @@ const (
 	maxRemovals = 256
 )
 
-// markStale records the nodes that may have messages of an ended session, for discardStale.
-func (c *Cluster) markStale(s *state.Session) {
-	if !s.Durable {
-		return
-	}
-	c.staleSpools.Store(s.Owner, nil)
-	for _, src := range s.Sources {
-		c.staleSpools.Store(src.Node, nil)
-	}
-}
-
-// discardStale deletes the spooled messages of ended sessions for nodes that are down. It does
-// nothing without quorum, because the majority may still overrule the view.
-func (c *Cluster) discardStale() {
-	if st := c.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Overlay > 0 {
-		return
-	}
-	for key := range c.staleSpools.Range {
-		c.staleSpools.Delete(key)
-		node, _ := key.(message.NodeID)
-		if m, ok := c.cfg.Meta.Member(node); !ok || m.Up {
-			continue
-		}
-		c.counters.ended.Add(c.cfg.Router.DiscardSpooled(node, c.cfg.Meta.Applied()))
-	}
-}
-
 // removeExpired removes expired sessions and retained messages while this node is the leader. On every node it also
 // repeats the cleanup of spools and sessions that an event may have missed.
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
-		c.discardStale()
 		c.ending.Prune(c.cfg.Meta.Session)
-		c.markCopied()
 		c.takeOverUnowned()
-		c.startRerouting()
 		if !c.cfg.Meta.Status().Leads {
 			continue
 		}

@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -32,48 +29,17 @@ type StandIns interface {
 	handover.StandIns
 	// Fence reports whether this node has a usable replica of a member, and keeps it usable until the member returns.
 	Fence(node message.NodeID) bool
+	// TakeOver sends the outboxes and lends the jobs in that replica.
+	TakeOver(node message.NodeID)
 }
 
 // failoverInterval is the time between two looks at the nodes that are down.
 const failoverInterval = time.Second
 
-// forwardSpooled takes the messages of sessions that have moved out of the spools for nodes that are down.
-func (c *Cluster) forwardSpooled() {
-	for pause := failoverInterval; cadence.Sleep(c.ctx, pause); {
-		frames := 0
-		for key := range c.copiedFrom.Range {
-			c.copiedFrom.Delete(key)
-			node, _ := key.(message.NodeID)
-			if m, ok := c.cfg.Meta.Member(node); ok {
-				frames += c.cfg.Router.ForwardSpooled(c.ctx, m)
-			}
-		}
-		pause = min(max(failoverInterval, restPerFrame*time.Duration(frames)), expiryInterval)
-	}
-}
-
-// markCopied has forwardSpooled look at the spools of all unreachable members that have a replica.
-func (c *Cluster) markCopied() {
-	for _, m := range c.cfg.Meta.Members() {
-		if _, ok := c.cfg.Meta.Replica(m.ID); ok && c.isUnreachable(m) {
-			c.copiedFrom.Store(m.ID, nil)
-		}
-	}
-}
-
 // hasReplica reports whether the messages of a node can be fetched from a replica at present.
 func (c *Cluster) hasReplica(node message.NodeID) bool {
 	r, ok := handover.FindReplica(c.cfg.Meta, node)
 	return ok && (r.Holder == c.cfg.Self || c.cfg.Port.IsUp(r.Holder))
-}
-
-// AwaitsRepeats reports whether a member that a session was copied from may still hand over messages that the session has received.
-func (c *Cluster) AwaitsRepeats(id message.SessionID) bool {
-	s, ok := c.cfg.Meta.Session(id)
-	return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
-		_, isMember := c.cfg.Meta.Member(src.Node)
-		return src.Copied && isMember
-	})
 }
 
 // HasForked reports whether a session was fetched from a replica of this node's store that may have been outdated.
@@ -82,8 +48,8 @@ func (c *Cluster) HasForked(id message.SessionID) bool {
 	if !ok {
 		return true // this node was given up
 	}
-	q, _ := s.CopiedFrom(c.cfg.Self)
-	return !q.Exact || c.catchUp.hasAcceptedAlone.Load()
+	q, isCopied := s.CopiedFrom(c.cfg.Self)
+	return isCopied && (!q.Exact || c.catchUp.hasAcceptedAlone.Load())
 }
 
 // countAtRisk returns the number of durable sessions that may have messages on no other disk than that of a node.

@@ -245,11 +245,10 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 		return nil
 	}
 	interval, timeout := r.GetSummaryInterval().AsDuration(), r.GetTimeout().AsDuration()
+	c.AnnounceClosing(ctx)
 	if err := c.closeConnections(ctx, interval, timeout, progress); err != nil {
 		return err
 	}
-	c.receiver.SetLeaving(true)
-	defer c.receiver.SetLeaving(false)
 	own := findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Owner == c.cfg.Self && s.Durable })
 	if err := c.reassignSessions(ctx, own, queueMoves, interval, progress); err != nil {
 		return err

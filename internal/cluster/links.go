@@ -37,20 +37,13 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
 		c.receiver.Retry()
 	}
-	if up {
-		c.redispatchOffline()
+	c.cfg.Outboxes.OnLink(node)
+	c.cfg.Groups.OnLink()
+	if r, _ := c.cfg.Meta.Replica(c.cfg.Self); up && r.Holder == node {
+		c.HoldJobs()
 	}
 	if !c.deferReport(node) {
 		c.reportLink(c.nameOf(node), up)
-	}
-}
-
-// redispatchOffline gives the backlogs of offline group members to members that can now be reached.
-func (c *Cluster) redispatchOffline() {
-	select {
-	case <-c.reconciled:
-		c.cfg.Queues.RedispatchOffline()
-	default: // announceStart will call RedispatchOffline
 	}
 }
 

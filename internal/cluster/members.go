@@ -44,7 +44,6 @@ func (c *Cluster) refreshMembers() {
 func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 	c.refreshMembers()
 	c.cfg.Replicas.Wake()
-	c.markCopied()
 	leads := c.cfg.Meta.Status().Leads // adds the events, so that there is one of each
 	switch {
 	case e.New == nil:
@@ -53,7 +52,6 @@ func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 		}
 		if e.Old.ID != c.cfg.Self {
 			c.receiver.RemoveMember(e.Old.Name)
-			c.wg.Go(func() { c.rerouteSpool(e.Old.ID) })
 		}
 	case e.Old == nil && e.New.ID != c.cfg.Self:
 		if leads {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -13,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -27,6 +27,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 		case state.WillTakenOver:
 			c.onWillTakenOver(e)
 		case state.MemberChanged:
+			c.protectJobs(e)
 			c.addTask(func() { c.onMemberChanged(e) })
 		case state.ViewConfirmed:
 			c.addTask(c.syncWithView)
@@ -35,8 +36,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 }
 
 // Reset implements meta.Observer for a replaced view.
-func (c *Cluster) Reset(_ uint64, v *state.View) {
-	c.receiver.ExpectAll(v)
+func (c *Cluster) Reset(_ uint64, _ *state.View) {
 	c.addTask(c.syncWithView)
 }
 
@@ -44,10 +44,7 @@ func (c *Cluster) Reset(_ uint64, v *state.View) {
 func (c *Cluster) syncWithView() {
 	c.refreshMembers()
 	c.syncConnections()
-	c.receiver.CancelMoved()
 	c.reconcile()
-	c.markCopied()
-	c.wg.Go(c.rerouteLeftovers) // the view may lack members that the last one had
 }
 
 // Quorum implements meta.Observer. It only logs the change and holds publishes if needed; each
@@ -74,14 +71,8 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 	if e.Old == nil {
 		return
 	}
-	if e.New != nil && !slices.Equal(e.New.Sources, e.Old.Sources) {
-		for _, q := range e.New.Copied {
-			c.copiedFrom.Store(q.Node, nil)
-		}
-	}
 	switch {
 	case e.New == nil:
-		c.markStale(e.Old)
 		c.addTask(func() { c.deleteSession(e.Old) })
 	case e.New.Owner == c.cfg.Self && e.Old.Owner != c.cfg.Self && e.New.Durable && e.New.Present:
 		c.receiver.Expect(e.New.ID)
@@ -111,7 +102,9 @@ func (c *Cluster) deleteSession(s *state.Session) {
 		o = unregisteredOptions(deleted) // the cluster has declared this node down
 	}
 	c.cfg.Sessions.Disconnect(s.ID, o)
-	c.cfg.Queues.DeleteIf(s.ID, deleted)
+	if c.cfg.Queues.DeleteIf(s.ID, deleted); s.Durable {
+		c.cfg.Txns.Do(func(tx *txn.Tx) { tx.Issuer().Forget(s.ID) })
+	}
 }
 
 // deleteMovedQueue stops fetching for a session that has left this node. It deletes the queue only if the client has

@@ -165,21 +165,14 @@ func (c *Cluster) awaitEmpty(ctx context.Context, limit time.Duration) error {
 			return err
 		}
 	}
-	if !cadence.Await(ctx, electionPoll, func() bool { return c.cfg.Queues.CountRedispatching() == 0 }) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
-			"node "+c.cfg.Name+" still has messages for shared subscriptions, because the other subscribers are unreachable or "+
-				"have full queues; repeat the command")
-	}
-	return c.awaitSpoolsSent(ctx)
+	return c.passOnEverything(ctx)
 }
 
 // awaitFetched waits until the owner of a session has fetched its messages from this node.
 func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
 	isFetched := func() bool {
 		now, ok := c.cfg.Meta.Session(s.ID)
-		// An empty queue is not enough, because messages may be on their way here. The spool of a member that is
-		// down does no harm: it sends them to the new owner when this node is gone.
-		return !ok || !now.HasSource(c.cfg.Self) || c.countMessages(s.ID) == 0 && !c.reachesAllMembers()
+		return !ok || !now.HasSource(c.cfg.Self) || c.countMessages(s.ID) == 0 && !c.cfg.Port.IsUp(now.Owner)
 	}
 	if isFetched() {
 		return nil

@@ -221,7 +221,6 @@ func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Du
 	c.refreshMembers()
 	for _, m := range gone {
 		c.RecordLostQueues(m.ID, m.Name)
-		c.wg.Go(func() { c.rerouteSpool(m.ID) })
 	}
 	return c.reassignSessions(ctx, c.unownedSessions(ids...), emptyMoves, interval, progress)
 }

@@ -22,8 +22,8 @@ import (
 
 // service answers the calls of other nodes.
 type service struct {
-	clusterpb.UnsafeClusterServiceServer // a new method must not compile until written
-	c                                    *Cluster
+	clusterpb.UnimplementedClusterServiceServer
+	c *Cluster
 }
 
 // RegisterGRPC adds the cluster's calls to the server of the cluster port.
@@ -31,6 +31,7 @@ func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	s := &service{c: c}
 	clusterpb.RegisterClusterServiceServer(r, s)
 	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
+	clusterpb.RegisterTransferServiceServer(r, transferService{service: s, c: c})
 }
 
 // caller returns the identity of the calling node. There is always one: the cluster port refuses
@@ -170,33 +171,6 @@ func (s *service) Leave(req *clusterpb.LeaveRequest, stream grpc.ServerStreaming
 	}, sendProgress(stream)))
 }
 
-// Pull hands over the queue of a session to its new owner.
-func (s *service) Pull(ctx context.Context, req *clusterpb.PullRequest) (*clusterpb.PullResponse, error) {
-	if s.c.isStopping(s.c.cfg.Self) {
-		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", s.c.cfg.Name)
-	}
-	if err := s.c.cfg.Replicas.AwaitChecked(ctx); err != nil {
-		return nil, toStatus(err)
-	}
-	if s.c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
-		remote, own := caller(ctx), s.c.cfg.Port.Identity()
-		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
-			return nil, status.Errorf(codes.PermissionDenied, "node %s may not fetch messages, because it is not a member of the recovered cluster",
-				remote.Name)
-		}
-		return s.c.sender.HandOverGivenUp(ctx, req, s.c.cfg.Meta.IsGivenUp)
-	}
-	remote, err := s.member(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !s.c.canApply(ctx, req.GetEpoch()) {
-		return nil, status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node",
-			s.c.cfg.Name)
-	}
-	return s.c.sender.HandOver(ctx, remote.Node, req)
-}
-
 // canApply waits until this node has applied the registration with an epoch's index. It returns false as soon as this
 // node detects a netsplit instead, so that the client of the caller does not wait in vain.
 func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
@@ -209,15 +183,6 @@ func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
 		cancel()
 	}
 	return true
-}
-
-// Mark sends a mark to the calling node.
-func (s *service) Mark(ctx context.Context, req *clusterpb.MarkRequest) (*clusterpb.MarkResponse, error) {
-	remote, err := s.member(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &clusterpb.MarkResponse{}, toStatus(s.c.cfg.Router.SendMark(ctx, remote.Node, req.GetIndex()))
 }
 
 // sendProgress returns a function that sends the progress of a leave to another node.

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -16,36 +15,20 @@ import (
 // stopPoll is the time between two looks at a member that is stopping.
 const stopPoll = 10 * time.Millisecond
 
-// BeginStop reports that this node is about to close its connections.
-func (c *Cluster) BeginStop() {
-	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
-	willBeAdopted := len(c.cfg.Meta.Members()) > 2 || c.cfg.RegistersAlone() && c.cfg.Meta.SupportsSeals()
-	c.keepsBacklogs.Store(willBeAdopted && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder))
-}
-
-// MayRedispatch reports whether the messages of an offline group member may go to other members now. A node that is catching
-// up does not know which of them are done. A node that stops leaves them to its holder, which has no time limit.
-func (c *Cluster) MayRedispatch() bool { return !c.keepsBacklogs.Load() && !c.IsCatchingUp() }
-
 // StopExchanging ends the exchange of messages and queues with other members, and waits for the answers that are due.
 func (c *Cluster) StopExchanging(ctx context.Context) error {
 	c.announceStop(ctx)
+	c.finishJobs(ctx)
 	c.stopping.Store(c.cfg.Self, nil)
 	c.cfg.Port.StopReceiving()
 	return c.cfg.Port.AwaitRest(ctx, c.isStopping)
 }
 
 func (c *Cluster) announceStop(ctx context.Context) {
-	var announced sync.WaitGroup
-	for _, node := range c.cfg.Port.Linked() {
-		announced.Go(func() {
-			ctx, cancel := c.cfg.Port.WhileUp(ctx, node)
-			defer cancel()
-			// A member that misses this handles the stop like a crash.
-			_, _ = c.restartClientOf(node).AnnounceStop(ctx, &clusterpb.AnnounceStopRequest{})
-		})
-	}
-	announced.Wait()
+	c.callLinked(ctx, func(ctx context.Context, node message.NodeID) {
+		// A member that misses this handles the stop like a crash.
+		_, _ = c.restartClientOf(node).AnnounceStop(ctx, &clusterpb.AnnounceStopRequest{})
+	})
 }
 
 func (c *Cluster) isStopping(node message.NodeID) bool {
@@ -76,7 +59,10 @@ func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceS
 	if err != nil {
 		return nil, err
 	}
-	s.service.c.stopping.Store(remote.Node, nil)
+	c := s.service.c
+	c.stopping.Store(remote.Node, nil)
+	c.cfg.Groups.OnLink()
+	_ = c.cfg.Outboxes.FlushLoans(ctx, remote.Node) // a loan without an answer would count as lost
 	return &clusterpb.AnnounceStopResponse{}, nil
 }
 

@@ -50,6 +50,7 @@ func (c *Cluster) adoptSessions() {
 		for _, m := range c.cfg.Meta.Members() {
 			if key := (incarnation{m.ID, m.Incarnation}); !m.Up {
 				present[key] = cmp.Or(outages[key], &outage{since: time.Now()})
+				c.takeOverJobs(m, present[key])
 				c.adoptFrom(m, present[key])
 			}
 		}
@@ -102,7 +103,7 @@ func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 func (c *Cluster) hasOnlinePartner(id message.SessionID) bool {
 	return slices.ContainsFunc(c.cfg.Meta.Subscriptions(id), func(s message.Subscription) bool {
 		group, filter, ok := topic.SplitShare(s.Filter)
-		return ok && c.cfg.Router.HasOnlineMember(id, group, filter)
+		return ok && c.cfg.Groups.HasOtherOnline(id, group, filter)
 	})
 }
 

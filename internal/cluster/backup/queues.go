@@ -10,7 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -45,7 +44,7 @@ func (c *cursor) peek() (*clusterpb.QueuePage, error) {
 }
 
 func sessionOf(page *clusterpb.QueuePage) message.SessionID {
-	id, _ := queue.SessionOfStored(decodeID(page.GetQueue()))
+	id := queue.SessionOfStored(decodeID(page.GetQueue()))
 	return id
 }
 
@@ -94,7 +93,7 @@ func (w *saver) saveQueues(ctx context.Context) error {
 	}
 }
 
-// saveQueue saves the messages of one session in the order in which a hand-over would put them; see transfer.OwnBase.
+// saveQueue saves the messages of one session in the order in which a hand-over would put them; see (1<<32).
 func (w *saver) saveQueue(ctx context.Context, id message.SessionID, holders []*cursor) (err error) {
 	m := &queueMerge{w: w, id: id}
 	saveBelow := func(node message.NodeID, end uint64) {
@@ -104,13 +103,13 @@ func (w *saver) saveQueue(ctx context.Context, id message.SessionID, holders []*
 	}
 	if s, ok := w.cut.view.Session(id); ok && s.Durable {
 		m.session = s
-		saveBelow(s.Owner, transfer.OwnBase) // a node has fetched the oldest messages of the nodes before it
+		saveBelow(s.Owner, (1 << 32)) // a node has fetched the oldest messages of the nodes before it
 		for _, source := range slices.Backward(s.Sources) {
-			saveBelow(source.Node, transfer.OwnBase)
+			saveBelow(source.Node, (1 << 32))
 		}
 		for _, source := range s.Sources {
 			if source.Node == s.Owner {
-				saveBelow(s.Owner, 2*transfer.OwnBase) // only the messages of its previous stay
+				saveBelow(s.Owner, 2*(1<<32)) // only the messages of its previous stay
 			} else {
 				saveBelow(source.Node, math.MaxUint64)
 			}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -132,7 +131,7 @@ func (h *head) add(size int) bool {
 // sendQueues sends either the redispatch queues or all others.
 func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
 	return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
-		if _, isRedispatch := queue.SessionOfStored(q.ID); isRedispatch != redispatch {
+		if isRedispatch := queue.SessionOfStored(q.ID).ClientID == ""; isRedispatch != redispatch {
 			return nil
 		}
 		var page *clusterpb.QueuePage
@@ -155,15 +154,7 @@ func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
 }
 
 func (d *snapshotSender) sendSpools(onlyHeads bool) error {
-	var last message.NodeID
-	var sent head
-	return spool.ReadSnapshot(d.snapshot, func(node message.NodeID, frame msgstore.LogRecord) (bool, error) {
-		if node != last {
-			last, sent = node, head{}
-		}
-		d.next.Frames = append(d.next.Frames, &clusterpb.SpooledFrame{Node: uint64(node), Frame: frame.Data, Sequence: &frame.Seq})
-		return !onlyHeads || sent.add(len(frame.Data)), d.throttle(len(frame.Data))
-	})
+	return nil
 }
 
 // throttle is called for each message that was added to the response. It sends the response before each pause.

@@ -11,7 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -116,7 +115,7 @@ func (w *saver) readSpooled(holder *snapshotClient, spooled *clusterpb.SpooledFr
 		return fmt.Errorf("could not read a message that node %s stored on disk for another node: %w", holder.name, err)
 	}
 	for id, d := range w.s.cfg.Router.ListSpooled(w.cut.view, message.NodeID(spooled.GetNode()), frame) {
-		if spool.IsCopyable(frame) && w.cut.wasFrameFetched(id, holder.id, spooled) {
+		if w.cut.wasFrameFetched(id, holder.id, spooled) {
 			continue
 		}
 		if !id.IsBridge() && !w.s.cfg.QueueOptions().UpgradeQoS {

@@ -9,7 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file opens the queues of sessions that have moved to this node. Open does so for a client that is
@@ -36,19 +35,18 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 		}
 	}
 	result.Queue, err = r.openQueue(o, reg)
-	switch {
-	case err != nil || !reg.Present:
-	case len(reg.Sources) > 0:
-		err = r.fetchForClient(ctx, &result, reg)
-	default:
-		err = r.deliverWithheld(o.ID, nil) // a former process may have ended before it did
+	if err == nil && reg.Present {
+		awaitOutboxes := r.flushOutboxes(ctx, &reg.Session)
+		if len(reg.Sources) > 0 {
+			err = r.fetchForClient(ctx, &result, reg)
+		}
+		awaitOutboxes()
 	}
 	if err == nil && reg.ResetPending && !result.ReportAsNew {
 		result.ReportAsNew, err = true, r.repeatReset(ctx, result.Queue, reg)
 	}
 	if err != nil && result.Queue != nil { // no client attaches
 		result.Queue.SetOfflineSince(time.Now())
-		r.endImportAfterFetching(o.ID)
 	}
 	return result, err
 }
@@ -101,13 +99,14 @@ func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
 			delete(r.registrations, id)
 		}
 		r.mu.Unlock()
-		r.openIfExpected(id)
+		r.Expect(id)
 	}
 }
 
-// openIfExpected opens the queue of a session in the background if messages would otherwise wait for it.
-func (r *Receiver) openIfExpected(id message.SessionID) {
-	if r.cfg.Queues.IsExpected(id) {
+// Expect opens the queue of a session that has moved to this node, in the background, unless a registration will do so. Other
+// nodes keep their entries for the session until then.
+func (r *Receiver) Expect(id message.SessionID) {
+	if s, ok := r.cfg.Metadata.Session(id); ok && s.Durable && (len(s.Sources) > 0 || !r.cfg.Queues.HasQueue(id)) && !r.isRegistering(id) {
 		r.cfg.Schedule(func() { r.openExpected(id) })
 	}
 }
@@ -144,36 +143,11 @@ func (r *Receiver) isRegistering(id message.SessionID) bool {
 	return r.registrations[id] > 0
 }
 
-// Expect prepares for a durable session that has just moved to this node: messages matched after this
-// index are sent here. Call it while the change is being applied, before the router has the session.
-func (r *Receiver) Expect(id message.SessionID) {
-	r.cfg.Queues.Expect(id)
-	if !r.isRegistering(id) {
-		r.cfg.Schedule(func() { r.openExpected(id) })
-	}
-}
-
-// ExpectAll prepares for the durable sessions of this node in a replaced view whose queues are not open.
-// FetchAll has to follow.
-func (r *Receiver) ExpectAll(v *state.View) {
-	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if s.Owner == r.cfg.Self && s.Durable && !r.isOpen(s) {
-			r.cfg.Queues.Expect(s.ID)
-		}
-		return true
-	})
-}
-
-// isOpen reports whether a session of this node has a queue for its present stay. A replaced view does not announce
-// that a session has left and returned. The queue of its former stay must then be opened again, because other nodes may
-// have delivered its messages.
+// isOpen reports whether a session of this node has a queue for its present stay.
 func (r *Receiver) isOpen(s *state.Session) bool {
-	if !s.HasSource(r.cfg.Self) {
-		return r.cfg.Queues.HasQueue(s.ID)
-	}
 	q, ok := r.cfg.Queues.Info(s.ID)
 	isComparable := q.Epoch.Cluster == s.Epoch.Cluster && q.Epoch.Generation == s.Epoch.Generation
-	return ok && (!isComparable || q.Epoch.Index >= s.Since)
+	return ok && q.State != queue.Drain && (!s.HasSource(r.cfg.Self) || !isComparable || q.Epoch.Index >= s.Since)
 }
 
 // reopenPause is the pause after the queue of an expected session could not be opened.
@@ -187,21 +161,19 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	defer end()
-	if !r.cfg.Queues.IsExpected(id) {
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || !s.Durable || s.Owner != r.cfg.Self {
 		return
 	}
-	s, ok := r.cfg.Metadata.Session(id)
-	switch {
-	case !ok || !r.needsQueue(s):
-		r.cfg.Queues.CancelExpect(id)
-		return
-	case s.Owner != r.cfg.Self:
-		r.openAsSource(s)
+	if r.isOpen(s) {
+		if len(s.Sources) > 0 && !r.hasTransfer(id) {
+			r.Start(id, s.Epoch)
+		}
 		return
 	}
 	if err := r.openOffline(s); err != nil {
 		r.cfg.Logger.Error("could not open the queue of a session that moved to this node; retrying", "client", id.String(), "error", err)
-		r.cfg.Go(func() { // messages wait for the queue, and their frames are not answered
+		r.cfg.Go(func() {
 			if cadence.Pause(r.ctx, reopenPause) {
 				r.cfg.Schedule(func() { r.openExpected(id) })
 			}
@@ -209,17 +181,6 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	r.Start(id, s.Epoch)
-}
-
-// openAsSource opens the queue of a session that has moved on before its queue was open. The new owner then fetches the
-// messages that were sent here. If this node forwarded them instead, later messages could overtake them.
-func (r *Receiver) openAsSource(s *state.Session) {
-	stay, former := lastStay(s, r.cfg.Self), *s
-	former.Epoch, former.UpperHalf = stay.Epoch, stay.UpperHalf
-	if err := r.openOffline(&former); err != nil {
-		r.cfg.Logger.Warn("could not open the queue of a session that has left this node; forwarding its messages", "client", s.ID.String(), "error", err)
-		r.cfg.Queues.CancelExpect(s.ID)
-	}
 }
 
 // openOffline opens the queue of a session without a connection.
@@ -236,20 +197,18 @@ func (r *Receiver) openOffline(s *state.Session) error {
 		since = time.UnixMilli(s.OfflineSince)
 	}
 	q.SetOfflineSince(since)
+	r.forgetFlushes()
 	return nil
 }
 
-// openQueue opens the queue of a registered session. While the session has sources, new messages wait
-// behind theirs. The caller sets ID, Durable, Expiry and Options of o.
+// openQueue opens the queue of a registered session. The caller sets ID, Durable, Expiry and Options of o.
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
 	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present
-	o.Importing, o.Returning = len(reg.Sources) > 0, reg.Previous != 0 && reg.Previous != r.cfg.Self
-	o.ReturnedAt = returnedAt(&reg.Session, r.cfg.Self)
-	o.Durable = o.Durable || o.Importing // messages of the sources are stored, even if the session ends with its connection
+	o.HasSources, o.IsReturning, o.Stamp = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time
+	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
-	o.Copied = msgstore.Position(listCopied(&reg.Session)[uint64(r.cfg.Store)])
 	q, err := r.cfg.Queues.Open(o)
-	if err != nil || !o.Importing || reg.Previous == r.cfg.Self {
+	if err != nil || !o.HasSources || reg.Previous == r.cfg.Self {
 		return q, err
 	}
 	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgotten(lastStay(s, r.cfg.Self)) {
@@ -264,11 +223,8 @@ func (r *Receiver) FetchAll() {
 	for s := range r.cfg.Metadata.Sessions {
 		switch {
 		case s.Owner != r.cfg.Self:
-		case s.Durable && !r.cfg.Queues.HasQueue(s.ID):
-			if !r.isRegistering(s.ID) {
-				r.cfg.Queues.Expect(s.ID)
-				r.openExpected(s.ID)
-			}
+		case s.Durable && !r.isOpen(s):
+			r.openExpected(s.ID)
 		case len(s.Sources) > 0:
 			r.Restart(s)
 		}

@@ -5,134 +5,160 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// pullQueue fetches the messages of a session from one source, part by part, and removes the source once
-// it has deleted its queue. It returns the last state of the source. onAnswer is called for each answer;
-// drained reports that the source has no further messages.
-func (r *Receiver) pullQueue(ctx context.Context, s *state.Session, src state.Source, onAnswer func(drained bool)) (sourceState, error) {
-	stay, importPart := r.describePull(s, src.Node)
-	next, err := r.cfg.Queues.ImportProgress(s.ID, importPart)
-	if err != nil {
-		return sending, err
+// sourceState is the result of asking a source.
+type sourceState int
+
+const (
+	// missing: the source may have messages that the owner lacks.
+	missing sourceState = iota
+	// deleted: the owner has merged the queue, and the source has deleted it.
+	deleted
+	// ended: the client ended the session on the source before it connected to the owner.
+	ended
+	// copied: the source is unreachable, and the owner has merged the queue in its replica.
+	copied
+)
+
+// lastStay returns the last source entry of a node. A node that owned the session several times has one queue but several entries.
+func lastStay(s *state.Session, node message.NodeID) (last state.Source) {
+	for _, src := range s.Sources {
+		if src.Node == node {
+			last = src
+		}
 	}
-	for began, end := next, time.Now().Add(r.cfg.Timeout()); ; {
-		a, err := r.requestPart(ctx, s, src.Node, next)
-		if err != nil {
-			return sending, err
+	return last
+}
+
+// listSources returns the sources other than self, each once, in the order of their first stays.
+func listSources(s *state.Session, self message.NodeID) (nodes []message.NodeID) {
+	for _, src := range s.Sources {
+		if src.Node != self && !slices.Contains(nodes, src.Node) {
+			nodes = append(nodes, src.Node)
 		}
-		if a.state == ended && r.hasContinuedWithout(s.ID, stay) {
-			a.state = deleted
+	}
+	return nodes
+}
+
+// hasLaterSource reports whether a node that is not merged yet may have fetched and delivered the messages of a source.
+func hasLaterSource(s *state.Session, node message.NodeID) bool {
+	first := slices.IndexFunc(s.Sources, func(src state.Source) bool { return src.Node == node })
+	return slices.ContainsFunc(s.Sources[first+1:], func(src state.Source) bool { return src.Node != node && src.Node != s.Owner && !src.Copied })
+}
+
+func claimOf(s *state.Session) *clusterpb.Claim {
+	return &clusterpb.Claim{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID, Epoch: s.Epoch.Index}
+}
+
+// pullWhileUp is pullQueue, but gives up when a source with a replica becomes unreachable. A call to a node that has lost its power
+// would otherwise hang for longer than the client waits.
+func (t *transfer) pullWhileUp(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if t.r.hasReplica(node) {
+		go t.r.stopWhenDown(ctx, node, stop)
+	}
+	return t.pullQueue(ctx, s, node)
+}
+
+// pullQueue merges the queue on a source, has the source delete it, and removes the source from the session.
+func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
+	r := t.r
+	last, token, err := r.mergePages(ctx, s, node, node)
+	switch {
+	case err != nil:
+		return missing, err
+	case last.GetEnded() && !r.hasContinuedWithout(s.ID, lastStay(s, node)):
+		return ended, nil
+	}
+	t.markDrained(node)
+	if _, err := r.cfg.Client(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: token}); err != nil {
+		return missing, err
+	}
+	return deleted, r.removeSource(ctx, s, node)
+}
+
+// mergePages merges all pages of the queue on a source. server is the source itself, or the holder of its replica.
+func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (last *clusterpb.ReadQueueResponse, token uint64, err error) {
+	req := &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(r.cfg.PageEntries)}
+	if server != source {
+		req.ReplicaOf = uint64(source)
+	}
+	for page := (queue.Page{}); !page.IsLast; req.After, token = uint64(page.Span.Until), page.Token {
+		if last, err = r.requestPage(ctx, server, req); err != nil || last.GetEnded() {
+			return last, 0, err
 		}
-		r.cfg.Queues.MergeHistory(s.ID, a.part.History)
-		onAnswer(a.state.isDrained())
-		if next > 0 && a.state != ended { // the source has deleted the confirmed messages
-			if err := r.cfg.Queues.DeliverWithheld(s.ID, func(n message.NodeID, e message.Epoch) bool { return n == stay.Node && e == stay.Epoch }); err != nil {
-				return sending, err
+		if page, err = DecodePage(last.GetPage()); err != nil {
+			return nil, 0, err
+		}
+		if token != 0 && token != page.Token {
+			return nil, 0, queue.ErrChanged
+		}
+		if r.cfg.Txns.Observe(ticket.Time(last.GetClock())); server != source {
+			r.copied.Add(len(page.Entries))
+			if page.IsForked = !last.GetExact(); page.IsForked {
+				r.uncertain.Add(len(page.Entries))
 			}
 		}
-		switch a.state {
-		case sending:
-		case receiving:
-			if time.Now().Before(end) {
-				continue // the source has waited before it answered
-			}
-			return receiving, nil
-		case deleted:
-			return deleted, r.removeSource(ctx, s, src)
-		case spooled, ended, copied:
-			return a.state, nil
+		if err := r.mergePage(ctx, s, source, page); err != nil {
+			return nil, 0, err
 		}
-		importPart.First = next == began
-		if err := r.importPart(ctx, s, stay, a.part, &importPart, next); err != nil {
-			return sending, err
+	}
+	return last, token, nil
+}
+
+// requestPage calls again if the connection had failed unnoticed.
+func (r *Receiver) requestPage(ctx context.Context, node message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	if node == r.cfg.Self {
+		return r.cfg.StandIns.ReadQueue(ctx, node, req)
+	}
+	resp, err := r.cfg.Client(node).ReadQueue(ctx, req)
+	if status.Code(err) == codes.Unavailable && r.cfg.IsUp(node) {
+		return r.cfg.Client(node).ReadQueue(ctx, req)
+	}
+	return resp, err
+}
+
+func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source message.NodeID, page queue.Page) error {
+	now, ok := r.cfg.Metadata.Session(s.ID) // the client may be told meanwhile to discard its messages in flight
+	if !ok || !now.HasEpoch(s.Epoch) {
+		return queue.ErrNotOwner
+	}
+	isForgotten, isInDoubt := now.HasForgotten(lastStay(s, source)), hasLaterSource(s, source)
+	for i := range page.Entries {
+		e := &page.Entries[i].Entry
+		if e.InDoubt = e.InDoubt || isInDoubt; isForgotten {
+			*e = queue.ResetDelivery(*e)
 		}
-		next = importPart.Next
 	}
+	r.cfg.Queues.MergeHistory(s.ID, page.History)
+	err := r.cfg.Queues.Merge(ctx, s.ID, page)
+	if err == nil {
+		r.moved.Add(len(page.Entries))
+	}
+	return err
 }
 
-// describePull returns the last stay of a session on a source, and the description of a pull from there.
-func (r *Receiver) describePull(s *state.Session, node message.NodeID) (state.Source, queue.ImportPart) {
-	stay := lastStay(s, node)
-	return stay, queue.ImportPart{
-		Source: stay.Node, Epoch: stay.Epoch, FirstStay: firstOfSeveralStays(s, node), Since: s.Since, SeveralSources: len(s.Sources) > 1,
-		Inbound: stay == s.Sources[len(s.Sources)-1] && stay.Node == s.Previous && !stay.Copied,
-		Earlier: slices.Index(s.Sources, stay) < slices.Index(s.Sources, lastStay(s, r.cfg.Self)),
-	}
-}
-
-// reimportPause is the time after a failed import until the queue is opened again.
-const reimportPause = 250 * time.Millisecond
-
-// importPart stores the part that begins at the sequence number from, and advances pull.
-func (r *Receiver) importPart(ctx context.Context, s *state.Session, stay state.Source, part queue.Part, pull *queue.ImportPart, from uint64) error {
-	pull.From, pull.Next = from, max(part.Next, 1) // a part may consist of inbound identifiers only
-	// The client may be told meanwhile to discard its messages in flight.
-	if now, ok := r.cfg.Metadata.Session(s.ID); ok {
-		pull.SendAsNew = now.HasForgotten(stay)
-	}
-	err := r.cfg.Queues.Import(ctx, s.ID, part, *pull)
-	if errors.Is(err, queue.ErrPartlyImported) {
-		pull.Next, err = r.cfg.Queues.ImportProgress(s.ID, *pull)
-		return err
-	}
-	if err != nil {
-		r.cfg.Go(func() { // opening starts another transfer, which fails as well while the store refuses messages
-			if cadence.Pause(r.ctx, reimportPause) {
-				r.openIfExpected(s.ID)
-			}
-		})
-		return err
-	}
-	r.moved.Add(len(part.Entries))
-	return nil
-}
-
-func (r *Receiver) newRequest(s *state.Session, confirmed uint64) *clusterpb.PullRequest {
-	return &clusterpb.PullRequest{
-		Session: &clusterpb.SessionID{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID},
-		Epoch:   s.Epoch.Index, Confirmed: confirmed, Limit: uint32(r.cfg.PartSize), Copied: listCopied(s),
-	}
-}
-
-// requestPart confirms the messages before the sequence number confirmed, and returns the next answer of
-// the source. It calls again if the connection had failed unnoticed.
-func (r *Receiver) requestPart(ctx context.Context, s *state.Session, node message.NodeID, confirmed uint64) (answer, error) {
-	if node == r.cfg.Self { // the session has returned to this node, which still has the queue
-		result, absent := r.cfg.awaitMarks(ctx, OwnedUntil(s, node))
-		return answer{state: result, absent: absent}, ctx.Err()
-	}
-	req := r.newRequest(s, confirmed)
-	req.Stays = listStays(s, node)
-	resp, err := r.cfg.Client(node).Pull(ctx, req)
-	if status.Code(err) == codes.Unavailable && r.cfg.isReachable(node) {
-		resp, err = r.cfg.Client(node).Pull(ctx, req)
-	}
-	if err != nil {
-		return answer{}, err
-	}
-	return decodeAnswer(resp)
-}
-
-// removeSource removes a source that has deleted its queue from the session. It is no error if the session has ended
-// or has another registration.
-func (r *Receiver) removeSource(ctx context.Context, s *state.Session, src state.Source) error {
-	_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
-	if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
-		return fmt.Errorf("could not record in the metadata that a queue has finished moving: %w", err)
-	}
-	if stay, pull := r.describePull(s, src.Node); stay == src { // the progress is stored for the last stay
-		r.cfg.Queues.DeleteImportProgress(s.ID, pull)
+// removeSource removes the stays of a node from the session. It is no error if the session has ended or has another registration.
+func (r *Receiver) removeSource(ctx context.Context, s *state.Session, node message.NodeID) error {
+	for _, src := range s.Sources {
+		if src.Node != node {
+			continue
+		}
+		_, err := r.cfg.Metadata.RemoveSource(ctx, s.ID, src)
+		if err != nil && !errors.Is(err, state.ErrStaleEpoch) && !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrSuperseded) {
+			return fmt.Errorf("could not record in the metadata that a queue has finished moving: %w", err)
+		}
 	}
 	return nil
 }

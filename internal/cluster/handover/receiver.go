@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
@@ -18,16 +17,16 @@ import (
 // Receiver fetches the messages of sessions that this node owns from their sources. Its methods may
 // be called from any goroutine.
 type Receiver struct {
-	cfg     Config
-	ctx     context.Context
-	leaving atomic.Bool
+	cfg Config
+	ctx context.Context
 
 	mu            sync.Mutex                 // guards the fields below
 	registrations map[message.SessionID]int  // running ones; each opens the queue itself
 	opening       map[message.SessionID]bool // openExpected opens the queue
 	opened        *sync.Cond                 // opening has changed
 	transfers     map[message.SessionID]*transfer
-	nodeBack      latch.Broadcast // woken by Retry
+	nodeBack      latch.Broadcast         // woken by Retry
+	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
 
 	copyPulls *semaphore.Weighted // see maxCopyPulls
 
@@ -52,15 +51,12 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 		"node that was down.")
 	r.uncertain = cfg.Metrics.Counter("cluster_messages_from_copy_uncertain", "Queued messages that this node fetched from a second copy "+
 		"that may have been outdated. The client may have received each of them before, also at QoS 2.")
+	r.forgetFlushes()
 	r.opened = sync.NewCond(&r.mu)
 	cfg.Metrics.Gauge("cluster_sessions_incomplete", "Sessions on this node that may still have queued messages on another node. "+
 		"Such messages are delayed while the node that holds them is not responding or is waiting for a third node.", r.countIncomplete)
 	return r
 }
-
-// SetLeaving records whether this node is about to be removed from the cluster. Its messages then
-// have to go to other members, and none is withheld.
-func (r *Receiver) SetLeaving(leaving bool) { r.leaving.Store(leaving) }
 
 // FetchOffline fetches the messages of a session without a connection from all sources that are
 // reachable. It returns when they are here.
@@ -72,7 +68,6 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	if err := r.openOffline(s); err != nil {
 		return err
 	}
-	defer r.cfg.Queues.EndImport(id)
 	missing, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
 	if i := slices.IndexFunc(missing, r.cfg.isReachable); i >= 0 {
 		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(missing[i]), id)
@@ -105,6 +100,7 @@ func (r *Receiver) FetchFrom(node message.NodeID) {
 
 // Retry has all incomplete transfers ask their missing sources again, because a link has gone up or down.
 func (r *Receiver) Retry() {
+	r.forgetFlushes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.nodeBack.Wake()
@@ -120,24 +116,4 @@ func (r *Receiver) Cancel(id message.SessionID) {
 		t.stop()
 	}
 	r.mu.Unlock()
-	switch {
-	case isHere:
-	case ok && r.needsQueue(s):
-		r.openIfExpected(id)
-	default:
-		r.cfg.Queues.CancelExpect(id)
-	}
-}
-
-// needsQueue reports whether a session needs a stored queue on this node, as its owner or as one of its sources.
-func (r *Receiver) needsQueue(s *state.Session) bool {
-	return s.Durable && (s.Owner == r.cfg.Self || s.HasSource(r.cfg.Self))
-}
-
-// CancelMoved calls Cancel for all expected sessions. A replaced view does not announce the sessions that have left this
-// node, and messages would wait for their queues forever.
-func (r *Receiver) CancelMoved() {
-	for _, id := range r.cfg.Queues.ListExpected() {
-		r.Cancel(id)
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
@@ -42,9 +43,8 @@ type transfer struct {
 	requests []request // to the sources while fetching, in the order of time
 	// drained are the sources that have handed over all their messages, though further ones may still
 	// reach them.
-	drained []message.NodeID
-	// hasAsked: every source was asked once. isAbandoned: the client gave up before that.
-	hasAsked, isAbandoned bool
+	drained  []message.NodeID
+	hasAsked bool // every source was asked once
 	// isOutdated: the metadata or a source has changed while the sources were being asked, so they are asked again.
 	isOutdated bool
 }
@@ -122,8 +122,8 @@ func (t *transfer) run(ctx context.Context) {
 	for pause := firstPause; ; pause = backoff.Next(pause, firstPause, maxPause) {
 		var nodeBack <-chan struct{}
 		var answers firstAnswers
-		var complete, isConnecting bool // a connecting client attaches, which ends the import
-		for isAsked := false; !isAsked; isAsked, isConnecting = t.finishAsking() {
+		var complete bool
+		for isAsked := false; !isAsked; isAsked = t.finishAsking() {
 			s, ok := t.r.cfg.Metadata.Session(t.id)
 			if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
 				return
@@ -134,9 +134,6 @@ func (t *transfer) run(ctx context.Context) {
 		t.reportAsked(answers)
 		if ctx.Err() != nil { // replaced by another transfer, cancelled, or the node stops
 			return
-		}
-		if !isConnecting {
-			t.r.cfg.Queues.EndImport(t.id)
 		}
 		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
@@ -153,18 +150,12 @@ func (t *transfer) run(ctx context.Context) {
 	}
 }
 
-// finishAsking records that every source was asked, unless the answers are outdated. It also reports whether a client is
-// waiting for them.
-func (t *transfer) finishAsking() (isAsked, isConnecting bool) {
+// finishAsking records that every source was asked, unless the answers are outdated.
+func (t *transfer) finishAsking() bool {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	if t.isOutdated {
-		t.isOutdated = false
-		return false, false
-	}
-	isConnecting = t.r.registrations[t.id] > 0 && !t.isAbandoned
-	t.hasAsked, t.isAbandoned = true, false
-	return true, isConnecting
+	t.hasAsked, t.isOutdated = !t.isOutdated, false
+	return t.hasAsked
 }
 
 // outdate has the sources asked again before a waiting client is served. It returns false if it is too late for that.
@@ -183,21 +174,6 @@ func (r *Receiver) Restart(s *state.Session) {
 	r.mu.Unlock()
 	if t == nil || !s.HasEpoch(t.epoch) || !t.outdate() {
 		r.Start(s.ID, s.Epoch)
-	}
-}
-
-// endImportAfterFetching ends the import of a session whose client has given up. If the sources are still being asked,
-// the transfer ends it later, so that their remaining messages stay ahead of newer ones.
-func (r *Receiver) endImportAfterFetching(id message.SessionID) {
-	r.mu.Lock()
-	t := r.transfers[id]
-	isFetching := t != nil && !t.hasAsked
-	if isFetching {
-		t.isAbandoned = true
-	}
-	r.mu.Unlock()
-	if !isFetching {
-		r.cfg.Queues.EndImport(id)
 	}
 }
 
@@ -242,39 +218,57 @@ func (t *transfer) reportAsked(a firstAnswers) {
 	}
 }
 
-// askSources asks each source once, and delivers the messages that no other node can deliver. complete
-// reports that each source has deleted its queue, so that nothing is left to fetch.
+// askSources asks all sources at the same time, which the merge allows. complete reports that nothing is left to fetch.
 func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
-	complete, a.onlyRemoved, a.onlyCopied = true, true, true
-	for i, src := range s.Sources {
-		t.beginRequest(src.Node)
-		before := t.r.cfg.AwaitSteady(ctx, src.Node)
-		last, err := t.askSource(ctx, s, src, first && i < len(s.Sources)-1)
-		if err != nil && t.r.cfg.AwaitSteady(ctx, src.Node) != before && t.outdate() {
-			return a, false
-		}
-		isDone, isRemoved := err == nil && last == deleted, errors.Is(err, errSourceRemoved) || last == copied && !t.r.isMember(src.Node) && !t.r.cfg.HasAddress(src.Node)
-		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
-		a.onlyCopied = a.onlyCopied && (isDone || last == copied)
-		a.ended = a.ended || last == ended
-		if last == copied && !t.r.isCopiedExactly(t.id, src.Node) { // the client may know packet identifiers that the replica lacked
-			a.missing = append(a.missing, src.Node)
-		}
-		if err != nil && src.Node != t.r.cfg.Self {
-			a.missing = append(a.missing, src.Node)
-			t.r.failures.Inc()
-			if first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
-				t.r.cfg.Logger.Warn("some queued messages of a session cannot be fetched now from the node that previously owned the session; "+
-					"retrying", "client", t.id.String(), "node", t.r.cfg.NameOf(src.Node), "error", err)
-			}
-		}
+	r, nodes := t.r, listSources(s, t.r.cfg.Self)
+	results, errs := make([]sourceState, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, node := range nodes {
+		asking.Go(func() { results[i], errs[i] = t.askWhenSteady(ctx, s, node, first) })
 	}
-	if err := t.r.deliverWithheld(t.id, a.missing); err != nil {
-		t.r.cfg.Logger.Error("could not store messages handed over by another node; "+
-			"the transfer waits until the messages can be stored", "client", t.id.String(), "error", err)
-		complete, a.onlyRemoved, a.onlyCopied = false, false, false
+	asking.Wait()
+	complete, a.onlyRemoved, a.onlyCopied = true, true, true
+	for i, node := range nodes {
+		isDone, isCopied := errs[i] == nil && results[i] == deleted, results[i] == copied
+		isRemoved := errors.Is(errs[i], errSourceRemoved) || isCopied && !r.isMember(node) && !r.cfg.HasAddress(node)
+		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
+		a.onlyCopied, a.ended = a.onlyCopied && (isDone || isCopied), a.ended || results[i] == ended
+	}
+	if now, ok := r.cfg.Metadata.Session(t.id); ok {
+		a.missing = t.undrained(now)
+	}
+	if err := t.completeIfMerged(ctx); err != nil {
+		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
+}
+
+// askWhenSteady is askSource, and has all sources asked again if this one has stopped or returned meanwhile.
+func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node message.NodeID, first bool) (sourceState, error) {
+	defer t.beginRequest(node)()
+	cfg := &t.r.cfg
+	before := cfg.AwaitSteady(ctx, node)
+	result, err := t.askSource(ctx, s, node)
+	if err == nil || cfg.AwaitSteady(ctx, node) != before && t.outdate() {
+		return result, err
+	}
+	if t.r.failures.Inc(); first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
+		cfg.Logger.Warn("some queued messages of a session cannot be fetched now from the node that previously owned the session; "+
+			"retrying", "client", t.id.String(), "node", cfg.NameOf(node), "error", err)
+	}
+	return result, err
+}
+
+// completeIfMerged releases the doubtful messages once no member is missing. This node stays a source until then, which marks the
+// messages of its earlier stay as doubtful after a restart too.
+func (t *transfer) completeIfMerged(ctx context.Context) error {
+	r := t.r
+	s, ok := r.cfg.Metadata.Session(t.id)
+	if !ok || !s.HasEpoch(t.epoch) || slices.ContainsFunc(t.undrained(s), func(n message.NodeID) bool { return s.AwaitsNode(n) && r.isMember(n) }) {
+		return nil
+	}
+	r.cfg.Queues.SetComplete(t.id, r.cfg.isCurrent(s))
+	return r.removeSource(ctx, s, r.cfg.Self)
 }
 
 // Reasons for which a source is not asked.
@@ -283,42 +277,27 @@ var (
 	errSourceRemoved = errors.New("the node was removed from the cluster")
 )
 
-// askSource fetches the messages of one source. With hasFurther, a source that does not answer only gets a
-// third of Config.Timeout, because the client waits and further sources have to be asked.
-func (t *transfer) askSource(ctx context.Context, s *state.Session, src state.Source, hasFurther bool) (sourceState, error) {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	answered := func() bool { return true }
-	if hasFurther {
-		answered = time.AfterFunc(t.r.cfg.Timeout()/3, stop).Stop
-	}
-	defer answered()
-	onAnswer := func(drained bool) {
-		if src.Node != t.r.cfg.Self {
-			answered()
-		}
-		if drained {
-			t.markDrained(src.Node)
-		}
-	}
-	if t.r.cfg.isReachable(src.Node) {
-		if last, err := t.r.pullWhileUp(ctx, s, src, onAnswer); err == nil || t.r.cfg.isReachable(src.Node) || !t.r.hasReplica(src.Node) {
+// askSource fetches the messages of one source, or those in its replica.
+func (t *transfer) askSource(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
+	r := t.r
+	if r.cfg.IsUp(node) {
+		if last, err := t.pullWhileUp(ctx, s, node); err == nil || r.cfg.IsUp(node) || !r.hasReplica(node) {
 			return last, err
 		}
 	}
-	switch err := t.r.askReplica(ctx, s.ID, src.Node, onAnswer); {
+	switch err := r.askReplica(ctx, s.ID, node); {
 	case err == nil:
 		return copied, nil
-	case !errors.Is(err, errNoReplica) && !t.r.cfg.isReachable(src.Node): // its link may have come up while the holder was asked
-		return sending, err
+	case !errors.Is(err, errNoReplica) && !r.cfg.IsUp(node): // its link may have come up while the holder was asked
+		return missing, err
 	}
-	switch m, isMember := t.r.cfg.Metadata.Member(src.Node); {
-	case !isMember && !t.r.cfg.HasAddress(src.Node):
-		return sending, errSourceRemoved
+	switch m, isMember := r.cfg.Metadata.Member(node); {
+	case !isMember && !r.cfg.HasAddress(node):
+		return missing, errSourceRemoved
 	case isMember && !m.Up:
-		return sending, errSourceDown
+		return missing, errSourceDown
 	}
-	return t.r.pullQueue(ctx, s, src, onAnswer)
+	return t.pullQueue(ctx, s, node)
 }
 
 // markDrained records that a source has handed over all its messages.
@@ -344,29 +323,7 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 	return missing
 }
 
-// deliverWithheld delivers withheld messages whose sources can no longer hand over a copy. It delivers
-// none while a member is missing, which may have delivered them to the client.
-func (r *Receiver) deliverWithheld(id message.SessionID, missing []message.NodeID) error {
-	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || slices.ContainsFunc(missing, func(node message.NodeID) bool { return r.isMember(node) && (!s.HasSource(node) || s.AwaitsNode(node)) }) {
-		return nil
-	}
-	return r.cfg.Queues.DeliverWithheld(id, r.isSourceRemoved(s))
-}
-
 func (r *Receiver) isMember(node message.NodeID) bool {
 	_, ok := r.cfg.Metadata.Member(node)
 	return ok
-}
-
-// isSourceRemoved returns a test for former owners of a session: true if no other node will pull from the
-// owner. For node 0 the test covers all owners. Former members may never return, and a node that leaves
-// cannot wait, so in both cases the source counts as removed; a message may then be delivered twice. A node that
-// was fetched from its replica deletes those messages when it returns.
-func (r *Receiver) isSourceRemoved(s *state.Session) func(message.NodeID, message.Epoch) bool {
-	return func(node message.NodeID, epoch message.Epoch) bool {
-		return r.leaving.Load() || !slices.ContainsFunc(s.Sources, func(src state.Source) bool {
-			return (node == 0 || src.Node == node && src.Epoch == epoch) && !src.Copied && r.isMember(src.Node)
-		})
-	}
 }

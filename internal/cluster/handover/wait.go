@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -15,40 +16,45 @@ type Wait struct {
 	Node     string // name of the source that took longest
 }
 
-// request is a request to a source. It lasts until the next one of the same transfer.
+// request is a request to a source.
 type request struct {
-	node  message.NodeID
-	begin time.Time
+	node       message.NodeID
+	begin, end time.Time
 }
 
 // beginRequest records that a source is asked, if a client may be waiting.
-func (t *transfer) beginRequest(node message.NodeID) {
+func (t *transfer) beginRequest(node message.NodeID) (end func()) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	if t.state == fetching {
-		t.requests = append(t.requests, request{node, time.Now()})
+	if t.state != fetching {
+		return func() {}
+	}
+	i := len(t.requests)
+	t.requests = append(t.requests, request{node: node, begin: time.Now()})
+	return func() {
+		t.r.mu.Lock()
+		defer t.r.mu.Unlock()
+		t.requests[i].end = time.Now()
 	}
 }
 
 // countWait returns how long a client has waited for the sources until now, and counts the time for each.
 func (t *transfer) countWait() *Wait {
 	t.r.mu.Lock()
-	requests := t.requests
+	requests := slices.Clone(t.requests)
 	t.r.mu.Unlock()
 	w, end := &Wait{}, time.Now()
-	byNode := map[message.NodeID]time.Duration{} // a node that has owned the session twice is two sources
-	for _, q := range slices.Backward(requests) {
-		byNode[q.node] += end.Sub(q.begin)
-		end = q.begin
+	byNode := map[message.NodeID]time.Duration{}
+	for _, q := range requests {
+		byNode[q.node] += cmp.Or(q.end, end).Sub(q.begin)
 	}
-	var longest time.Duration
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		took, name := byNode[node], t.r.cfg.NameOf(node)
 		if t.r.isMember(node) { // a removed one has no metrics any more
 			t.r.waitTimes(name).Observe(took.Microseconds())
 		}
-		if w.Duration += took; took >= longest {
-			longest, w.Node = took, name
+		if took >= w.Duration {
+			w.Duration, w.Node = took, name
 		}
 	}
 	return w

@@ -42,6 +42,7 @@ type queuedFrame struct {
 	owned      bool        // see Publish.Owned
 	recipients []Recipient // of typeAddressed
 	direct     *Direct     // of typeDirect
+	header     []byte      // of typeEnvelope
 	reply      Reply       // nil once answered
 	// size is an upper bound of the encoded size, which is also close to the memory that the frame holds.
 	size int
@@ -112,6 +113,8 @@ func (e *queuedFrame) appendBody(b []byte) []byte {
 	switch e.frameType {
 	case typeDirect:
 		b = e.direct.appendTarget(b)
+	case typeEnvelope:
+		b = append(binary.AppendUvarint(b, uint64(len(e.header))), e.header...)
 	case typeAddressed:
 		b = binary.AppendUvarint(append(b, e.options), uint64(len(e.recipients)))
 		for _, r := range e.recipients {
@@ -197,6 +200,9 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 	r := fieldReader{b: b}
 	if typ == typeDirect {
 		return d.decodeDirect(&r)
+	}
+	if typ == typeEnvelope {
+		return d.decodeEnvelope(&r)
 	}
 	f := &d.publish
 	*f = Publish{Applied: r.uvarint(), Repeated: typ == typeRepeat}

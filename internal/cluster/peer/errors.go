@@ -74,6 +74,3 @@ func (e *refusedError) Error() string { return e.text }
 
 // Unwrap returns the reason.
 func (e *refusedError) Unwrap() error { return e.reason }
-
-// ErrNotSpooled means that the spool for an unreachable node was full, or that its disk failed.
-var ErrNotSpooled = errors.New("the message could not be stored on disk for the unreachable node")

@@ -169,25 +169,3 @@ type Spooled struct {
 	// FillsPage: the Spool has ended a page with this frame because of its size in bytes.
 	FillsPage bool
 }
-
-// IsFullPage reports whether further frames may follow a page that was read with the given limit.
-func IsFullPage(page []Spooled, limit int) bool {
-	return len(page) == limit || len(page) > 0 && page[len(page)-1].FillsPage
-}
-
-// Spool stores the frames for an unreachable node on disk, in the order of their sequences. Frames
-// and sequences survive a restart of this node.
-type Spool interface {
-	// Append adds a frame and keeps the slice. It does not block. done is called exactly once,
-	// possibly before Append returns, when the frame is durable or has failed. Sequences grow from
-	// call to call.
-	Append(peer message.NodeID, seq uint64, frame []byte, done func(error))
-	// Read returns up to limit durable frames with sequences ≥ from, in order; none at the end.
-	Read(peer message.NodeID, from uint64, limit int) ([]Spooled, error)
-	// Truncate deletes the frames with sequences ≤ upTo. It may do so later: after a crash the
-	// receiver drops frames that are sent again.
-	Truncate(peer message.NodeID, upTo uint64) error
-	// Replace stores another frame under the sequence of an existing one. done is called once,
-	// when Read returns the new frame.
-	Replace(peer message.NodeID, seq uint64, frame []byte, done func(error))
-}

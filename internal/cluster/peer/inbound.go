@@ -119,7 +119,7 @@ func (in *inboundLink) readFrames() error {
 			return fmt.Errorf("a message from another node has no sequence number: %w", ErrProtocol)
 		}
 		switch typ {
-		case typePublish, typeRepeat, typeAddressed, typeDirect:
+		case typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope:
 			if err := in.acceptFrame(typ, n, f.b); err != nil {
 				return err
 			}
@@ -178,6 +178,8 @@ func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	switch f := frame.(type) {
 	case *Publish:
 		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
+	case *Envelope:
+		f.Waker, at.isAwaited = in.round.Waker(), f.Message != nil
 	case *Direct:
 		f.Waker, at.isAwaited, at.isRelayed = in.round.Waker(), f.Message.QoS > 0, f.Relayed
 	}

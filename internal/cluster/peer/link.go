@@ -10,27 +10,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
-)
-
-// linkState decides where a frame of QoS ≥ 1 waits: in the spool or in the buffer.
-type linkState byte
-
-const (
-	// linkDown: no connection. Frames go into the spool; without a spool, into the buffer.
-	linkDown linkState = iota
-	// linkDraining: connected, and the spool is being sent. New frames go behind it into the
-	// spool, to keep their order.
-	linkDraining
-	// linkClosing: the end of the spool is being sent, and new frames go into the buffer behind
-	// it. This state ends even if new frames arrive without a pause.
-	linkClosing
-	// linkLive: the spool is empty; frames go into the buffer and are written from there.
-	linkLive
 )
 
 const (
@@ -39,33 +22,20 @@ const (
 	// minWindow is how many bytes of QoS ≥ 1 frames a connected link takes, however small Config.BufferSize is. A
 	// publisher that is refused sends the same messages again, so it would never get past a buffer that they do not fit into.
 	minWindow = 1 << 20
-	// spoolPage is the number of frames in one read of the spool.
-	spoolPage = 64
 	// quietStart is how long the failures of a new link are not logged. A node that joins is refused until the others have
 	// learned of it, and then reconnects with a new incarnation.
 	quietStart = 2 * time.Second
 )
 
-// link transfers frames to one member. Its buffer outlives connections.
-//
-// Each frame has a sequence number. While mu is free, these orders hold:
-//
-//	ackedSeq ≤ sentSeq < nextSeq
-//	firstSeq-1 ≤ writtenSeq < nextSeq
-//	ackedSeq < probeSeq ≤ sentSeq, unless probeSeq is 0
-//
-// ackedSeq, writtenSeq and nextSeq never fall. A new connection sets sentSeq back to the last frame that the
-// member has, so that later ones are sent again. ackedSeq and sentSeq may be below firstSeq: they begin at 0,
-// and the spool may hold frames of a former process.
+// link transfers frames to one member. Its buffer outlives connections. Each frame has a sequence number. ackedSeq, writtenSeq
+// and nextSeq never fall. A new connection sets sentSeq back to the last frame that the member has, so that later ones are
+// sent again.
 type link struct {
-	p      *Port
-	node   message.NodeID
-	ctx    context.Context
-	cancel context.CancelFunc
-	// spoolLock holds an element while a connection is up, or while OfferSpooled offers a page of
-	// the spool to other nodes. The other one waits.
-	spoolLock chan struct{}
-	retryNow  chan struct{} // the member may be reachable again
+	p        *Port
+	node     message.NodeID
+	ctx      context.Context
+	cancel   context.CancelFunc
+	retryNow chan struct{} // the member may be reachable again
 
 	writer       currentWriter
 	lastReceived lastData    // from the member
@@ -75,30 +45,23 @@ type link struct {
 	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
 	isRefused       atomic.Bool   // see Port.IsRefusing
 
-	mu      sync.Mutex
-	member  Member // as in the metadata
-	address string // of the member: the one in the metadata, or that of a later handshake
-	closed  bool
-	state   linkState
-	bytes   int
+	mu          sync.Mutex
+	member      Member // as in the metadata
+	address     string // of the member: the one in the metadata, or that of a later handshake
+	closed      bool
+	isConnected bool
+	bytes       int
 	// buffer holds frames until they are acknowledged. Those before cursor were written to the
 	// current connection.
-	buffer       fifo.Queue[queuedFrame]
-	cursor       int
-	firstSeq     uint64    // first sequence of this process
-	nextSeq      uint64    // next sequence to assign
-	sentSeq      uint64    // highest sequence that the member has, or was sent on this connection
-	writtenSeq   uint64    // highest sequence ever written
-	repeatedSeq  uint64    // highest sequence of a frame whose message the member may have from an earlier frame
-	ackedSeq     uint64    // highest cumulative acknowledgement
-	ackWaitSince time.Time // last progress of acknowledgements, or first unacknowledged write after it
-	ackRequested bool      // by a ping, because the buffer is half full
-	// unconfirmed are frames that were written and moved to the spool when the connection ended: the
-	// member may have refused them.
-	unconfirmed map[uint64]queuedFrame
-	// resending are the sequences of refused frames in the spool whose second copy has not been answered.
-	resending       map[uint64]bool
-	peerIncarnation uint32 // of the member on the last connection, 0 before the first
+	buffer          fifo.Queue[queuedFrame]
+	cursor          int
+	nextSeq         uint64    // next sequence to assign
+	sentSeq         uint64    // highest sequence that the member has, or was sent on this connection
+	writtenSeq      uint64    // highest sequence ever written
+	ackedSeq        uint64    // highest cumulative acknowledgement
+	ackWaitSince    time.Time // last progress of acknowledgements, or first unacknowledged write after it
+	ackRequested    bool      // by a ping, because the buffer is half full
+	peerIncarnation uint32    // of the member on the last connection, 0 before the first
 
 	// probeSeq is the sequence whose acknowledgement is being timed, since probedAt; 0 for none.
 	probeSeq      uint64
@@ -106,21 +69,15 @@ type link struct {
 	ackTimes      *metrics.Histogram
 	lastAckMicros atomic.Int64 // last measured time
 
-	spooling serial.Tasks // appends to the spool
-	// spoolPending is the number of frames whose append has not finished.
-	spoolPending int
-	spoolNext    uint64 // first sequence of the next read
-	spoolMax     uint64 // highest sequence that the spool may hold
 }
 
 func newLink(p *Port, m Member, next uint64) *link {
 	l := &link{
-		p: p, node: m.ID, member: m, address: m.Address, firstSeq: next, nextSeq: next, writtenSeq: next - 1,
-		unconfirmed: map[uint64]queuedFrame{}, resending: map[uint64]bool{},
-		spoolLock: make(chan struct{}, 1), retryNow: make(chan struct{}, 1),
+		p: p, node: m.ID, member: m, address: m.Address, nextSeq: next, writtenSeq: next - 1,
+
+		retryNow: make(chan struct{}, 1),
 	}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
-	l.spooling.Start(p.wg.Go)
 	return l
 }
 
@@ -167,7 +124,7 @@ func (l *link) retire() uint64 {
 func (l *link) isUp() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state != linkDown
+	return l.isConnected
 }
 
 func (l *link) buffered() int64 {
@@ -180,6 +137,9 @@ func (l *link) buffered() int64 {
 func (l *link) send(e *queuedFrame, w wake.Waker) {
 	l.mu.Lock()
 	err := l.enqueue(e)
+	if err == nil && !l.isConnected && e.msg.QoS > 0 {
+		defer reportFailures([]failure{l.buffer.At(l.buffer.Len() - 1).answerEarly()})
+	}
 	l.mu.Unlock()
 	if err != nil {
 		reportFailures([]failure{{e.reply, e.msg, err}})
@@ -188,7 +148,7 @@ func (l *link) send(e *queuedFrame, w wake.Waker) {
 	l.writer.wake(w)
 }
 
-// enqueue puts a frame into the buffer or in line for the spool, unless a limit refuses it. mu is
+// enqueue puts a frame into the buffer, unless a limit refuses it. mu is
 // held.
 func (l *link) enqueue(e *queuedFrame) error {
 	switch {
@@ -196,10 +156,10 @@ func (l *link) enqueue(e *queuedFrame) error {
 		return ErrClosed
 	case e.size > l.p.cfg.MaxFrame:
 		return ErrTooLarge
-	case e.direct != nil && e.direct.RefuseIfOffline && l.state == linkDown:
+	case e.needsConnection() && !l.isConnected:
 		return ErrLinkDown
 	case !l.hasRoom(e):
-		if e.direct == nil && e.msg.QoS == 0 {
+		if !e.needsConnection() && e.msg.QoS == 0 {
 			l.p.counters.dropped.Add(e.size)
 		}
 		return ErrBufferFull
@@ -207,20 +167,13 @@ func (l *link) enqueue(e *queuedFrame) error {
 	l.bytes += e.size
 	e.seq = l.nextSeq
 	l.nextSeq++
-	if e.direct != nil && e.direct.Spooled {
-		l.repeatedSeq = e.seq
-	}
-	if e.msg.QoS > 0 && (e.direct == nil || !e.direct.Clean) && l.isSpooling() {
-		l.spoolFrame(*e)
-	} else {
-		l.buffer.Push(*e)
-	}
+	l.buffer.Push(*e)
 	return nil
 }
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || e.msg.QoS > 0 && l.state != linkDown && l.bytes < minWindow
+	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.header != nil) && l.isConnected && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.
@@ -242,9 +195,7 @@ func (l *link) run() {
 		if err == nil {
 			lastError = ""
 			l.p.log.Debug("link to a node is up", slog.Any("node", s.conn.peer))
-			l.spoolLock <- struct{}{}
 			err = l.exchangeFrames(s)
-			<-l.spoolLock
 			lost = true
 			if time.Since(began) >= keepAlive {
 				pause = minBackoff
@@ -288,7 +239,7 @@ type linkConn struct {
 // connect dials the member and exchanges hello and welcome.
 func (l *link) connect() (*linkConn, error) {
 	l.mu.Lock()
-	address, confirmed := l.address, l.finishedSeq()
+	address, confirmed := l.address, l.ackedSeq
 	l.mu.Unlock()
 	c, err := l.p.dialNode(l.ctx, KindLink, address, l.node, false)
 	if err != nil {
@@ -333,14 +284,9 @@ func (l *link) markUp(last uint64) {
 	defer l.mu.Unlock()
 	l.nextSeq = max(l.nextSeq, last+1)
 	l.sentSeq = max(last, l.ackedSeq)
-	l.spoolNext = l.sentSeq + 1
-	l.spoolMax = max(l.spoolMax, last)
 	l.ackWaitSince = time.Now()
 	l.probeSeq, l.ackRequested = 0, false
 	for l.cursor = 0; l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last; l.cursor++ {
 	}
-	l.state = linkLive
-	if l.p.cfg.Spool != nil {
-		l.state = linkDraining
-	}
+	l.isConnected = true
 }

@@ -8,45 +8,38 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// markDown ends the use of a connection. Unacknowledged frames stay in the buffer, move to the
-// spool, or fail.
+// markDown ends the use of a connection. Unacknowledged frames fail, or stay in the buffer for the next connection.
 func (l *link) markDown() {
+	var early []failure
 	l.mu.Lock()
-	l.state, l.cursor = linkDown, 0
+	l.isConnected, l.cursor = false, 0
 	failed := l.filterBuffer(func(e *queuedFrame) (keep bool, err error) {
-		if err := l.errorOnLoss(e); err != nil {
-			return false, err
+		switch {
+		case e.needsConnection() && e.seq > l.writtenSeq:
+			return false, ErrLinkDown
+		case e.needsConnection():
+			return false, ErrUnknownOutcome
+		case e.msg.QoS > 0 && l.ctx.Err() == nil:
+			early = append(early, e.answerEarly())
 		}
-		if spools := l.p.cfg.Spool != nil && l.ctx.Err() == nil; e.msg.QoS == 0 || !spools {
-			return true, nil
-		}
-		if e.seq <= l.writtenSeq {
-			l.unconfirmed[e.seq] = *e
-		}
-		l.spoolFrame(*e)
-		return false, nil
+		return true, nil
 	})
 	l.mu.Unlock()
-	reportFailures(failed)
+	reportFailures(append(failed, early...))
 }
 
-// errorOnLoss returns the error for a frame that was not answered before its connection ended, or
-// nil if the frame is kept for the next connection. mu is held.
-func (l *link) errorOnLoss(e *queuedFrame) error {
-	if e.direct == nil {
-		return nil
-	}
-	volatile := e.direct.Clean || e.msg.QoS == 0
-	switch {
-	case e.seq > l.writtenSeq && (volatile || e.direct.RefuseIfOffline):
-		return ErrLinkDown
-	case volatile:
-		return ErrUnknownOutcome
-	}
-	return nil
+// needsConnection reports whether the frame fails with its connection, because its sender has another way for it.
+func (e *queuedFrame) needsConnection() bool { return e.direct != nil || e.header != nil }
+
+// answerEarly accepts a message for clean sessions that waits for the next connection. Its publisher would otherwise wait for as
+// long as the member is down.
+func (e *queuedFrame) answerEarly() failure {
+	f := failure{reply: e.reply}
+	e.reply = replyFunc(nil)
+	return f
 }
 
-// checkRestart fails the written frames of QoS 0 if the member has restarted since: it may have
+// checkRestart fails the written frames if the member has restarted since: it may have
 // delivered them, but has no record of that.
 func (l *link) checkRestart(incarnation uint32) {
 	l.mu.Lock()
@@ -54,7 +47,7 @@ func (l *link) checkRestart(incarnation uint32) {
 	if l.peerIncarnation != incarnation {
 		l.peerIncarnation = incarnation
 		failed = l.filterBuffer(func(e *queuedFrame) (bool, error) {
-			return e.seq > l.writtenSeq || e.msg.QoS > 0, ErrUnknownOutcome
+			return e.seq > l.writtenSeq, ErrUnknownOutcome
 		})
 	}
 	l.mu.Unlock()
@@ -102,13 +95,13 @@ func reportFailures(failed []failure) {
 	}
 }
 
-// failAll closes the link and fails all frames. The spool answers for frames inside Spool.Append.
+// failAll closes the link and fails all frames.
 func (l *link) failAll() {
 	l.cancel()
 	l.mu.Lock()
-	l.closed, l.state = true, linkDown
+	l.closed, l.isConnected = true, false
 	failed := l.filterBuffer(func(e *queuedFrame) (bool, error) {
-		if e.direct != nil && e.seq <= l.writtenSeq {
+		if e.needsConnection() && e.seq <= l.writtenSeq {
 			return false, fmt.Errorf("%w; %w", ErrClosed, ErrAbandoned)
 		}
 		return false, ErrClosed

@@ -3,38 +3,26 @@ package peer
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 )
 
 // errNoAck ends the connection to a member that is running but does not acknowledge frames.
 var errNoAck = errors.New("no acknowledgement within link_ack_timeout")
 
-// encodeBatch encodes the next frames, from the spool or from the buffer. Pings are also sent under
-// load: they carry finishedSeq, which lets the member forget refusals.
-func (l *link) encodeBatch(b []byte, mayWait, isPingDue bool) (_ []byte, more bool, err error) {
+// encodeBatch encodes the next frames. Pings are also sent under load: they carry ackedSeq, which lets the member forget refusals.
+func (l *link) encodeBatch(b []byte, _, isPingDue bool) (_ []byte, more bool, err error) {
 	l.mu.Lock()
-	for wait := !mayWait; !wait && l.state != linkLive && len(b) == 0 && err == nil; {
-		idle, from := l.spoolPending == 0, l.spoolNext
-		l.mu.Unlock()
-		b, wait, err = l.encodeSpooled(b, from, idle)
-		l.mu.Lock()
-	}
-	if l.state == linkLive {
-		b = l.encodeBuffered(b)
-		more = l.cursor < l.buffer.Len()
-	} else {
-		more = !mayWait || len(b) > 0
-	}
+	b = l.encodeBuffered(b)
+	more = l.cursor < l.buffer.Len()
 	if isPingDue {
-		b = appendNumbers(b, typePing, l.finishedSeq())
+		b = appendNumbers(b, typePing, l.ackedSeq)
 	}
 	l.mu.Unlock()
 	if len(b) > 0 {
 		l.p.counters.sent.Add(len(b))
 		l.p.counters.writeSizes.Observe(int64(len(b)))
 	}
-	return b, more, err
+	return b, more, nil
 }
 
 // encodeBuffered encodes frames from the buffer, up to about maxBatch. mu is held.
@@ -46,7 +34,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 	l.startAckProbe()
 	if !l.ackRequested && l.bytes > l.p.cfg.BufferSize/2 {
 		l.ackRequested = true
-		b = appendNumbers(b, typePing, l.finishedSeq()) // the member answers at once
+		b = appendNumbers(b, typePing, l.ackedSeq) // the member answers at once
 	}
 	return b
 }
@@ -97,12 +85,11 @@ func (l *link) readAnswers(s *linkConn) error {
 				reply.Answer(CodeAccepted, nil, l.readRound.Waker())
 				replies[i] = nil
 			}
-			l.truncateSpool()
 		case typeOutcome:
 			if err := decodeNumbers(b, &n, &v); err != nil {
 				return err
 			}
-			if reply := l.takeRefused(n, Code(v)); reply != nil {
+			if reply := l.takeRefused(n); reply != nil {
 				reply.Answer(Code(v), nil, l.readRound.Waker())
 			}
 		case typePing:
@@ -127,7 +114,6 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 		return replies, nil
 	}
 	l.ackedSeq, l.ackRequested = seq, false
-	maps.DeleteFunc(l.unconfirmed, func(n uint64, _ queuedFrame) bool { return n <= seq })
 	l.ackWaitSince = time.Now()
 	if l.probeSeq != 0 && seq >= l.probeSeq {
 		l.lastAckMicros.Store(l.ackWaitSince.Sub(l.probedAt).Microseconds())
@@ -151,10 +137,8 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 	return replies, nil
 }
 
-// takeRefused returns the reply of a refused frame, at most once. The frame stays in the buffer
-// until it is acknowledged. For a frame whose sender was already told that it was accepted, the
-// reply sends the frame again.
-func (l *link) takeRefused(n uint64, code Code) Reply {
+// takeRefused returns the reply of a refused frame, at most once. The frame stays in the buffer until it is acknowledged.
+func (l *link) takeRefused(n uint64) Reply {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.cursor {
@@ -163,18 +147,6 @@ func (l *link) takeRefused(n uint64, code Code) Reply {
 			e.reply = nil
 			return reply
 		}
-	}
-	if code == CodeAccepted || l.resending[n] { // the spool has answered for a relayed frame, or a new connection repeats a refusal
-		return nil
-	}
-	if e, ok := l.unconfirmed[n]; ok {
-		delete(l.unconfirmed, n)
-		l.resending[n] = true
-		return replyFunc(func(Code, error) { l.resendRefused(n, e) })
-	}
-	if n < l.firstSeq && l.p.cfg.Spool != nil {
-		l.resending[n] = true
-		return replyFunc(func(Code, error) { l.resendSpooled(n) })
 	}
 	l.p.counters.refused.Inc()
 	return nil

@@ -58,11 +58,8 @@ type Config struct {
 	MayLackMembers func() bool
 	// OnDuplicate is called when a member refuses this node with ErrDuplicate. The process has to end. It may be nil.
 	OnDuplicate func(error)
-	// Spool may be nil: frames for an unreachable node then stay in memory and are answered when
-	// that node has received them.
-	Spool   Spool
-	Logger  *slog.Logger
-	Metrics *metrics.Registry
+	Logger      *slog.Logger
+	Metrics     *metrics.Registry
 
 	// HandshakeTimeout limits TLS and proof together (5 s).
 	HandshakeTimeout time.Duration

@@ -59,7 +59,7 @@ type Port struct {
 // counters are the metrics of all links; VerneMQ's names where it has them.
 type counters struct {
 	received, sent, dropped, refused *metrics.Counter
-	spoolTimes, writeSizes           *metrics.Histogram
+	writeSizes                       *metrics.Histogram
 }
 
 // New returns a port that neither listens nor dials yet.
@@ -83,9 +83,6 @@ func New(c Config) (*Port, error) {
 			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the send buffer for another node was full."),
 			refused: c.Metrics.Counter("cluster_spool_refused", "Messages from the disk buffer (spool) that the destination node "+
 				"refused after it became reachable again."),
-			spoolTimes: c.Metrics.Histogram("cluster_spool_append_microseconds", "Time taken to write a message to the disk "+
-				"buffer (spool) for an unreachable node.",
-				metrics.Latencies()),
 			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Size of each write to another node, in bytes. "+
 				"Larger values mean that more messages are sent in one write.", metrics.Sizes()),
 		},

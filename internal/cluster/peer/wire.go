@@ -25,6 +25,7 @@ const (
 	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
 	typeRepeat    byte = 5 // as typePublish, with Publish.Repeated
 	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
+	typeEnvelope  byte = 7 // sequence, 0, header, message
 
 	typeWelcome byte = 16 // last sequence received
 	typeAck     byte = 17 // all frames up to this sequence are answered

@@ -24,7 +24,7 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 	groups := r.tables.sortedGroups.Copy().Iter() // a copy takes the same time for any number of them
 	r.tables.mu.RUnlock()
 	defer groups.Release()
-	hasGroup, more := groups.Seek(&group{mountpoint: mountpoint, key: groupKey{filter: filter}}), true
+	hasGroup, more := groups.Seek(&roster{mountpoint: mountpoint, key: groupKey{filter: filter}}), true
 	list := func(l *ListedRoute) { more = more && (len(l.Nodes) == 0 || fn(l)) }
 	listGroups := func(last *ListedRoute) { // up to the filter of last, or all
 		for ; more && hasGroup; hasGroup = groups.Next() {
@@ -65,7 +65,7 @@ func (l *ListedRoute) addNode(n message.NodeID) {
 }
 
 // listGroup returns the route of a shared group; without nodes if the group has no members any more.
-func listGroup(g *group) ListedRoute {
+func listGroup(g *roster) ListedRoute {
 	l := ListedRoute{Mountpoint: g.mountpoint, Filter: g.key.filter, Group: g.key.name}
 	for _, m := range g.listMembers() {
 		l.addNode(m.owner())

@@ -3,40 +3,23 @@ package router
 import (
 	"hash/maphash"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// matchKey says for which sessions a message is matched.
-type matchKey struct {
-	purpose matchPurpose
-	index   uint64 // for forOwnersAt
-}
-
-// matchPurpose selects the destinations of a match. All include the clean sessions of this node.
-type matchPurpose byte
+// matchKey says for which destinations a message is matched.
+type matchKey byte
 
 const (
-	// forAll: a message of a client goes to the sessions that this node owns, to other nodes, and to shared groups.
-	forAll matchPurpose = iota
-	// forAllAddressed is forAll with the recipients on each other node.
-	forAllAddressed
-	// forCleanSessions: a frame has no recipients.
-	forCleanSessions
-	// forRecipients: a frame has recipients, which are among the sessions of which this node is the owner or a source.
-	forRecipients
-	// forOwnersAt: a frame that is not addressed is for the sessions that this node owned at its index.
-	forOwnersAt
+	// forAll: a message of a client goes to all sessions, to other nodes, and to shared groups.
+	forAll matchKey = iota
+	// forThisNode: a message of another node goes to sessions of this one.
+	forThisNode
 )
-
-// isFrame reports whether the message comes from another node.
-func (k matchKey) isFrame() bool { return k.purpose >= forCleanSessions }
 
 // matchInput has all values on which the result of a match depends.
 type matchInput struct {
@@ -68,12 +51,9 @@ func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
 	s.separate = r.cfg.SeparateOverlapping
 	if t := r.tables.lookup(m.Mountpoint); t != nil {
 		r.collectSessions(s, t, m, key)
-		if !key.isFrame() {
+		if key == forAll {
 			r.collectRemote(s, t, m)
 		}
-	}
-	if key.purpose == forRecipients {
-		sortHits(s.hits)
 	}
 	for i := range s.nodes {
 		s.nodes[i].recipients = sortRecipients(s.nodes[i].recipients)
@@ -81,41 +61,23 @@ func (r *Router) match(s *scratch, m *message.Message, key matchKey) {
 	s.input = matchInput{m.Topic, m.Publisher, m.Mountpoint, key, edition}
 }
 
-// collectSessions collects the sessions of this node, and the other nodes that own matching durable sessions.
+// collectSessions collects the durable sessions, the other nodes that own some of them, and the clean sessions of this node.
 func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key matchKey) {
+	if t.durable.Len() > 0 {
+		t.durable.Match(m.Topic, func(id message.SessionID, sub subOptions) {
+			session := sub.session()
+			if s.isOwn(m, id, sub) || key != forAll && session.Owner != r.cfg.Self {
+				return
+			}
+			if s.addHit(id, sub); session.Owner != r.cfg.Self {
+				to := s.addNode(session.Owner)
+				to.recipients = append(to.recipients, peer.Recipient{ClientID: id.ClientID, Stamp: session.Stamp.Time})
+			}
+		})
+		s.durable, s.hits = s.hits, s.durable
+		clear(s.hitOf)
+	}
 	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) { s.addUnlessOwn(m, id, sub) })
-	if key.purpose == forCleanSessions || t.durable.Len() == 0 {
-		return
-	}
-	t.durable.Match(m.Topic, func(id message.SessionID, sub subOptions) {
-		switch session := sub.session(); {
-		case r.isDeliveredHere(session, key):
-			s.addUnlessOwn(m, id, sub)
-		case key.isFrame() || s.isOwn(m, id, sub):
-		case key.purpose == forAllAddressed:
-			to := s.addNode(session.Owner)
-			to.recipients = append(to.recipients, recipientOf(session))
-		default:
-			s.addNode(session.Owner)
-		}
-	})
-}
-
-// isDeliveredHere reports whether a match includes the queue of a durable session on this node.
-func (r *Router) isDeliveredHere(s *state.Session, key matchKey) bool {
-	switch key.purpose {
-	case forRecipients:
-		return s.Owner == r.cfg.Self || s.HasSource(r.cfg.Self)
-	case forOwnersAt:
-		return isOwnerAt(r.cfg.Self, s, key.index)
-	default:
-		return s.Owner == r.cfg.Self
-	}
-}
-
-// sortHits orders hits by client id, as the recipients of a frame are.
-func sortHits(hits []hit) {
-	slices.SortStableFunc(hits, func(a, b hit) int { return strings.Compare(a.id.ClientID, b.id.ClientID) })
 }
 
 // sortRecipients orders recipients by client id, and keeps one of each session.
@@ -126,11 +88,11 @@ func sortRecipients(list []peer.Recipient) []peer.Recipient {
 
 // collectRemote collects other nodes and shared groups.
 func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
-	t.remote.Match(m.Topic, func(node message.NodeID, _ struct{}) { s.addNode(node) })
+	t.remote.Match(m.Topic, func(node message.NodeID, _ struct{}) { s.addNode(node).hasClean = true })
 	if t.groups.Len() == 0 {
 		return
 	}
-	t.groups.Match(m.Topic, func(_ groupKey, g *group) {
+	t.groups.Match(m.Topic, func(_ groupKey, g *roster) {
 		if r.tables.outdatedRanks.Load() > 0 {
 			if g.updateRank(g.listMembers()...); g.isEmpty() {
 				return
@@ -148,14 +110,13 @@ type hit struct {
 	sub   subOptions
 	ids   []uint32
 	place queue.Place
-	// copyName distinguishes the separate QoS 2 copies for one session. It is empty for the first; see transfer.KeyOfStored.
-	copyName string
 }
 
 // remoteNode is another node that gets a frame. The frames share recipients, so each match allocates its own.
 type remoteNode struct {
 	id         message.NodeID
-	recipients []peer.Recipient
+	recipients []peer.Recipient // the durable sessions, for QoS 0
+	hasClean   bool
 }
 
 // recentMatches are the last results of matches, for one goroutine at a time. A link has the messages
@@ -193,7 +154,7 @@ func (m *recentMatches) find(topic string, edition uint64) *scratch {
 
 // limitMemory is called after each match, whose result is s.
 func (m *recentMatches) limitMemory(s *scratch) {
-	size := len(s.hits)
+	size := len(s.hits) + len(s.durable)
 	for i := range s.nodes {
 		size += len(s.nodes[i].recipients)
 	}
@@ -208,22 +169,22 @@ func (m *recentMatches) limitMemory(s *scratch) {
 
 // scratch is the reusable memory of one match.
 type scratch struct {
-	hits   []hit
-	hitOf  map[message.SessionID]int // index into hits, used from linearMerge hits on
-	nodes  []remoteNode
-	groups []*group
-	input  matchInput // for which hits, nodes and groups were collected
-	index  uint64     // of the tables at input.edition
+	hits    []hit // the clean sessions
+	durable []hit
+	hitOf   map[message.SessionID]int // index into hits, used from linearMerge hits on
+	nodes   []remoteNode
+	groups  []*roster
+	input   matchInput // for which hits, nodes and groups were collected
+	index   uint64     // of the tables at input.edition
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
 	separate bool
-	copies   map[message.SessionID]int // the separate QoS 2 hits of each session
 }
 
 // isOwned reports whether only the destination of m refers to m after the reader's turn, to which w belongs.
 func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
-	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && !m.Retain
+	return w.IsBatched() && len(s.hits)+len(s.nodes)+len(s.groups) == 1 && len(s.durable) == 0 && !m.Retain
 }
 
 // isResultOf reports whether s has the result for m in an edition of the tables.
@@ -263,7 +224,7 @@ func (s *scratch) addHit(id message.SessionID, sub subOptions) {
 		h = s.findHit(id)
 	}
 	if h == nil {
-		s.hits = append(s.hits, hit{id: id, sub: sub, copyName: s.nameCopy(id, sub)})
+		s.hits = append(s.hits, hit{id: id, sub: sub})
 		h = &s.hits[len(s.hits)-1]
 	}
 	h.sub.qos = max(h.sub.qos, sub.qos)
@@ -271,20 +232,6 @@ func (s *scratch) addHit(id message.SessionID, sub subOptions) {
 	if sub.identifier != 0 {
 		h.ids = append(h.ids, sub.identifier)
 	}
-}
-
-// nameCopy returns the copyName of a new hit.
-func (s *scratch) nameCopy(id message.SessionID, sub subOptions) string {
-	if !s.separate || sub.qos < 2 {
-		return ""
-	}
-	if s.copies == nil {
-		s.copies = map[message.SessionID]int{}
-	}
-	if s.copies[id]++; s.copies[id] == 1 {
-		return ""
-	}
-	return strconv.Itoa(s.copies[id])
 }
 
 // linearMerge is the number of hits below which a linear search for a session is faster than a map.
@@ -317,8 +264,9 @@ func (s *scratch) findHit(id message.SessionID) *hit {
 
 func (s *scratch) reset() {
 	clear(s.hits)
+	clear(s.durable)
+	s.durable = s.durable[:0]
 	clear(s.hitOf)
-	clear(s.copies)
 	clear(s.nodes)
 	clear(s.groups)
 	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]

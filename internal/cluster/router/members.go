@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/smallmap"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -17,14 +18,15 @@ type groupKey struct{ name, filter string }
 type presence struct {
 	node    atomic.Uint64 // message.NodeID of the session's owner
 	online  atomic.Bool
-	ended   atomic.Bool                   // the session has left all its groups, but some still list it
-	members smallmap.Map[*group, *member] // guarded by tables.sessionsMu
+	stamp   atomic.Uint64                  // of its registration
+	ended   atomic.Bool                    // the session has left all its groups, but some still list it
+	members smallmap.Map[*roster, *member] // guarded by tables.sessionsMu
 }
 
 // member is the membership of one session in one group.
 type member struct {
 	*presence
-	group   *group
+	group   *roster
 	session message.SessionID
 	hash    uint64 // of the client id, for ByTopic
 	durable bool
@@ -40,7 +42,7 @@ func (p *presence) owner() message.NodeID { return message.NodeID(p.node.Load())
 
 // listMembers lists the members of the session in all its groups. The caller holds tables.sessionsMu.
 func (p *presence) listMembers() (list []*member) {
-	p.members.Each(func(_ *group, m *member) { list = append(list, m) })
+	p.members.Each(func(_ *roster, m *member) { list = append(list, m) })
 	return list
 }
 
@@ -51,7 +53,7 @@ func (m *member) rankKey() rankKey {
 
 // deleteIfEmpty deletes a group without members, unless another has taken its place. The caller holds
 // sessionsMu.
-func (t *tables) deleteIfEmpty(g *group) {
+func (t *tables) deleteIfEmpty(g *roster) {
 	groups := t.getOrCreate(g.mountpoint).groups
 	if now, _ := groups.Get(g.key.filter, g.key); now == g && g.isEmpty() {
 		groups.Delete(g.key.filter, g.key)
@@ -68,7 +70,7 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 	groups := t.getOrCreate(sm.Session.Mountpoint).groups
 	g, ok := groups.Get(sm.Inner, key)
 	if !ok {
-		g = &group{mountpoint: sm.Session.Mountpoint, key: key}
+		g = &roster{mountpoint: sm.Session.Mountpoint, key: key}
 		groups.Set(sm.Inner, key, g)
 		t.sortedGroups.Set(g)
 	}
@@ -86,8 +88,9 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 		if session != nil {
 			p.node.Store(uint64(session.Owner))
 			p.online.Store(session.IsConnected())
+			p.stamp.Store(session.Stamp.Time)
 		}
-		m = &member{presence: p, group: g, session: sm.Session, hash: hashText(sm.Session.ClientID), durable: sm.Durable, sub: subOptionsOf(sm.Subscription, nil)}
+		m = &member{presence: p, group: g, session: sm.Session, hash: lending.Hash(sm.Session.ClientID), durable: sm.Durable, sub: subOptionsOf(sm.Subscription, nil)}
 		if m.sub.identifier != 0 {
 			m.ids = []uint32{m.sub.identifier}
 		}
@@ -113,23 +116,18 @@ func (r *Router) onGroupsLeft(id message.SessionID) {
 	})
 }
 
-// setOnline updates the owner and connection state of a session in all its groups. It returns the members
-// there if the session has come online, or is online on another node than before.
-func (r *Router) setOnline(id message.SessionID, owner message.NodeID, online bool) []*member {
-	cameOnline := false
-	members := r.changePresence(id, func(p *presence) {
-		moved := p.node.Swap(uint64(owner)) != uint64(owner)
-		was := p.online.Swap(online)
-		cameOnline = online && (!was || moved)
+// updatePresence updates the owner and connection state of a session in all its groups.
+func (r *Router) updatePresence(s *state.Session) {
+	r.changePresence(s.ID, func(p *presence) {
+		p.node.Store(uint64(s.Owner))
+		p.stamp.Store(s.Stamp.Time)
+		p.online.Store(s.IsConnected())
 	})
-	if !cameOnline {
-		return nil
-	}
-	return members
 }
 
-// changePresence changes the presence of a session, if it is in groups, and returns its members there.
-func (r *Router) changePresence(id message.SessionID, change func(*presence)) (members []*member) {
+// changePresence changes the presence of a session, if it is in groups.
+func (r *Router) changePresence(id message.SessionID, change func(*presence)) {
+	var members []*member
 	t := &r.tables
 	t.sessionsMu.Lock()
 	if p := t.presences[id]; p != nil {
@@ -140,7 +138,6 @@ func (r *Router) changePresence(id message.SessionID, change func(*presence)) (m
 	if len(members) > 0 {
 		r.updateRanks(members)
 	}
-	return members
 }
 
 // updateRanks updates the ranks of members after a change of their presence. Very many are updated in the
@@ -148,6 +145,7 @@ func (r *Router) changePresence(id message.SessionID, change func(*presence)) (m
 func (r *Router) updateRanks(members []*member) {
 	t := &r.tables
 	update := func() {
+		defer r.groups.Wake()
 		for part := range slices.Chunk(members, maxRankedAtOnce) {
 			t.sessionsMu.Lock()
 			for _, m := range part {
@@ -170,7 +168,7 @@ func (r *Router) updateRanks(members []*member) {
 }
 
 // findGroup returns nil if the group has no members.
-func (r *Router) findGroup(mountpoint string, key groupKey) *group {
+func (r *Router) findGroup(mountpoint string, key groupKey) *roster {
 	t := r.tables.lookup(mountpoint)
 	if t == nil {
 		return nil

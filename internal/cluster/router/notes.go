@@ -1,33 +1,40 @@
 package router
 
 import (
-	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// The notes about uncommitted retained messages share their frames with those about copies. Number
-// identifies the query.
+// note is a question or an answer about uncommitted retained messages. Number identifies the question.
+type note struct {
+	Kind   byte
+	Number uint32
+}
+
 const (
-	// noteAwaitRetained asks for noteRetainedCommitted as soon as every member has the retained
-	// messages that the receiver had matched.
-	noteAwaitRetained     copies.Kind = 7
-	noteRetainedCommitted copies.Kind = 8
+	// noteAwaitRetained asks for noteRetainedCommitted as soon as every member has the retained messages that the receiver had matched.
+	noteAwaitRetained     = 7
+	noteRetainedCommitted = 8
 )
+
+// appendNotes encodes notes. Each is followed by a message id and two strings, which are unused.
+func appendNotes(b []byte, list []note) []byte {
+	for _, n := range list {
+		b = fields.AppendStrings(message.ID{}.AppendBinary(fields.AppendNumbers(b, uint64(n.Kind), uint64(n.Number))), "", "")
+	}
+	return b
+}
 
 // notes has the unsent notes for each node. While one frame is being sent, further notes gather for the
 // next. A node without an entry is being sent none.
 type notes struct {
 	mu      sync.Mutex
-	waiting map[message.NodeID][]copies.Note
+	waiting map[message.NodeID][]note
 }
 
 // maxNotes limits the notes in one frame.
@@ -37,13 +44,13 @@ const maxNotes = 1024
 const notesRetry = 100 * time.Millisecond
 
 // sendNote queues a note for a node. It does not block.
-func (r *Router) sendNote(node message.NodeID, n copies.Note) {
+func (r *Router) sendNote(node message.NodeID, n note) {
 	r.notes.mu.Lock()
 	waiting, isSending := r.notes.waiting[node]
 	r.notes.waiting[node] = append(waiting, n)
 	r.notes.mu.Unlock()
 	if !isSending {
-		r.startTask(func() { r.sendWaitingNotes(node) }) // the caller may hold locks of the queue
+		r.startTask(func() { r.sendWaitingNotes(node) })
 	}
 }
 
@@ -57,7 +64,7 @@ func (r *Router) sendWaitingNotes(node message.NodeID) {
 	}
 	r.notes.mu.Unlock()
 	if len(batch) > 0 {
-		r.sendNoteFrame(node, &peer.Notes{Data: copies.AppendNotes(nil, batch)})
+		r.sendNoteFrame(node, &peer.Notes{Data: appendNotes(nil, batch)})
 	}
 }
 
@@ -74,28 +81,16 @@ func (r *Router) sendNoteFrame(node message.NodeID, f *peer.Notes) {
 }
 
 // receiveNotes handles a frame of notes from another node.
-func (r *Router) receiveNotes(from message.NodeID, b []byte) {
-	list, err := copies.DecodeNotes(b)
-	if err != nil {
-		r.cfg.Logger.Error("ignoring a message from another node", "node", from.String(), "error", err)
-		return
-	}
-	for _, n := range list {
-		if n.Kind == noteAwaitRetained || n.Kind == noteRetainedCommitted {
+func (r *Router) receiveNotes(from message.NodeID, b []byte) (err error) {
+	in := fields.Reader{Rest: b}
+	for len(in.Rest) > 0 {
+		n := note{byte(in.Number()), uint32(in.Number())}
+		if _, in.Rest, err = message.DecodeID(in.Rest); err != nil {
+			return err
+		}
+		if _, _ = in.Text(), in.Text(); n.Kind == noteAwaitRetained || n.Kind == noteRetainedCommitted {
 			r.onRetainedNote(from, n)
-		} else {
-			r.copies.OnNote(from, n)
 		}
 	}
-}
-
-// AwaitNotes waits until all reachable nodes have their notes, or ctx ends. A node that lacks them takes messages for lost
-// that their clients have received.
-func (r *Router) AwaitNotes(ctx context.Context) {
-	cadence.Await(ctx, notesRetry/10, func() bool {
-		r.notes.mu.Lock()
-		nodes := slices.Collect(maps.Keys(r.notes.waiting))
-		r.notes.mu.Unlock()
-		return !slices.ContainsFunc(nodes, r.cfg.Links.IsUp)
-	})
+	return in.Err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -16,21 +17,19 @@ import (
 
 // pending tracks the destinations of one message until all have answered.
 type pending struct {
-	waiting   atomic.Int32 // destinations without an answer
-	matched   int          // destinations with a matching subscription; changed only by the caller of newPending
-	forwarded bool         // another node gets a frame; changed only by the caller of newPending
-	elsewhere atomic.Bool  // a member of a shared group on another node is a destination
-	err       atomic.Pointer[error]
-	done      func(session.PublishResult)
+	waiting    atomic.Int32 // destinations without an answer
+	matched    int          // destinations with a matching subscription; changed only by the caller of newPending
+	isAccepted bool         // see session.PublishResult; changed only by the caller of newPending
+	err        atomic.Pointer[error]
+	done       func(session.PublishResult)
 	// reply replaces done for a frame of the node named from.
 	reply func(peer.Code)
 	from  string
-	// mustStore: the publisher may have its acknowledgement, so a failed delivery to a durable session is repeated.
-	mustStore bool
 	// router and onDeliveredFunc are set only in the Router's pool. onDeliveredFunc is the method
 	// value onDelivered, allocated once.
 	router          *Router
 	onDeliveredFunc func(error)
+	finishFunc      txn.Done
 }
 
 // newPending returns a pending with the caller as its first destination, so that it cannot complete
@@ -41,21 +40,12 @@ func (r *Router) newPending() *pending {
 	return p
 }
 
-// newJoin returns a pending that calls done when all its destinations have answered. The caller is the first.
-func newJoin(done func(error)) *pending {
-	p := &pending{done: func(res session.PublishResult) { done(res.Err) }}
-	p.init()
-	return p
-}
-
 func (p *pending) init() {
-	p.matched, p.forwarded, p.mustStore = 0, false, false
+	p.matched, p.isAccepted = 0, false
 	if p.waiting.Load() != 1 { // Store takes longer than Load
 		p.waiting.Store(1)
 	}
-	if p.elsewhere.Load() {
-		p.elsewhere.Store(false)
-	}
+
 }
 
 func (p *pending) addDestination() { p.waiting.Add(1) }
@@ -88,7 +78,7 @@ func (p *pending) complete(by wake.Waker) {
 		err = *first
 		p.err.Store(nil)
 	}
-	matched, isRemote := p.matched, p.forwarded || p.elsewhere.Load()
+	matched, isAccepted := p.matched, p.isAccepted
 	done, reply, from, r := p.done, p.reply, p.from, p.router
 	if r != nil { // nothing refers to p any more
 		p.done, p.reply, p.from = nil, nil, ""
@@ -98,7 +88,7 @@ func (p *pending) complete(by wake.Waker) {
 		r.answerFrame(from, reply, err)
 		return
 	}
-	done(session.PublishResult{Matched: matched, Remote: isRemote, Err: err, Waker: by})
+	done(session.PublishResult{Matched: matched, IsAccepted: isAccepted, Err: err, Waker: by})
 }
 
 // onDelivered handles the answer of a queue. Messages dropped because of a limit or an ended

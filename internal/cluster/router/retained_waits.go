@@ -9,7 +9,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/cluster/router/copies"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -90,7 +89,7 @@ func (r *Router) queryRetained(nodes []message.NodeID, number uint32) {
 	for _, n := range nodes {
 		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
 			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrUnknownOutcome) {
-				r.sendNote(n, copies.Note{Kind: noteAwaitRetained, Number: number}) // notes are repeated until they arrive
+				r.sendNote(n, note{Kind: noteAwaitRetained, Number: number}) // notes are repeated until they arrive
 				return
 			}
 			r.retainedWaits.onAnswer(number, n)
@@ -111,11 +110,11 @@ func (r *Router) answerRetainedQuery() peer.Code {
 }
 
 // onRetainedNote handles noteAwaitRetained and noteRetainedCommitted.
-func (r *Router) onRetainedNote(from message.NodeID, n copies.Note) {
+func (r *Router) onRetainedNote(from message.NodeID, n note) {
 	if n.Kind == noteAwaitRetained {
 		r.wg.Go(func() {
 			<-r.retainedWaits.ownValues.join(r.awaitOwnRetained)
-			r.sendNote(from, copies.Note{Kind: noteRetainedCommitted, Number: n.Number})
+			r.sendNote(from, note{Kind: noteRetainedCommitted, Number: n.Number})
 		})
 		return
 	}

@@ -1,7 +1,6 @@
 package router
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -32,14 +31,6 @@ func (o *subOptions) session() *state.Session {
 		return nil
 	}
 	return o.registration.Load()
-}
-
-// isOwnerAt reports whether a node was the owner of a session at index, and still is the owner or a
-// source. It decides who gets a frame that does not name its sessions.
-func isOwnerAt(node message.NodeID, s *state.Session, index uint64) bool {
-	return s.Owner == node && s.Since <= index || slices.ContainsFunc(s.Sources, func(src state.Source) bool {
-		return src.Node == node && src.Since <= index && index < src.Until
-	})
 }
 
 // addSubscriptions adds subscriptions of a durable session.

@@ -89,7 +89,7 @@ func (r *Router) Receivers(mountpoint, name string) []message.SessionID {
 			ids = append(ids, id)
 		}
 	})
-	t.groups.Match(name, func(_ groupKey, g *group) {
+	t.groups.Match(name, func(_ groupKey, g *roster) {
 		for _, m := range g.listMembers() {
 			if m.owner() == r.cfg.Self && !m.ended.Load() {
 				ids = append(ids, m.session)

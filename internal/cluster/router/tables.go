@@ -17,7 +17,7 @@ type table struct {
 	// the other, both may have it.
 	durable, clean *topic.Index[message.SessionID, subOptions]
 	remote         *topic.Index[message.NodeID, struct{}]
-	groups         *topic.Index[groupKey, *group]
+	groups         *topic.Index[groupKey, *roster]
 	retained       *topic.Store[*message.Packed]
 }
 
@@ -27,7 +27,7 @@ type tables struct {
 	self         message.NodeID
 	mu           sync.RWMutex // taken after sessionsMu
 	byMountpoint map[string]*table
-	sortedGroups *btree.BTreeG[*group] // those of all mountpoints, for lists; has its own lock
+	sortedGroups *btree.BTreeG[*roster] // those of all mountpoints, for lists; has its own lock
 
 	sessionsMu    sync.Mutex                      // guards the fields below
 	presences     map[message.SessionID]*presence // sessions that are members of shared groups
@@ -40,7 +40,7 @@ type tables struct {
 
 func (t *tables) init(self message.NodeID) {
 	t.self = self
-	t.byMountpoint, t.sortedGroups = map[string]*table{}, btree.NewBTreeG((*group).isBefore)
+	t.byMountpoint, t.sortedGroups = map[string]*table{}, btree.NewBTreeG((*roster).isBefore)
 	t.presences, t.registrations = map[message.SessionID]*presence{}, map[message.SessionID]*registration{}
 }
 
@@ -62,7 +62,7 @@ func (t *tables) getOrCreate(mountpoint string) *table {
 			durable:  topic.NewIndex[message.SessionID, subOptions](),
 			clean:    topic.NewIndex[message.SessionID, subOptions](),
 			remote:   topic.NewIndex[message.NodeID, struct{}](),
-			groups:   topic.NewIndex[groupKey, *group](),
+			groups:   topic.NewIndex[groupKey, *roster](),
 			retained: topic.NewStore[*message.Packed](),
 		}
 	}
@@ -120,18 +120,15 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 			r.tables.setRoute(e.Mountpoint, e.Filter, e.Node, e.Present)
 		case state.SharedChanged:
 			s, _ := r.cfg.Metadata.Session(e.Member.Session)
-			if m := r.tables.setMember(e.Member, s, e.Present); m != nil && m.online.Load() {
-				r.startTask(func() { r.redispatchToOnline(m) })
-			}
+			r.tables.setMember(e.Member, s, e.Present)
+			r.groups.Wake()
 		case state.GroupsLeft:
 			r.onGroupsLeft(e.Session)
 		case state.RetainedChanged:
 			r.retainedIndex.Store(index)
 			r.tables.setRetained(e.Mountpoint, e.Topic, e.Message)
-		case state.LevelChanged:
-			r.addresses.Store(e.Level >= state.LevelWills)
 		case state.MemberChanged: // package peer opens and closes the links
-			r.onMemberChanged(e.Old, e.New)
+			r.outboxes.Wake()
 		}
 	}
 }
@@ -142,9 +139,8 @@ func (r *Router) onSessionChanged(e state.SessionChanged) {
 		r.tables.deleteRegistration(e.Old.ID)
 		return
 	}
-	id := e.New.ID
-	if cameOnline := r.setOnline(id, e.New.Owner, e.New.IsConnected()); len(cameOnline) > 0 {
-		r.startTask(func() { r.redispatchToOnline(cameOnline...) })
+	if r.updatePresence(e.New); e.Old != nil && e.Old.Durable && e.Old.Owner != e.New.Owner {
+		r.outboxes.Wake()
 	}
 	r.tables.updateRegistration(e.New)
 }
@@ -172,11 +168,9 @@ func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, presen
 // the view. Clean sessions of this node keep their subscriptions, and their routes are announced
 // again.
 func (r *Router) Reset(index uint64, v *state.View) {
-	r.addresses.Store(v.Level() >= state.LevelWills)
 	r.rebuildTables(index, v)
-	r.onMembersReset(v.Members())
-	// Members on other nodes may have come online without an event.
-	r.cfg.Queues.RedispatchSessions(r.tables.listOfflineMembers(r.cfg.Self), func() {})
+	r.outboxes.Wake()
+	r.groups.Wake()
 }
 
 // view is the metadata from which the tables are rebuilt. Implemented by state.View.
@@ -234,8 +228,4 @@ func (t *tables) replace(fresh *tables) {
 }
 
 // Quorum implements meta.Observer: ok reports whether metadata can be written.
-func (r *Router) Quorum(ok bool) {
-	if r.quorum.Store(ok); !ok {
-		r.startTask(r.copies.ParkWaiting)
-	}
-}
+func (r *Router) Quorum(ok bool) { r.quorum.Store(ok) }

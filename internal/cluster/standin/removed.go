@@ -1,15 +1,12 @@
 package standin
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/cluster/spool"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -60,72 +57,21 @@ func (s *Service) isNeeded(r state.Replica) bool {
 	return false
 }
 
-// emptyReplica delivers the spools and the redispatch queues in the replica of a node.
+// emptyReplica delivers the outboxes and takes the jobs in the replica of a node.
 func (s *Service) emptyReplica(node message.NodeID) error {
 	in, _, err := s.find(s.ctx, node)
 	if err != nil {
 		return err
 	}
 	defer in.release()
-	in.redispatching.Do(in.queues.StartRedispatch)
-	spools := spool.NewReader(in.store, node, s.cfg.Meta)
-	targets, err := spools.Nodes()
-	for _, target := range targets {
-		err = errors.Join(err, in.rerouteSpool(spools, target))
+	if err := in.lendJobs(); err != nil {
+		return err
 	}
-	if err == nil && !cadence.Await(in.ctx, removedInterval/10, func() bool { return in.queues.CountRedispatching() == 0 }) {
+	if err := s.cfg.Groups.EmptyReplica(in.ctx, node); err != nil {
+		return err
+	}
+	if !cadence.Await(in.ctx, removedInterval/10, func() bool { return in.outboxes.FindWaiting() == 0 }) {
 		return in.ctx.Err()
 	}
-	return err
-}
-
-// rerouteSpool delivers the frames that the node had spooled for target, and deletes them page by page.
-func (in *standIn) rerouteSpool(spools *spool.Reader, target message.NodeID) error {
-	for {
-		page, err := spools.Read(target, 0, pageFrames)
-		if err != nil || len(page) == 0 {
-			return err
-		}
-		var frames []peer.Frame
-		for _, s := range page {
-			f, err := peer.DecodeSpooled(s)
-			if err != nil {
-				in.s.cfg.Logger.Error("a message that a removed node had stored for another node cannot be read and is lost", "error", err)
-				continue
-			}
-			frames = append(frames, f)
-		}
-		for frames = in.reroute(target, frames); len(frames) > 0; frames = in.reroute(target, frames) {
-			if !cadence.Sleep(in.ctx, removedInterval) {
-				break
-			}
-		}
-		if in.ctx.Err() != nil {
-			return in.ctx.Err()
-		}
-		spools.Delete(target, page[len(page)-1].Seq)
-		if err := in.store.CommitAndWait(context.Background(), in.store.NewBatch()); err != nil {
-			return err
-		}
-	}
-}
-
-// reroute delivers frames to the present owners of their sessions, and returns what could not be delivered, in order.
-func (in *standIn) reroute(target message.NodeID, frames []peer.Frame) (rest []peer.Frame) {
-	outcomes := make([]chan peer.Frame, len(frames))
-	for i, f := range frames {
-		outcomes[i] = make(chan peer.Frame, 1)
-		in.s.cfg.Router.Reroute(target, f, false, func(rest peer.Frame) { outcomes[i] <- rest })
-	}
-	for _, outcome := range outcomes {
-		select {
-		case f := <-outcome:
-			if f != nil {
-				rest = append(rest, f)
-			}
-		case <-in.ctx.Done():
-			return nil
-		}
-	}
-	return rest
+	return s.cfg.Txns.Flush(in.ctx)
 }

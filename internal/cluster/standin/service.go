@@ -1,8 +1,7 @@
 // Package standin serves the queues of a node that is down, from the replica of its message store.
 //
-// The holder of the replica opens a checkpoint of it as a message store of its own, the stand-in. It adds the messages that
-// the other members have spooled for the node, and hands a queue over to the session's new owner as the node itself would.
-// The replica and the spools stay unchanged, so the stand-in can be discarded at any moment. The replica's DESIGN.md has the rules.
+// The holder of the replica opens a checkpoint of it as a message store of its own, the stand-in. New owners read their queues
+// from it, its outboxes are sent, and its jobs are lent. The replica stays unchanged, so the stand-in can be discarded at any moment.
 package standin
 
 import (
@@ -10,12 +9,12 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -26,32 +25,26 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-// Router delivers spooled and undelivered messages. Implemented by router.Router.
-type Router interface {
-	AwaitSent(ctx context.Context, index uint64) error
-	ListSpooled(v *state.View, node message.NodeID, frame peer.Frame) map[message.SessionID]queue.Delivery
-	Reroute(gone message.NodeID, f peer.Frame, isForeign bool, done func(rest peer.Frame))
-	Redispatch(ended message.SessionID, d queue.Delivery, stored bool, done func(error))
-}
 
 // Config holds the dependencies of a Service.
 type Config struct {
-	Self   message.NodeID
-	FS     vfs.FS
-	Meta   *meta.Store
-	Port   *peer.Port
-	Holder *replica.Holder
-	Router Router
-	// Store and Spool are this node's own.
-	Store  *msgstore.Store
-	Spool  peer.Spool
-	Dedup  queue.DedupLimits
+	Self    message.NodeID
+	FS      vfs.FS
+	Meta    *meta.Store
+	Port    *peer.Port
+	Holder  *replica.Holder
+	Network outbox.Network
+	// Txns and Groups are this node's own.
+	Txns   *txn.Manager
+	Groups *group.Manager
 	Losses *loss.Ledger
 	Logger *slog.Logger
 }
@@ -64,6 +57,7 @@ type Service struct {
 	// opening is held while a stand-in is looked up or opened. It guards standIns.
 	opening  *semaphore.Weighted
 	standIns map[message.NodeID]*standIn
+	open     sync.Map       // its keys are the stand-ins that are not closed
 	running  sync.WaitGroup // the stand-ins until they are closed
 }
 
@@ -86,27 +80,15 @@ func (s *Service) Run(ctx context.Context) {
 	s.opening.Release(1)
 }
 
-// PullCopy implements handover.StandIns.
-func (s *Service) PullCopy(ctx context.Context, holder message.NodeID, req *clusterpb.PullCopyRequest) (*clusterpb.PullCopyResponse, error) {
-	if holder == s.cfg.Self {
-		return s.handOver(ctx, s.cfg.Self, req)
-	}
-	conn, err := s.cfg.Port.Conn(ctx, holder)
-	if err != nil {
-		return nil, err
-	}
-	return clusterpb.NewStandInServiceClient(conn).PullCopy(ctx, req)
-}
-
 const (
 	// silenceTimeout is how long after one node another one may notice that a third is down.
 	silenceTimeout = 1500 * time.Millisecond
 	silencePoll    = 50 * time.Millisecond
 )
 
-// handOver answers the owner of a session for a source that is down.
-func (s *Service) handOver(ctx context.Context, owner message.NodeID, req *clusterpb.PullCopyRequest) (*clusterpb.PullCopyResponse, error) {
-	node, epoch := message.NodeID(req.GetSource()), req.GetPull().GetEpoch()
+// ReadQueue implements handover.StandIns.
+func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	node, epoch := message.NodeID(req.GetReplicaOf()), req.GetClaim().GetEpoch()
 	// The record is read after the registration. If it does not say Behind then, the source was waiting for its replica
 	// for as long as it had the client.
 	if err := handover.AwaitRegistration(ctx, s.cfg.Meta, epoch); err != nil {
@@ -122,14 +104,14 @@ func (s *Service) handOver(ctx context.Context, owner message.NodeID, req *clust
 		return nil, err
 	}
 	defer in.release()
-	if id := req.GetStandIn(); id != 0 && id != in.id {
-		return nil, status.Error(codes.Aborted, "the second copy was opened again during the transfer")
+	if record.MayGoAlone && slices.ContainsFunc(s.cfg.Meta.Subscriptions(handover.SessionOf(req.GetClaim())), isShared) {
+		_ = in.lendJobs() // a worker has lost the node too; the takeover tries again after an error
 	}
-	resp, err := in.handOver(ctx, owner, req.GetPull())
+	resp, err := in.readQueue(ctx, owner, req)
 	if err != nil {
 		return nil, err
 	}
-	resp.Store, resp.Log = record.Store, record.Log
+	resp.Store, resp.Log, resp.Position = record.Store, record.Log, uint64(in.frozen.Position)
 	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.IsSealed(node))
 	return resp, nil
 }
@@ -149,8 +131,12 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 	case !ok || record.Holder != s.cfg.Self || isMember && record.Behind:
 		return nil, record, errNoReplica
 	}
-	if in := s.standIns[node]; in != nil && (in.frozen.Log == record.Log || !isMember) && in.acquire() {
-		return in, record, nil
+	if in := s.standIns[node]; in != nil {
+		if in.isRemoved != isMember && (in.frozen.Log == record.Log || !isMember) && in.acquire() {
+			return in, record, nil
+		}
+		in.end()
+		<-in.closed
 	}
 	frozen, err := s.cfg.Holder.Freeze(node, isUsable(record, isMember))
 	if errors.Is(err, replica.ErrNoReplica) && !isMember {
@@ -161,7 +147,7 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 	} else if err != nil {
 		return nil, record, err
 	}
-	in, err := openStandIn(s, node, frozen)
+	in, err := openStandIn(s, node, frozen, !isMember)
 	if err == nil {
 		s.standIns[node] = in
 	}
@@ -185,36 +171,39 @@ func (s *Service) Fence(node message.NodeID) bool {
 // errNoReplica has the code by which the owner of a session knows that asking again is of no use.
 var errNoReplica = status.Error(codes.NotFound, "there is no current second copy of its messages")
 
-// RegisterGRPC adds the calls of other nodes to the server of the cluster port.
-func (s *Service) RegisterGRPC(r grpc.ServiceRegistrar) {
-	clusterpb.RegisterStandInServiceServer(r, server{s: s})
-}
+func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 
-type server struct {
-	clusterpb.UnsafeStandInServiceServer
-	s *Service
-}
-
-// findCaller returns the calling node if it is a member.
-func (s server) findCaller(ctx context.Context) (message.NodeID, error) {
-	remote, _ := peer.CallerFrom(ctx)
-	if _, ok := s.s.cfg.Meta.Member(remote.Node); !ok {
-		return 0, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
+// TakeOver sends the outboxes and lends the jobs of a member that is down, if this node has a usable replica of it.
+func (s *Service) TakeOver(node message.NodeID) {
+	in, _, err := s.find(s.ctx, node)
+	if err == nil {
+		defer in.release()
+		err = in.lendJobs()
 	}
-	return remote.Node, nil
+	if err != nil && !errors.Is(err, errNoReplica) && s.ctx.Err() == nil {
+		s.cfg.Logger.Warn("could not deliver the messages in the second copy of a node that is down; retrying", "node", node.String(), "error", err)
+	}
 }
 
-func (s server) PullCopy(ctx context.Context, req *clusterpb.PullCopyRequest) (*clusterpb.PullCopyResponse, error) {
-	owner, err := s.findCaller(ctx)
-	if err != nil {
-		return nil, err
+func (s *Service) eachOpen(fn func(*standIn)) {
+	for key := range s.open.Range {
+		if in, ok := key.(*standIn); ok && in.acquire() {
+			fn(in)
+			in.release()
+		}
 	}
-	return s.s.handOver(ctx, owner, req)
 }
 
-func (s server) ReadSpool(ctx context.Context, req *clusterpb.ReadSpoolRequest) (*clusterpb.ReadSpoolResponse, error) {
-	if _, err := s.findCaller(ctx); err != nil {
-		return nil, err
-	}
-	return s.s.readOwnSpool(ctx, req)
+// FlushOutbox implements handover.StandIns.
+func (s *Service) FlushOutbox(ctx context.Context, id message.SessionID) {
+	s.eachOpen(func(in *standIn) {
+		ctx, cancel := in.whileOpen(ctx)
+		defer cancel()
+		_ = in.outboxes.Flush(ctx, id) // only the order depends on it
+	})
+}
+
+// Settle is group.Config.OnForeignSettled.
+func (s *Service) Settle(node message.NodeID, id ticket.ID) {
+	go s.eachOpen(func(in *standIn) { in.txns.Do(func(tx *txn.Tx) { in.outboxes.Settle(tx, node, id) }) })
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -14,7 +14,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -26,21 +29,20 @@ const (
 	openFiles  = 128
 )
 
-// unlimited are the options of the queues. The spools have their own limit, and the new owner applies those of the session.
-var unlimited = queue.Options{MaxOnline: -1, MaxOffline: -1}
-
 // standIn is the message store of a node that is down, opened from a checkpoint of its replica.
 type standIn struct {
-	s      *Service
-	node   message.NodeID
-	id     uint64 // distinguishes it from other stand-ins, whose sequence numbers differ
-	frozen replica.Frozen
-	store  *msgstore.Store
-	queues *queue.Manager
-	sender *handover.Sender
-	spools spoolReaders
-	// redispatching starts the redispatch queues, after the node was removed.
-	redispatching sync.Once
+	s        *Service
+	node     message.NodeID
+	frozen   replica.Frozen
+	store    *msgstore.Store
+	queues   *queue.Manager
+	sender   *handover.Sender
+	txns     *txn.Manager
+	outboxes *outbox.Manager
+	// isRemoved: the node will not return, so the stand-in counts its losses.
+	isRemoved bool
+	isLending atomic.Bool
+	closed    chan struct{}
 
 	// ctx ends when the node has returned, when the store has failed, or when this node stops.
 	ctx   context.Context
@@ -50,8 +52,8 @@ type standIn struct {
 }
 
 // openStandIn returns a stand-in that the caller has to release.
-func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen) (_ *standIn, err error) {
-	in := &standIn{s: s, node: node, id: rand.Uint64() | 1, frozen: frozen}
+func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemoved bool) (_ *standIn, err error) {
+	in := &standIn{s: s, node: node, frozen: frozen, isRemoved: isRemoved, closed: make(chan struct{})}
 	in.ctx, in.end = context.WithCancel(s.ctx)
 	name := node.String()
 	if m, ok := s.cfg.Meta.Member(node); ok {
@@ -67,9 +69,12 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen) (_ *sta
 		in.recordLoss(name)
 	}
 	in.sender = handover.NewSender(handover.Config{
-		Self: node, Queues: in.queues, Store: in.store.Lineage().Store,
+		Self: node, Queues: in.queues, Txns: in.txns, Outboxes: in.outboxes, Ending: new(handover.EndingSessions),
+
 		Metadata: s.cfg.Meta, NameOf: message.NodeID.String,
 	})
+	s.open.Store(in, nil)
+	in.users.Go(func() { in.outboxes.Run(in.ctx) })
 	in.users.Add(1)
 	s.running.Go(func() {
 		select {
@@ -92,14 +97,36 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	in.queues, err = queue.New(queue.Config{
-		Store: in.store, Dedup: cfg.Dedup, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log,
-		Redispatch: func(ended message.SessionID, d queue.Delivery, stored bool, done func(error)) {
-			d.Previous = nil // it would add to a batch of this node's own store
-			cfg.Router.Redispatch(ended, d, stored, done)
-		},
-	})
+	in.txns = txn.New(in.store)
+	in.queues, err = queue.New(queue.Config{Store: in.store, Txns: in.txns, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log})
+	if err != nil {
+		return err
+	}
+	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, OnJobUndelivered: in.takeBack, Metrics: metrics.New(), Logger: log}
+	if in.isRemoved {
+		boxes.Losses = cfg.Losses
+	}
+	in.outboxes, err = outbox.New(boxes)
+	cfg.Txns.Observe(in.txns.Observe(0))
 	return err
+}
+
+// takeBack handles a job whose member has ended. A QoS 2 job is left to the node, unless that was removed.
+func (in *standIn) takeBack(_ *txn.Tx, job *msgstore.Stored, _ bool) {
+	if cfg := &in.s.cfg; in.isRemoved || !group.IsBound(job) {
+		cfg.Txns.Do(func(tx *txn.Tx) { cfg.Groups.TakeBack(tx, job, true) })
+	}
+}
+
+// lendJobs adds the jobs of the node to the partitions of this one, once.
+func (in *standIn) lendJobs() error {
+	if in.isLending.Load() {
+		return nil
+	}
+	port := in.s.cfg.Port
+	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, func() bool {
+		return (in.isRemoved || !port.IsUp(in.node) && !port.IsHeard(in.node)) && !in.isLending.Swap(true)
+	})
 }
 
 func (in *standIn) onFailure(err error) {
@@ -143,6 +170,9 @@ func (in *standIn) close() {
 	in.end()
 	in.mu.Unlock()
 	in.users.Wait()
+	defer close(in.closed)
+	in.s.open.Delete(in)
+	in.s.cfg.Groups.DropReplica(in.node)
 	if in.queues != nil {
 		in.queues.Close()
 	}
@@ -155,18 +185,26 @@ func (in *standIn) close() {
 	}
 }
 
-// handOver returns the next part of a queue, with the description of all that has been handed over if that part is empty.
-func (in *standIn) handOver(ctx context.Context, owner message.NodeID, req *clusterpb.PullRequest) (*clusterpb.PullCopyResponse, error) {
+// whileOpen returns a context that also ends with the stand-in.
+func (in *standIn) whileOpen(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(in.ctx, cancel)()
-	if s, ok := in.s.cfg.Meta.Session(handover.SessionOf(req)); ok && req.GetConfirmed() == 0 {
-		in.readSpools(ctx, handover.OwnedUntil(s, in.node))
+	stop := context.AfterFunc(in.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
 	}
-	spools := in.spools.listRead() // before the queue is read, so that the queue has all their frames
-	part, err := in.sender.HandOverCopy(ctx, owner, req)
+}
+
+func (in *standIn) readQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	ctx, cancel := in.whileOpen(ctx)
+	defer cancel()
+	isTheirs, err := in.sender.CheckClaim(ctx, owner, req.GetClaim())
+	if err != nil {
+		return nil, err
+	}
+	resp, err := in.sender.ReadQueue(ctx, req, isTheirs)
 	if in.hasEnded() || in.store.Err() != nil {
 		return nil, status.Error(codes.Aborted, "the node has returned, or the second copy of its messages has failed")
 	}
-	return &clusterpb.PullCopyResponse{Part: part, StandIn: in.id, Position: uint64(in.frozen.Position), Spools: spools}, err
+	return resp, err
 }

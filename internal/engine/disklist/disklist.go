@@ -1,13 +1,14 @@
 // Package disklist keeps a list of messages whose front is in memory and whose rest is only on disk. Outboxes and the partitions
-// of shared groups consist of such lists. A list may be used only inside a journal transaction.
+// of shared groups consist of such lists. A list may be used only inside a transaction.
 package disklist
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
-	"github.com/mqadmin/mqadmin/internal/engine/journal"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -30,7 +31,7 @@ const (
 type Item struct {
 	msgstore.Stored
 	// Done is the publisher's callback while it waits until the message is safe.
-	Done journal.Done
+	Done txn.Done
 	// IsStored says that the item is on disk, or in a batch.
 	IsStored bool
 
@@ -42,7 +43,7 @@ type Item struct {
 func (it *Item) IsReady() bool { return !it.isUnsynced }
 
 // TakeDone returns Done, which the caller now has to call.
-func (it *Item) TakeDone() (done journal.Done) {
+func (it *Item) TakeDone() (done txn.Done) {
 	done, it.Done = it.Done, nil
 	return done
 }
@@ -52,7 +53,7 @@ type List struct {
 	Name message.SessionID
 
 	store     Store
-	onDurable func(*journal.Tx)
+	onDurable func(*txn.Tx)
 
 	front         fifo.Queue[*Item]
 	frontBytes    int
@@ -62,14 +63,15 @@ type List struct {
 	last          uint64 // the highest sequence number
 	count, stored int
 	bytes         int64
+	isOnDisk      bool // the store has a header for the list
 }
 
 // New returns the list that on describes. onDurable is called when further items have become ready or readable.
-func New(store Store, name message.SessionID, on msgstore.QueueInfo, onDurable func(*journal.Tx)) *List {
+func New(store Store, name message.SessionID, on msgstore.QueueInfo, onDurable func(*txn.Tx)) *List {
 	last := max(on.Next, 1) - 1
 	return &List{
 		Name: name, store: store, onDurable: onDurable,
-		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last,
+		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last, isOnDisk: on.Next > 0,
 	}
 }
 
@@ -94,7 +96,7 @@ func (l *List) Front() []*Item { return l.front.All() }
 func (l *List) isFull() bool { return l.front.Len() >= maxLoaded || l.frontBytes >= maxLoadedBytes }
 
 // Append adds an item, and stores it if IsStored is set. If the front has no room, it calls Spill instead.
-func (l *List) Append(tx *journal.Tx, it *Item) {
+func (l *List) Append(tx *txn.Tx, it *Item) {
 	if l.unread > 0 || l.isFull() {
 		l.Spill(tx, it)
 		return
@@ -108,7 +110,7 @@ func (l *List) Append(tx *journal.Tx, it *Item) {
 }
 
 // Spill adds an item to the disk only, and answers its publisher.
-func (l *List) Spill(tx *journal.Tx, it *Item) {
+func (l *List) Spill(tx *txn.Tx, it *Item) {
 	if l.countNew(it); l.unread == 0 {
 		l.position = it.Seq - 1
 	}
@@ -129,18 +131,19 @@ func (l *List) push(it *Item) {
 	l.frontBytes += it.size
 }
 
-func (l *List) write(tx *journal.Tx, it *Item) {
+func (l *List) write(tx *txn.Tx, it *Item) {
 	it.IsStored, it.isUnsynced = true, true
 	l.stored++
+	l.isOnDisk = true
 	tx.Batch().Enqueue(l.Name, it.Seq, it.Message, it.Entry)
-	tx.OnDurable(func(tx *journal.Tx) {
+	tx.OnDurable(func(tx *txn.Tx) {
 		it.isUnsynced, l.durable = false, max(l.durable, it.Seq)
 		l.onDurable(tx)
 	})
 }
 
 // Secure stores an item that is only in memory, and answers its publisher.
-func (l *List) Secure(tx *journal.Tx, it *Item) {
+func (l *List) Secure(tx *txn.Tx, it *Item) {
 	if !it.IsStored {
 		l.write(tx, it)
 	}
@@ -151,7 +154,7 @@ func (l *List) Secure(tx *journal.Tx, it *Item) {
 }
 
 // SecureAll calls Secure for the whole front.
-func (l *List) SecureAll(tx *journal.Tx) {
+func (l *List) SecureAll(tx *txn.Tx) {
 	for _, it := range l.Front() {
 		l.Secure(tx, it)
 	}
@@ -185,9 +188,10 @@ func (l *List) Take(it *Item) {
 	l.frontBytes -= it.size
 }
 
-// PutBack returns taken items to the beginning of the front.
+// PutBack returns taken items to their places in the front.
 func (l *List) PutBack(items []*Item) {
 	all := slices.Concat(items, l.Front())
+	slices.SortFunc(all, func(a, b *Item) int { return cmp.Compare(a.Seq, b.Seq) })
 	l.front.Clear()
 	l.frontBytes = 0
 	for _, it := range all {
@@ -196,7 +200,7 @@ func (l *List) PutBack(items []*Item) {
 }
 
 // Delete deletes a taken item.
-func (l *List) Delete(tx *journal.Tx, it *Item) {
+func (l *List) Delete(tx *txn.Tx, it *Item) {
 	if l.Uncount(it); it.IsStored {
 		tx.LazyBatch().Dequeue(l.Name, it.Seq)
 	}
@@ -211,4 +215,23 @@ func (l *List) Uncount(it *Item) {
 		l.bytes = 0
 	}
 	l.bytes = max(l.bytes-int64(it.size), 0)
+}
+
+// Drop deletes an empty list from the store.
+func (l *List) Drop(tx *txn.Tx) {
+	if l.isOnDisk {
+		tx.LazyBatch().DeleteSession(l.Name)
+	}
+}
+
+// PeekUnread returns the first item behind the front, or nil if there is none or it is not durable yet.
+func (l *List) PeekUnread() (*msgstore.Stored, error) {
+	if l.position >= l.durable {
+		return nil, nil //nolint:nilnil // none is no error
+	}
+	page, err := l.store.ReadQueue(l.Name, l.position+1, 1)
+	if len(page) == 0 {
+		return nil, err
+	}
+	return &page[0], nil
 }

@@ -3,23 +3,27 @@ package queue
 // Puback completes a QoS 1 message. It returns ErrUnknownPacketID if no message with the
 // identifier is in flight, and ErrWrongAck if that message has another QoS.
 func (a *Attachment) Puback(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, true)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobCompleted)
 }
 
 // Pubcomp completes a QoS 2 message.
 func (a *Attachment) Pubcomp(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, true)
+	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, JobCompleted)
 }
 
 // Pubrec answers a QoS 2 message with PUBREL; in a durable session PUBREL waits until PUBREC
 // is on disk. With failed (reason 0x80 or above) it completes the message [MQTT-4.3.3-4].
 func (a *Attachment) Pubrec(pid uint16, failed bool) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, failed)
+	outcome := jobOpen
+	if failed {
+		outcome = JobRejected
+	}
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, outcome)
 }
 
 // acknowledge finds the message with identifier pid, checks it with fits, and completes it
 // or records its PUBREC. It does not wait for the disk: the next Pull commits the change.
-func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bool) (err error) {
+func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Outcome) (err error) {
 	q := a.q
 	q.lock()
 	switch e := q.inflight.byID.find(pid); {
@@ -29,9 +33,12 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bo
 		err = ErrUnknownPacketID
 	case !fits(e):
 		err = ErrWrongAck
-	case complete:
+	case outcome != jobOpen:
+		q.inflight.recordProgress(e)
+		q.finishJob(e, outcome)
 		q.completeEntry(e)
 	default:
+		q.inflight.recordProgress(e)
 		q.recordPubrec(e)
 	}
 	q.mu.Unlock()
@@ -45,7 +52,6 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, complete bo
 // q.mu is held.
 func (q *Queue) completeEntry(e *entry) {
 	q.inflight.removeEntry(e)
-	e.deleteCopy()
 	if e.owned {
 		e.msg.Release()
 	}
@@ -67,15 +73,14 @@ func (q *Queue) recordPubrec(e *entry) {
 	e.state = entryReceived
 	q.inflight.setOrder(e)
 	q.inflight.queuePacket(e)
-	e.deleteCopy()
 	if e.seq != 0 {
 		e.ready = false
-		q.pending.entries = append(q.pending.entries, e)
+		q.updateStored(e)
 	}
 }
 
 // Discard completes a message that cannot be sent: it is larger than what the
 // client accepts [MQTT-3.1.2-25].
 func (a *Attachment) Discard(pid uint16) {
-	_ = a.acknowledge(pid, func(*entry) bool { return true }, true) // an error means that the message is not in flight any more
+	_ = a.acknowledge(pid, func(*entry) bool { return true }, JobDropped) // an error means that the message is not in flight any more
 }

@@ -41,28 +41,30 @@ func (a *Attachment) Epoch() message.Epoch {
 // client id has a suffix.
 func (q *Queue) ID() message.SessionID { return q.id }
 
-// Attach gives the queue to a connection. The previous one, which its node has normally ended before, is closed with 0x8E. It ends an
-// import. Messages in flight are sent again first, in order.
+// Attach gives the queue to a connection. The previous one, which its node has normally ended before, is closed with 0x8E.
+// Messages in flight are sent again first, in order.
 func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	a := &Attachment{q: q, consumer: c}
 	q.lock()
-	if q.closed {
+	if q.closed || q.isBeingDrained() {
 		q.mu.Unlock()
 		return nil, ErrClosed
 	}
 	old := q.detachConsumer()
 	a.epoch = q.epoch
 	q.att = a
-	q.groups.stop()
-	q.transfer.Attach()
+
 	imported := !q.absence.since.IsZero() // imported with the history of a former owner
 	q.absence.since, q.absence.reason = time.Time{}, ""
 	err := q.loadHead()
 	if err != nil {
 		q.att = nil
+	} else {
+		q.ledger.recordConnection(q.move.stamp)
 	}
 	q.inflight.resendAll()
 	q.unblockMessages()
+	q.holdDoubtful()
 	q.applyMaxOnline()
 	q.mu.Unlock()
 	old.close(packet.SessionTakenOver)
@@ -73,6 +75,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	if imported {
 		q.saveRecord()
 	}
+	q.reportCapacity()
 	c.Wake()
 	return a, nil
 }
@@ -92,6 +95,7 @@ func (q *Queue) trim() {
 	q.backlog.memory.Trim()
 	q.inbound.byID.trim()
 	q.inflight.trim()
+	q.writes.list.Trim()
 	q.spare.release()
 }
 
@@ -116,6 +120,14 @@ func (q *Queue) setOptions(o Options) {
 	q.inflight.setLimits(o, q.stored)
 	if order := orderOf(o); order != q.backlog.order {
 		q.backlog.order = order
-		q.backlog.rewind(q.transfer.NextSeq())
+		q.backlog.rewind()
 	}
+}
+
+// wakeConsumer wakes the connection of the queue, if there is one.
+func (q *Queue) wakeConsumer() {
+	q.mu.Lock()
+	a := q.att
+	q.mu.Unlock()
+	a.wake()
 }

@@ -15,19 +15,11 @@ type backlog struct {
 	onDisk int       // number of messages that are only on disk
 	// position is the place (see order) of the last message that was read from disk, or never left the
 	// memory: the next page begins behind it.
-	position uint64
-	// unorderedEnd: up to this place, the disk may also have messages that are in flight, or
-	// whose deletion or change is not on disk yet. A reader has to skip them.
-	unorderedEnd  uint64
-	layoutVersion int // changes when messages are deleted or inserted that a connection may just have read: its page is stale
-	// importEnded is nil unless a part is being imported. A reader would pass its messages, so it waits for the store.
-	importEnded chan struct{}
-	// unsyncedDeletes are the messages whose deletion is not on disk yet.
-	unsyncedDeletes map[uint64]struct{}
-	searchFrom      uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
-	surplus         surplus
-	blocked         *blocked // nil unless the connection is restricted, or a former one has left blocked messages
-	diskBytes       int64    // size of the messages on disk while the session is offline; 0 if not known
+	position   uint64
+	searchFrom uint64 // sequence number at which findOldest begins; 0 until a lifo queue has dropped a message
+	surplus    surplus
+	blocked    *blocked // nil unless the connection is restricted, or a former one has left blocked messages
+	diskBytes  int64    // size of the messages on disk while the session is offline; 0 if not known
 }
 
 // order is the order in which the messages of a queue are sent (queue_type).
@@ -35,7 +27,7 @@ type order interface {
 	// place returns the position of a message among all messages in this order.
 	place(seq uint64) uint64
 	// readPage reads the messages behind a place, in this order.
-	readPage(q *Queue, behind uint64) ([]Stored, error)
+	readPage(q *Queue, behind uint64, limit int) ([]Stored, error)
 	// next returns the message of a list that is sent next. popNext removes it, popLast the one that is
 	// sent last.
 	next(*entryList) *entry
@@ -57,7 +49,7 @@ func orderOf(o Options) order {
 
 // isOnDiskOnly reports whether the counts and positions are the whole state.
 func (b *backlog) isOnDiskOnly() bool {
-	return b.memory.Len() == 0 && b.importEnded == nil && len(b.unsyncedDeletes) == 0 && b.searchFrom == 0 && b.surplus.count == 0 && b.blocked == nil
+	return b.memory.Len() == 0 && b.searchFrom == 0 && b.surplus.count == 0 && b.blocked == nil
 }
 
 // len returns the number of waiting messages.
@@ -93,31 +85,16 @@ func (b *backlog) unloadMemory() {
 // insertStored adds a message on disk that may precede others that have been read. These are read again.
 func (b *backlog) insertStored(seq uint64) {
 	if b.order.place(seq) <= b.position {
-		b.unorderedEnd = max(b.unorderedEnd, b.position)
 		b.unloadMemory()
 	}
 	b.addStored(seq)
-	b.layoutVersion++
 }
 
-// rewind makes readers begin again, although messages in flight lie among the waiting ones up to end.
-func (b *backlog) rewind(end uint64) {
-	b.position, b.unorderedEnd = 0, max(b.order.place(0), b.order.place(end)) // all places of a lifo queue
-}
-
-// skipUntilSynced makes readers skip the message at seq until its deletion or change is on disk.
-func (b *backlog) skipUntilSynced(seq uint64) {
-	b.unorderedEnd = max(b.unorderedEnd, b.order.place(seq))
-}
+// rewind makes readers begin again. They skip the messages that are in flight.
+func (b *backlog) rewind() { b.position = 0 }
 
 // uncountStored removes a message on disk from the counts.
 func (b *backlog) uncountStored() { b.onDisk = max(b.onDisk-1, 0) }
-
-// isDeleted reports whether a message on disk was acknowledged, dropped or moved.
-func (b *backlog) isDeleted(seq uint64) bool {
-	_, deleted := b.unsyncedDeletes[seq]
-	return deleted
-}
 
 // surplus are the messages on disk that exceeded max_online_messages when the client connected.
 // They are dropped when they are read.

@@ -6,8 +6,8 @@ type oldestFirst struct{}
 
 func (oldestFirst) place(seq uint64) uint64 { return seq }
 
-func (oldestFirst) readPage(q *Queue, behind uint64) ([]Stored, error) {
-	return q.m.cfg.Store.ReadQueue(q.id, behind+1, q.m.pageSize)
+func (oldestFirst) readPage(q *Queue, behind uint64, limit int) ([]Stored, error) {
+	return q.m.cfg.Store.ReadQueue(q.id, behind+1, limit)
 }
 
 func (oldestFirst) next(m *entryList) *entry    { return m.Front() }
@@ -22,7 +22,7 @@ func (oldestFirst) addNewest(q *Queue, e *entry) {
 		b.addStored(e.seq)
 		return
 	}
-	b.position = e.seq
+	b.position = max(b.position, e.seq)
 	if b.memory.Len() == 0 && q.inflight.reserveSlot(e) {
 		// The packet identifier is written together with the message, so an online QoS 2
 		// subscriber costs one write.

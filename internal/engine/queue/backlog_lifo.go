@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // newestFirst is the order of a lifo queue. Its memory has the end of the queue, so a new message is
 // always kept there. A full queue drops its oldest message.
@@ -11,8 +8,8 @@ type newestFirst struct{}
 
 func (newestFirst) place(seq uint64) uint64 { return ^seq }
 
-func (newestFirst) readPage(q *Queue, behind uint64) ([]Stored, error) {
-	page, err := q.m.cfg.Store.ReadQueueBelow(q.id, ^behind, q.m.pageSize)
+func (newestFirst) readPage(q *Queue, behind uint64, limit int) ([]Stored, error) {
+	page, err := q.m.cfg.Store.ReadQueueBelow(q.id, ^behind, limit)
 	slices.Reverse(page)
 	return page, err
 }
@@ -43,7 +40,7 @@ func (newestFirst) dropOldest(q *Queue) bool {
 		}
 		b.onDisk--
 		if b.surplus.count > 0 { // e is one of them: the oldest message that is left takes its place
-			b.surplus.keep, b.surplus.end = b.onDisk-b.blocked.len(), q.transfer.NextSeq()
+			b.surplus.keep, b.surplus.end = b.onDisk-b.blocked.len(), q.ledger.endSeq()
 		}
 		b.diskBytes = max(b.diskBytes-int64(e.size), 0)
 		b.searchFrom = e.seq + 1
@@ -57,21 +54,16 @@ func (newestFirst) dropOldest(q *Queue) bool {
 }
 
 // findOldest returns the oldest waiting message on disk, or nil. q.mu is held.
-func (q *Queue) findOldest() *entry {
+func (q *Queue) findOldest() (oldest *entry) {
 	window := q.inflight.entriesBySeq()
-	for from := q.backlog.searchFrom; ; {
-		page, err := q.m.cfg.Store.ReadQueue(q.id, from, len(window)+1)
-		if err != nil {
-			q.m.logCommit(fmt.Errorf("reading a queue: %w", err))
-		}
-		if len(page) == 0 {
-			return nil
-		}
-		for _, s := range page {
-			if window[s.Seq] == nil && q.isWaiting(s.Seq) {
-				return entryOf(s)
-			}
-		}
-		from = page[len(page)-1].Seq + 1
+	for _, e := range q.backlog.memory.All() {
+		window[e.seq] = e
 	}
+	q.m.logCommit(q.eachStored(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
+		if window[s.Seq] == nil {
+			oldest = entryOf(s)
+		}
+		return oldest == nil
+	}))
+	return oldest
 }

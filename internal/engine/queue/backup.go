@@ -1,29 +1,38 @@
 package queue
 
 import (
+	"cmp"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // SessionOfStored returns the session to which a queue in the message store belongs. A session has further queues if it has
-// several connections. isRedispatch reports that the queue has messages for other members of its shared groups.
-func SessionOfStored(name message.SessionID) (session message.SessionID, isRedispatch bool) {
-	session, _ = splitQueueID(name)
-	return session, isRedispatchQueue(name)
+// several connections. The client id is empty for an outbox or a partition.
+func SessionOfStored(name message.SessionID) message.SessionID {
+	session, _ := splitQueueID(name)
+	return session
 }
 
 // Restore appends unsent messages from a backup to the queue of a durable session, regardless of its limits. It calls done
 // once, when they are on disk or have failed.
 func (q *Queue) Restore(page []Stored, done func(error)) {
-	q.commit(func(b *msgstore.Batch) func(error) {
-		b.Dequeue(q.id, 0) // changes nothing, but the store does not answer an empty batch
-		refused := q.mergePage(b, page, nil)
-		return func(err error) {
-			if refused != nil {
-				err = refused
-			}
-			done(err)
+	err := q.m.cfg.Txns.Admit()
+	q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+	q.commit(func(tx *txn.Tx) {
+		if err = cmp.Or(err, q.prepareChange()); err != nil {
+			return
 		}
+		for _, s := range page {
+			s.Entry.Ticket = tx.Issue(q.id)
+			q.insertEntry(s)
+		}
+		tx.Sync()
+		tx.Answer(func(err error, _ wake.Waker) { done(err) })
 	})
+	if err != nil {
+		done(err)
+	}
 	q.wakeConsumer()
 }

@@ -1,12 +1,10 @@
 package queue
 
 import (
-	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Permissions say which messages a connection may receive. They are immutable, and are used under the queue's lock.
@@ -18,8 +16,6 @@ type Permissions interface {
 	// Denies reports whether a deny rule forbids a topic, whatever the methods above return. group is empty for the session's
 	// own subscriptions, whose denied messages are discarded. Those of a group are blocked, because other members may read them.
 	Denies(group, topic string) bool
-	// HasDenyRules reports whether Denies can return true.
-	HasDenyRules() bool
 }
 
 // blocked has the waiting messages that the client may not receive at present. Stored ones keep their place on disk and
@@ -27,6 +23,7 @@ type Permissions interface {
 // Guarded by Queue.mu.
 type blocked struct {
 	permissions Permissions // nil allows everything
+	move        move        // see holdDoubtful
 	stored      seqSet      // readers skip these messages
 	unchecked   seqSet      // blocked by former permissions, and not read since
 	memory      entryList   // the messages of a clean session
@@ -44,26 +41,27 @@ func (h *blocked) isForbidden(topic, group, filter string) bool {
 	return !h.permissions.AllowsTopic(topic)
 }
 
-func (h *blocked) hasDenyRules() bool {
-	return h != nil && h.permissions != nil && h.permissions.HasDenyRules()
-}
-
 func (h *blocked) isDenied(group, topic string) bool {
 	return h != nil && h.permissions != nil && h.permissions.Denies(group, topic)
+}
+
+// isGroupForbidden reports whether the client may receive nothing from a group.
+func (h *blocked) isGroupForbidden(group, filter string) bool {
+	return h != nil && h.permissions != nil && !h.permissions.AllowsGroup(group, filter)
 }
 
 // isDiscarded reports whether a message is denied, and no other session can take it.
 func (h *blocked) isDiscarded(group, topic string) bool { return group == "" && h.isDenied("", topic) }
 
 func (h *blocked) isEntryForbidden(e *entry) bool {
-	return h != nil && h.isForbidden(e.msg.Topic, e.group, e.filter)
+	return h != nil && (h.isForbidden(e.msg.Topic, e.group, e.filter) || h.move.isDoubtful(e))
 }
 
 func (h *blocked) len() int {
 	if h == nil {
 		return 0
 	}
-	return h.stored.count + h.unchecked.count + h.memory.Len()
+	return h.stored.len() + h.unchecked.len() + h.memory.Len()
 }
 
 // countSkipped returns the number of messages on disk that need not be read.
@@ -71,7 +69,7 @@ func (h *blocked) countSkipped() int {
 	if h == nil {
 		return 0
 	}
-	return h.stored.count
+	return h.stored.len()
 }
 
 func (h *blocked) isSkipped(seq uint64) bool { return h != nil && h.stored.has(seq) }
@@ -92,7 +90,7 @@ func (h *blocked) remove(seq uint64) bool {
 // clear forgets all messages.
 func (h *blocked) clear() {
 	if h != nil {
-		*h = blocked{permissions: h.permissions}
+		*h = blocked{permissions: h.permissions, move: h.move}
 	}
 }
 
@@ -105,7 +103,6 @@ func (a *Attachment) Restrict(p Permissions) {
 		q.mu.Unlock()
 		return
 	}
-	q.m.restricted.Store(a, nil)
 	if q.backlog.blocked == nil {
 		q.backlog.blocked = &blocked{}
 	}
@@ -115,8 +112,8 @@ func (a *Attachment) Restrict(p Permissions) {
 	q.backlog.memory.Filter(func(e *entry) bool { return !q.blockIfForbidden(e) })
 	q.mu.Unlock()
 	a.wake()
-	q.redispatchUnstored()
-	q.redispatchOffline()
+	q.reportCapacity()
+	q.offerJobsBack()
 }
 
 // unblockMessages ends the permissions, and returns the blocked messages to their places in the backlog. q.mu is held.
@@ -126,11 +123,10 @@ func (q *Queue) unblockMessages() {
 		return
 	}
 	h.permissions = nil
-	if h.stored.count > 0 {
+	if h.stored.len() > 0 {
 		h.stored.moveTo(&h.unchecked)
 		b.unloadMemory()
-		b.rewind(q.transfer.NextSeq())
-		b.layoutVersion++
+		b.rewind()
 	}
 	if h.memory.Len() > 0 {
 		for _, e := range b.memory.All() {
@@ -162,11 +158,7 @@ func (q *Queue) blockInFlight() {
 			continue
 		}
 		e.pid = 0
-		q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) {
-			if !q.closed {
-				b.SetEntry(q.id, e.seq, e.record())
-			}
-		})
+		q.updateStored(e)
 	}
 }
 
@@ -185,8 +177,9 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 		h.stored.add(e.seq)
 		q.backlog.onDisk++
 	}
-	q.groups.addWaiting(e.group, e.filter)
-	q.m.withheld.Inc()
+	if !h.move.isDoubtful(e) {
+		q.m.withheld.Inc()
+	}
 	return true
 }
 
@@ -202,19 +195,6 @@ func (q *Queue) blockStored(e *entry) bool {
 		return true
 	}
 	return q.blockIfForbidden(e)
-}
-
-// refuseForGroup returns an error if another member of a shared group has to be tried, because the client may not
-// receive the message. q.mu is held.
-func (q *Queue) refuseForGroup(d *Delivery) error {
-	switch {
-	case !d.RefuseIfOffline || !q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter):
-		return nil
-	case q.backlog.blocked.isDenied(d.Group, d.Message.Topic): // offering it again would not help
-	case !q.stored && d.Redispatched: // the router stores nothing in clean sessions, but offers the message to a full one again
-		return ErrFull
-	}
-	return ErrOffline
 }
 
 // admitBlocked is admitMessage for a forbidden message. Blocked messages are counted apart from the others, so that they
@@ -239,51 +219,3 @@ func (q *Queue) admitBlocked(m *message.Message) bool {
 
 // countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline. q.mu is held.
 func (q *Queue) countUnblocked() int { return q.countWaiting() - q.backlog.blocked.len() }
-
-// isReceiving reports whether a connection takes all messages of a shared group. q.mu is held.
-func (q *Queue) isReceiving(g groupKey) bool {
-	return !q.backlog.blocked.hasDenyRules() && q.isReceivingTopic(g, "")
-}
-
-// isReceivingTopic is isReceiving for the messages of one topic. q.mu is held.
-func (q *Queue) isReceivingTopic(g groupKey, topic string) bool {
-	return q.att != nil && !q.backlog.blocked.isForbidden(topic, g.group, g.filter)
-}
-
-// isReceivingAll reports whether the queue has a connection without restrictions. q.mu is held.
-func (q *Queue) isReceivingAll() bool { return q.att != nil && q.backlog.blocked == nil }
-
-// redispatchBlocked offers the blocked messages of all connections to other members of their groups.
-func (m *Manager) redispatchBlocked() {
-	for key := range m.restricted.Range {
-		if a, ok := key.(*Attachment); ok {
-			a.q.redispatchUnstored()
-			m.redispatchFrom(a.q)
-		}
-	}
-}
-
-// redispatchUnstored sends the blocked messages of a clean session to other members of their groups that are online.
-func (q *Queue) redispatchUnstored() {
-	if q.stored || q.m.cfg.HasOnlineMember == nil {
-		return
-	}
-	var list []Delivery
-	q.lock()
-	if h := q.backlog.blocked; h != nil && !q.closed {
-		served := slices.DeleteFunc(slices.Clone(q.groups.waiting), func(g groupKey) bool {
-			return !q.m.cfg.HasOnlineMember(q.sessionID(), g.group, g.filter)
-		})
-		h.memory.Filter(func(e *entry) bool {
-			if !slices.Contains(served, groupKey{e.group, e.filter}) {
-				return true
-			}
-			d := deliveryOf(Stored{Message: e.msg, Entry: e.record()})
-			d.Copy = e.copy
-			list = append(list, d)
-			return false
-		})
-	}
-	q.mu.Unlock()
-	q.redispatchFromMemory(list)
-}

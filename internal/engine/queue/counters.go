@@ -1,6 +1,9 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/observe/metrics"
+import (
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
 
 // counters are the metrics of a Manager.
 type counters struct {
@@ -10,8 +13,7 @@ type counters struct {
 	heavyWindows                         *metrics.Counter
 	expired, unhandled, purged, withheld *metrics.Counter
 	storeErrors                          *metrics.Counter
-	sharedLost                           *metrics.Counter
-	inboundForgotten, dedupForgotten     *metrics.Counter
+	inboundForgotten, sharedLost         *metrics.Counter
 	droppedMemory                        *metrics.Counter
 }
 
@@ -40,8 +42,24 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.sharedLost = r.Counter("queue_shared_message_lost", "QoS 2 messages of shared subscriptions that were in flight when their session ended.")
 	m.inboundForgotten = r.Counter("queue_inbound_forgotten", "QoS 2 messages that may have been published twice, because several "+
 		"connections share the publisher's session.")
-	m.dedupForgotten = r.Counter("queue_given_forgotten", "Number of times that a session may have failed to detect a duplicate QoS 2 message. "+
-		"A duplicate can go undetected after a session has discarded message ids because of the limit max_remembered_nodes or max_remembered_messages.")
+	r.Counter("queue_given_forgotten", "Always 0, because a session recognizes a repeated message regardless of its age.")
 	r.Gauge("queue_processes", "Queues on this node, one per session.", func() int64 { return int64(m.Len()) })
-	r.Gauge("queue_message_waiting", "Messages waiting in queues, excluding those in flight.", m.Waiting)
+	r.Gauge("queue_message_waiting", "Messages waiting in queues, excluding those in flight.", func() int64 {
+		if m.cfg.Groups == nil {
+			return m.Waiting()
+		}
+		return m.Waiting() + m.cfg.Groups.CountWaiting()
+	})
+}
+
+// CountGroupDrop adds a message that a shared group has dropped to the metrics of the queues.
+func (m *Manager) CountGroupDrop(why loss.Reason) {
+	switch why { //nolint:exhaustive // the other reasons have no metric
+	case loss.QueueFull:
+		m.dropped.Inc()
+	case loss.Expired:
+		m.expired.Inc()
+	case loss.Purged:
+		m.purged.Inc()
+	}
 }

@@ -2,15 +2,14 @@ package queue
 
 import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Delivery is one message for one session. Config.Redispatch passes one to the router, which makes
-// another one for the next member. So a new field that the next member needs, too, has to be copied there.
+// Delivery is one message for one session.
 type Delivery struct {
 	Message *message.Message
-	// MatchedAt is the metadata index at which another node has matched the message, or 0. See OpenRequest.ReturnedAt.
-	MatchedAt uint64
 	// QoS is the granted one of the subscription. The queue lowers it to that of the message
 	// unless Options.UpgradeQoS is set.
 	QoS byte
@@ -20,31 +19,20 @@ type Delivery struct {
 	// Group and Filter are the shared subscription that chose the session;
 	// empty for its own subscriptions.
 	Group, Filter string
-	// RefuseIfOffline refuses the message with ErrOffline instead of storing it, so that the router
-	// tries another member of the shared group.
-	RefuseIfOffline bool
-	// MayRepeat marks a message that may have been delivered before, because its routing was
-	// interrupted. The queue drops it if it has received the message.
-	MayRepeat bool
-	// Redispatched marks a message of a shared group that comes from another node or from another
-	// member. If a member here received it when it was published, that member has given it
-	// up since.
-	Redispatched bool
-	// Previous is set for a message from a redispatch queue. The batch that stores the message deletes it there.
-	// A message that is not stored is deleted there after done.
-	Previous *PreviousPlace
-	// FormerCluster is set for a redispatched message that was stored before this process started. It is the cluster to
-	// which the node belonged then.
-	FormerCluster message.ClusterID
+	// Job is set for a message that the group has lent. The queue accepts it regardless of its limits, and reports its end to
+	// Config.Groups.
+	Job msgstore.Job
+	// Ticket is zero for a new message, which gets its ticket from the queue. See ticket.Set.Judge for Follows.
+	Ticket  ticket.Ticket
+	Follows ticket.ID
+	// InDoubt: a former owner of the session may have received the message too.
+	InDoubt bool
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool
 	// Owned: when Deliver has returned, nothing but the queue refers to the message, so its memory can be used
 	// again after the client has it.
 	Owned bool
-	// Copy is set for a message of a clean session of which another node keeps a copy. None is kept
-	// of a message that is sent with QoS 0.
-	Copy Copy
 	// Waker wakes the connection of the session. It is used only until Deliver returns.
 	Waker wake.Waker
 }
@@ -77,3 +65,5 @@ func (o *Out) Release() {
 		o.Message.Release()
 	}
 }
+
+func (d *Delivery) isJob() bool { return d.Job.Since != 0 }

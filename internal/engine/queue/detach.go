@@ -6,7 +6,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // absence is the time in which a session has no connection. It ends with a connection, or ends
@@ -41,7 +40,7 @@ type DetachOptions struct {
 // belonged to another connection or had ended; then only the will is published.
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
-	defer q.m.restricted.Delete(a)
+	defer q.reportCapacity()
 	q.lock()
 	switch {
 	case q.shared.Load() != nil:
@@ -97,7 +96,7 @@ func (q *Queue) endConnection(o DetachOptions) {
 		q.m.publishWill(q.id, o.Will)
 	}
 	q.saveRecord()
-	q.redispatchOffline()
+	q.offerJobsBack()
 }
 
 // detachConsumer removes the connection from the queue and returns it, nil if there was
@@ -115,7 +114,9 @@ func (q *Queue) detachConsumer() *Attachment {
 	memory := &q.backlog.memory
 	q.backlog.unloadMemory()
 	memory.Filter(func(e *entry) bool {
-		if e.qos == 0 {
+		if e.qos == 0 && e.isJob() {
+			q.finishJob(e, JobReturned)
+		} else if e.qos == 0 {
 			q.m.unhandled.Inc()
 			q.reportLoss(loss.Offline, e.msg)
 		}
@@ -134,21 +135,10 @@ func (q *Queue) detachConsumer() *Attachment {
 // revokePreassigned removes the packet identifiers of messages that were never sent: they
 // wait on disk again. q.mu is held.
 func (q *Queue) revokePreassigned() {
-	early := q.inflight.removePreassigned()
-	if len(early) == 0 {
-		return
-	}
-	for _, e := range early {
+	for _, e := range q.inflight.removePreassigned() {
 		q.backlog.addStored(e.seq)
-		q.backlog.skipUntilSynced(e.seq)
+		q.updateStored(e)
 	}
-	q.pending.corrections = append(q.pending.corrections, func(b *msgstore.Batch) {
-		for _, e := range early {
-			if !q.closed {
-				b.SetEntry(q.id, e.seq, e.record())
-			}
-		}
-	})
 }
 
 // SetWill stores the will, which is published if the connection ends without DISCONNECT.

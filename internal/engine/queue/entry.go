@@ -2,6 +2,7 @@ package queue
 
 import (
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -43,43 +44,47 @@ const (
 	entryRemoved
 )
 
-// entryOrigin says why the session gets a message.
+// entryOrigin has the fields that most messages for clean sessions do not need.
 type entryOrigin struct {
 	ids           []uint32 // subscription identifiers
-	group, filter string   // the shared subscription; for a filter alone, see transfer.KeyOfStored
-	copy          Copy     // nil unless another node keeps a copy
+	group, filter string   // the shared subscription
+	ticket        ticket.Ticket
+	job           msgstore.Job
+	isInDoubt     bool
 }
+
+func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }
 
 // plainOrigin is that of all messages without identifiers and shared subscription. It never changes.
 var plainOrigin entryOrigin
 
-func originOf(ids []uint32, group, filter string, c Copy) *entryOrigin {
-	if ids == nil && group == "" && filter == "" && c == nil {
+// originFor returns the origin of a delivery. Consecutive QoS 0 messages of a shared group use the same one. q.mu is held.
+func (q *Queue) originFor(d *Delivery) *entryOrigin {
+	switch {
+	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
+		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt && q.move.isIncomplete}
+	case d.Group == "":
 		return &plainOrigin
 	}
-	return &entryOrigin{ids, group, filter, c}
-}
-
-// originFor is originOf for a delivery. Consecutive messages of a shared group use the same origin, unless they have
-// identifiers or a copy. q.mu is held.
-func (q *Queue) originFor(d *Delivery) *entryOrigin {
-	if d.Group == "" || d.SubscriptionIDs != nil || d.Copy != nil {
-		return originOf(d.SubscriptionIDs, d.Group, d.Filter, d.Copy)
-	}
 	if o := q.groupOrigin; o == nil || o.group != d.Group || o.filter != d.Filter {
-		q.groupOrigin = originOf(nil, d.Group, d.Filter, nil)
+		q.groupOrigin = &entryOrigin{group: d.Group, filter: d.Filter}
 	}
 	return q.groupOrigin
 }
 
+func (e *entry) asStored() Stored { return Stored{Seq: e.seq, Entry: e.record(), Message: e.msg} }
+
 // record returns the store's form of the entry.
 func (e *entry) record() msgstore.Entry {
-	r := msgstore.Entry{QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter}
+	r := msgstore.Entry{
+		QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter,
+		Ticket: e.ticket, InDoubt: e.isInDoubt, Job: e.job,
+	}
 	switch {
 	case e.state == entryReceived:
 		r.State, r.Order = msgstore.Released, e.order
 	case e.pid != 0:
-		r.State = msgstore.Sent
+		r.State, r.Order = msgstore.Sent, e.order
 	}
 	return r
 }
@@ -95,13 +100,11 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.entryOrigin = originOf(s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, nil)
+	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.InDoubt}
 	return e
 }
 
-// deliveryOf returns the delivery of a message to another queue.
-func deliveryOf(s Stored) Delivery {
-	return Delivery{
-		Message: s.Message, QoS: s.Entry.QoS, Retain: s.Entry.Retain, SubscriptionIDs: s.Entry.SubscriptionIDs, Group: s.Entry.Group, Filter: s.Entry.Filter,
-	}
+// DeliveryOf returns the delivery of an entry, without its ticket.
+func DeliveryOf(m *message.Message, e *msgstore.Entry) Delivery {
+	return Delivery{Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job}
 }

@@ -38,9 +38,9 @@ func (q *Queue) newEntry() *entry {
 }
 
 // freeEntry is called when the client has the message of e. The collector frees the entries to which something may
-// still refer: callbacks of the store, confirmCopies, and inflight.toSend. q.mu is held.
+// still refer: callbacks of the store and inflight.toSend. q.mu is held.
 func (q *Queue) freeEntry(e *entry) {
-	if !q.stored && (e.qos < 2 || e.entryOrigin == &plainOrigin) && e.queued == 0 {
+	if !q.stored && e.queued == 0 {
 		*e = entry{}
 		e.next, q.spare.freed = q.spare.freed, e
 	}

@@ -3,7 +3,9 @@ package queue
 import (
 	"context"
 	"errors"
+	"math"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -14,9 +16,9 @@ func (q *Queue) BeginReset() error {
 	if !q.stored {
 		return nil
 	}
-	err := q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
+	err := q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
 		if q.resetPending = true; !q.closed {
-			q.putRecord(b)
+			q.putRecord(tx.Batch())
 		}
 		return nil
 	})
@@ -47,15 +49,14 @@ func (q *Queue) ResetInFlight() error {
 	q.unloadWindow()
 	q.mu.Unlock()
 	_, err := q.deleteInbound()
-	return errors.Join(err, q.eachPage(func(page []Stored) error {
-		return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
-			for _, s := range page {
-				if s.Entry.PacketID != 0 && !q.closed {
-					b.SetEntry(q.id, s.Seq, resetDelivery(s.Entry))
-				}
+	return errors.Join(err, q.changePages(context.Background(), 0, math.MaxUint64, func(page []Stored) error {
+		for _, s := range page {
+			if s.Entry.PacketID != 0 {
+				s.Entry = ResetDelivery(s.Entry)
+				q.updateStored(entryOf(s))
 			}
-			return nil
-		})
+		}
+		return nil
 	}))
 }
 
@@ -77,11 +78,11 @@ func (q *Queue) unloadWindow() {
 		q.inflight.removeEntry(e)
 		q.backlog.addStored(e.seq)
 	}
-	q.backlog.rewind(q.transfer.NextSeq())
+	q.backlog.rewind()
 }
 
-// resetDelivery returns e as if its message had never been sent to the client.
-func resetDelivery(e msgstore.Entry) msgstore.Entry {
+// ResetDelivery returns e as if its message had never been sent to the client.
+func ResetDelivery(e msgstore.Entry) msgstore.Entry {
 	e.PacketID, e.State, e.Order = 0, msgstore.Queued, 0
 	return e
 }

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // History has facts about a session for operators. It moves with the queue from node to
@@ -54,11 +54,11 @@ func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
 	}
 }
 
-// saveDropCount adds the session's record to b if the count has doubled. So it costs next to
+// saveDropCount adds the session's record to tx if the count has doubled. So it costs next to
 // nothing per message, and after a crash at least half of the count remains. q.mu is held.
-func (q *Queue) saveDropCount(b *msgstore.Batch) {
-	if b != nil && !q.closed && q.drops.total() > 2*q.drops.saved {
-		q.putRecord(b)
+func (q *Queue) saveDropCount(tx *txn.Tx) {
+	if q.stored && q.drops.total() > 2*q.drops.saved {
+		q.putRecord(tx.Batch())
 	}
 }
 

@@ -18,10 +18,10 @@ type inbound struct {
 type inboundMessage struct {
 	pid        uint16
 	id         message.ID
-	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed if the routing was interrupted
-	stored     bool          // the identifier has reached the disk
+	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed
+	stored     bool          // the identifier is on disk or in a batch
 	isDoubtful bool          // see DoubtInbound
-	sum        uint32        // of the content; 0 if the record was read from a store
+	sum        uint32        // of the content; 0 if it is not known
 	waiters    []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
 }
 
@@ -33,9 +33,9 @@ type InboundState byte
 
 // The states that ReceivePublish answers with.
 const (
-	// InboundNew: store it with StoreInbound, then route it.
+	// InboundNew: route it, with StoreInbound in the same transaction.
 	InboundNew InboundState = iota
-	// InboundResumed: routing was interrupted; route it again under the same id.
+	// InboundResumed: it was accepted, but its batch or its retained value may not be durable yet.
 	InboundResumed
 	// InboundRouting: it is being routed. ReceivePublish's callback gets the result.
 	InboundRouting
@@ -45,31 +45,31 @@ const (
 
 func (in *inbound) len() int { return in.byID.len() }
 
-// restoreID adds a packet identifier from the store, unless it is in memory already.
-func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound) {
-	if in.byID.find(pid) != nil {
+// restoreID adds a packet identifier from a store, unless it is in memory already.
+func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, isDoubtful bool) {
+	if in.byID.find(pid) == nil {
+		in.byID.set(pid, &inboundMessage{pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isDoubtful: isDoubtful})
+	}
+}
+
+func (m *inboundMessage) record() msgstore.Inbound {
+	return msgstore.Inbound{ID: m.id, Sum: m.sum, Routed: true}
+}
+
+// removeIfReused deletes the record of an earlier message if the client has evidently released it on another node.
+func (in *inbound) removeIfReused(p Incoming, sum uint32) {
+	m := in.byID.find(p.PacketID)
+	if m == nil || m.state == InboundRouting {
 		return
 	}
-	m := &inboundMessage{pid: pid, id: stored.ID, state: InboundResumed, stored: true}
-	if stored.Routed {
-		m.state = InboundRouted
+	isOtherContent := m.sum != 0 && sum != 0 && m.sum != sum
+	if m.isDoubtful && !p.Dup || isOtherContent && (m.isDoubtful || !p.Dup && m.state == InboundResumed) {
+		in.removeID(p.PacketID)
 	}
-	in.byID.set(pid, m)
 }
 
-// removeIfReused deletes a doubtful record if p is another message, and returns the id of the former one.
-func (in *inbound) removeIfReused(p Incoming, sum uint32) (id message.ID, isReused bool) {
-	m := in.byID.find(p.PacketID)
-	if m == nil || !m.isDoubtful || len(m.waiters) > 0 || p.Dup && (m.sum == 0 || m.sum == sum) {
-		return message.ID{}, false
-	}
-	return in.removeID(p.PacketID)
-}
-
-// receivePublish records a PUBLISH and returns its message id and progress. durable: the
-// identifier has to be on disk before the message is routed. wait is kept only with
-// InboundRouting.
-func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.ID, durable bool, wait func(error)) (message.ID, InboundState) {
+// receivePublish records a PUBLISH and returns its message id and progress. wait is kept only with InboundRouting.
+func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
 	m := in.byID.find(pid)
 	if m == nil {
 		m = inboundPool.Get().(*inboundMessage)
@@ -82,9 +82,6 @@ func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.I
 		m.waiters = append(m.waiters, wait)
 	case InboundResumed:
 		m.state = InboundRouting
-		if durable && !m.stored { // the store refused the identifier, so the message was not routed
-			return m.id, InboundNew
-		}
 		return m.id, InboundResumed
 	case InboundNew, InboundRouted: // a repeated PUBLISH
 	}
@@ -98,12 +95,6 @@ func (in *inbound) findMessage(pid uint16, id message.ID) *inboundMessage {
 		return m
 	}
 	return nil
-}
-
-// isRouted reports whether every destination has the message.
-func (in *inbound) isRouted(pid uint16, id message.ID) bool {
-	m := in.findMessage(pid, id)
-	return m != nil && m.state == InboundRouted
 }
 
 // finishRouting records the result of the routing. It returns the callbacks that await the

@@ -16,12 +16,14 @@ import (
 type inflight struct {
 	byID idTable[entry]
 	// toSend has the packets that are sent before any QoS 1 or 2 message of the backlog.
-	toSend     fifo.Queue[packetOut]
-	lastOrder  uint64 // the highest entry.order
-	lastID     uint16 // last assigned packet identifier
-	idOffset   uint16 // offset of the first identifier in its half
-	timesHeavy uint16 // how often bytes has reached maxBytes, until the metrics have it
-	upperHalf  bool   // identifiers are drawn from 32768…65535
+	toSend    fifo.Queue[packetOut]
+	lastOrder uint64 // the highest entry.order
+	// progressOrder is the lowest order that the client has acknowledged since the last resendOlder, or 0.
+	progressOrder uint64
+	lastID        uint16 // last assigned packet identifier
+	idOffset      uint16 // offset of the first identifier in its half
+	timesHeavy    uint16 // how often bytes has reached maxBytes, until the metrics have it
+	upperHalf     bool   // identifiers are drawn from 32768…65535
 	// reservedIDs are the identifiers of messages on disk that are not loaded. The client
 	// may have them in flight, and would take a new message with such an identifier for a
 	// repetition.
@@ -135,7 +137,7 @@ func (w *inflight) canPreassign() bool {
 
 // reserveSlot reserves a place in the window for e and reports whether there was one. Up to
 // maxPreassigned waiting messages get a place early, so that their packet identifiers are on
-// disk before it is their turn. Messages that may expire or be redispatched are excluded.
+// disk before it is their turn. Messages that may expire or return to their group are excluded.
 func (w *inflight) reserveSlot(e *entry) bool {
 	if w.hasRoom() {
 		return true
@@ -181,7 +183,7 @@ func (w *inflight) assignID(e *entry) {
 			break
 		}
 	}
-	w.lastID, e.pid = id, id
+	w.lastID, e.pid, e.order = id, id, 0
 	w.addEntry(e)
 }
 
@@ -202,7 +204,7 @@ func (w *inflight) addEntry(e *entry) {
 	if !wasHeavy && w.isHeavy() {
 		w.timesHeavy++
 	}
-	if e.state == entryReceived {
+	if e.order != 0 {
 		w.lastOrder = max(w.lastOrder, e.order)
 	} else {
 		w.setOrder(e)

@@ -1,6 +1,11 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/base/monotonic"
+import (
+	"cmp"
+	"math"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+)
 
 // sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
 func (w *inflight) sendQueued(p *pull) {
@@ -106,6 +111,8 @@ func (w *inflight) resendAll() {
 // resendOlder queues the packets again that were sent at the given time
 // or before. They go before messages that wait because the window is full.
 func (w *inflight) resendOlder(than monotonic.Instant) {
+	progress := cmp.Or(w.progressOrder, math.MaxUint64)
+	w.progressOrder = 0
 	if w.toSend.Len() > 0 && !w.exceedsWindow(w.toSend.Front()) { // the connection is too slow even for the first attempt
 		return
 	}
@@ -117,8 +124,14 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 		}
 	}()
 	for _, e := range w.entries() {
-		if e.state >= entrySent && e.sentAt <= than {
+		if e.state >= entrySent && e.sentAt <= than && e.order < progress {
 			w.queuePacket(e)
 		}
 	}
+}
+
+// recordProgress records an acknowledgement. A client that works through earlier messages has not lost the later ones, and
+// sending them again would only lengthen its backlog.
+func (w *inflight) recordProgress(e *entry) {
+	w.progressOrder = min(cmp.Or(w.progressOrder, e.order), e.order)
 }

@@ -152,7 +152,7 @@ func (q *Queue) applyMaxOnline() {
 		return
 	}
 	b.onDisk -= over
-	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk - b.blocked.len(), end: q.transfer.NextSeq()}
+	b.surplus = surplus{count: b.surplus.count + over, keep: b.onDisk - b.blocked.len(), end: q.ledger.endSeq()}
 }
 
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.
@@ -164,7 +164,7 @@ func (q *Queue) dropEntry(e *entry) {
 // discardEntry deletes a message that is not in the backlog any more, and reports it. q.mu is held.
 func (q *Queue) discardEntry(e *entry, why loss.Reason) {
 	e.state = entryRemoved
-	e.deleteCopy()
+	q.finishJob(e, JobDropped)
 	if e.seq != 0 {
 		q.deleteStored(e.seq)
 	}

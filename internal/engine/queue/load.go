@@ -2,53 +2,60 @@ package queue
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// loadExtent reads once how many messages the queue has on disk, and which sequence numbers
-// follow. q.mu is held.
+// loadExtent reads once how many messages the queue has on disk, and which tickets it has seen. q.mu is held.
 func (q *Queue) loadExtent() error {
 	if q.extentLoaded || !q.stored {
 		return nil
 	}
-	first, next, n, err := q.m.cfg.Store.Bounds(q.id)
+	on, err := q.m.cfg.Store.Queue(q.id)
+	if err == nil {
+		q.ledger, err = readLedger(q.m.cfg.Store, q.id, on.First)
+	}
 	if err != nil {
-		return fmt.Errorf("could not read the start and end positions of a queue from the message store: %w", err)
+		return fmt.Errorf("could not read the queue of session %s: %w", q.id, err)
 	}
-	var firstImported, lastImported uint64
-	if n > 0 && first < transfer.OwnBase { // an import was interrupted by a restart
-		var last []Stored
-		if last, err = q.m.cfg.Store.ReadQueueBelow(q.id, transfer.OwnBase, 1); len(last) > 0 {
-			firstImported, lastImported = first, last[0].Seq
-		}
-	}
-	q.transfer.RestoreSequence(next, firstImported, lastImported)
-	if err := errors.Join(err, q.loadKeys(), q.loadUnconfirmed()); err != nil {
-		return err
-	}
-	q.extentLoaded, q.backlog.onDisk = true, n-q.transfer.CountWithheld()
+	q.extentLoaded, q.backlog.onDisk = true, on.Messages
 	return nil
 }
 
-// loadHead reads the state that a connection needs first: the messages in flight in both
-// directions when the process ended. q.mu is held.
-func (q *Queue) loadHead() error {
-	if err := q.loadExtent(); err != nil || q.windowLoaded || !q.stored {
-		return err
+// loadInbound reads once the packet identifiers of the QoS 2 messages that the client was publishing. q.mu is held.
+func (q *Queue) loadInbound() error {
+	if q.inboundLoaded || !q.stored {
+		return nil
 	}
 	ids, err := q.m.cfg.Store.Inbound(q.id)
 	if err != nil {
 		return fmt.Errorf("reading inbound packet identifiers: %w", err)
 	}
 	for pid, in := range ids {
-		q.inbound.restoreID(pid, in)
+		q.inbound.restoreID(pid, in, false)
+	}
+	q.inboundLoaded = true
+	return nil
+}
+
+// prepareChange returns an error unless the stored messages can be changed. q.mu is held.
+func (q *Queue) prepareChange() error {
+	switch {
+	case q.closed:
+		return ErrClosed
+	case q.isBeingDrained():
+		return ErrMoving
+	}
+	return q.loadExtent()
+}
+
+// loadHead reads the state that a connection needs first: the messages in flight in both
+// directions when the process ended. q.mu is held.
+func (q *Queue) loadHead() error {
+	if err := errors.Join(q.loadExtent(), q.loadInbound()); err != nil || q.windowLoaded || !q.stored {
+		return err
 	}
 	if q.backlog.onDisk > 0 {
 		if err := q.loadInFlight(); err != nil {
@@ -67,23 +74,20 @@ func (q *Queue) loadInFlight() error {
 	err := q.m.cfg.Store.InFlight(q.id, func(pid uint16, seq uint64) {
 		uses[pid]++
 		q.inflight.reserveID(pid)
-		if q.transfer.Stage() != transfer.Importing || seq < transfer.OwnBase { // else imported messages have to be sent before it
-			seqs = append(seqs, seq)
-		}
+		seqs = append(seqs, seq)
 	})
 	if err != nil {
 		return fmt.Errorf("could not read the messages in flight: %w", err)
 	}
 	list, err := q.readMessages(seqs)
 	for _, s := range list {
-		if isRelease(s.Message) && uses[s.Entry.PacketID] > 1 && !q.transfer.IsWithheld(s.Seq) {
+		if isRelease(s.Message) && uses[s.Entry.PacketID] > 1 {
 			uses[s.Entry.PacketID]--
 			q.dropRelease(s)
 			continue
 		}
-		if q.inflight.byID.find(s.Entry.PacketID) == nil && !q.transfer.IsWithheld(s.Seq) { // else it waits, see placeStored
+		if s.Entry.PacketID != 0 && q.inflight.byID.find(s.Entry.PacketID) == nil { // else it waits, see placeStored
 			q.backlog.uncountStored()
-			q.backlog.skipUntilSynced(s.Seq)
 			q.inflight.addEntry(entryOf(s))
 		}
 	}
@@ -94,38 +98,26 @@ func (q *Queue) loadInFlight() error {
 // the goroutine that calls Pull may call it.
 func (q *Queue) readPage(a *Attachment) bool {
 	q.lock()
-	order, position, version := q.backlog.order, q.backlog.position, q.backlog.layoutVersion
-	ordered := position >= q.backlog.unorderedEnd && q.backlog.importEnded == nil
-	var skip map[uint64]*entry // messages in the window; those that left it earlier are deleted on disk after flush
-	if !ordered {
-		skip = q.inflight.entriesBySeq()
-	}
-	q.mu.Unlock()
-
-	var page []Stored
-	var err error
-	if !ordered {
-		err = q.flush(context.Background())
-	}
-	if err == nil {
-		page, err = order.readPage(q, position)
-	}
-	if err != nil {
-		q.m.logCommit(fmt.Errorf("reading a queue: %w", err))
-		time.AfterFunc(saveRetryPause, a.wake) // nothing else may wake the connection
-		return false
-	}
-	q.lock()
 	defer q.mu.Unlock()
-	switch {
-	case q.att != a || q.backlog.memory.Len() > 0:
+	b := &q.backlog
+	if q.att != a || b.memory.Len() > 0 {
 		return false
-	case q.backlog.layoutVersion != version:
-		return true
 	}
-	q.placePage(page, skip)
+	page, err := q.readStored(b.order, b.position, q.m.pageSize)
+	if err != nil {
+		q.m.logCommit(err)
+		time.AfterFunc(readRetryPause, a.wake) // nothing else may wake the connection
+		return false
+	}
+	if len(page) == 0 { // a merge may have deleted surplus messages
+		b.onDisk, b.surplus = b.blocked.countSkipped(), surplus{}
+	}
+	q.placePage(page, q.inflight.entriesBySeq())
 	return len(page) > 0
 }
+
+// readRetryPause is the pause after which a failed read is repeated.
+const readRetryPause = time.Second
 
 // placePage moves messages that were read from disk into memory, except for those in skip. q.mu is held.
 func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
@@ -133,7 +125,7 @@ func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
 	for _, s := range page {
 		b.position = b.order.place(s.Seq)
 		switch {
-		case skip[s.Seq] != nil || q.transfer.IsWithheld(s.Seq) || b.blocked.isSkipped(s.Seq):
+		case skip[s.Seq] != nil || b.blocked.isSkipped(s.Seq):
 		case isRelease(s.Message) && (s.Entry.PacketID == 0 || q.inflight.byID.find(s.Entry.PacketID) != nil):
 			q.dropRelease(s)
 		case b.blocked.remove(s.Seq): // the surplus does not include it
@@ -162,9 +154,6 @@ func (q *Queue) placeStored(s Stored) {
 		q.backlog.memory.Push(e)
 		return
 	}
-	if q.backlog.memory.Len() > 0 { // waiting messages before it may be read again
-		q.backlog.skipUntilSynced(e.seq)
-	}
 	q.inflight.addEntry(e)
 	q.inflight.queuePacket(e)
 }
@@ -173,9 +162,9 @@ func (q *Queue) placeStored(s Stored) {
 // gone are missing from the result.
 func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
 	for len(seqs) > 0 {
-		page, err := q.m.cfg.Store.ReadQueue(q.id, seqs[0], min(len(seqs), q.m.pageSize))
+		page, err := q.readStored(oldestFirst{}, seqs[0]-1, min(len(seqs), q.m.pageSize))
 		if err != nil {
-			return nil, fmt.Errorf("reading messages of %s: %w", q.id, err)
+			return nil, err
 		}
 		if len(page) == 0 {
 			break
@@ -189,43 +178,4 @@ func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
 		seqs = seqs[read:]
 	}
 	return list, nil
-}
-
-// eachStored calls fn for the messages on disk from a sequence number on, until fn returns
-// false.
-func (q *Queue) eachStored(from uint64, fn func(Stored) bool) error {
-	return q.m.readPages(q.id, from, func(page []Stored) (more bool, err error) {
-		for _, s := range page {
-			if !fn(s) {
-				return false, nil
-			}
-		}
-		return true, nil
-	})
-}
-
-// eachPage calls fn with each page of the queue, after all earlier batches are on disk.
-func (q *Queue) eachPage(fn func([]Stored) error) error {
-	if err := q.flush(context.Background()); err != nil {
-		return err
-	}
-	return q.m.readPages(q.id, 0, func(page []Stored) (more bool, err error) { return true, fn(page) })
-}
-
-// readPages calls fn with the pages of a queue on disk from a sequence number on, until fn returns false
-// or an error.
-func (m *Manager) readPages(id message.SessionID, from uint64, fn func([]Stored) (more bool, err error)) error {
-	for {
-		page, err := m.cfg.Store.ReadQueue(id, from, m.pageSize)
-		if err != nil {
-			return fmt.Errorf("could not read the queue of session %s: %w", id, err)
-		}
-		if len(page) == 0 {
-			return nil
-		}
-		if more, err := fn(page); !more || err != nil {
-			return err
-		}
-		from = page[len(page)-1].Seq + 1
-	}
 }

@@ -8,11 +8,9 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -24,15 +22,14 @@ import (
 type Config struct {
 	// Store stores durable sessions; with nil they are in memory only.
 	Store Store
+	// Txns writes to Store. With nil the Manager has its own.
+	Txns *txn.Manager
 	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
 	// another node. The session is kept until it can. nil is always sure.
 	MayExpire func(id message.SessionID) bool
 	// HasMoved reports whether another node owns a session. It is called under the lock of the queue. nil means that
 	// no session moves.
 	HasMoved func(id message.SessionID) bool
-	// AwaitsRepeats reports whether a node may still hand over messages that the session has received from its replica.
-	// Their dedup keys are kept meanwhile. It is called under the lock of the queue; may be nil.
-	AwaitsRepeats func(id message.SessionID) bool
 	// HasForked reports whether a session was fetched from a replica of this store that may have been outdated. It is called
 	// under the lock of the queue; may be nil.
 	HasForked func(id message.SessionID) bool
@@ -44,23 +41,13 @@ type Config struct {
 	PublishWill func(id message.SessionID, w Will, done func(error))
 	// OnAccepted, if not nil, is called under a queue's lock for each message that is routed into it.
 	OnAccepted func(id message.SessionID, m *message.Message)
-	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full",
-	// "expired"), or an operator deleted ("purged"). OnStored is called for each message that
-	// was queued for an offline session.
-	//
-	// Redispatch sends a message of a shared group to another member than the ended session,
-	// or to any member if no session is named. done is called once: when a member has the
-	// message, or no member can get it. It gets an error only if the message is stored; the
-	// message is then offered again. HasOnlineMember reports whether a member other than the
-	// given session is online.
-	//
-	// Each may be nil. None may block or call back into the queue.
-	OnDropped       func(id message.SessionID, m *message.Message, qos byte, reason string)
-	OnStored        func(id message.SessionID, m *message.Message, qos byte)
-	Redispatch      func(ended message.SessionID, d Delivery, stored bool, done func(error))
-	HasOnlineMember func(but message.SessionID, group, filter string) bool
-	// NewID returns an unused message id. It is needed if HasOnlineMember or HasForked is set.
-	NewID func() message.ID
+	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full", "expired"), or an operator
+	// deleted ("purged"). OnStored is called for each message that was queued for an offline session. Each may be nil.
+	// Neither may block or call back into the queue.
+	OnDropped func(id message.SessionID, m *message.Message, qos byte, reason string)
+	OnStored  func(id message.SessionID, m *message.Message, qos byte)
+	// Groups takes back the jobs of shared groups; may be nil if there are none.
+	Groups Groups
 	// Defaults are the options of sessions that have not connected since the
 	// start; nil means no limits.
 	Defaults func() Options
@@ -70,7 +57,6 @@ type Config struct {
 	// OnlineOnlyTopic reports whether messages of a topic are not kept for sessions that are
 	// offline. It is asked for each message for such a session; nil means for none.
 	OnlineOnlyTopic func(name string) bool
-	Dedup           DedupLimits
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Losses counts every message that a client does not get; may be nil.
@@ -79,20 +65,13 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-const (
-	defaultPageSize      = 256
-	defaultDedupTime     = 30 * time.Second
-	defaultDedupMessages = 256
-	defaultDedupNodes    = 8
-)
+const defaultPageSize = 256
 
 // Manager has the queues of a node. Its methods may be called from any goroutine.
 type Manager struct {
-	cfg       Config
-	pageSize  int           // bounds the messages that a durable queue has in memory behind the window
-	dedupTime time.Duration // see DedupLimits.Messages
-	started   time.Time
-	log       *slog.Logger
+	cfg      Config
+	pageSize int // bounds the messages that a durable queue has in memory behind the window
+	log      *slog.Logger
 	counters
 
 	// The table of the queues, by a hash of the session.
@@ -105,15 +84,9 @@ type Manager struct {
 	wg       sync.WaitGroup
 	dueWills atomic.Int32 // number of wills that are being published and deleted
 
-	destinations destinationLists
-	refusals     atomic.Uint64 // messages that the store has refused
 	waitingCache waitingCache
 
-	// Shared groups.
-	redispatcher  redispatcher
-	restricted    sync.Map            // its keys are the attachments on which Restrict was called
-	redispatching *semaphore.Weighted // held by redispatchFrom
-	groupsKnown   atomic.Bool         // the members of all groups are known: RedispatchOffline was called
+	jobHolders sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
 
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
 	lastOptions          atomic.Pointer[Options] // see shareOptions
@@ -133,14 +106,14 @@ type Manager struct {
 // New returns a Manager with the durable sessions of the store. Their queues are read when
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, pageSize: defaultPageSize, dedupTime: defaultDedupTime, started: time.Now(), seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
-	m.redispatching = semaphore.NewWeighted(1)
+	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.Txns == nil {
+		m.cfg.Txns = txn.New(cfg.Store)
+	}
 	if cfg.Budget != nil {
 		m.windows = &cfg.Budget.Windows
 	}
-	m.cfg.Dedup.Messages = cmp.Or(cfg.Dedup.Messages, defaultDedupMessages)
-	m.cfg.Dedup.Nodes = cmp.Or(cfg.Dedup.Nodes, defaultDedupNodes)
 	if m.cfg.Defaults == nil {
 		m.cfg.Defaults = func() Options { return Options{MaxOnline: -1, MaxOffline: -1} }
 	}
@@ -155,15 +128,11 @@ func New(cfg Config) (*Manager, error) {
 	return m, m.restore()
 }
 
-// restore reads sessions, queue lengths, wills and destination lists from the store, but no
+// restore reads sessions, queue lengths, and wills from the store, but no
 // messages.
 func (m *Manager) restore() error {
 	var branches []message.SessionID
 	err := m.cfg.Store.Sessions(func(r *message.SessionRecord) bool {
-		if isRedispatchQueue(r.ID) {
-			m.restoreQueue(r.ID, r.Epoch.Cluster)
-			return true
-		}
 		if _, branch := splitQueueID(r.ID); branch {
 			branches = append(branches, r.ID)
 			return true
@@ -181,6 +150,9 @@ func (m *Manager) restore() error {
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
 		if q := m.Get(id); q != nil && on.Messages > 0 {
 			q.restoreLength(on.Messages)
+			if q.subs.inGroups {
+				m.jobHolders.Store(q, nil)
+			}
 		}
 		return true
 	})
@@ -202,14 +174,13 @@ func (m *Manager) restore() error {
 	if err != nil {
 		return fmt.Errorf("could not read the will messages stored on this node: %w", err)
 	}
-	if err = m.restoreDestinations(); err != nil {
-		return fmt.Errorf("could not read the QoS 2 messages that were being published: %w", err)
-	}
 	return nil
 }
 
-// Start begins the timers of the restored sessions and wills, and the redispatch that the
-// previous process did not finish. Call it once the functions in Config are ready.
+// SetGroups sets Config.Groups, which needs the Manager itself. It has to precede Start.
+func (m *Manager) SetGroups(g Groups) { m.cfg.Groups = g }
+
+// Start begins the timers of the restored sessions and wills. Call it once the functions in Config are ready.
 func (m *Manager) Start() {
 	m.willMu.Lock()
 	wills := maps.Clone(m.wills)
@@ -217,7 +188,6 @@ func (m *Manager) Start() {
 	for id, w := range wills {
 		m.resumeWill(id, w)
 	}
-	m.StartRedispatch()
 	for _, q := range m.allQueues() {
 		q.mu.Lock()
 		if q.att == nil {
@@ -227,16 +197,12 @@ func (m *Manager) Start() {
 	}
 }
 
-// StartRedispatch is the part of Start that empties the redispatch queues.
-func (m *Manager) StartRedispatch() { m.redispatcher.tasks.Start(m.spawn) }
-
 // Close stops the timers, closes the connections and removes all queues from memory. Durable
 // ones stay on disk.
 func (m *Manager) Close() {
 	m.mu.Lock()
 	m.closed.Store(true)
 	m.mu.Unlock()
-	m.cancelAllExpected()
 	for _, own := range m.allQueues() {
 		for _, q := range own.queues() {
 			q.saveChanges()

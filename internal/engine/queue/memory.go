@@ -131,9 +131,7 @@ func (q *Queue) unloadPage() int64 {
 	q.lock()
 	b, a := &q.backlog, q.att
 	before := b.memory.bytes
-	b.unorderedEnd = max(b.unorderedEnd, b.position)
 	b.unloadMemory()
-	b.layoutVersion++
 	freed := before - b.memory.bytes
 	q.mu.Unlock()
 	a.wake()

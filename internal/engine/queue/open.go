@@ -2,12 +2,13 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
@@ -20,9 +21,9 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
-	q.transfer.Open(r.Importing, r.ReturnedAt)
+	q.move.stamp, q.move.token, q.move.isIncomplete = r.Stamp, 0, r.HasSources
 	q.absence.hasDefaultExpiry = false
-	if r.Importing {
+	if r.HasSources {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)
 	}
 }
@@ -31,25 +32,6 @@ func (q *Queue) applyRequest(r OpenRequest) {
 // session is on disk when Open returns. Its connection, if still attached, is closed with 0x8E.
 // Attach or SetOfflineSince has to follow.
 func (m *Manager) Open(r OpenRequest) (*Queue, error) {
-	if r.Clean {
-		m.CancelExpect(r.ID) // waiting deliveries were for the session that ends here
-		return m.openQueue(r, replacement{})
-	}
-	if r.Returning { // a replaced view of the metadata does not announce it
-		m.Expect(r.ID)
-	}
-	replaced, err := m.closeFormerQueue(r.ID, r.Copied)
-	if err != nil {
-		m.endReplacement(replaced, false)
-		return nil, fmt.Errorf("could not open the queue of session %s: %w", r.ID, err)
-	}
-	q, err := m.openQueue(r, replaced)
-	m.endReplacement(replaced, err == nil)
-	return q, err
-}
-
-// openQueue is Open for a session whose former queue, if any, is closed.
-func (m *Manager) openQueue(r OpenRequest, replaced replacement) (*Queue, error) {
 	for {
 		q := m.Get(r.ID)
 		if q != nil {
@@ -63,22 +45,17 @@ func (m *Manager) openQueue(r OpenRequest, replaced replacement) (*Queue, error)
 			q = nil
 		}
 		if q != nil {
-			if err := q.reopen(r); err != nil {
+			if err := q.reopen(r); errors.Is(err, ErrClosed) {
 				<-q.unregistered.Done() // the session has ended
 				continue
+			} else if err != nil {
+				return nil, err
 			}
 			q.updateSubscriptions(r.Subscriptions)
 			return q, nil
 		}
 		q = m.newQueue(r)
-		q.drops.beforeMove = replaced.dropped
-		if q.stored {
-			q.backlog.onDisk, q.groups.unread = replaced.messages, replaced.messages > 0
-		}
 		if err := q.createRecord(r.Subscriptions); err != nil {
-			return nil, err
-		}
-		if err := q.prepareReturn(); err != nil {
 			return nil, err
 		}
 		if !m.registerQueue(q) {
@@ -102,9 +79,9 @@ func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) er
 	if listSubscriptions != nil {
 		subs = listSubscriptions()
 	}
-	err := q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
-		q.putRecord(b)
-		b.PutSubscriptions(q.id, subs)
+	err := q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
+		q.putRecord(tx.Batch())
+		tx.Batch().PutSubscriptions(q.id, subs)
 		return nil
 	})
 	if err != nil {
@@ -113,13 +90,16 @@ func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) er
 	return nil
 }
 
-// reopen assigns the queue to a new registration on this node. A session that returns from another node gets a
-// new queue, see closeFormerQueue.
+// reopen assigns the queue to a new registration on this node.
 func (q *Queue) reopen(r OpenRequest) error {
 	q.lock()
 	if q.closed {
 		q.mu.Unlock()
 		return ErrClosed
+	}
+	if err := q.recordReturn(r); err != nil {
+		q.mu.Unlock()
+		return err
 	}
 	old := q.detachConsumer()
 	q.applyRequest(r)

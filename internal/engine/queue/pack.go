@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-)
+import "github.com/mqadmin/mqadmin/internal/mqtt/message"
 
 // contents are the parts of a Queue that deal with messages. They take two thirds of its memory, and are nearly empty
 // while the session is offline. The queue then keeps only their packed form. Guarded by Queue.mu.
@@ -11,9 +8,8 @@ type contents struct {
 	backlog  backlog
 	inflight inflight
 	inbound  inbound
-	transfer transfer.State // sequence numbers, QoS 2 duplicates, and moves between nodes
-	pending  pendingChanges
-	groups   groups // shared subscriptions whose messages other members may get
+	writes   writeLog
+	jobs     jobs
 
 	// oldSubscriptions are those of a session record that an older version has written. The next
 	// record is without them, so they are stored one by one with it.
@@ -26,13 +22,12 @@ type contents struct {
 
 // packedContents have all that is needed to restore contents whose messages are on disk only.
 type packedContents struct {
-	onDisk                       int
-	position, unorderedEnd       uint64
-	diskBytes                    int64
-	nextSeq                      uint64
-	lastID, idOffset             uint16
-	upperHalf, hadConnection     bool
-	groupsUnread, groupsReceived bool
+	onDisk           int
+	position         uint64
+	diskBytes        int64
+	lastID, idOffset uint16
+	upperHalf        bool
+	mayHaveJobs      bool
 }
 
 // lock locks q.mu and unpacks the contents. Code that does not need them locks q.mu directly, and so does code that
@@ -48,10 +43,9 @@ func (q *Queue) lock() {
 func (q *Queue) unpack() {
 	p := &q.packed
 	q.contents = &contents{
-		backlog:  backlog{order: orderOf(*q.opts), onDisk: p.onDisk, position: p.position, unorderedEnd: p.unorderedEnd, diskBytes: p.diskBytes},
+		backlog:  backlog{order: orderOf(*q.opts), onDisk: p.onDisk, position: p.position, diskBytes: p.diskBytes},
 		inflight: inflight{lastID: p.lastID, idOffset: p.idOffset, upperHalf: p.upperHalf, pool: q.m.windows},
-		transfer: transfer.Unpack(p.nextSeq, p.hadConnection),
-		groups:   groups{unread: p.groupsUnread, received: p.groupsReceived},
+		jobs:     jobs{isUnread: p.mayHaveJobs},
 	}
 	q.inflight.setLimits(*q.opts, q.stored)
 }
@@ -61,28 +55,24 @@ func (q *Queue) packIfIdle() {
 	if q.contents == nil || q.att != nil || !q.isOnDiskOnly() {
 		return
 	}
-	nextSeq, hadConnection, ok := q.transfer.Pack()
-	if !ok {
-		return
-	}
 	b, w := &q.backlog, &q.inflight
 	q.packed = packedContents{
-		onDisk: b.onDisk, position: b.position, unorderedEnd: b.unorderedEnd, diskBytes: b.diskBytes,
-		nextSeq: nextSeq, hadConnection: hadConnection,
+		onDisk: b.onDisk, position: b.position, diskBytes: b.diskBytes,
+
 		lastID: w.lastID, idOffset: w.idOffset, upperHalf: w.upperHalf,
-		groupsUnread: q.groups.unread, groupsReceived: q.groups.received,
+		mayHaveJobs: q.jobs.isUnread,
 	}
 	q.contents = nil
 }
 
 // isOnDiskOnly reports whether the contents have no messages, and no unfinished work.
 func (c *contents) isOnDiskOnly() bool {
-	return c.backlog.isOnDiskOnly() && c.inflight.isUnused() && c.inbound.len() == 0 && c.pending.isEmpty() &&
-		len(c.groups.waiting) == 0 && c.groups.stopRedispatch == nil && len(c.oldSubscriptions) == 0
+	return c.backlog.isOnDiskOnly() && c.inflight.isUnused() && c.inbound.len() == 0 && c.writes.list.Len() == 0 &&
+		len(c.jobs.stored)+len(c.jobs.finished) == 0 && len(c.oldSubscriptions) == 0
 }
 
 // lengths are the numbers of messages in a queue.
-type lengths struct{ waiting, withheld, inflight, inflightBytes, inbound int }
+type lengths struct{ waiting, inflight, inflightBytes, inbound int }
 
 // readLengths counts the messages without unpacking the queue. q.mu is held.
 func (q *Queue) readLengths() lengths {
@@ -91,7 +81,7 @@ func (q *Queue) readLengths() lengths {
 	}
 	w := &q.inflight
 	return lengths{
-		waiting: q.countWaiting(), withheld: q.transfer.CountWithheld(), inbound: q.inbound.len(),
+		waiting: q.countWaiting(), inbound: q.inbound.len(),
 		inflight: w.len() - w.preassigned.messages, inflightBytes: w.bytes - w.preassigned.bytes,
 	}
 }
@@ -105,24 +95,4 @@ func (q *Queue) restoreLength(onDisk int) {
 	} else {
 		q.backlog.onDisk = onDisk
 	}
-}
-
-// hasPendingChanges reports whether changes wait to be committed. A packed queue has none. q.mu is held.
-func (q *Queue) hasPendingChanges() bool { return q.contents != nil && !q.pending.isEmpty() }
-
-// isBeingDrained reports whether the messages are moving to another node. Such a queue is never packed. q.mu is held.
-func (q *Queue) isBeingDrained() bool {
-	return q.contents != nil && q.transfer.Stage() == transfer.Draining
-}
-
-// readWaitingGroups returns the shared subscriptions of which the queue has messages, and whether the messages on disk
-// may belong to further ones. It does not unpack the queue. q.mu is held.
-func (q *Queue) readWaitingGroups() (waiting []groupKey, unread bool) {
-	switch {
-	case q.contents == nil:
-		return nil, q.packed.groupsUnread && q.packed.onDisk > 0
-	case q.countMessages() == 0:
-		return nil, false
-	}
-	return q.groups.waiting, q.groups.unread
 }

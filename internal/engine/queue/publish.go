@@ -2,13 +2,11 @@ package queue
 
 import (
 	"context"
-	"fmt"
-	"hash/maphash"
+	"hash/crc32"
 
-	"github.com/mqadmin/mqadmin/internal/base/serial"
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Incoming is a QoS 2 PUBLISH of the client.
@@ -19,9 +17,9 @@ type Incoming struct {
 	Message *message.Message
 }
 
-// hashContent never returns 0.
-func (m *Manager) hashContent(msg *message.Message) uint32 {
-	return uint32(31*maphash.String(m.seed, msg.Topic)+maphash.Bytes(m.seed, msg.Payload)) | 1
+// hashContent never returns 0. All nodes compute the same value.
+func hashContent(m *message.Message) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE([]byte(m.Topic)), crc32.IEEETable, m.Payload) | 1
 }
 
 // DoubtInbound reports that the client may have released its open packet identifiers on a node that this one cannot
@@ -40,67 +38,27 @@ func (a *Attachment) ReceivePublish(p Incoming, newID func() message.ID, wait fu
 	q := a.q
 	var sum uint32
 	if q.stored && p.Message != nil {
-		sum = q.m.hashContent(p.Message)
+		sum = hashContent(p.Message)
 	}
 	q.lock()
-	stale, isReused := q.inbound.removeIfReused(p, sum)
-	id, state := q.inbound.receivePublish(p.PacketID, sum, newID, q.stored, wait)
-	if state == InboundNew && q.stored && !q.closed { // a closed queue has closed its destination lists
-		q.m.destinations.openList(id)
-	}
-	q.mu.Unlock()
-	if isReused && q.stored {
-		q.deleteEndedInbound(p.PacketID, stale)
-	}
-	if state == InboundResumed {
-		q.m.rememberDelivered(id)
-	}
-	return id, state
+	defer q.mu.Unlock()
+	q.inbound.removeIfReused(p, sum)
+	return q.inbound.receivePublish(p.PacketID, sum, newID, wait)
 }
 
-// StoreInbound stores the packet identifier and calls done. After that the message may leave the
-// node. Clean sessions need no disk.
-func (q *Queue) StoreInbound(pid uint16, id message.ID, done func(error)) {
-	if !q.stored {
-		done(nil)
-		return
-	}
-	closed := false
-	q.commit(func(b *msgstore.Batch) func(error) {
-		// A new session with this id would inherit the identifier. The next owner of a draining queue would lack it,
-		// and route the message a second time when the client repeats it there.
-		if closed = q.closed || q.transfer.Stage() == transfer.Draining; closed {
-			return nil
-		}
-		b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, HasDestinationList: true})
-		return func(err error) {
-			q.lock()
-			if m := q.inbound.findMessage(pid, id); m != nil && err == nil {
-				m.stored = true
-			}
-			if err == nil && q.m.cfg.HasMoved != nil && q.m.cfg.HasMoved(q.id) { // the new owner may have used a replica that lacks the record
-				err = ErrClosed
-			}
-			q.mu.Unlock()
-			done(err)
-		}
-	})
-	if closed {
-		done(ErrClosed)
-	}
-}
-
-// RouteInOrder runs route on another goroutine, after those of earlier calls. The order spans connections, because the
-// client may reconnect and publish again while StoreInbound is still waiting for an earlier message.
-func (q *Queue) RouteInOrder(route func()) {
+// StoreInbound adds the packet identifier of a new message to the transaction that accepts the message. It fails if the session
+// has ended or moved, because a repeated PUBLISH would then not be recognized.
+func (q *Queue) StoreInbound(tx *txn.Tx, pid uint16, id message.ID) error {
 	q.lock()
-	if q.routing == nil {
-		q.routing = &serial.Tasks{}
-		q.routing.Start(func(run func()) { go run() })
+	defer q.mu.Unlock()
+	m := q.inbound.findMessage(pid, id)
+	if m == nil || q.closed || q.isBeingDrained() {
+		return ErrDetached
 	}
-	tasks := q.routing
-	q.mu.Unlock()
-	tasks.Add(route)
+	m.stored = true
+	tx.Batch().PutInbound(q.id, pid, m.record())
+	q.save(tx)
+	return nil
 }
 
 // IsStored reports whether the queue is kept on disk.
@@ -108,56 +66,28 @@ func (q *Queue) IsStored() bool { return q.stored }
 
 // RoutingResult is the result of routing a QoS 2 message.
 type RoutingResult struct {
-	// Err: not every destination has the message. With DeleteID, the client got an error and
-	// the identifier is deleted; otherwise the message may be routed again.
-	Err      error
+	Err error
+	// DeleteID: a PUBLISH with the same identifier is a new message, because this one was refused.
 	DeleteID bool
-	// Remote: a destination is on another node, so the destination list does not have it.
-	// The result is then stored, but nothing waits for it: the client repeats PUBLISH until
-	// it has seen PUBREC, stored or not.
-	Remote bool
 }
 
 // FinishRouting reports the result of routing a QoS 2 message.
 func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
 	q.lock()
+	m := q.inbound.findMessage(pid, id)
+	wasStored := m != nil && m.stored
 	waiters, found := q.inbound.finishRouting(pid, id, r)
 	q.mu.Unlock()
-	switch {
-	case !found:
-		return
-	case !q.stored:
-	case r.Err == nil && r.Remote:
-		q.saveRouted(pid, id)
-	case r.Err != nil && r.DeleteID:
-		// In another goroutine: the caller may be inside a commit of this queue.
-		q.m.spawn(func() { q.deleteEndedInbound(pid, id) })
+	if found && wasStored && r.Err != nil && r.DeleteID {
+		q.commit(func(tx *txn.Tx) {
+			if m := q.inbound.byID.find(pid); (m == nil || !m.stored) && !q.closed {
+				tx.Batch().DeleteInbound(q.id, pid)
+			}
+		})
 	}
 	for _, w := range waiters {
 		w(r.Err)
 	}
-}
-
-// saveRouted stores that the message must not be routed again after a restart.
-func (q *Queue) saveRouted(pid uint16, id message.ID) {
-	q.commit(func(b *msgstore.Batch) func(error) {
-		if q.inbound.isRouted(pid, id) && !q.closed {
-			b.PutInbound(q.id, pid, msgstore.Inbound{ID: id, Routed: true, HasDestinationList: true})
-		}
-		return nil
-	})
-}
-
-// deleteEndedInbound deletes the packet identifier of a message that was answered with an
-// error or released elsewhere, unless the client has used it again.
-func (q *Queue) deleteEndedInbound(pid uint16, id message.ID) {
-	q.commit(func(b *msgstore.Batch) func(error) {
-		q.m.destinations.closeList(id, b)
-		if q.inbound.byID.find(pid) == nil && !q.closed {
-			b.DeleteInbound(q.id, pid)
-		}
-		return nil
-	})
 }
 
 // Pubrel deletes a packet identifier. done is called once, when PUBCOMP may be sent; known
@@ -171,29 +101,15 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 		done(known, nil)
 		return
 	}
-	known := false
-	q.commit(func(b *msgstore.Batch) func(error) {
-		if q.closed {
-			return nil
+	q.commit(func(tx *txn.Tx) {
+		if q.closed || q.isBeingDrained() { // the next owner has the identifier, and needs a PUBREL of its own
+			tx.Reply(func(error, wake.Waker) { done(false, ErrDetached) })
+			return
 		}
-		var id message.ID
-		if id, known = q.inbound.removeID(pid); !known {
-			return nil
-		}
-		q.m.destinations.closeList(id, b)
-		b.DeleteInbound(q.id, pid)
-		return func(err error) {
-			if err != nil { // a record that stayed on the disk would swallow a later message, so the next PUBREL deletes it again
-				q.lock()
-				q.inbound.restoreID(pid, msgstore.Inbound{ID: id, Routed: true})
-				q.mu.Unlock()
-			}
-			done(true, err)
-		}
+		_, known := q.inbound.removeID(pid)
+		tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
+		tx.Answer(func(err error, _ wake.Waker) { done(known, err) })
 	})
-	if !known {
-		done(false, nil)
-	}
 }
 
 // CountInbound returns the number of QoS 2 messages for which the client has not sent PUBREL.
@@ -203,37 +119,25 @@ func (q *Queue) CountInbound() int {
 	return q.inbound.len()
 }
 
-// allInbound returns the client's QoS 2 messages that await PUBREL, in memory or on disk. q.mu is held.
-func (q *Queue) allInbound() (all map[uint16]msgstore.Inbound, err error) {
-	if !q.windowLoaded {
-		if all, err = q.m.cfg.Store.Inbound(q.id); err != nil {
-			return nil, fmt.Errorf("reading inbound packet identifiers: %w", err)
-		}
-	}
-	for _, m := range q.inbound.byID.all() {
-		if all == nil {
-			all = map[uint16]msgstore.Inbound{}
-		}
-		all[m.pid] = msgstore.Inbound{ID: m.id}
-	}
-	return all, nil
-}
-
-// deleteInbound deletes all inbound packet identifiers and returns their number: the next client
-// has published elsewhere since, has lost its state, or is another one.
+// deleteInbound deletes all inbound packet identifiers and returns their number. The next client has lost its state, or is
+// another one.
 func (q *Queue) deleteInbound() (n int, err error) {
-	q.lock()
-	all, err := q.allInbound()
-	q.mu.Unlock()
-	if len(all) == 0 {
+	q.commit(func(tx *txn.Tx) {
+		if err = q.loadInbound(); err == nil && !q.closed {
+			n = q.inbound.len()
+			q.clearInbound(tx)
+		}
+	})
+	if n == 0 {
 		return 0, err
 	}
-	return len(all), q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
-		for pid, in := range all {
-			q.m.destinations.closeList(in.ID, b)
-			b.DeleteInbound(q.id, pid)
-		}
-		q.inbound = inbound{}
-		return nil
-	})
+	return n, q.flush(context.Background())
+}
+
+// clearInbound implements deleteInbound. q.mu is held.
+func (q *Queue) clearInbound(tx *txn.Tx) {
+	for _, m := range q.inbound.byID.all() {
+		tx.Batch().DeleteInbound(q.id, m.pid)
+	}
+	q.inbound = inbound{}
 }

@@ -17,9 +17,6 @@ func (a *Attachment) Pull(dst []Out, limit int) []Out {
 
 // TryPull is Pull for a goroutine that must not wait for the disk. If isComplete is false, Pull has to follow.
 func (a *Attachment) TryPull(dst []Out, limit int) (packets []Out, isComplete bool) {
-	if a.q.stored && a.q.m.cfg.Store.IsCongested() {
-		return dst, false
-	}
 	return a.pull(dst, limit, false)
 }
 
@@ -34,13 +31,12 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.mu.Unlock()
 			return p.packets, true
 		}
-		var unconfirmed []*entry
 		isStopping := q.m.isStopping.Load()
 		if isStopping {
 			q.inflight.sendPubrels(&p)
 		} else {
 			q.inflight.sendQueued(&p)
-			unconfirmed = q.sendWaiting(&p)
+			q.sendWaiting(&p)
 		}
 		if p.publishes > 0 {
 			q.m.messagesOut.Add(p.publishes)
@@ -53,11 +49,8 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		q.startRetryTimer()
 		q.spare.release()
 		read := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
-		hasPending := q.stored && !q.pending.isEmpty()
+		hasPending := q.hasPendingChanges()
 		q.mu.Unlock()
-		if len(unconfirmed) > 0 {
-			q.confirmCopies(unconfirmed)
-		}
 		if hasPending {
 			q.commitPending()
 		}
@@ -70,10 +63,10 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 	}
 }
 
-// sendWaiting moves waiting messages into the window while there is room, and adds their packets to p. A PUBLISH
-// of QoS 2 waits until its packet identifier is stored, because the client must never see the message under two
-// identifiers. In a clean session it waits for the node that keeps a copy; sendWaiting returns those entries. q.mu is held.
-func (q *Queue) sendWaiting(p *pull) (unconfirmed []*entry) {
+// sendWaiting moves waiting messages into the window while there is room, and adds their packets to p. A PUBLISH of QoS 2
+// waits until its packet identifier is stored, because the client must never see the message under two identifiers.
+// q.mu is held.
+func (q *Queue) sendWaiting(p *pull) {
 	for !p.isFull() {
 		b := &q.backlog
 		if b.memory.Len() == 0 {
@@ -91,20 +84,17 @@ func (q *Queue) sendWaiting(p *pull) (unconfirmed []*entry) {
 			q.discardEntry(e, loss.Expired)
 		case e.qos == 0:
 			q.inflight.sendPacket(packetOut{e: e}, p)
+			q.finishJob(e, JobCompleted)
 			q.freeEntry(e)
 		default:
 			q.inflight.assignID(e)
 			if e.seq != 0 {
 				e.ready = e.qos < 2
-				q.pending.entries = append(q.pending.entries, e)
-			} else if e.copy != nil && e.qos == 2 {
-				e.ready = false
-				unconfirmed = append(unconfirmed, e)
+				q.updateStored(e)
 			}
 			q.inflight.sendPublish(e, p)
 		}
 	}
-	return unconfirmed
 }
 
 // startRetryTimer starts the timer for packets that are not acknowledged on the open

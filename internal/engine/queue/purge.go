@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/engine/transfer"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -35,141 +35,87 @@ func (m *Manager) Purge(ctx context.Context, id message.SessionID) (int, error) 
 	return deleted, nil
 }
 
-func (q *Queue) purgeMessages(ctx context.Context) (int, error) {
-	deleted := 0
-	report := func(m *message.Message) {
+func (q *Queue) purgeMessages(ctx context.Context) (deleted int, err error) {
+	drop := func(e *entry) bool {
+		if e.state >= entrySent {
+			return false
+		}
 		deleted++
 		q.m.purged.Inc()
-		q.reportDrop(loss.Purged, m)
+		q.reportDrop(loss.Purged, e.msg)
+		q.finishJob(e, JobDropped)
+		return true
 	}
-	q.lock()
-	q.removeUnstored(report)
-	q.backlog.onDisk += q.backlog.surplus.count // surplus messages are purged with all others
-	q.backlog.surplus = surplus{}
-	q.mu.Unlock()
-	if !q.stored {
-		return deleted, nil
+	q.commit(func(*txn.Tx) {
+		q.takeUnstored(drop)
+		q.backlog.onDisk += q.backlog.surplus.count // surplus messages are purged with all others
+		q.backlog.surplus = surplus{}
+	})
+	if q.stored {
+		err = q.takeRange(ctx, 0, math.MaxUint64, drop)
 	}
-	isConfirmed := func(s Stored) bool { return !q.transfer.IsWithheld(s.Seq) }
-	if err := q.takeMessages(ctx, isConfirmed, func(_ *msgstore.Batch, s Stored) { report(s.Message) }); err != nil {
-		return deleted, err
-	}
-	return deleted, q.flush(ctx)
+	return deleted, err
 }
 
-// removeUnstored removes the waiting messages that are only in memory. q.mu is held.
-func (q *Queue) removeUnstored(report func(*message.Message)) {
+// takeUnstored removes those messages that are only in memory and for which take returns true. q.mu is held.
+func (q *Queue) takeUnstored(take func(*entry) bool) {
 	for _, e := range q.inflight.entries() {
-		if e.seq == 0 && e.state < entrySent {
+		if e.seq == 0 && take(e) {
 			q.inflight.removeEntry(e)
-			e.deleteCopy()
-			report(e.msg)
 		}
 	}
-	keepStored := func(e *entry) bool {
-		if e.seq == 0 {
-			e.deleteCopy()
-			report(e.msg)
-		}
-		return e.seq != 0
-	}
-	q.backlog.memory.Filter(keepStored)
+	keep := func(e *entry) bool { return e.seq != 0 || !take(e) }
 	if h := q.backlog.blocked; h != nil {
-		h.memory.Filter(keepStored)
+		h.memory.Filter(keep)
+	}
+	q.backlog.memory.Filter(keep)
+}
+
+// takeStored deletes those messages of a page for which take returns true. They may be in flight. q.mu is held.
+func (q *Queue) takeStored(page []Stored, take func(*entry) bool) {
+	window := q.inflight.entriesBySeq()
+	for _, s := range page {
+		e := window[s.Seq]
+		if e == nil {
+			e = entryOf(s)
+		}
+		if take(e) {
+			q.removeStored(s.Seq, window)
+		}
 	}
 }
 
-// takeMessages deletes waiting messages, page by page. accept selects them, and onTaken is called for each,
-// with the batch that deletes it; both under q.mu. Messages that arrive later stay, as do those of a batch that
-// the store refuses. The error is ErrMoving if the queue is being handed over.
-func (q *Queue) takeMessages(ctx context.Context, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
-	return q.takeRange(ctx, 0, math.MaxUint64, accept, onTaken)
+// removeStored deletes a stored message, wherever it is. q.mu is held.
+func (q *Queue) removeStored(seq uint64, window map[uint64]*entry) {
+	if e := window[seq]; e != nil {
+		q.inflight.removeEntry(e)
+	} else {
+		q.backlog.unloadMemory()
+		q.backlog.uncountStored()
+	}
+	q.backlog.diskBytes = 0
+	q.deleteStored(seq)
 }
 
-// takeRange is takeMessages for the sequence numbers from first up to, but not including, end.
-func (q *Queue) takeRange(ctx context.Context, first, end uint64, accept func(Stored) bool, onTaken func(*msgstore.Batch, Stored)) error {
-	check := func() error {
-		if q.closed || q.transfer.Stage() != transfer.Settled || q.hasMoved() {
+// takeRange calls takeStored for the sequence numbers from first up to, but not including, end. The error is ErrMoving if the
+// session has another owner.
+func (q *Queue) takeRange(ctx context.Context, first, end uint64, take func(*entry) bool) error {
+	defer q.wakeConsumer()
+	err := q.changePages(ctx, first, end, func(page []Stored) error {
+		if q.hasMoved() {
 			return ErrMoving
 		}
-		return ctx.Err()
-	}
-	err := q.commitAndWait(ctx, func(*msgstore.Batch) error { // earlier batches must be on disk, or the pages would lack their messages
-		if err := check(); err != nil {
-			return err
-		}
-		err := q.loadHead()
-		end = min(end, q.transfer.NextSeq())
-		return err
+		q.takeStored(page, take)
+		return nil
 	})
-	for from := first; err == nil && from < end; {
-		q.commit(func(b *msgstore.Batch) func(error) {
-			var page []Stored
-			if err = check(); err == nil {
-				page, err = q.m.cfg.Store.ReadQueue(q.id, from, q.m.pageSize)
-			}
-			if len(page) == 0 {
-				from = end
-				return nil
-			}
-			from = page[len(page)-1].Seq + 1
-			taken := q.removeWaiting(page, func(s Stored) bool { return s.Seq < end && accept(s) })
-			for _, s := range taken {
-				onTaken(b, s)
-			}
-			return func(err error) { q.onTaken(taken, err) }
-		})
+	if errors.Is(err, ErrClosed) {
+		return ErrMoving
 	}
 	return err
 }
 
-// hasMoved reports whether another node owns the session, and may already have a copy of the waiting messages. The stage
-// does not show that after a restart, or after a late Open for an earlier registration.
+// hasMoved reports whether another node owns the session, even if it has not begun to fetch the queue.
 func (q *Queue) hasMoved() bool { return q.m.cfg.HasMoved != nil && q.m.cfg.HasMoved(q.id) }
-
-// removeWaiting removes from the queue those messages of a page that wait and that accept selects, and
-// returns them. They may have been read into memory. q.mu is held.
-func (q *Queue) removeWaiting(page []Stored, accept func(Stored) bool) []Stored {
-	b, window := &q.backlog, q.inflight.entriesBySeq()
-	page = slices.DeleteFunc(page, func(s Stored) bool {
-		e := window[s.Seq]
-		isInFlight := e != nil && e.state >= entrySent || e == nil && s.Entry.State != msgstore.Queued
-		return isInFlight || b.isDeleted(s.Seq) || !accept(s)
-	})
-	for _, s := range page {
-		q.deleteStored(s.Seq)
-		if e := window[s.Seq]; e != nil {
-			q.inflight.removeEntry(e)
-		} else {
-			b.onDisk--
-		}
-	}
-	b.memory.Filter(func(e *entry) bool {
-		if b.isDeleted(e.seq) {
-			b.onDisk++ // it was not counted there
-			return false
-		}
-		return true
-	})
-	b.diskBytes = 0
-	b.layoutVersion++ // a connection must not use a page that it has just read
-	return page
-}
-
-// onTaken handles the store's answer: if it refused the batch, the messages are waiting again.
-func (q *Queue) onTaken(taken []Stored, err error) {
-	if err == nil {
-		return
-	}
-	q.m.logCommit(err)
-	q.lock()
-	defer q.mu.Unlock()
-	for _, s := range taken {
-		q.backlog.insertStored(s.Seq)
-		q.expiries.add(s.Seq, s.Message)
-		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
-	}
-}
 
 // WaitingMessage is a message in a queue.
 type WaitingMessage struct {

@@ -14,23 +14,21 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Errors of this package. Deliver answers with the first four.
+// Errors of this package.
 var (
-	// ErrNoSession: this node has no queue of the session. For a message of a shared group also: the session is
-	// offline and would not keep the message, so another member has to be tried.
+	// ErrNoSession: this node has no queue of the session that takes messages. For a QoS 0 message of a shared group
+	// also: the client cannot receive it now, so another member has to be tried.
 	ErrNoSession = errors.New("no such session on this node")
-	// ErrFull: a limit of the queue refused the message, and the queue has counted that. It is final for the session's
-	// own subscription. A message of a shared group is offered to other members, and while it is redispatched, to
-	// this one again.
+	// ErrFull: a limit of the queue has dropped the message, and the queue has counted that.
 	ErrFull = errors.New("queue is full")
-	// ErrOffline: the message is for online sessions only, and the session is offline.
-	ErrOffline = errors.New("session is offline")
+	// ErrEarly: the message would overtake one that the queue has not received.
+	ErrEarly = errors.New("an earlier message is missing")
+	// ErrRepeated: the queue has received the ticket before.
+	ErrRepeated = errors.New("the queue has received the message before")
 	// ErrClosed: the queue has been deleted or its manager closed.
 	ErrClosed = errors.New("queue is closed")
 	// ErrDetached: the queue belongs to another connection, or to none.
@@ -61,26 +59,27 @@ type Queue struct {
 
 	// The locks are taken in this order.
 	subscriptionsMu sync.Mutex // orders changes of the stored subscriptions
-	commitMu        sync.Mutex // orders batches
 	mu              sync.Mutex // guards the fields below
 
 	// Messages.
 	*contents // nil while they are packed; see lock
 	packed    packedContents
+	ledger    ledger
+	move      move
 	expiries  expiryIndex
-	routing   *serial.Tasks // see RouteInOrder; nil before its first call
 
 	// The session.
-	epoch        message.Epoch       // of its registration
-	expiry       uint32              // seconds; 0: the session ends with its connection
-	closed       bool                // the session has ended here
-	extentLoaded bool                // transfer has been read from the store
-	windowLoaded bool                // inflight and inbound have been read from the store
-	resetPending bool                // see BeginReset
-	unregistered latch.Latch         // closed once the queue has left the manager's table
-	subs         storedSubscriptions // copy of its subscriptions in the message store
-	startedAt    int64               // Unix nanoseconds
-	drops        dropCounter
+	epoch         message.Epoch // of its registration
+	expiry        uint32        // seconds; 0: the session ends with its connection
+	closed        bool          // the session has ended here
+	extentLoaded  bool          // ledger has been read from the store
+	windowLoaded  bool          // inflight has been read from the store
+	inboundLoaded bool
+	resetPending  bool                // see BeginReset
+	unregistered  latch.Latch         // closed once the queue has left the manager's table
+	subs          storedSubscriptions // copy of its subscriptions in the message store
+	startedAt     int64               // Unix nanoseconds
+	drops         dropCounter
 
 	// The connection.
 	att        *Attachment // nil while the session is offline
@@ -88,14 +87,6 @@ type Queue struct {
 	absence    absence     // time without a connection
 	retryTimer *time.Timer // sends unacknowledged packets again
 
-	// The store.
-	// hasUnsavedKeys says that the store has refused a batch with dedup keys.
-	hasUnsavedKeys bool
-	// refusals counts the messages that the store has refused. A store without space accepts later batches that add
-	// nothing, so their success does not show that earlier messages are on disk.
-	refusals uint32
-	// handedOver counts the messages that were deleted because another node has them.
-	handedOver uint32
 }
 
 // Consumer is the connection that a queue delivers to. Neither method may
@@ -160,16 +151,12 @@ type OpenRequest struct {
 	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
 	// store may have others. nil keeps those.
 	Subscriptions func() []message.Subscription
-	// Importing: messages that are delivered on this node have to wait until Manager.EndImport or
-	// Queue.Attach, so that older messages from the sources of the session are sent first.
-	Importing bool
-	// Returning: another node has owned the session since this one did.
-	Returning bool
-	// ReturnedAt is the metadata index at which the session has returned to this node, if the node is one of its sources,
-	// and otherwise 0. A message that was matched before then is placed before those that other nodes have queued since.
-	ReturnedAt uint64
-	// Copied is the argument for DeleteCopied, if the session returns to this node.
-	Copied  msgstore.Position
+	// HasSources: former owners may have messages of the session, and may have delivered some. See Manager.SetComplete.
+	HasSources bool
+	// IsReturning: this node is one of these sources.
+	IsReturning bool
+	// Stamp orders the registrations of the session on all nodes.
+	Stamp   uint64
 	Options Options
 }
 

@@ -5,8 +5,8 @@ import (
 	"time"
 	"unique"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // saveRecord stores the record of the session.
@@ -14,17 +14,16 @@ func (q *Queue) saveRecord() {
 	if !q.stored {
 		return
 	}
-	q.commit(func(b *msgstore.Batch) func(error) {
+	q.commit(func(tx *txn.Tx) {
 		if !q.closed {
-			q.putRecord(b)
+			q.putRecord(tx.Batch())
+			tx.OnDurable(q.onRecordSaved)
 		}
-		return q.onRecordSaved
 	})
 }
 
 // onRecordSaved packs the queue, because a saved record is the last step of going offline.
-func (q *Queue) onRecordSaved(err error) {
-	q.m.logCommit(err)
+func (q *Queue) onRecordSaved(*txn.Tx) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.packIfIdle()
@@ -51,13 +50,12 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 		Options: m.cfg.Defaults(),
 	})
 	q.absence.since, q.absence.reason = time.Now(), brokerEnded
-	q.transfer.Restart()
 	if r.OfflineSince != 0 {
 		q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
 	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
 	q.subs.inGroups, q.oldSubscriptions = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
-	q.groups.unread = q.subs.inGroups
+	q.jobs.isUnread = q.subs.inGroups
 	return q
 }

@@ -1,12 +1,13 @@
 package queue
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -41,7 +42,7 @@ type sharedSession struct {
 	// taken before mu.
 	membershipMu sync.Mutex
 
-	mu         sync.Mutex // guards the fields below; taken before Queue.commitMu
+	mu         sync.Mutex // guards the fields below; taken after the transaction lock
 	queues     []*Queue   // of the connections, in the order of joining: the session's own, and further ones
 	nextTurn   int        // index of the next queue in balance mode
 	lastNumber int        // number of the last connection queue
@@ -89,6 +90,7 @@ func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
 	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
+	r.Stamp, r.HasSources = own.move.stamp, own.move.isIncomplete
 	own.mu.Unlock()
 	return q.m.Open(r)
 }
@@ -152,7 +154,7 @@ func (ss *sharedSession) addQueue(b *Queue) error {
 	for _, older := range ss.queues {
 		older.lock()
 		err := older.loadExtent()
-		sharedFrom[older] = older.transfer.NextSeq()
+		sharedFrom[older] = older.ledger.endSeq()
 		older.mu.Unlock()
 		if err != nil {
 			return err
@@ -162,45 +164,11 @@ func (ss *sharedSession) addQueue(b *Queue) error {
 	return nil
 }
 
-// answerCollector combines the answers of several queues into one.
-type answerCollector struct {
-	mu      sync.Mutex // guards the fields below
-	missing int
-	answer  error // the one that counts most so far
-	done    func(error)
-}
-
-// rankAnswer returns how much an answer counts: a failure more than an acceptance, and a refusal least.
-func rankAnswer(err error) int {
-	switch {
-	case err == nil:
-		return 2
-	case errors.Is(err, ErrNoSession):
-		return 0
-	case errors.Is(err, ErrFull), errors.Is(err, ErrOffline):
-		return 1
-	}
-	return 3
-}
-
-// addAnswer records the answer of one queue. The last one calls done.
-func (c *answerCollector) addAnswer(err error) {
-	c.mu.Lock()
-	if rankAnswer(err) > rankAnswer(c.answer) {
-		c.answer = err
-	}
-	c.missing--
-	last := c.missing == 0
-	c.mu.Unlock()
-	if last {
-		c.done(c.answer)
-	}
-}
-
-// deliverMessage delivers d to all queues, or to one in balance mode. The lock is held
-// meanwhile, so that all queues have the same order.
-func (ss *sharedSession) deliverMessage(d Delivery, done func(error)) {
+// deliverMessage delivers d to all queues, or to one in balance mode. It succeeds if any of them accepts d. tx is nil for a
+// message that is not stored. The lock is held meanwhile, so that all queues have the same order.
+func (ss *sharedSession) deliverMessage(tx *txn.Tx, d Delivery) (err error) {
 	ss.mu.Lock()
+	defer ss.mu.Unlock()
 	to := ss.queues
 	switch {
 	case len(ss.queues) == 0:
@@ -208,13 +176,18 @@ func (ss *sharedSession) deliverMessage(d Delivery, done func(error)) {
 	case ss.mode == Balance:
 		to = []*Queue{ss.chooseQueue(&d)}
 	}
-	d.Owned = d.Owned && len(to) == 1
-	c := &answerCollector{missing: len(to) + 1, answer: ErrNoSession, done: done}
-	for _, q := range to {
-		q.Deliver(d, c.addAnswer)
+	if d.Owned = d.Owned && len(to) == 1; tx != nil {
+		d.Ticket, d.Follows = tx.Issue(ss.sessionQueue.id), ticket.ID{} // sharedFrom needs ascending sequence numbers
 	}
-	ss.mu.Unlock()
-	c.addAnswer(ErrNoSession) // ends the collection, without the lock
+	for i, q := range to {
+		if refusal := q.deliver(tx, &d); i == 0 || refusal == nil {
+			err = refusal
+		}
+	}
+	for _, q := range append(slices.Clone(ss.queues), ss.sessionQueue) {
+		q.recordTicket(tx, d.Ticket) // a gap for each message would make the ledger grow
+	}
+	return err
 }
 
 // chooseQueue returns the next queue in rotation that has a connection and room for d. ss.mu is

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -88,35 +88,17 @@ func (ss *sharedSession) redeliverBelow(q *Queue, end uint64) error {
 	if end == 0 {
 		return nil
 	}
-	return q.eachPage(func(page []Stored) error {
-		answers := make(chan error, len(page))
+	return q.copyPages(func(tx *txn.Tx, page []Stored) error {
 		for _, s := range page {
 			if s.Seq >= end || s.Entry.State == msgstore.Released {
-				answers <- nil
 				continue
 			}
-			ss.deliverMessage(deliveryOf(s), func(err error) {
-				if errors.Is(err, ErrFull) { // the queues have counted the message
-					if s.Entry.Group != "" { // and have not reported its loss
-						ss.sessionQueue.reportLoss(loss.QueueFull, s.Message)
-					}
-					err = nil
-				}
-				answers <- err
-			})
+			if err := ss.deliverMessage(tx, DeliveryOf(s.Message, &s.Entry)); err != nil && !errors.Is(err, ErrFull) {
+				return err
+			}
 		}
-		return awaitAnswers(answers)
+		return nil
 	})
-}
-
-// awaitAnswers receives as many answers as the channel has room for, and returns the last error.
-func awaitAnswers(answers <-chan error) (failed error) {
-	for range cap(answers) {
-		if err := <-answers; err != nil {
-			failed = err
-		}
-	}
-	return failed
 }
 
 // endRedelivered ends the queue of a connection after other queues have got its messages. The session's

@@ -3,7 +3,10 @@ package queue
 import (
 	"context"
 	"fmt"
+	"math"
 
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -15,10 +18,10 @@ func (q *Queue) mergeQueues(list ...*Queue) error {
 	if len(list) == 0 {
 		return nil
 	}
-	known := map[message.ID]struct{}{}
-	err := q.eachPage(func(page []Stored) error {
+	known := map[ticket.ID]struct{}{}
+	err := q.copyPages(func(_ *txn.Tx, page []Stored) error {
 		for _, s := range page {
-			known[s.Message.ID] = struct{}{}
+			known[s.Entry.Ticket.ID] = struct{}{}
 		}
 		return nil
 	})
@@ -27,8 +30,11 @@ func (q *Queue) mergeQueues(list ...*Queue) error {
 	}
 	for _, further := range list {
 		if err == nil {
-			err = further.eachPage(func(page []Stored) error {
-				return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error { return q.mergePage(b, page, known) })
+			err = further.copyPages(func(tx *txn.Tx, page []Stored) error {
+				q.lock()
+				defer q.mu.Unlock()
+				defer q.save(tx)
+				return q.mergePage(page, known)
 			})
 		}
 		if err != nil {
@@ -42,7 +48,7 @@ func (q *Queue) mergeQueues(list ...*Queue) error {
 
 // mergePage appends messages of a connection queue to q, except for those in known, which it extends. If that
 // is nil, the messages keep their packet identifiers. q.mu is held.
-func (q *Queue) mergePage(b *msgstore.Batch, page []Stored, known map[message.ID]struct{}) error {
+func (q *Queue) mergePage(page []Stored, known map[ticket.ID]struct{}) error {
 	if q.closed {
 		return ErrClosed
 	}
@@ -50,44 +56,27 @@ func (q *Queue) mergePage(b *msgstore.Batch, page []Stored, known map[message.ID
 		return err
 	}
 	for _, s := range page {
-		if _, has := known[s.Message.ID]; has {
+		if _, has := known[s.Entry.Ticket.ID]; has {
 			continue
 		}
 		if known != nil { // several clients may have used the same packet identifiers
-			known[s.Message.ID] = struct{}{}
+			known[s.Entry.Ticket.ID] = struct{}{}
 			if s.Entry.State == msgstore.Released {
 				continue // the client has received it
 			}
-			s.Entry = resetDelivery(s.Entry)
+			s.Entry = ResetDelivery(s.Entry)
 		}
-		q.groups.addWaiting(s.Entry.Group, s.Entry.Filter)
-		seq := q.transfer.AssignSeq()
-		b.Enqueue(q.id, seq, s.Message, s.Entry)
-		q.expiries.add(seq, s.Message)
-		q.backlog.addStored(seq)
+		q.insertEntry(s)
 	}
 	return nil
 }
 
 // deleteMessages deletes all messages of the queue, after other queues have got them.
 func (q *Queue) deleteMessages() error {
-	err := q.eachPage(func(page []Stored) error {
-		return q.commitAndWait(context.Background(), func(b *msgstore.Batch) error {
-			for _, s := range page {
-				b.Dequeue(q.id, s.Seq)
-			}
-			return nil
-		})
+	return q.changePages(context.Background(), 0, math.MaxUint64, func(page []Stored) error {
+		q.takeStored(page, func(*entry) bool { return true })
+		return nil
 	})
-	q.lock()
-	defer q.mu.Unlock()
-	for _, e := range q.inflight.byID.all() {
-		q.inflight.removeEntry(e)
-	}
-	q.backlog.memory.Clear()
-	q.backlog.blocked.clear()
-	q.backlog.onDisk, q.backlog.surplus = 0, surplus{}
-	return err
 }
 
 // mergeConnQueues merges the connection queues that a previous process has left into the

@@ -1,15 +1,8 @@
 package queue
 
-import (
-	"context"
-	"time"
-
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
-)
-
 // This file has the steps of a planned stop.
 
-// StopSending makes all queues send nothing but PUBREL, and refuse messages that are only for online members of a group.
+// StopSending makes all queues send nothing but PUBREL, and take no further jobs.
 func (m *Manager) StopSending() { m.isStopping.Store(true) }
 
 // Exchanges counts the unfinished exchanges of a connection.
@@ -40,17 +33,6 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 	}
 	x.IsFragile = hasQoS2 && (!q.stored || q.expiry == 0)
 	return x
-}
-
-// stopPoll is the time between two checks of FinishRedispatch.
-const stopPoll = 5 * time.Millisecond
-
-// FinishRedispatch waits until each redispatch queue is empty or has been refused, or until ctx ends. No further page
-// is offered afterwards; the next process continues with it.
-func (m *Manager) FinishRedispatch(ctx context.Context) {
-	r := &m.redispatcher
-	cadence.Await(ctx, stopPoll, func() bool { return r.unfinished.Load() == r.refused.Load() })
-	r.isHalted.Store(true)
 }
 
 // SaveChanges passes to the store all changes that are only in memory.

@@ -1,99 +1,112 @@
 package queue
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Store keeps durable sessions. Implemented by msgstore.Store.
 type Store interface {
-	NewBatch() *msgstore.Batch
+	txn.Store
 	// Commit calls done once, when the batch is on disk, in the order of the calls. It may
 	// block while too much data waits for the disk.
 	Commit(b *msgstore.Batch, done func(error))
-	CommitAndWait(ctx context.Context, b *msgstore.Batch) error
-	// IsCongested reports whether Commit is likely to block.
-	IsCongested() bool
 	// ReadQueue and ReadQueueBelow may lack the messages of batches that Commit has not answered yet.
 	ReadQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	ReadQueueBelow(id message.SessionID, below uint64, limit int) ([]msgstore.Stored, error)
 	InspectQueue(id message.SessionID, from uint64, how msgstore.Inspection, fn func(msgstore.Inspected) bool) error
-	Bounds(id message.SessionID) (first, next uint64, n int, err error)
 	Queue(id message.SessionID) (msgstore.QueueInfo, error)
 	InFlight(id message.SessionID, fn func(pid uint16, seq uint64)) error
 	Inbound(id message.SessionID) (map[uint16]msgstore.Inbound, error)
-	DedupKeys(id message.SessionID, fn func(position uint16, g msgstore.DedupKey) bool) error
+	Notes(id message.SessionID, fn func(key uint64, value *fields.Reader)) error
 	Subscriptions(id message.SessionID) ([]message.Subscription, error)
-	Meta(key string) ([]byte, error)
 	Restorer
 }
 
-// Restorer lists the sessions, queue lengths, wills and unreleased QoS 2 messages that a
-// node had when its process ended. Messages in queues are not read at the start.
+// Restorer lists the sessions, queue lengths and wills that a node had when its process ended.
 type Restorer interface {
 	Sessions(fn func(*message.SessionRecord) bool) error
 	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
 	Wills(fn func(id message.SessionID, will []byte) bool) error
-	AllInbound(fn func(msgstore.Inbound) bool) error
-	Destinations(fn func(id message.ID, destination string) bool) error
 }
 
 // Stored is one message of a queue as the store has it.
 type Stored = msgstore.Stored
 
-// commit calls fill under q.mu to add operations to a batch, and commits the batch without
-// q.mu: Commit may wait for the disk, whose callbacks take q.mu. q.commitMu keeps batches in
-// the order of their sequence numbers. An empty batch is not committed. If fill returns nil,
-// an error is logged.
-//
-// The changes that were pending before get a batch of their own. A store without space refuses a batch that adds a
-// message, and must not refuse them with it. Changes that fill makes pending happen only together with its batch.
-func (q *Queue) commit(fill func(b *msgstore.Batch) (done func(error))) {
-	q.commitMu.Lock()
-	defer q.commitMu.Unlock()
-	q.lock()
-	earlier, onEarlier := q.takePending()
-	b := q.m.cfg.Store.NewBatch()
-	done := q.addPending(b, fill(b))
-	q.mu.Unlock()
-	if earlier != nil {
-		q.m.cfg.Store.Commit(earlier, onEarlier)
-	}
-	if b.Len() > 0 {
-		q.m.cfg.Store.Commit(b, done)
-	}
-}
-
-// awaitCommitCall returns when the store has been given every batch that was filled before.
-func (q *Queue) awaitCommitCall() {
-	q.commitMu.Lock()
-	defer q.commitMu.Unlock()
-}
-
-// flush waits until all earlier batches are on disk.
-func (q *Queue) flush(ctx context.Context) error {
-	return q.commitAndWait(ctx, func(*msgstore.Batch) error { return nil })
-}
-
-// commitAndWait commits the operations that fill adds under q.mu, and waits until they and all
-// earlier batches are on disk, even if fill adds none.
-func (q *Queue) commitAndWait(ctx context.Context, fill func(*msgstore.Batch) error) error {
-	done := make(chan error, 1)
-	q.commit(func(b *msgstore.Batch) func(error) {
-		b.Dequeue(q.id, 0) // changes nothing, as sequence numbers start at 1, but makes the batch not empty
-		if err := fill(b); err != nil {
-			done <- err
-			return nil
-		}
-		return func(err error) { done <- err }
+// commit calls change in a transaction and under q.mu, and saves all pending changes with it.
+func (q *Queue) commit(change func(*txn.Tx)) {
+	q.m.cfg.Txns.Do(func(tx *txn.Tx) {
+		q.lock()
+		defer q.mu.Unlock()
+		change(tx)
+		q.save(tx)
 	})
-	select {
-	case err := <-done:
+}
+
+// commitPending saves the pending changes.
+func (q *Queue) commitPending() { q.commit(func(*txn.Tx) {}) }
+
+// commitAndWait is commit, and waits until this and all earlier changes are durable.
+func (q *Queue) commitAndWait(ctx context.Context, change func(*txn.Tx) error) error {
+	return q.m.cfg.Txns.DoAndWait(ctx, func(tx *txn.Tx) error {
+		q.lock()
+		defer q.mu.Unlock()
+		defer q.save(tx)
+		return change(tx)
+	})
+}
+
+// flush waits until all changes are durable.
+func (q *Queue) flush(ctx context.Context) error {
+	return q.commitAndWait(ctx, func(*txn.Tx) error { return nil })
+}
+
+// changePages calls change under q.mu with the stored messages from first up to, but not including, end. Each page is one
+// transaction. Messages that arrive after the call are left out.
+func (q *Queue) changePages(ctx context.Context, first, end uint64, change func([]Stored) error) (err error) {
+	for from := max(first, 1); from < end && err == nil; {
+		q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+		q.commit(func(*txn.Tx) {
+			if err = cmp.Or(ctx.Err(), q.prepareChange()); err != nil {
+				return
+			}
+			var page []Stored
+			end = min(end, q.ledger.endSeq())
+			if page, err = q.readStored(oldestFirst{}, from-1, q.m.pageSize); len(page) == 0 {
+				from = end
+				return
+			}
+			from = page[len(page)-1].Seq + 1
+			err = change(slices.DeleteFunc(page, func(s Stored) bool { return s.Seq >= end }))
+		})
+	}
+	if err != nil {
 		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	}
+	return q.flush(ctx)
+}
+
+// copyPages calls fn with each page of the queue in a transaction, without q.mu.
+func (q *Queue) copyPages(fn func(*txn.Tx, []Stored) error) error {
+	for behind := uint64(0); ; {
+		q.lock()
+		page, err := q.readStored(oldestFirst{}, behind, q.m.pageSize)
+		q.mu.Unlock()
+		if len(page) == 0 {
+			return err
+		}
+		q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+		if q.m.cfg.Txns.Do(func(tx *txn.Tx) { err = fn(tx, page) }); err != nil {
+			return err
+		}
+		behind = page[len(page)-1].Seq
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -91,24 +93,17 @@ func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 
 // storeSubscriptions commits changes of the stored subscriptions. The caller holds subscriptionsMu.
 func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []string) {
-	q.commit(func(b *msgstore.Batch) func(error) {
+	q.commit(func(tx *txn.Tx) {
 		if q.closed || len(changed)+len(removed) == 0 {
-			return nil
+			return
 		}
+		b := tx.Batch()
 		joins := !q.subs.inGroups && slices.ContainsFunc(changed, isInGroup)
 		if q.subs.inGroups = q.subs.inGroups || joins; joins || len(q.oldSubscriptions) > 0 {
 			q.putRecord(b)
 		}
 		b.PutSubscriptions(q.id, changed)
 		b.DeleteSubscriptions(q.id, removed)
-		return func(err error) {
-			q.m.logCommit(err)
-			if err != nil { // the next Open repairs the copy
-				q.lock()
-				q.subs.edition = 0
-				q.mu.Unlock()
-			}
-		}
 	})
 }
 
@@ -118,3 +113,6 @@ func (q *Queue) putRecord(b *msgstore.Batch) {
 	q.oldSubscriptions = nil
 	b.PutSession(q.sessionRecord())
 }
+
+// isInGroup reports whether a subscription is shared.
+func isInGroup(s message.Subscription) bool { return topic.IsShared(s.Filter) }

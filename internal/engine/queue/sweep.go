@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// sweepSpan is the number of consecutive sequence numbers that share an entry of an expiryIndex.
-	sweepSpan = 1024
+	// sweepSpan is the range of sequence numbers that shares an entry of an expiryIndex. It stands for about a minute.
+	sweepSpan = 1 << (26 + laneBits)
 	// maxSweeps is the number of queues that are swept at the same time, so that their deletions share disk syncs.
 	maxSweeps = 16
 )
@@ -149,9 +149,14 @@ func (q *Queue) dropDueSpans(ctx context.Context, now int64) error {
 		if q.m.isStopping.Load() { // the store is about to be sealed
 			return ErrMoving
 		}
-		err := q.takeRange(ctx, span, span+sweepSpan, func(s Stored) bool { return q.selectExpired(s, now) }, func(_ *msgstore.Batch, s Stored) {
+		err := q.takeRange(ctx, span, span+sweepSpan, func(e *entry) bool {
+			if !q.selectExpired(e.asStored(), now) {
+				return false
+			}
 			q.m.expired.Inc()
-			q.reportDrop(loss.Expired, s.Message)
+			q.reportDrop(loss.Expired, e.msg)
+			q.finishJob(e, JobDropped)
+			return true
 		})
 		if err != nil {
 			return err
@@ -171,7 +176,7 @@ func (q *Queue) selectExpired(s Stored, now int64) bool {
 	switch {
 	case s.Entry.PacketID != 0 || isRelease(s.Message):
 		return false
-	case !s.Message.Expired(now) || q.transfer.IsWithheld(s.Seq):
+	case !s.Message.Expired(now):
 		q.expiries.add(s.Seq, s.Message)
 		return false
 	}

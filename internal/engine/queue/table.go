@@ -13,17 +13,14 @@ const shards = 64
 
 type shard struct {
 	sync.RWMutex
-	queues   map[message.SessionID]*Queue
-	expected map[message.SessionID]*expectedSession
-	// replacing counts, for each session, the calls that have taken its queue out of the table to open a new one.
-	replacing map[message.SessionID]int
+	queues map[message.SessionID]*Queue
 }
 
 func (m *Manager) shardOf(id message.SessionID) *shard {
 	return &m.shard[maphash.Comparable(m.seed, id)%shards]
 }
 
-// Get returns the queue of a session, or nil if this node has none, or has not opened it yet (see Expect).
+// Get returns the queue of a session, or nil if this node has none.
 func (m *Manager) Get(id message.SessionID) *Queue {
 	s := m.shardOf(id)
 	s.RLock()
@@ -69,8 +66,7 @@ func (m *Manager) allQueues() []*Queue {
 	return out
 }
 
-// removeQueue removes q from the table. If q is the former queue of an expected session, it
-// is removed there, too: CancelExpect would restore a session that has ended.
+// removeQueue removes q from the table.
 func (m *Manager) removeQueue(q *Queue) {
 	s := m.shardOf(q.id)
 	s.Lock()
@@ -78,9 +74,6 @@ func (m *Manager) removeQueue(q *Queue) {
 	if s.queues[q.id] == q {
 		delete(s.queues, q.id)
 		m.removals.Add(1)
-	}
-	if e := s.expected[q.id]; e != nil && e.formerQueue == q {
-		e.formerQueue = nil
 	}
 }
 
@@ -124,7 +117,7 @@ func (q *Queue) ownInfo() Info {
 	n := q.readLengths()
 	i := Info{
 		ID: q.id, Epoch: q.epoch, State: Online, Durable: q.expiry > 0, Expiry: q.expiry,
-		Pending: n.waiting + n.withheld, Inflight: n.inflight, InflightBytes: n.inflightBytes, Inbound: n.inbound,
+		Pending: n.waiting, Inflight: n.inflight, InflightBytes: n.inflightBytes, Inbound: n.inbound,
 		StartedAt: time.Unix(0, q.startedAt), History: q.history(),
 	}
 	switch {
@@ -134,4 +127,18 @@ func (q *Queue) ownInfo() Info {
 		i.State = Offline
 	}
 	return i
+}
+
+// HasQueue reports whether this node has a queue of the session.
+func (m *Manager) HasQueue(id message.SessionID) bool { return m.Get(id) != nil }
+
+// registerQueue enters q into the table. It returns false if the session has another queue already.
+func (m *Manager) registerQueue(q *Queue) bool {
+	s := m.shardOf(q.id)
+	s.Lock()
+	defer s.Unlock()
+	if s.queues[q.id] == nil {
+		s.queues[q.id] = q
+	}
+	return s.queues[q.id] == q
 }

@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // SetMaxInflight changes Options.MaxInflight until the session is opened again. Messages that are in
 // flight already stay in flight.
@@ -15,6 +12,7 @@ func (q *Queue) SetMaxInflight(n int) {
 	a := q.att
 	q.mu.Unlock()
 	a.wake()
+	q.reportCapacity()
 }
 
 // InboundIDs returns the packet identifiers of the QoS 2 messages for which the client has not sent
@@ -22,6 +20,11 @@ func (q *Queue) SetMaxInflight(n int) {
 func (q *Queue) InboundIDs() ([]uint16, error) {
 	q.lock()
 	defer q.mu.Unlock()
-	all, err := q.allInbound()
-	return slices.Sorted(maps.Keys(all)), err
+	err := q.loadInbound()
+	var ids []uint16
+	for _, m := range q.inbound.byID.all() {
+		ids = append(ids, m.pid)
+	}
+	slices.Sort(ids)
+	return ids, err
 }

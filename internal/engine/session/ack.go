@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // ackSlot is the acknowledgement of one packet. All of them are written in the order of the packets
@@ -167,7 +168,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 		silent = true // the client cannot receive a refusal and will repeat the message, whose id must still be known then
 	}
 	if s.kind == packet.TypePubrec {
-		s.queue.FinishRouting(s.pid, s.id, queue.RoutingResult{Err: res.Err, DeleteID: !silent, Remote: res.Remote})
+		s.queue.FinishRouting(s.pid, s.id, queue.RoutingResult{Err: res.Err, DeleteID: !silent || !res.IsAccepted})
 	}
 	s.setResult(reason, "", silent, res.Waker)
 	c.closeIfUnanswered(silent)
@@ -182,11 +183,10 @@ func (s *ackSlot) onFormerRouted(err error) {
 	c.closeIfUnanswered(silent)
 }
 
-// closeIfUnanswered ends the connection of an MQTT 3 client whose packet failed and gets no
-// acknowledgement [MQTT-4.8.0-2]: clients repeat packets only after a reconnect. MQTT 5 clients get
-// a reason code, and during shutdown all connections end anyway.
+// closeIfUnanswered ends the connection of a client whose packet failed and gets no acknowledgement [MQTT-4.8.0-2], because
+// clients repeat packets only after a reconnect. During shutdown all connections end anyway.
 func (c *conn) closeIfUnanswered(silent bool) {
-	if !silent || c.version == packet.V5 || c.m.shuttingDown.Load() {
+	if !silent || c.m.shuttingDown.Load() {
 		return
 	}
 	c.out.mu.Lock()
@@ -232,6 +232,8 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 	switch {
 	case c.version != packet.V5, errors.Is(err, ErrTakenOver), c.m.shuttingDown.Load():
 		return packet.Success, true
+	case res.IsAccepted && kind == packet.TypePubrec && (errors.Is(err, msgstore.ErrUnavailable) || errors.Is(err, queue.ErrClosed)):
+		return packet.Success, true // after an error code the client would publish the message as a new one
 	case errors.Is(err, ErrNotReady) && kind == packet.TypePuback:
 		return packet.ImplementationSpecificError, false
 	case errors.Is(err, ErrNotReady):

@@ -24,6 +24,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -69,11 +70,10 @@ type Router interface {
 type PublishOptions struct {
 	AllowNetsplit bool   // accepts the message without quorum
 	SharePolicy   string // overrides shared_subscription_policy when not empty
-	// Resumed: routing of the message was interrupted, so destinations may already have its id
-	// (queue.Delivery.MayRepeat).
-	Resumed bool
-	// MayResume: the message may be published again with Resumed, and its publisher keeps no list of its destinations.
-	MayResume bool
+	// Inbound adds the packet identifier of a durable publisher to the transaction that accepts the message; may be nil.
+	Inbound interface{ StoreInbound(tx *txn.Tx) error }
+	// IsRepeat: the message was accepted before. The router only makes sure that it is durable and retained.
+	IsRepeat bool
 	// MustRetain refuses a message that is too large to be retained with ErrRetainTooLarge. Without it
 	// the message is routed and not retained.
 	MustRetain bool
@@ -83,10 +83,11 @@ type PublishOptions struct {
 
 // PublishResult is the result of routing a message.
 type PublishResult struct {
-	Matched int  // number of destinations
-	Remote  bool // another node is among the destinations
-	Err     error
-	Waker   wake.Waker // belongs to the goroutine that calls done
+	Matched int // number of destinations
+	// IsAccepted: the destinations get the message in spite of Err, unless this node fails.
+	IsAccepted bool
+	Err        error
+	Waker      wake.Waker // belongs to the goroutine that calls done
 }
 
 // Subject identifies the session, and its registration, for which subscriptions change.

@@ -316,7 +316,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	if !isRepeated {
 		m.cfg.Notifier.WillPublished(id, &msg)
 	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Resumed: isRepeated, MayResume: true}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
 }
 

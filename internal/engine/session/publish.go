@@ -1,14 +1,14 @@
 package session
 
 import (
-	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -158,14 +158,11 @@ func (m *Manager) countNotReady(version int) func(PublishResult) {
 	}
 }
 
-// routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). For a durable
-// session the packet identifier must be on disk before the message is routed, so that a repetition
-// after a crash is recognized.
+// routeQoS2 routes a message once, even if its PUBLISH is repeated (MQTT 5.0 §4.3.3). For a durable session the packet
+// identifier is stored in one batch with the message, so that a repetition after a crash finds both or neither.
 func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	att := c.attachment
-	if c.queue.IsStored() {
-		c.round.Yield()
-	}
+
 	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Message: m}, c.m.nextID, slot.formerRoutedFn)
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
 		return
@@ -176,7 +173,9 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 		return
 	}
 	if state == queue.InboundResumed {
-		c.resumeRouting(m, o, slot)
+		c.m.count.inboundInterrupted.Inc()
+		o.IsRepeat = true
+		c.m.cfg.Router.Publish(m, o, slot.routedFn)
 		return
 	}
 	if err := c.m.checkMemory(m); err != nil { // only now, because a repetition of an accepted message must succeed
@@ -186,36 +185,16 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	if slot.repeated && c.previousIncomplete { // the former owner may have routed it, so it may arrive twice
 		c.m.count.inboundUnasked.Inc()
 	}
-	if !c.queue.IsStored() {
-		c.m.cfg.Router.Publish(m, o, slot.routedFn)
-		return
+	if c.queue.IsStored() {
+		o.Inbound = slot
 	}
-	c.storeAndRoute(m, o, slot)
+	c.m.cfg.Router.Publish(m, o, slot.routedFn)
 }
 
-// resumeRouting routes a message again whose routing was interrupted. Such a message takes a longer way, because the router
-// looks for its first copy. New QoS 2 messages of a durable session wait for the result, so that they cannot overtake it.
-func (c *conn) resumeRouting(m *message.Message, o PublishOptions, slot *ackSlot) {
-	c.m.count.inboundInterrupted.Inc()
-	o.Resumed = true
-	waiting, stopWaiting := context.WithCancel(c.ctx)
-	c.queue.RouteInOrder(func() { <-waiting.Done() })
-	c.m.cfg.Router.Publish(m, o, func(res PublishResult) {
-		slot.routedFn(res)
-		stopWaiting()
-	})
-}
-
-// storeAndRoute routes a message when its packet identifier is on disk.
-func (c *conn) storeAndRoute(m *message.Message, o PublishOptions, slot *ackSlot) {
-	q := c.queue
-	q.StoreInbound(slot.pid, m.ID, func(err error) {
-		if err != nil {
-			slot.routedFn(PublishResult{Err: err})
-			return
-		}
-		// The callback runs in the goroutine of the store, which must not route.
-		o.Waker = wake.Waker{}
-		q.RouteInOrder(func() { c.m.runGuarded(c, func() { c.m.cfg.Router.Publish(m, o, slot.routedFn) }) })
-	})
+// StoreInbound implements PublishOptions.Inbound.
+func (s *ackSlot) StoreInbound(tx *txn.Tx) error {
+	if err := s.queue.StoreInbound(tx, s.pid, s.id); err != nil {
+		return fmt.Errorf("%w: %w", ErrTakenOver, err)
+	}
+	return nil
 }

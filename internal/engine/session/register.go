@@ -135,7 +135,6 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	if registration.Present {
 		if isNew, res = c.authorizeResumed(registration, checkSubscriptions); !res.Allowed() {
 			registration.Queue.SetOfflineSince(time.Now())
-			c.m.cfg.Queues.EndImport(c.client.ID)
 			return false, res
 		}
 	}
@@ -143,7 +142,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	att, err := c.listener.Internal.attach(c, registration.Queue)
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
-		if registration.WithoutQuorum {
+		if registration.WithoutQuorum || registration.PreviousIncomplete {
 			att.DoubtInbound()
 		}
 		c.startRestriction()

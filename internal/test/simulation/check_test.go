@@ -143,9 +143,6 @@ func (in inspection) inspectLeftovers() {
 		return true
 	})
 	for _, n := range in.w.nodes() {
-		if ids := n.Parts().Queues.ListExpected(); len(ids) > 0 {
-			in.report(record.KindLeftover, ids[0].ClientID, "%s has not opened the queues of %v", n.Name, ids)
-		}
 		if !in.w.plan.isSet("message_store.copies", "1") && !n.Parts().Replica.IsCurrent() {
 			in.report(record.KindLeftover, "", "%s has no current second copy", n.Name)
 		}

@@ -1,13 +1,17 @@
 package simulation_test
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -115,10 +119,13 @@ func TestRejoiningNodeForwardsItsSpooledFrames(t *testing.T) {
 // spoolLate writes the message "late" for a subscriber into a node's spool for a former member.
 func spoolLate(c *simulation.Cluster, n *simulation.Node, former message.NodeID, sub *simulation.Client) {
 	c.T.Helper()
-	frame := &peer.Direct{Session: message.SessionID{ClientID: sub.ID}, QoS: 1, Message: &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}}
-	stored := make(chan error, 1)
-	n.Parts().Spool.Append(former, 1<<50, peer.EncodeSpooled(frame), func(err error) { stored <- err })
-	if err := <-stored; err != nil {
+	it := &disklist.Item{IsStored: true}
+	it.Message = &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}
+	it.Entry = msgstore.Entry{QoS: 1, To: msgstore.Address{ClientID: sub.ID, Stamp: math.MaxUint64}}
+	if err := n.Parts().Txns.DoAndWait(c.T.Context(), func(tx *txn.Tx) error {
+		n.Parts().Outboxes.Add(tx, outbox.Target{Kind: outbox.ToSession, Session: message.SessionID{ClientID: sub.ID}}, it, 1)
+		return nil
+	}); err != nil {
 		c.T.Fatal(err)
 	}
 }

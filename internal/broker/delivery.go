@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// openDelivery opens the outboxes and the shared groups, and connects them to the queues and the router.
+func (b *Broker) openDelivery() (err error) {
+	b.outboxes, err = outbox.New(outbox.Config{
+		Txns: b.txns, Store: b.store, Network: b.router, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
+		OnJobUndelivered: func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
+			b.groups.TakeBack(tx, job, mayHaveArrived)
+		},
+		Drops:  func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
+		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
+	})
+	if err != nil {
+		return err
+	}
+	b.groups, err = group.New(group.Config{
+		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router,
+		Limits:           func() queue.Options { return b.settings.load().Options },
+		OnlineOnlyTopic:  b.onlineOnly.match,
+		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
+		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
+	})
+	if err != nil {
+		return err
+	}
+	b.queues.SetGroups(b.groups)
+	b.router.Attach(b.outboxes, b.groups)
+	return nil
+}
+
+// runDelivery sends the outboxes and lends the jobs until ctx ends. It first waits for a batch, because the store may still have to
+// drop the last writes of the previous process.
+func (b *Broker) runDelivery(ctx context.Context) {
+	if !cadence.Await(ctx, 100*time.Millisecond, func() bool { return b.txns.Flush(ctx) == nil }) {
+		return
+	}
+	var running sync.WaitGroup
+	running.Go(func() { b.outboxes.Run(ctx) })
+	b.groups.Run(ctx)
+	running.Wait()
+}
+
+// lateCluster gives the router the cluster, which is created after it.
+type lateCluster struct{ b *Broker }
+
+func (l lateCluster) HasCurrentView() bool                    { return l.b.cluster.HasCurrentView() }
+func (l lateCluster) KnowsAllMembers() bool                   { return l.b.cluster.KnowsAllMembers() }
+func (l lateCluster) CanLendTo(node message.NodeID) bool      { return l.b.cluster.CanLendTo(node) }
+func (l lateCluster) IsSettledHere(id message.SessionID) bool { return l.b.cluster.IsSettledHere(id) }

@@ -1,0 +1,63 @@
+package handover
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// EncodePage encodes a page for another node.
+func EncodePage(p *queue.Page) []byte {
+	var offlineSince uint64
+	if !p.History.OfflineSince.IsZero() {
+		offlineSince = uint64(p.History.OfflineSince.UnixMilli())
+	}
+	b := fields.AppendNumbers(nil, uint64(p.Span.After), uint64(p.Span.Until), fields.Flag(p.IsLast), fields.Flag(p.IsForked), p.Token, p.ConnectedAt)
+	b = fields.AppendStrings(p.Seen.AppendBinary(b), p.History.OfflineReason)
+	b = fields.AppendNumbers(b, p.History.Dropped, offlineSince, uint64(len(p.Inbound)))
+	for pid, in := range p.Inbound {
+		b = fields.AppendNumbers(b, uint64(pid), uint64(in.Sum), uint64(in.ID.Origin), uint64(in.ID.Incarnation), in.ID.Sequence)
+	}
+	var body []byte
+	for i := range p.Entries {
+		body = p.Entries[i].Message.AppendBinary(body[:0])
+		b = append(fields.AppendNumbers(msgstore.AppendEntry(b, &p.Entries[i].Entry), uint64(len(body))), body...)
+	}
+	return b
+}
+
+// DecodePage reverses EncodePage.
+func DecodePage(b []byte) (p queue.Page, err error) {
+	r := &fields.Reader{Rest: b}
+	p = queue.Page{
+		Span: ticket.Span{After: ticket.Time(r.Number()), Until: ticket.Time(r.Number())}, IsLast: r.Number() != 0, IsForked: r.Number() != 0,
+		Token: r.Number(), ConnectedAt: r.Number(), Seen: ticket.ReadSet(r), History: queue.History{OfflineReason: r.Text(), Dropped: r.Number()},
+		Inbound: map[uint16]msgstore.Inbound{},
+	}
+	if at := r.Number(); at != 0 {
+		p.History.OfflineSince = time.UnixMilli(int64(at))
+	}
+	for range r.Count() {
+		pid := uint16(r.Number())
+		p.Inbound[pid] = msgstore.Inbound{
+			Routed: true, Sum: uint32(r.Number()),
+			ID: message.ID{Origin: message.NodeID(r.Number()), Incarnation: uint32(r.Number()), Sequence: r.Number()},
+		}
+	}
+	for len(r.Rest) > 0 && err == nil {
+		s := queue.Stored{Entry: msgstore.ReadEntry(r)}
+		n := r.Count()
+		s.Message, err = message.Decode(r.Rest[:n])
+		r.Rest, p.Entries = r.Rest[n:], append(p.Entries, s)
+	}
+	if err = cmp.Or(r.Err, err); err != nil {
+		return p, fmt.Errorf("decoding a page of a queue: %w", err)
+	}
+	return p, nil
+}

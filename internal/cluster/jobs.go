@@ -1,0 +1,200 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file decides which node may lend the jobs of a partition while nodes stop, fail and return.
+
+// HasCurrentView implements router.Cluster.
+func (c *Cluster) HasCurrentView() bool {
+	select {
+	case <-c.reconciled:
+	default:
+		return false
+	}
+	st := c.cfg.Meta.Status()
+	return st.Quorum && !st.Provisional && !st.Merging && !st.Joining && st.Overlay == 0 && !c.cfg.Meta.HasGivenUpView() && !c.IsCatchingUp()
+}
+
+// KnowsAllMembers implements router.Cluster. Clean members that have lost their sessions with a node get ReassignAfter to return.
+func (c *Cluster) KnowsAllMembers() bool {
+	at := c.membersLostAt.Load()
+	return (at == 0 || monotonic.Now().Sub(at) >= c.cfg.ReassignAfter()) && c.HasCurrentView()
+}
+
+func (c *Cluster) keepJobs() { c.membersLostAt.Store(monotonic.Now()) }
+
+// CanLendTo implements router.Cluster.
+func (c *Cluster) CanLendTo(node message.NodeID) bool {
+	return c.cfg.Port.IsUp(node) && !c.isStopping(node)
+}
+
+// IsSettledHere implements router.Cluster.
+func (c *Cluster) IsSettledHere(id message.SessionID) bool {
+	return !c.HasMoved(id) && !c.IsCatchingUp() && !c.awaitsSource(id)
+}
+
+func (c *Cluster) awaitsSource(id message.SessionID) bool {
+	s, ok := c.cfg.Meta.Session(id)
+	return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
+		_, isMember := c.cfg.Meta.Member(src.Node)
+		return isMember && !src.Copied && src.Node != c.cfg.Self
+	})
+}
+
+// protectJobs handles a member whose clean sessions end because it is down or has restarted.
+func (c *Cluster) protectJobs(e state.MemberChanged) {
+	if e.Old == nil || e.New == nil || e.Old.Joining || !e.Old.Up {
+		return
+	}
+	isSelf := e.New.ID == c.cfg.Self
+	if !e.New.Up || !isSelf && e.New.Incarnation != e.Old.Incarnation {
+		c.keepJobs()
+	}
+	if isSelf && !e.New.Up {
+		c.addTask(c.HoldJobs)
+	}
+}
+
+// AnnounceClosing tells the members that this node is about to close its connections.
+func (c *Cluster) AnnounceClosing(ctx context.Context) {
+	c.keepJobs()
+	c.callLinked(ctx, func(ctx context.Context, node message.NodeID) {
+		_, _ = c.transferClientOf(node).AnnounceClosing(ctx, &clusterpb.AnnounceClosingRequest{}) // otherwise it counts the jobs as lost
+	})
+}
+
+// callLinked calls all reachable members at the same time.
+func (c *Cluster) callLinked(ctx context.Context, call func(context.Context, message.NodeID)) {
+	var calls sync.WaitGroup
+	for _, node := range c.cfg.Port.Linked() {
+		calls.Go(func() {
+			ctx, cancel := c.cfg.Port.WhileUp(ctx, node)
+			defer cancel()
+			call(ctx, node)
+		})
+	}
+	calls.Wait()
+}
+
+// takeOverJobs has the holder of a replica stand in for a member that is down. A member that may go on alone may only be cut off and
+// still lend its jobs, so it gets ReassignAfter. A survivor has waited for that already.
+func (c *Cluster) takeOverJobs(m *state.Member, o *outage) {
+	r, _ := c.cfg.Meta.Replica(m.ID)
+	if r.Holder != c.cfg.Self || c.cfg.Port.IsUp(m.ID) || c.IsCatchingUp() {
+		return
+	}
+	isCertain := !r.MayGoAlone || c.hasEnded(m.ID) || time.Since(o.since) >= c.cfg.ReassignAfter()
+	if c.isSurvivor() && c.cfg.RegistersAlone() || c.cfg.Meta.Status().Quorum && isCertain {
+		c.cfg.StandIns.TakeOver(m.ID)
+	}
+}
+
+// HoldJobs stops lending the stored jobs until the holder of this node's replica has reported which of them it has lent.
+func (c *Cluster) HoldJobs() {
+	c.cfg.Groups.Hold()
+	latch.Signal(c.jobsHeld)
+}
+
+// releaseJobs ends each HoldJobs, and the one with which the node starts.
+func (c *Cluster) releaseJobs() {
+	for c.AwaitCaughtUp(c.ctx) == nil && c.ctx.Err() == nil {
+		var again <-chan time.Time
+		if !c.collectTaken() {
+			c.cfg.Groups.BypassHeld()
+			again = time.After(idleCatchUpPoll)
+		}
+		select {
+		case <-again:
+		case <-c.jobsHeld:
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+// collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
+func (c *Cluster) collectTaken() bool {
+	lanes, edition, isHeld := c.cfg.Groups.ListLanes()
+	if !isHeld {
+		return true
+	}
+	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
+	_, hasHolder := c.cfg.Meta.Member(r.Holder)
+	var hasFailed, hasHeardHolder atomic.Bool
+	c.callLinked(c.ctx, func(ctx context.Context, node message.NodeID) {
+		resp, err := c.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: lanes.AppendBinary(nil)})
+		taken, malformed := group.DecodeLanes(resp.GetLanes())
+		if err != nil || malformed != nil {
+			hasFailed.Store(true)
+			return
+		}
+		c.cfg.Groups.DeleteTaken(taken)
+		hasHeardHolder.CompareAndSwap(false, node == r.Holder)
+	})
+	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && !r.MayGoAlone || c.cfg.Meta.HasGivenUpView() {
+		return false
+	}
+	c.cfg.Groups.Release(edition)
+	return true
+}
+
+// findHeir returns a member that can take this node's jobs, or 0.
+func (c *Cluster) findHeir() message.NodeID {
+	for _, node := range c.cfg.Port.Linked() {
+		if c.CanLendTo(node) {
+			return node
+		}
+	}
+	return 0
+}
+
+// finishJobs precedes a planned stop. If no holder will lend the jobs of this node, they go to another member.
+func (c *Cluster) finishJobs(ctx context.Context) {
+	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
+	hasTakeover := len(c.cfg.Meta.Members()) > 2 || c.cfg.RegistersAlone() && c.cfg.Meta.SupportsSeals()
+	if heir := c.findHeir(); heir != 0 && !(hasTakeover && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder)) {
+		if err := c.cfg.Groups.PassOn(ctx, heir, true); err != nil {
+			c.log.Warn("some messages of shared subscriptions stay on this node until it starts again", "reason", err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the other side may be stopping too; what is left stays on disk
+	defer cancel()
+	_ = c.cfg.Outboxes.FlushAll(ctx)
+	_ = c.cfg.Txns.Flush(ctx) // settlements follow their batches
+}
+
+// passOnEverything waits until other members have the jobs and the outboxes of this node, which is about to leave with its disk.
+func (c *Cluster) passOnEverything(ctx context.Context) error {
+	var node message.NodeID
+	if cadence.Await(ctx, electionPoll, func() bool {
+		heir := c.findHeir()
+		isPassedOn := heir != 0 && c.cfg.Groups.PassOn(ctx, heir, false) == nil
+		node = c.cfg.Outboxes.FindWaiting()
+		return isPassedOn && node == 0
+	}) {
+		return nil
+	}
+	if node == 0 {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
+			"node "+c.cfg.Name+" still has messages for shared subscriptions that no other node has taken; repeat the command")
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
+		"node %s still has undelivered messages for %s; start the destination node or remove it from the cluster, and repeat the command",
+		c.cfg.Name, c.nameOf(node)))
+}

@@ -1,0 +1,59 @@
+package peer
+
+import (
+	"cmp"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Envelope carries a header in the router's own format. It fails with its connection, and is never sent again.
+type Envelope struct {
+	// Header is not empty. A received one is valid only until Receive returns.
+	Header []byte
+	// Message may be nil. The receiver then delays its acknowledgement.
+	Message *message.Message
+	// Waker is as in Publish.
+	Waker wake.Waker
+}
+
+// noMessage is on the wire for an Envelope without a message.
+var noMessage message.Message
+
+func (f *Envelope) toQueued() queuedFrame {
+	m := cmp.Or(f.Message, &noMessage)
+	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, size: frameOverhead + len(f.Header) + m.Size()}
+}
+
+func (d *frameDecoder) decodeEnvelope(r *fieldReader) (_ Frame, err error) {
+	r.uvarint()
+	n := r.count()
+	f := &Envelope{Header: r.b[:n]}
+	r.b = r.b[n:]
+	if f.Message, err = d.decodeMessage(r); err != nil {
+		return nil, err
+	}
+	if f.Message.Topic == "" {
+		f.Message = nil
+	}
+	return f, nil
+}
+
+// SendEnvelope is Send for a caller that holds a lock which reply needs. If the frame cannot be queued, it returns the error and does
+// not call reply.
+func (p *Port) SendEnvelope(to message.NodeID, f Envelope, reply Reply) error {
+	l := p.link(to)
+	switch {
+	case p.sendsNothing.Load():
+		return ErrClosed
+	case l == nil:
+		return ErrUnknownNode
+	}
+	e := f.toQueued()
+	e.reply = reply
+	l.mu.Lock()
+	err := l.enqueue(&e)
+	l.mu.Unlock()
+	l.writer.wake(f.Waker)
+	return err
+}

@@ -1,0 +1,226 @@
+package router
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// routeMessage matches m once and sends it to all destinations. After an error no destination has it.
+func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending) error {
+	if p.isAccepted = o.IsRepeat; o.IsRepeat {
+		p.addMatched(1)
+		r.cfg.Txns.Do(func(tx *txn.Tx) {
+			tx.Confirm()
+			tx.Answer(p.finishFunc)
+		})
+		return nil
+	}
+	recent := r.matches.Get().(*recentMatches)
+	defer r.matches.Put(recent)
+	a := acceptance{r: r, m: m, o: o, p: p}
+	a.scratch, _ = r.findDestinations(recent, m, forAll)
+	a.isQueued = m.QoS > 0 || o.Inbound != nil
+	a.isJob = len(a.groups) > 0 && (a.isQueued || r.cfg.Settings().UpgradeQoS)
+	a.spoolsClean = a.isQueued && len(a.nodes) > 0 && (o.Inbound != nil || r.mustSpool(a.nodes))
+	if o.Inbound != nil || a.isJob || a.spoolsClean || a.isQueued && len(a.durable) > 0 {
+		if err := a.commit(); err != nil {
+			return err
+		}
+	}
+	if p.isAccepted = true; o.Inbound == nil {
+		a.sendUnstored(&recent.delivery)
+	}
+	return nil
+}
+
+// mustSpool reports whether a message for the clean sessions of other nodes has to wait in an outbox.
+func (r *Router) mustSpool(nodes []remoteNode) bool {
+	return r.outboxes.HasUnsentForClean() || slices.ContainsFunc(nodes, func(n remoteNode) bool { return n.hasClean && !r.cfg.Links.IsUp(n.id) })
+}
+
+// acceptance is one PUBLISH with its destinations.
+type acceptance struct {
+	*scratch
+	r *Router
+	m *message.Message
+	o *session.PublishOptions
+	p *pending
+	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
+	isQueued, isJob, spoolsClean bool
+}
+
+// commit checks all limits, and then adds the message to all queues in one transaction.
+func (a *acceptance) commit() error {
+	txns := a.r.cfg.Txns
+	txns.AwaitRoom(a.o.Waker)
+	tx := txns.Begin(a.o.Waker)
+	defer tx.Commit()
+	if err := cmp.Or(a.checkSessions(tx), a.checkOthers(tx)); err != nil {
+		return err
+	}
+	if a.o.Inbound != nil {
+		if err := a.o.Inbound.StoreInbound(tx); err != nil {
+			return err
+		}
+		a.deliverCleanAfter(tx)
+	}
+	a.p.addDestination()
+	tx.Answer(a.p.finishFunc)
+	for i := 0; a.isQueued && i < len(a.durable); i++ {
+		a.addToSession(tx, &a.durable[i])
+	}
+	for _, n := range a.nodes {
+		if a.spoolsClean && n.hasClean {
+			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Stamp: a.index}})
+		}
+	}
+	for i := 0; a.isJob && i < len(a.groups); i++ {
+		if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
+			a.p.matched++
+		}
+	}
+	return nil
+}
+
+func (a *acceptance) checkSessions(tx *txn.Tx) error {
+	needsDisk := a.o.Inbound != nil
+	for i := 0; a.isQueued && i < len(a.durable); i++ {
+		if h := &a.durable[i]; h.sub.session().Owner == a.r.cfg.Self {
+			needsDisk = needsDisk || h.sub.qos > 0
+		} else if err := a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToSession, Session: h.id}); err != nil {
+			return err
+		}
+	}
+	if needsDisk {
+		return a.r.cfg.Txns.Admit()
+	}
+	return nil
+}
+
+func (a *acceptance) checkOthers(tx *txn.Tx) (err error) {
+	for _, n := range a.nodes {
+		if a.spoolsClean && n.hasClean && err == nil {
+			err = a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id})
+		}
+	}
+	for i := 0; a.isJob && i < len(a.groups) && err == nil; i++ {
+		err = a.r.groups.Check(tx, new(a.arrivalAt(a.groups[i])))
+	}
+	return err
+}
+
+func (a *acceptance) policy() lending.Policy {
+	return cmp.Or(lending.Policy(a.o.SharePolicy), a.r.cfg.Settings().Policy)
+}
+
+func (a *acceptance) arrivalAt(g *roster) group.Arrival {
+	return group.Arrival{Key: g.name(), Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc}
+}
+
+// addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
+func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
+	r, s, t := a.r, h.sub.session(), outbox.Target{Kind: outbox.ToSession, Session: h.id}
+	d := newDelivery(a.m, &h.sub, h.ids)
+	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
+		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {
+			r.counters.matchesLocal.Inc()
+			a.p.matched++
+			return
+		}
+	}
+	a.addToOutbox(tx, t, msgstore.Entry{
+		QoS: d.QoS, Retain: d.Retain, SubscriptionIDs: d.SubscriptionIDs,
+		To: msgstore.Address{ClientID: h.id.ClientID, Stamp: s.Stamp.Time, Cluster: r.ClusterID()},
+	})
+}
+
+func (a *acceptance) addToOutbox(tx *txn.Tx, t outbox.Target, e msgstore.Entry) {
+	a.p.addMatched(1)
+	it := &disklist.Item{Stored: msgstore.Stored{Message: a.m, Entry: e}, IsStored: a.o.Inbound != nil, Done: a.p.finishFunc}
+	a.r.outboxes.Add(tx, t, it, max(len(a.durable), 1))
+}
+
+// deliverCleanAfter delivers the message to the clean sessions of this node after its batch. If the node fails before, the publisher
+// sends the message again as a new one.
+func (a *acceptance) deliverCleanAfter(tx *txn.Tx) {
+	a.r.counters.matchesRemote.Add(len(a.nodes))
+	if len(a.hits) == 0 {
+		return
+	}
+	r, m, hits := a.r, a.m, slices.Clone(a.hits)
+	a.p.matched += len(hits)
+	r.counters.matchesLocal.Add(len(hits))
+	tx.Answer(func(_ error, w wake.Waker) {
+		for _, h := range hits {
+			d := newDelivery(m, &h.sub, h.ids)
+			d.Clean, d.Waker = true, w
+			r.cfg.Queues.Deliver(h.id, d, func(error) {}) // the queue counts a loss
+		}
+	})
+}
+
+// sendUnstored sends the message to the destinations that need no transaction. d is empty memory for the deliveries.
+func (a *acceptance) sendUnstored(d *queue.Delivery) {
+	isOwned := a.isOwned(a.m, a.o.Waker)
+	d.Waker, d.Owned = a.o.Waker, isOwned
+	a.r.deliverToSessions(a.hits, d, a.m, a.p)
+	for i := 0; !a.isQueued && i < len(a.durable); i++ {
+		if a.durable[i].sub.session().Owner == a.r.cfg.Self {
+			a.r.deliverToSessions(a.durable[i:i+1], d, a.m, a.p)
+		}
+	}
+	*d = queue.Delivery{}
+	if len(a.nodes) > 0 {
+		a.forwardToNodes(isOwned)
+	}
+	for i := 0; !a.isJob && i < len(a.groups); i++ {
+		a.p.matched++
+		(&dispatch{r: a.r, group: a.groups[i], message: a.m, policy: a.policy(), isOwned: isOwned}).run(a.o.Waker)
+	}
+}
+
+// deliverToSessions delivers m to sessions of this node. d has the fields that all deliveries share.
+func (r *Router) deliverToSessions(hits []hit, d *queue.Delivery, m *message.Message, p *pending) {
+	if len(hits) == 0 {
+		return
+	}
+	r.counters.matchesLocal.Add(len(hits))
+	p.addMatched(len(hits))
+	for i := range hits {
+		h := &hits[i]
+		setDelivery(d, m, &h.sub, h.ids)
+		d.Clean = h.sub.registration == nil
+		r.cfg.Queues.DeliverAt(&h.place, h.id, d, p.onDeliveredFunc)
+	}
+}
+
+// forwardToNodes sends one frame to each node with clean sessions for the message. QoS 0 also goes to durable sessions this way.
+func (a *acceptance) forwardToNodes(isOwned bool) {
+	r := a.r
+	r.counters.matchesRemote.Add(len(a.nodes))
+	f := peer.Publish{Applied: a.index, Message: a.m, Addressed: true, Waker: a.o.Waker, Owned: isOwned}
+	for _, node := range a.nodes {
+		switch {
+		case !a.isQueued:
+			a.p.matched++ // without an answer
+			f.Recipients = node.recipients
+			r.cfg.Links.Forward(node.id, f, &r.atMostOnce)
+		case node.hasClean && !a.spoolsClean:
+			a.p.addMatched(1)
+			r.cfg.Links.Forward(node.id, f, a.p)
+		}
+	}
+}

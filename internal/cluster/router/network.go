@@ -1,0 +1,138 @@
+package router
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file implements outbox.Network and group.Cluster.
+
+// Cluster says how far this node can trust its metadata. Implemented by cluster.Cluster.
+type Cluster interface {
+	// HasCurrentView reports whether a session or member that the metadata lacks has ended.
+	HasCurrentView() bool
+	// These are described in group.Cluster.
+	KnowsAllMembers() bool
+	CanLendTo(node message.NodeID) bool
+	IsSettledHere(id message.SessionID) bool
+}
+
+// Attach gives the router the parts that need it themselves. It has to precede any other call.
+func (r *Router) Attach(outboxes *outbox.Manager, groups *group.Manager) {
+	r.outboxes, r.groups = outboxes, groups
+}
+
+// Locate implements outbox.Network.
+func (r *Router) Locate(t outbox.Target) (node message.NodeID, isReachable bool) {
+	if node = t.Node; t.Kind == outbox.ToSession {
+		s, ok := r.cfg.Metadata.Session(t.Session)
+		if !ok {
+			return 0, false
+		}
+		node = s.Owner
+	}
+	return node, (node == r.cfg.Self || r.cfg.Links.IsUp(node)) && !r.cfg.Metadata.HasGivenUpView()
+}
+
+// HasEnded implements outbox.Network. After a wipe of the metadata, an unknown session may still arrive with the node that has it
+// on its disk.
+func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
+	if t.Kind == outbox.ToSession {
+		if s, ok := r.cfg.Metadata.Session(t.Session); ok {
+			return isLaterSession(s, to)
+		}
+		return to.Cluster == r.ClusterID() && r.cfg.Cluster.HasCurrentView()
+	}
+	if t.Node == r.cfg.Self || r.cfg.Links.IsUp(t.Node) {
+		return false
+	}
+	m, isMember := r.cfg.Metadata.Member(t.Node)
+	if !isMember {
+		return r.cfg.Cluster.HasCurrentView()
+	}
+	isForPartition := t.Kind == outbox.ToGroups && to.ClientID == ""
+	return !m.Up && !isForPartition // clean sessions end when their node is declared down
+}
+
+// isLaterSession reports whether s has replaced the session for which an entry was made.
+func isLaterSession(s *state.Session, to msgstore.Address) bool {
+	return s.CleanStartStamp > to.Stamp || !s.Durable && !s.Present && s.Stamp.Time > to.Stamp
+}
+
+// SendOffer implements outbox.Network.
+func (r *Router) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, answer func(outbox.Answer, wake.Waker)) bool {
+	reply := offerReply(answer)
+	if node == r.cfg.Self {
+		r.ownOffers.Add(func() {
+			r.ReceiveOffer(node, o, wake.Waker{}, func(code peer.Code) { reply.Answer(code, nil, wake.Waker{}) })
+		})
+		return true
+	}
+	return r.cfg.Links.SendEnvelope(node, peer.Envelope{Header: o.AppendHeader(make([]byte, 0, 160)), Message: o.Message, Waker: w}, reply) == nil
+}
+
+type offerReply func(outbox.Answer, wake.Waker)
+
+func (answer offerReply) Answer(code peer.Code, err error, w wake.Waker) {
+	switch {
+	case err == nil && code == peer.CodeAccepted:
+		answer(outbox.Accepted, w)
+	case code == peer.CodeError || mayHaveArrived(err):
+		answer(outbox.Unknown, w)
+	default:
+		answer(outbox.Refused, w)
+	}
+}
+
+func mayHaveArrived(err error) bool {
+	return errors.Is(err, peer.ErrUnknownOutcome) || errors.Is(err, peer.ErrAbandoned)
+}
+
+// SendNotes implements group.Cluster.
+func (r *Router) SendNotes(node message.NodeID, notes []byte, w wake.Waker, onLost func()) bool {
+	return r.cfg.Links.SendEnvelope(node, peer.Envelope{Header: notes, Waker: w}, notesReply(onLost)) == nil
+}
+
+type notesReply func()
+
+func (onLost notesReply) Answer(_ peer.Code, err error, _ wake.Waker) {
+	if err != nil {
+		onLost()
+	}
+}
+
+// FindRoster implements group.Cluster.
+func (r *Router) FindRoster(k group.Key) group.Roster {
+	if g := r.findGroup(k.Mountpoint, groupKey{k.Name, k.Filter}); g != nil {
+		return g
+	}
+	return nil
+}
+
+// CountLoan implements group.Cluster.
+func (r *Router) CountLoan(node message.NodeID) {
+	if node != r.cfg.Self {
+		r.counters.matchesRemote.Inc()
+	}
+}
+
+// ClusterID implements group.Cluster.
+func (r *Router) ClusterID() message.ClusterID { return r.cfg.Metadata.Cluster() }
+
+// CanLendTo implements group.Cluster.
+func (r *Router) CanLendTo(node message.NodeID) bool { return r.cfg.Cluster.CanLendTo(node) }
+
+// KnowsAllMembers implements group.Cluster. A group can be missing for a moment while the tables change.
+func (r *Router) KnowsAllMembers() bool {
+	return r.IsReady() && r.version.edition()%2 == 0 && r.cfg.Cluster.KnowsAllMembers()
+}
+
+// IsSettledHere implements group.Cluster.
+func (r *Router) IsSettledHere(id message.SessionID) bool { return r.cfg.Cluster.IsSettledHere(id) }

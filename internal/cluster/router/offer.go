@@ -1,0 +1,94 @@
+package router
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+func (r *Router) receiveEnvelope(from peer.Identity, f *peer.Envelope, done func(peer.Code)) {
+	if f.Message == nil {
+		r.answerFrame(from.Name, done, r.groups.ReceiveNotes(from.Node, f.Header, f.Waker))
+		return
+	}
+	o, err := outbox.DecodeOffer(f.Header, f.Message)
+	if err != nil {
+		r.answerFrame(from.Name, done, err)
+		return
+	}
+	r.ReceiveOffer(from.Node, o, f.Waker, done)
+}
+
+// ReceiveOffer adds the entries of an offer to the queues of this node. An entry for a session that is not here is refused and never
+// forwarded, because its sender still has it. CodeNoSession means that nothing has changed.
+func (r *Router) ReceiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker, done func(peer.Code)) {
+	if o.Kind == outbox.ToCleanSessions && len(o.Entries) == 1 {
+		r.receiveForClean(from, o.Message, &o.Entries[0], w, done)
+		return
+	}
+	r.cfg.Txns.AwaitRoom(w)
+	tx := r.cfg.Txns.Begin(w)
+	defer tx.Commit()
+	refused := 0
+	for i := range o.Entries {
+		if r.receiveEntry(tx, from, o, &o.Entries[i]) != nil {
+			refused++
+		}
+	}
+	tx.Answer(func(err error, _ wake.Waker) {
+		switch {
+		case refused == len(o.Entries):
+			done(peer.CodeNoSession)
+		case refused > 0 || err != nil:
+			done(peer.CodeError)
+		default:
+			done(peer.CodeAccepted)
+		}
+	})
+}
+
+func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, e *outbox.Offered) error {
+	tx.Issuer().Observe(e.Ticket.Time)
+	if o.Kind == outbox.ToGroups {
+		return r.groups.Receive(tx, from, &msgstore.Stored{Message: o.Message, Entry: e.Entry})
+	}
+	id := message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}
+	if s, ok := r.cfg.Metadata.Session(id); !ok || s.Owner != r.cfg.Self || isLaterSession(s, e.To) || r.cfg.Metadata.HasGivenUpView() {
+		return queue.ErrNoSession
+	}
+	err := r.cfg.Txns.Admit()
+	if err != nil {
+		return err
+	}
+	d := queue.DeliveryOf(o.Message, &e.Entry)
+	if d.Ticket, d.Follows, d.InDoubt = e.Ticket, e.Follows, e.InDoubt; e.Job.Since != 0 {
+		err = r.groups.Borrow(tx, from, id, &d)
+	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {
+		r.counters.matchesLocal.Inc()
+	}
+	if errors.Is(err, queue.ErrRepeated) {
+		tx.Confirm() // the first offer may not be durable yet
+	} else if !errors.Is(err, queue.ErrFull) {
+		return err
+	}
+	return nil
+}
+
+// receiveForClean delivers an offered message to the clean sessions that existed when it was published.
+func (r *Router) receiveForClean(from message.NodeID, m *message.Message, e *outbox.Offered, w wake.Waker, done func(peer.Code)) {
+	r.cleanMu.Lock()
+	isRepeated := r.seenByClean.Has(e.Ticket.ID)
+	r.seenByClean.Add(e.Ticket)
+	r.cleanMu.Unlock()
+	if isRepeated {
+		done(peer.CodeAccepted)
+		return
+	}
+	r.receivePublish(from.String(), &peer.Publish{Message: m, Applied: e.To.Stamp, Spooled: e.InDoubt, Waker: w}, done)
+}

@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// transferService answers the members that collect queued messages.
+type transferService struct {
+	clusterpb.UnsafeTransferServiceServer
+	service *service
+	c       *Cluster
+}
+
+func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServiceClient {
+	return clusterpb.NewTransferServiceClient(memberConn{c.cfg.Port, node})
+}
+
+// checkClaim returns a test that is true for as long as the caller may have the queue of a session.
+func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim) (isTheirs func() bool, err error) {
+	c := s.c
+	if c.isStopping(c.cfg.Self) {
+		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", c.cfg.Name)
+	}
+	if err := c.cfg.Replicas.AwaitChecked(ctx); err != nil {
+		return nil, toStatus(err)
+	}
+	if c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
+		remote, own := caller(ctx), c.cfg.Port.Identity()
+		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
+			return nil, status.Errorf(codes.PermissionDenied, "node %s may not fetch messages, because it is not a member of the recovered cluster", remote.Name)
+		}
+		return c.cfg.Meta.IsGivenUp, nil
+	}
+	remote, err := s.service.member(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !c.canApply(ctx, claim.GetEpoch()) {
+		return nil, status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node", c.cfg.Name)
+	}
+	return c.sender.CheckClaim(ctx, remote.Node, claim)
+}
+
+func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	if req.GetReplicaOf() != 0 {
+		remote, err := s.service.member(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return s.c.cfg.StandIns.ReadQueue(ctx, remote.Node, req)
+	}
+	isTheirs, err := s.checkClaim(ctx, req.GetClaim())
+	if err != nil {
+		return nil, err
+	}
+	return s.c.sender.ReadQueue(ctx, req, isTheirs)
+}
+
+func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest) (*clusterpb.DeleteQueueResponse, error) {
+	isTheirs, err := s.checkClaim(ctx, req.GetClaim())
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.DeleteQueueResponse{}, s.c.sender.DeleteQueue(ctx, req, isTheirs)
+}
+
+func (s transferService) FlushOutbox(ctx context.Context, req *clusterpb.FlushOutboxRequest) (*clusterpb.FlushOutboxResponse, error) {
+	if _, err := s.checkClaim(ctx, req.GetClaim()); err != nil {
+		return nil, err
+	}
+	cfg, id, owner := &s.c.cfg, handover.SessionOf(req.GetClaim()), caller(ctx).Node
+	cadence.Await(ctx, stopPoll, func() bool { return cfg.Port.IsUp(owner) }) // the link in this direction may come up later
+	cfg.StandIns.FlushOutbox(ctx, id)
+	if err := cfg.Outboxes.Flush(ctx, id); err != nil {
+		return nil, toStatus(err)
+	}
+	return &clusterpb.FlushOutboxResponse{HasBacklog: cfg.Outboxes.HasBacklog(owner), Clock: uint64(cfg.Txns.Observe(0))}, nil
+}
+
+func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportTakenRequest) (*clusterpb.ReportTakenResponse, error) {
+	remote, err := s.service.member(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lanes, err := group.DecodeLanes(req.GetLanes())
+	if err == nil {
+		lanes, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, lanes)
+	}
+	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, toStatus(err)
+}
+
+func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.AnnounceClosingRequest) (*clusterpb.AnnounceClosingResponse, error) {
+	if _, err := s.service.member(ctx); err != nil {
+		return nil, err
+	}
+	s.c.keepJobs()
+	return &clusterpb.AnnounceClosingResponse{}, nil
+}

@@ -1,0 +1,215 @@
+// Package group makes shared subscriptions work as queues. A job belongs to its group until a member with room takes it. Each node
+// has a partition of the group, and lends its jobs to the members on all nodes. See ../DESIGN.md.
+package group
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Key identifies a group.
+type Key = groupinfo.Key
+
+// Roster lists the members of one group.
+type Roster interface {
+	// Version changes with the members.
+	Version() uint64
+	Members() []lending.Member
+}
+
+// Cluster describes the groups and reaches other nodes. It is called inside a transaction. Implemented by router.Router.
+type Cluster interface {
+	// FindRoster returns nil for a group without members.
+	FindRoster(k Key) Roster
+	// CanLendTo reports whether another node is reachable and not stopping.
+	CanLendTo(node message.NodeID) bool
+	// SendNotes has ReceiveNotes called on another node. Unless it returns false, another goroutine calls onLost if the notes
+	// may not have arrived.
+	SendNotes(node message.NodeID, notes []byte, w wake.Waker, onLost func()) bool
+	ClusterID() message.ClusterID
+	// CountLoan counts a job for a member on a node.
+	CountLoan(node message.NodeID)
+	// KnowsAllMembers reports whether a group without members has ended. Its members may instead have lost their sessions with
+	// a node, or be unknown on this one.
+	KnowsAllMembers() bool
+	// IsSettledHere reports whether this node is certain to have the latest state of a session's queue.
+	IsSettledHere(id message.SessionID) bool
+}
+
+// Config has the dependencies and settings of a Manager.
+type Config struct {
+	Self     message.NodeID
+	Txns     *txn.Manager
+	Store    disklist.Store
+	Queues   *queue.Manager
+	Outboxes *outbox.Manager
+	Cluster  Cluster
+	// Limits returns the default limits of a member's queue. A partition may hold the sum for all members.
+	Limits func() queue.Options
+	// OnlineOnlyTopic is as in queue.Config.
+	OnlineOnlyTopic func(name string) bool
+	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
+	OnForeignSettled func(node message.NodeID, id ticket.ID)
+	Losses           *loss.Ledger
+	Metrics          *metrics.Registry
+	Logger           *slog.Logger
+}
+
+// Manager has the partitions of a node, and the accounts of the members there. Methods without a transaction must be called
+// outside of one.
+type Manager struct {
+	cfg Config
+	meters
+	woken chan struct{}
+	// linkEdition changes when the members on another node become reachable or unreachable.
+	linkEdition atomic.Uint64
+	hasAccounts atomic.Bool
+
+	// Guarded by the transaction lock.
+	partitions map[Key]*partition
+	accounts   map[message.SessionID]map[Key]*account
+	intake     intake
+	taken      map[message.SessionID]*takenJobs // by the name of a lane
+	mail       map[message.NodeID]*notes
+	hold       hold
+	isRunning  bool
+
+	// The work for the end of the transaction.
+	duePartitions       []*partition
+	dueAccounts         []*account
+	isDeferred, hasMail bool
+}
+
+type meters struct{ noMember, returned, lost *metrics.Counter }
+
+// New returns a Manager with the partitions that a store has. Their jobs are held back until Release.
+func New(cfg Config) (*Manager, error) {
+	m := &Manager{
+		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
+		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
+	}
+	m.registerMetrics(cfg.Metrics)
+	if err := m.restore(); err != nil {
+		return nil, fmt.Errorf("could not read the messages of shared subscriptions: %w", err)
+	}
+	return m, nil
+}
+
+func (m *Manager) registerMetrics(r *metrics.Registry) {
+	m.noMember = r.Counter("router_shared_no_member", "Messages for a shared subscription that no subscriber was available to receive.")
+	m.returned = r.Counter("router_shared_redispatched", "Messages for a shared subscription that the first chosen subscriber did not accept.")
+	m.lost = r.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+
+		"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
+		"The failed node may have delivered the message before it went down.")
+	r.Counter("router_shared_copies_full", "Always 0, because a message waits in its shared subscription until a subscriber has room.")
+}
+
+// Wake reports that the members of some group have changed. It does not block.
+func (m *Manager) Wake() { latch.Signal(m.woken) }
+
+// OnLink reports that Cluster.CanLendTo may have another result. It does not block.
+func (m *Manager) OnLink() {
+	m.linkEdition.Add(1)
+	m.Wake()
+}
+
+const (
+	tickInterval = time.Second
+	// restPerPartition is the pause after a Wake, which limits the cost of very many connecting members.
+	restPerPartition = 20 * time.Microsecond
+	minRest          = 5 * time.Millisecond
+	partitionsPerTx  = 64
+)
+
+// Run lends jobs until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
+	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
+	for tick := time.After(0); ctx.Err() == nil; {
+		select {
+		case <-m.woken:
+			m.cfg.Queues.ReturnJobs()
+			n := m.visit((*partition).schedule)
+			cadence.Pause(ctx, minRest+time.Duration(n)*restPerPartition)
+		case <-tick:
+			m.cfg.Queues.ReturnJobs()
+			m.reviewAccounts()
+			m.visit((*partition).tick)
+			tick = time.After(cadence.Until(tickInterval))
+		case <-ctx.Done():
+		}
+	}
+}
+
+// visit calls fn for all partitions in short transactions, and returns their number.
+func (m *Manager) visit(fn func(*partition, *txn.Tx)) int {
+	var list []*partition
+	m.cfg.Txns.Do(func(*txn.Tx) { list = slices.Collect(maps.Values(m.partitions)) })
+	for part := range slices.Chunk(list, partitionsPerTx) {
+		m.cfg.Txns.Do(func(tx *txn.Tx) {
+			for _, p := range part {
+				fn(p, tx)
+			}
+		})
+	}
+	return len(list)
+}
+
+func (m *Manager) deferWork(tx *txn.Tx) {
+	if !m.isDeferred {
+		m.isDeferred = true
+		tx.Defer(m)
+	}
+}
+
+// FinishTx grants room, lends jobs and sends the notes. It implements txn.Finisher. No queue is locked at this point, so only
+// this step may call the queues.
+func (m *Manager) FinishTx(tx *txn.Tx) {
+	for a, p := 0, 0; a < len(m.dueAccounts) || p < len(m.duePartitions); {
+		if a < len(m.dueAccounts) {
+			m.grantRoom(tx, m.dueAccounts[a])
+			a++
+		} else {
+			m.duePartitions[p].advance(tx)
+			p++
+		}
+	}
+	for _, p := range m.duePartitions {
+		if tx.HasWrites() {
+			p.save(tx)
+		}
+	}
+	m.saveIntake(tx)
+	m.sendMail(tx)
+	clear(m.dueAccounts)
+	clear(m.duePartitions)
+	m.dueAccounts, m.duePartitions, m.isDeferred = m.dueAccounts[:0], m.duePartitions[:0], false
+}
+
+// CountWaiting returns the number of jobs that no member holds.
+func (m *Manager) CountWaiting() (n int64) {
+	m.visit(func(p *partition, _ *txn.Tx) {
+		count, _ := p.measure()
+		n += count
+	})
+	return n
+}

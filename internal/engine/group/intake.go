@@ -1,0 +1,84 @@
+package group
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// intake receives the jobs of the kind outbox.ToGroups. A clean session has no disk and may end at any time, so its node recognizes
+// repeated offers, and the lender keeps each job until the node has settled it. Guarded by the transaction lock.
+type intake struct {
+	open    map[ticket.ID]receipt // by Job.Loan
+	settled ticket.Set
+	// isUnsaved: settled has changed. mustSave: the transaction stores a job that must not be stored again.
+	isUnsaved, mustSave bool
+}
+
+// receipt identifies an entry in the outbox of a node.
+type receipt struct {
+	from   message.NodeID
+	ticket ticket.Ticket
+}
+
+// keptRuns is the number of processes whose settled tickets outlive a restart.
+const keptRuns = 128
+
+// Receive takes a job that a node has offered. It goes to its member if that is still here, and otherwise into the partition.
+func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored) error {
+	e := &job.Entry
+	if e.To.ClientID == "" {
+		if err := m.cfg.Txns.Admit(); err != nil {
+			return err
+		}
+	}
+	_, isOpen := m.intake.open[e.Job.Loan]
+	m.intake.open[e.Job.Loan] = receipt{from, e.Ticket}
+	switch {
+	case isOpen:
+		return nil
+	case m.intake.settled.Has(e.Ticket.ID):
+	case e.To.ClientID == "":
+		m.findPartition(keyOf(job)).addStored(tx, classNew, job)
+	case e.To.Stamp != uint64(m.cfg.Txns.Run()): // the member has ended with a previous process
+		m.TakeBack(tx, job, e.InDoubt)
+	default:
+		d := queue.DeliveryOf(job.Message, e)
+		if d.Clean = true; m.Borrow(tx, from, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}, &d) == nil {
+			return nil
+		}
+		m.TakeBack(tx, job, false)
+	}
+	m.settle(tx, e.Job.Loan, true)
+	return nil
+}
+
+// settle has the lender delete a job. If this node keeps the job, that has to be durable first.
+func (m *Manager) settle(tx *txn.Tx, loan ticket.ID, isKept bool) {
+	in := &m.intake
+	r, ok := in.open[loan]
+	if !ok {
+		return
+	}
+	delete(in.open, loan)
+	in.settled.Add(r.ticket)
+	if in.isUnsaved = true; r.from == m.cfg.Self && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
+		return
+	}
+	if !isKept {
+		m.sendSettled(tx, r)
+		return
+	}
+	in.mustSave = true
+	m.deferWork(tx)
+	tx.OnDurable(func(tx *txn.Tx) { m.sendSettled(tx, r) })
+}
+
+func (m *Manager) saveIntake(tx *txn.Tx) {
+	if in := &m.intake; in.mustSave {
+		in.isUnsaved, in.mustSave = false, false
+		tx.Batch().PutNote(message.SessionID{ClientID: nameIntake}, 0, in.settled.AppendBinary(nil))
+	}
+}

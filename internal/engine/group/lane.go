@@ -1,0 +1,150 @@
+package group
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// lane is a list of waiting jobs. Only one process ever appends to it, so the name of the lane and a sequence number identify a job
+// in the store and in its replica.
+type lane struct {
+	*disklist.List
+	p     *partition
+	class class
+	// isOpen: new jobs of its class are appended to it.
+	isOpen bool
+	// isHeld: another node may have lent its jobs from the replica; see Manager.Hold.
+	isHeld bool
+	isIdle bool
+	// gone has the sequence numbers of the jobs that were lent from a replica.
+	gone ticket.Spans
+	// taken is set if the lane is in the replica of another node.
+	taken *takenJobs
+}
+
+// class orders the lanes. It is a part of their names.
+type class byte
+
+const (
+	classReturned class = '0'
+	classNew      class = '1'
+)
+
+func (l *lane) isOwn() bool { return l.taken == nil }
+
+func (p *partition) addLane(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *lane {
+	l := &lane{List: disklist.New(store, name, on, p.schedule), p: p}
+	// advance may be looping over the former slice.
+	p.lanes = slices.SortedFunc(slices.Values(append(slices.Clip(p.lanes), l)), func(a, b *lane) int {
+		return strings.Compare(a.Name.ClientID, b.Name.ClientID)
+	})
+	return l
+}
+
+// add appends a job.
+func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
+	e := &it.Entry
+	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: p.m.cfg.Cluster.ClusterID()}}
+	e.Job.Loan = ticket.ID{}
+	l := p.openLane(tx, c)
+	if l.isIdle = false; it.IsStored && l.CountStored() < l.Len() {
+		l.SecureAll(tx)
+	}
+	if l.Append(tx, it); it.IsStored {
+		tx.Answer(it.TakeDone())
+	} else {
+		p.startTimer()
+	}
+	p.schedule(tx)
+}
+
+// addStored appends a job that comes from a member or from another lane.
+func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
+	p.add(tx, c, &disklist.Item{Stored: *job, IsStored: true})
+}
+
+func (p *partition) openLane(tx *txn.Tx, c class) *lane {
+	if i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.isOpen && l.class == c }); i >= 0 {
+		return p.lanes[i]
+	}
+	l := p.addLane(p.m.cfg.Store, nameLane(p.key, c, tx.Issuer().NewID(tx.Time())), msgstore.QueueInfo{})
+	l.class, l.isOpen = c, true
+	return l
+}
+
+// take removes a job of the front from the lane.
+func (l *lane) take(tx *txn.Tx, index int) *disklist.Item {
+	it := l.Front()[index]
+	l.remove(tx, it)
+	if t := l.taken; t != nil {
+		t.seqs.Add(ticket.Span{After: ticket.Time(it.Seq - 1), Until: ticket.Time(it.Seq)})
+		t.save(tx, l.Name)
+	}
+	return it
+}
+
+func (l *lane) remove(tx *txn.Tx, it *disklist.Item) {
+	if l.Take(it); l.isOwn() {
+		l.Delete(tx, it)
+	} else {
+		l.Uncount(it)
+	}
+}
+
+// readPage reports whether it has read jobs. They may all be gone.
+func (l *lane) readPage(tx *txn.Tx) bool {
+	hasRead, err := l.Load()
+	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) {
+		l.p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", l.p.key.String(), "error", err)
+	}
+	if hasRead {
+		l.removeGone(tx)
+	}
+	return hasRead
+}
+
+// refill reads up to n pages, until the front has a job.
+func (l *lane) refill(tx *txn.Tx, n int) {
+	for ; n > 0 && len(l.Front()) == 0 && l.readPage(tx); n-- {
+	}
+}
+
+func (l *lane) removeGone(tx *txn.Tx) {
+	for i := 0; len(l.gone) > 0 && i < len(l.Front()); {
+		if it := l.Front()[i]; it.IsStored && l.gone.Has(ticket.Time(it.Seq)) {
+			l.remove(tx, it)
+		} else {
+			i++
+		}
+	}
+}
+
+// secureIfOverdue stores the jobs that are only in memory, if the first one has waited for memoryTime.
+func (l *lane) secureIfOverdue(tx *txn.Tx) {
+	switch {
+	case l.CountStored() == l.Len():
+	case hasWaited(tx, l.Front()[0], memoryTime):
+		l.SecureAll(tx)
+	default:
+		l.p.startTimer()
+	}
+}
+
+// dropIfUnused deletes a lane that has been empty since the previous call, and reports whether it did.
+func (l *lane) dropIfUnused(tx *txn.Tx) bool {
+	if !l.isIdle {
+		l.isIdle = l.Len() == 0
+		return false
+	}
+	if l.isOwn() {
+		l.Drop(tx)
+	}
+	return true
+}

@@ -1,0 +1,81 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// movePoll is the pause while jobs cannot be read yet.
+const movePoll = 10 * time.Millisecond
+
+// moveJobs calls put for all jobs in the selected lanes, one page in each transaction. after follows each transaction.
+func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put func(*txn.Tx, *lane, *disklist.Item), after func(context.Context) error) error {
+	for {
+		isLeft, moved := false, 0
+		m.visit(func(p *partition, tx *txn.Tx) {
+			p.updateMembers(tx, m.cfg.Cluster.FindRoster(p.key))
+			i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.Len() > 0 && isSelected(l) })
+			if isLeft = isLeft || i >= 0; i < 0 || p.lanes[i].isHeld {
+				return
+			}
+			l := p.lanes[i]
+			for l.refill(tx, maxPages); len(l.Front()) > 0; moved++ {
+				put(tx, l, l.take(tx, 0))
+			}
+		})
+		if !isLeft {
+			return nil
+		}
+		if moved == 0 {
+			cadence.Pause(ctx, movePoll)
+		}
+		if err := cmp.Or(after(ctx), ctx.Err()); err != nil {
+			return err
+		}
+	}
+}
+
+// EmptyReplica moves all jobs from the adopted replica of a removed node into this node's store.
+func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID) error {
+	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
+		l.p.addStored(tx, classReturned, &it.Stored)
+	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
+}
+
+// PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.
+// With onlyWanted it skips the groups that have no online member on another node.
+func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
+	isSelected := func(l *lane) bool {
+		return l.isOwn() && (!onlyWanted || !l.isHeld && l.p.pool.Online > l.p.pool.OnlineLocal)
+	}
+	return m.moveJobs(ctx, isSelected, func(tx *txn.Tx, _ *lane, it *disklist.Item) {
+		it.Entry.Job.Loan = tx.Issuer().NewID(tx.Time())
+		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
+	}, m.cfg.Outboxes.FlushAll)
+}
+
+// Stop ends lending.
+func (m *Manager) Stop() {
+	m.cfg.Queues.ReturnJobs()
+	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
+}
+
+// Save stores everything that is only in memory.
+func (m *Manager) Save() {
+	m.visit((*partition).save)
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for l := range m.ownLanes {
+			l.SecureAll(tx)
+		}
+		m.intake.mustSave = m.intake.isUnsaved
+		m.deferWork(tx)
+	})
+}

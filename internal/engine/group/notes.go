@@ -1,0 +1,138 @@
+package group
+
+import (
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// notes are the unsent notes for a node. Questions and grants are repeated by tick, so they may be lost. Settlements are kept until
+// they have arrived.
+type notes struct {
+	hints   []byte
+	settled []ticket.ID
+}
+
+// The kinds of note.
+const (
+	noteQuestion = iota + 1 // member
+	noteGrant               // member, run, room, last loan, spare
+	noteSettled             // ticket
+)
+
+// maxNoteBytes is the size at which notes are sent without waiting for the end of the transaction.
+const maxNoteBytes = 64 << 10
+
+func (m *Manager) notesFor(tx *txn.Tx, node message.NodeID) *notes {
+	n := m.mail[node]
+	if n == nil {
+		n = &notes{}
+		m.mail[node] = n
+	}
+	if len(n.hints) >= maxNoteBytes {
+		m.sendNotes(tx, node, n)
+	}
+	m.hasMail = true
+	m.deferWork(tx)
+	return n
+}
+
+func appendMember(b []byte, kind uint64, k Key, clientID string) []byte {
+	return fields.AppendStrings(fields.AppendNumbers(b, kind), k.Mountpoint, k.Name, k.Filter, clientID)
+}
+
+func readMember(r *fields.Reader) (Key, message.SessionID) {
+	k := Key{Mountpoint: r.Text(), Name: r.Text(), Filter: r.Text()}
+	return k, message.SessionID{Mountpoint: k.Mountpoint, ClientID: r.Text()}
+}
+
+func (m *Manager) askForRoom(tx *txn.Tx, k Key, b *lending.Borrower) {
+	if b.Node == m.cfg.Self {
+		m.findAccount(tx, message.SessionID{Mountpoint: k.Mountpoint, ClientID: b.ClientID}, k).RecordQuestion(b.Node)
+		return
+	}
+	n := m.notesFor(tx, b.Node)
+	n.hints = appendMember(n.hints, noteQuestion, k, b.ClientID)
+}
+
+func (m *Manager) sendGrant(tx *txn.Tx, to message.NodeID, a *account, g lending.Grant) {
+	run := m.cfg.Txns.Run()
+	if to == m.cfg.Self {
+		m.RecordGrant(tx, to, a.key, a.id.ClientID, run, g)
+		return
+	}
+	n := m.notesFor(tx, to)
+	n.hints = appendMember(n.hints, noteGrant, a.key, a.id.ClientID)
+	n.hints = g.Last.AppendBinary(fields.AppendNumbers(n.hints, uint64(run), uint64(g.Room), uint64(g.Spare)))
+}
+
+// RecordGrant applies the grant of a node for one of its members.
+func (m *Manager) RecordGrant(tx *txn.Tx, from message.NodeID, k Key, clientID string, run ticket.Run, g lending.Grant) {
+	if p := m.partitions[k]; p != nil {
+		if b := p.pool.Find(clientID); b != nil && b.Node == from {
+			p.pool.RecordGrant(b, run, g)
+			p.schedule(tx)
+		}
+	}
+}
+
+func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
+	if r.from == m.cfg.Self {
+		m.recordSettled(tx, r.from, r.ticket.ID)
+		return
+	}
+	n := m.notesFor(tx, r.from)
+	n.settled = append(n.settled, r.ticket.ID)
+}
+
+func (m *Manager) recordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
+	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() && m.cfg.OnForeignSettled != nil {
+		m.cfg.OnForeignSettled(by, id)
+	}
+}
+
+func (m *Manager) sendMail(tx *txn.Tx) {
+	if m.hasMail {
+		m.hasMail = false
+		for node, n := range m.mail {
+			m.sendNotes(tx, node, n)
+		}
+	}
+}
+
+func (m *Manager) sendNotes(tx *txn.Tx, node message.NodeID, n *notes) {
+	b, settled := n.hints, n.settled
+	for _, id := range settled {
+		b = id.AppendBinary(fields.AppendNumbers(b, noteSettled))
+	}
+	onLost := func() { m.cfg.Txns.Do(func(*txn.Tx) { n.settled = append(n.settled, settled...) }) }
+	if n.hints = nil; len(b) > 0 && m.cfg.Cluster.SendNotes(node, b, tx.LateWaker(), onLost) {
+		n.settled = nil
+	}
+}
+
+// ReceiveNotes handles the notes of another node.
+func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) error {
+	tx := m.cfg.Txns.Begin(w)
+	defer tx.Commit()
+	r := fields.Reader{Rest: b}
+	for len(r.Rest) > 0 {
+		switch r.Number() {
+		case noteQuestion:
+			k, id := readMember(&r)
+			m.findAccount(tx, id, k).RecordQuestion(from)
+		case noteGrant:
+			k, id := readMember(&r)
+			run := ticket.Run(r.Number())
+			m.RecordGrant(tx, from, k, id.ClientID, run, lending.Grant{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(&r)})
+		case noteSettled:
+			m.recordSettled(tx, from, ticket.ReadID(&r))
+		default:
+			r.Fail()
+		}
+	}
+	return r.Err
+}

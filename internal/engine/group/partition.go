@@ -1,0 +1,263 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// partition has the waiting jobs of one group on this node. Guarded by the transaction lock.
+type partition struct {
+	m     *Manager
+	key   Key
+	lanes []*lane // in the order in which their jobs are lent
+
+	pool                 lending.Pool
+	roster               Roster // from which pool was filled
+	version, linkEdition uint64
+
+	counters            groupinfo.Counters
+	isUnsaved, isStored bool // about the counters
+	isDue, hasTimer     bool
+}
+
+const (
+	// memoryTime is how long a job may wait in memory, and its publisher for the acknowledgement. Members that are nearly as fast
+	// as the publishers thus need no disk.
+	memoryTime = 20 * time.Millisecond
+	// localTime is how long a job waits for a member on this node with the policy prefer_local.
+	localTime = 100 * time.Millisecond
+	// lookAhead is the number of jobs that may wait for a particular member while later ones are lent to others.
+	lookAhead = 1000
+)
+
+func (m *Manager) findPartition(k Key) *partition {
+	p := m.partitions[k]
+	if p == nil {
+		p = &partition{m: m, key: k, pool: lending.Pool{Self: m.cfg.Self}}
+		m.partitions[k] = p
+	}
+	return p
+}
+
+func keyOf(job *msgstore.Stored) Key {
+	return Key{Mountpoint: job.Message.Mountpoint, Name: job.Entry.Group, Filter: job.Entry.Filter}
+}
+
+// count returns the counters for a change.
+func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
+	p.isUnsaved = true
+	p.schedule(tx)
+	return &p.counters
+}
+
+func (p *partition) measure() (count, bytes int64) {
+	for _, l := range p.lanes {
+		count, bytes = count+int64(l.Len()), bytes+l.Bytes()
+	}
+	return count, bytes
+}
+
+func (p *partition) hasStoredJobs() bool {
+	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.CountStored() > 0 })
+}
+
+// schedule has advance called at the end of the transaction.
+func (p *partition) schedule(tx *txn.Tx) {
+	if !p.isDue {
+		p.isDue, p.m.duePartitions = true, append(p.m.duePartitions, p)
+		p.m.deferWork(tx)
+	}
+}
+
+// startTimer looks at the jobs again after memoryTime.
+func (p *partition) startTimer() {
+	if p.hasTimer {
+		return
+	}
+	p.hasTimer = true
+	time.AfterFunc(memoryTime, func() {
+		p.m.cfg.Txns.Do(func(tx *txn.Tx) {
+			p.hasTimer = false
+			for _, l := range p.lanes {
+				l.secureIfOverdue(tx)
+			}
+			p.schedule(tx)
+		})
+	})
+}
+
+// updateMembers brings the pool up to date with a roster, which may be nil.
+func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
+	var version uint64
+	if r != nil {
+		version = r.Version()
+	}
+	edition := p.m.linkEdition.Load()
+	if r == p.roster && version == p.version && edition == p.linkEdition {
+		return
+	}
+	p.roster, p.version, p.linkEdition = r, version, edition
+	var members []lending.Member
+	if r != nil {
+		members = r.Members()
+	}
+	for i := range members {
+		m := &members[i]
+		m.IsOnline = m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanLendTo(m.Node))
+	}
+	for _, b := range p.pool.Replace(members) {
+		p.m.askForRoom(tx, p.key, b)
+	}
+}
+
+// advance lends jobs while members have room, and drops those that nobody will get.
+func (p *partition) advance(tx *txn.Tx) {
+	defer func() { p.isDue = false }()
+	if waiting, _ := p.measure(); waiting == 0 || !p.m.isRunning {
+		return
+	}
+	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+	hasEnded := p.roster == nil && p.m.cfg.Cluster.KnowsAllMembers()
+	mayLend := true
+	for _, l := range p.lanes {
+		switch {
+		case l.Len() == 0:
+		case l.isHeld:
+			mayLend = mayLend && p.m.hold.isLong
+		default:
+			mayLend = p.advanceLane(tx, l, mayLend, hasEnded && l.isOwn())
+		}
+	}
+}
+
+// advanceLane reports whether the jobs of later lanes may be lent.
+func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) bool {
+	for i, pages := 0, 0; i < lookAhead; {
+		if i == len(l.Front()) {
+			if pages++; pages > maxPages {
+				tx.Sync()
+				tx.OnDurable(p.schedule)
+				return false
+			}
+			if !l.readPage(tx) {
+				return mayLend && !l.HasUnread()
+			}
+			continue
+		}
+		it := l.Front()[i]
+		if why, ok := p.findDropReason(tx, it, hasEnded); ok {
+			p.drop(tx, l.take(tx, i), why)
+			continue
+		}
+		if !mayLend || !p.pool.HasRoom() {
+			return false
+		}
+		if b := p.choose(tx, it); b != nil {
+			p.lend(tx, b, l.take(tx, i))
+			continue
+		}
+		if !hasWaited(tx, it, localTime) {
+			p.startTimer()
+		}
+		if lending.Policy(it.Entry.Job.Policy) != lending.ByTopic && len(it.Entry.Job.Refusers) == 0 {
+			return false
+		}
+		i++
+	}
+	return false
+}
+
+// maxPages limits the pages that one transaction reads from a lane.
+const maxPages = 4
+
+func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
+	switch refusers := it.Entry.Job.Refusers; {
+	case it.Message.Expired(tx.Now().UnixMilli()):
+		return loss.Expired, true
+	case len(refusers) > 0 && p.pool.HaveAllRefused(refusers):
+		return loss.NotAuthorized, true
+	}
+	// After a wipe of the metadata, the members may still arrive with the nodes that have their sessions.
+	return loss.NoMember, hasEnded && it.Entry.To.Cluster == p.m.cfg.Cluster.ClusterID()
+}
+
+// hasWaited is true as well if the clock has been set back.
+func hasWaited(tx *txn.Tx, it *disklist.Item, d time.Duration) bool {
+	return tx.Time()-it.Entry.Job.Since >= ticket.Time(d.Microseconds())
+}
+
+func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *lending.Borrower {
+	j := &it.Entry.Job
+	return p.pool.Choose(lending.Request{
+		Policy: lending.Policy(j.Policy), Topic: it.Message.Topic, Refusers: j.Refusers, HasWaited: hasWaited(tx, it, localTime),
+	})
+}
+
+// lend moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk.
+func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
+	m, e := p.m, it.Entry
+	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
+	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
+	p.pool.RecordLoan(b, e.Job.Loan)
+	target := p.targetOf(b)
+	m.cfg.Cluster.CountLoan(b.Node)
+	if b.Node == m.cfg.Self && (b.IsDurable && !m.cfg.Outboxes.Has(tx, target) || !b.IsDurable && !it.IsStored) {
+		d := queue.DeliveryOf(it.Message, &e)
+		if d.Clean = !b.IsDurable; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
+			tx.Answer(it.TakeDone())
+			return
+		}
+	}
+	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !b.IsDurable {
+		e.To.Stamp = uint64(b.Run)
+	}
+	if it.IsStored {
+		tx.Answer(it.TakeDone())
+	}
+	m.cfg.Outboxes.Add(tx, target, &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: e}, IsStored: it.IsStored, Done: it.TakeDone()}, 1)
+}
+
+func (p *partition) sessionOf(b *lending.Borrower) message.SessionID {
+	return message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: b.ClientID}
+}
+
+func (p *partition) targetOf(b *lending.Borrower) outbox.Target {
+	if b.IsDurable {
+		return outbox.Target{Kind: outbox.ToSession, Session: p.sessionOf(b)}
+	}
+	return outbox.Target{Kind: outbox.ToGroups, Node: b.Node}
+}
+
+// tick repeats the questions whose answers may be lost, saves the counters, and deletes what is no longer used.
+func (p *partition) tick(tx *txn.Tx) {
+	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+	p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return l.dropIfUnused(tx) })
+	if len(p.lanes) == 0 && p.roster == nil && p.m.cfg.Cluster.KnowsAllMembers() {
+		if delete(p.m.partitions, p.key); p.isStored {
+			tx.LazyBatch().DeleteSession(nameOf(prefixCounters, p.key))
+		}
+		p.isUnsaved = false
+		return
+	}
+	for b := range p.pool.Members() {
+		if b.IsOnline && !b.HasRoom() {
+			if !p.m.cfg.Outboxes.HasUnanswered(tx, p.targetOf(b)) {
+				b.ForgetUnderway()
+			}
+			p.m.askForRoom(tx, p.key, b)
+		}
+	}
+	p.save(tx)
+	p.schedule(tx)
+}

@@ -1,0 +1,77 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// The names of this package's records in the message store. No client id begins with NUL [MQTT-1.5.4-2].
+const (
+	prefixLane     = "\x00lane"   // class, id, group: a list of jobs
+	prefixCounters = "\x00group"  // group: a note with its counters
+	prefixTaken    = "\x00taken"  // name of a lane: a note with takenJobs
+	nameIntake     = "\x00intake" // a note with intake.settled
+)
+
+func nameOf(prefix string, k Key) message.SessionID {
+	return message.SessionID{Mountpoint: k.Mountpoint, ClientID: prefix + "\x00" + k.Name + "\x00" + k.Filter}
+}
+
+func parseName(prefix string, name message.SessionID) (Key, bool) {
+	rest, ok := strings.CutPrefix(name.ClientID, prefix)
+	if !ok {
+		return Key{}, false
+	}
+	_, rest, _ = strings.Cut(rest, "\x00")
+	k := Key{Mountpoint: name.Mountpoint}
+	k.Name, k.Filter, ok = strings.Cut(rest, "\x00")
+	return k, ok
+}
+
+func nameLane(k Key, c class, id ticket.ID) message.SessionID {
+	return nameOf(fmt.Sprintf("%s%c%014x%x", prefixLane, c, id.Time, id.Run), k)
+}
+
+// ParseLane returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
+func ParseLane(name message.SessionID) (Key, bool) { return parseName(prefixLane, name) }
+
+func (m *Manager) restore() (failure error) {
+	err := m.cfg.Store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
+		if k, ok := ParseLane(name); ok {
+			m.findPartition(k).addLane(m.cfg.Store, name, on).isHeld = true
+		} else if strings.HasPrefix(name.ClientID, "\x00") {
+			failure = m.cfg.Store.Notes(name, func(_ uint64, r *fields.Reader) { m.restoreNote(name, r) })
+		}
+		return failure == nil
+	})
+	return errors.Join(err, failure)
+}
+
+func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
+	if k, ok := parseName(prefixCounters, name); ok {
+		p := m.findPartition(k)
+		p.isStored = true
+		p.counters = groupinfo.Counters{Accepted: r.Number(), Completed: r.Number(), Dead: r.Number(), Dropped: r.Number(), Refused: r.Number()}
+	} else if name.ClientID == nameIntake {
+		all := ticket.ReadSet(r)
+		m.intake.settled = all[max(len(all)-keptRuns, 0):]
+	} else if name.ClientID, ok = strings.CutPrefix(name.ClientID, prefixTaken); ok {
+		m.taken[name] = &takenJobs{message.NodeID(r.Number()), ticket.ReadSpans(r)}
+	}
+}
+
+// save adds the counters to the transaction, if they have changed.
+func (p *partition) save(tx *txn.Tx) {
+	if c := &p.counters; p.isUnsaved {
+		p.isUnsaved, p.isStored = false, true
+		tx.LazyBatch().PutNote(nameOf(prefixCounters, p.key), 0, fields.AppendNumbers(nil, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused))
+	}
+}

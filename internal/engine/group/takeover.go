@@ -1,0 +1,183 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// While a node is down, the holder of its replica lends its jobs. The holder never changes the replica. It records in its own store
+// which jobs it has taken, in the batch that lends them. A node that returns asks for these records before it lends its jobs.
+
+// takenJobs are the jobs that this node has taken from one lane of another node.
+type takenJobs struct {
+	node message.NodeID
+	seqs ticket.Spans
+}
+
+func nameTaken(lane message.SessionID) message.SessionID {
+	lane.ClientID = prefixTaken + lane.ClientID
+	return lane
+}
+
+func (t *takenJobs) save(tx *txn.Tx, lane message.SessionID) {
+	tx.Batch().PutNote(nameTaken(lane), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
+}
+
+// AdoptReplica lends the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
+// is taken after the node has asked.
+func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown func() bool) error {
+	lanes := map[message.SessionID]msgstore.QueueInfo{}
+	if err := store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
+		if _, ok := ParseLane(name); ok && on.Messages > 0 {
+			lanes[name] = on
+		}
+		return true
+	}); err != nil {
+		return err
+	}
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		if !isDown() {
+			return
+		}
+		m.dropReplica(tx, node)
+		for name, on := range lanes {
+			k, _ := ParseLane(name)
+			l := m.findPartition(k).addLane(store, name, on)
+			l.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
+			l.gone, m.taken[name] = slices.Clone(l.taken.seqs), l.taken
+			l.p.schedule(tx)
+		}
+	})
+	return nil
+}
+
+// DropReplica ends AdoptReplica.
+func (m *Manager) DropReplica(node message.NodeID) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) { m.dropReplica(tx, node) })
+}
+
+func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
+	for _, p := range m.partitions {
+		p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return !l.isOwn() && l.taken.node == node })
+		p.schedule(tx)
+	}
+}
+
+// Lanes has sequence numbers for each of some lanes.
+type Lanes map[message.SessionID]ticket.Spans
+
+// AppendBinary appends the encoding that DecodeLanes reads.
+func (l Lanes) AppendBinary(b []byte) []byte {
+	for name, seqs := range l {
+		b = seqs.AppendBinary(fields.AppendStrings(b, name.Mountpoint, name.ClientID))
+	}
+	return b
+}
+
+// DecodeLanes reverses AppendBinary.
+func DecodeLanes(b []byte) (Lanes, error) {
+	l, r := Lanes{}, fields.Reader{Rest: b}
+	for len(r.Rest) > 0 {
+		name := message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}
+		l[name] = ticket.ReadSpans(&r)
+	}
+	return l, r.Err
+}
+
+// ReportTaken answers a node that has returned with some lanes. It stops lending from the node's replica, and forgets the lanes that
+// the node no longer has.
+func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, lanes Lanes) (Lanes, error) {
+	taken := Lanes{}
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		m.dropReplica(tx, node)
+		for name, t := range m.taken {
+			if _, ok := lanes[name]; ok {
+				taken[name] = slices.Clone(t.seqs)
+			} else if t.node == node {
+				delete(m.taken, name)
+				tx.LazyBatch().DeleteSession(nameTaken(name))
+			}
+		}
+	})
+	if len(taken) == 0 {
+		return taken, nil
+	}
+	return taken, m.cfg.Txns.Flush(ctx) // the node deletes these jobs
+}
+
+// hold is the state of Hold.
+type hold struct {
+	edition uint64
+	// isLong: new jobs no longer wait behind the held ones.
+	isLong bool
+}
+
+// Hold stops lending the jobs that are stored now, because another node may have lent them from the replica.
+func (m *Manager) Hold() {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		m.hold = hold{edition: m.hold.edition + 1}
+		for l := range m.ownLanes {
+			if l.CountStored() > 0 {
+				l.isHeld, l.isOpen = true, false
+			}
+		}
+	})
+}
+
+func (m *Manager) ownLanes(yield func(*lane) bool) {
+	for _, p := range m.partitions {
+		for _, l := range p.lanes {
+			if l.isOwn() && !yield(l) {
+				return
+			}
+		}
+	}
+}
+
+// ListLanes returns the argument for ReportTaken on other nodes, and the one for Release.
+func (m *Manager) ListLanes() (lanes Lanes, edition uint64, isHeld bool) {
+	lanes = Lanes{}
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		edition = m.hold.edition
+		for l := range m.ownLanes {
+			lanes[l.Name], isHeld = nil, isHeld || l.isHeld
+		}
+	})
+	return lanes, edition, isHeld
+}
+
+// DeleteTaken deletes the jobs that another node has taken.
+func (m *Manager) DeleteTaken(taken Lanes) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for l := range m.ownLanes {
+			for _, span := range taken[l.Name] {
+				l.gone.Add(span)
+			}
+			l.removeGone(tx)
+		}
+	})
+}
+
+// Release ends a Hold, unless another has begun since ListLanes.
+func (m *Manager) Release(edition uint64) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for l := range m.ownLanes {
+			l.isHeld = l.isHeld && edition != m.hold.edition
+			l.p.schedule(tx)
+		}
+	})
+}
+
+// BypassHeld lets new jobs overtake the held ones, because the holder of the replica does not answer.
+func (m *Manager) BypassHeld() {
+	m.cfg.Txns.Do(func(*txn.Tx) { m.hold.isLong = true })
+	m.Wake()
+}

@@ -1,0 +1,93 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"maps"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// awaitPoll is the time between two looks at the outboxes that somebody waits for.
+const awaitPoll = 2 * time.Millisecond
+
+// Flush waits until the owner of a session has the entries that are in its outbox now, or is unreachable.
+func (m *Manager) Flush(ctx context.Context, id message.SessionID) error {
+	return m.flush(ctx, Target{Kind: ToSession, Session: id})
+}
+
+func (m *Manager) flush(ctx context.Context, t Target) error {
+	return m.await(ctx, true, func(yield func(*box) bool) {
+		if b := m.boxes[t]; b != nil {
+			yield(b)
+		}
+	})
+}
+
+// FlushLoans is Flush for the entries of the kind ToGroups.
+func (m *Manager) FlushLoans(ctx context.Context, node message.NodeID) error {
+	return m.flush(ctx, Target{Kind: ToGroups, Node: node})
+}
+
+// FlushAll is Flush for all outboxes. It does not wait for owners that keep refusing their entries.
+func (m *Manager) FlushAll(ctx context.Context) error { return m.await(ctx, false, maps.Keys(m.busy)) }
+
+func (m *Manager) await(ctx context.Context, retries bool, boxes iter.Seq[*box]) error {
+	goals := map[*box]uint64{}
+	m.visit(boxes, func(b *box, tx *txn.Tx) {
+		if goals[b] = b.list.Last(); retries {
+			b.pause, b.isPaused = 0, false
+		}
+		b.schedule(tx)
+	})
+	if len(goals) == 0 || cadence.Await(ctx, awaitPoll, func() bool {
+		m.cfg.Txns.Do(func(*txn.Tx) {
+			maps.DeleteFunc(goals, func(b *box, seq uint64) bool {
+				return b.list.Len() == 0 || b.answered >= seq || !b.locate() || b.isStuck()
+			})
+		})
+		return len(goals) == 0
+	}) {
+		return nil
+	}
+	return ctx.Err()
+}
+
+// HasBacklog reports whether entries for the sessions of a node were acknowledged to their publishers without its answer.
+func (m *Manager) HasBacklog(node message.NodeID) (has bool) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for b := range m.busy {
+			if b.target.Kind == ToSession && (b.node == node || b.node == 0) && b.list.CountStored() > 0 {
+				has = true
+				return
+			}
+		}
+	})
+	return has
+}
+
+// FindWaiting returns a node for which entries wait, or 0. It ignores sessions that the cluster does not know.
+func (m *Manager) FindWaiting() (node message.NodeID) {
+	m.visit(maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
+		if b.locate(); b.list.Len() > 0 {
+			node = cmp.Or(b.node, node)
+		}
+	})
+	return node
+}
+
+// CountLoans returns the number of entries of the kind ToGroups.
+func (m *Manager) CountLoans() (n int64) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for b := range m.busy {
+			if b.target.Kind == ToGroups {
+				n += int64(b.list.Len())
+			}
+		}
+	})
+	return n
+}

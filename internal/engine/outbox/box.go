@@ -1,0 +1,301 @@
+package outbox
+
+import (
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// box is one outbox. It offers its entries in order. After a failure it waits for all open answers, and begins again with its
+// first entry. Guarded by the transaction lock.
+type box struct {
+	m      *Manager
+	target Target
+	list   *disklist.List
+	node   message.NodeID // the owner, as last located
+	bytes  int64          // its share of the limit for node
+	// head describes the first unread entry, so that an outbox for an unreachable node needs no entries in memory.
+	head *head
+
+	offeredTo                   message.NodeID
+	unanswered, unansweredBytes int
+	lastOffered                 ticket.ID
+	answered                    uint64 // the highest sequence number that has been accepted or given up
+	failed                      []*disklist.Item
+	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
+
+	// The entries up to doubtSeq may have reached doubtNode, which is 0 if it is not known or there are several.
+	doubtSeq  uint64
+	doubtNode message.NodeID
+
+	pause                                      time.Duration // after the last failure; 0 after a success
+	isPaused, isDue, isIdle, isBusy, hasUnsent bool
+}
+
+type head struct {
+	to      msgstore.Address
+	expires int64
+}
+
+type loan struct {
+	item       *disklist.Item
+	isAnswered bool
+}
+
+// The limits for the unanswered offers of one outbox.
+const (
+	maxUnanswered      = 2048
+	maxUnansweredBytes = 4 << 20
+)
+
+// The pause after a failure. Most are refusals by a node that is about to open the queue.
+const (
+	firstPause = time.Millisecond
+	maxPause   = 500 * time.Millisecond
+)
+
+func (m *Manager) newBox(t Target, on msgstore.QueueInfo) *box {
+	b := &box{m: m, target: t}
+	if b.list = disklist.New(m.cfg.Store, t.Name(), on, b.schedule); t.Kind == ToGroups {
+		b.loans = map[ticket.ID]loan{}
+	}
+	b.doubtSeq, m.boxes[t] = b.list.Last(), b
+	return b
+}
+
+// restore reads the size of a stored outbox, and makes new tickets later than its entries.
+func (b *box) restore() error {
+	if b.list.Len() == 0 {
+		return nil
+	}
+	bytes, store := b.list.Bytes(), b.m.cfg.Store
+	err := store.Notes(b.list.Name, func(_ uint64, r *fields.Reader) { bytes = int64(r.Number()) * int64(b.list.Len()) })
+	last, failure := store.ReadQueue(b.list.Name, b.list.Last(), 1)
+	for _, s := range last {
+		b.m.cfg.Txns.Observe(s.Entry.Ticket.Time)
+	}
+	b.addBytes(bytes)
+	b.updateIndexes()
+	return errors.Join(err, failure)
+}
+
+// locate updates the owner, and reports whether entries can be offered to it.
+func (b *box) locate() bool {
+	node, isReachable := b.m.cfg.Network.Locate(b.target)
+	if node != b.node {
+		bytes := b.bytes
+		b.addBytes(-bytes)
+		b.node, b.pause, b.isPaused = node, 0, false
+		b.addBytes(bytes)
+	}
+	return isReachable
+}
+
+// isStuck reports whether the owner has refused for so long that publishers no longer wait for it.
+func (b *box) isStuck() bool { return b.pause >= maxPause }
+
+// schedule has the outbox sent at the end of the transaction.
+func (b *box) schedule(tx *txn.Tx) {
+	if b.isDue {
+		return
+	}
+	if len(b.m.due) == 0 {
+		tx.Defer(b.m)
+	}
+	b.isDue, b.m.due = true, append(b.m.due, b)
+	b.updateIndexes()
+}
+
+func (b *box) updateIndexes() {
+	if isBusy := b.list.Len() > 0; isBusy != b.isBusy {
+		if b.isBusy = isBusy; isBusy {
+			b.m.busy[b] = struct{}{}
+		} else {
+			delete(b.m.busy, b)
+		}
+	}
+	if has := b.target.Kind == ToCleanSessions && b.list.Len() > b.unanswered; has != b.hasUnsent {
+		if b.hasUnsent = has; has {
+			b.m.waitingForClean.Add(1)
+		} else {
+			b.m.waitingForClean.Add(-1)
+		}
+	}
+}
+
+// advance offers as many entries as it may, and gives up those whose receiver has ended.
+func (b *box) advance(tx *txn.Tx) {
+	if b.list.Len() == 0 {
+		return
+	}
+	isReachable := b.locate() && b.m.isRunning
+	if b.unanswered > 0 && (len(b.failed) > 0 || b.offeredTo != b.node || !isReachable) {
+		return
+	}
+	if len(b.failed) > 0 {
+		b.restart()
+	}
+	if !isReachable {
+		b.recallLoans()
+	}
+	if !isReachable || b.isStuck() {
+		b.list.SecureAll(tx)
+	}
+	if !b.m.isRunning || b.isPaused {
+		return
+	}
+	if len(b.list.Front()) == 0 && b.list.HasUnread() && (isReachable || b.isHeadObsolete(tx)) {
+		b.head = nil
+		_, err := b.list.Load()
+		b.m.logRead(err)
+	}
+	for len(b.list.Front()) > 0 && b.advanceOne(tx, b.list.Front()[0], isReachable) {
+	}
+}
+
+// advanceOne reports whether the first entry has left the front.
+func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
+	switch {
+	case !it.IsReady():
+		return false
+	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
+		b.giveUp(tx, it, loss.SessionEnded)
+	case !isReachable && it.Entry.Job.Since == 0 && it.Message.Expired(tx.Now().UnixMilli()):
+		b.giveUp(tx, it, loss.Expired)
+	case !isReachable || b.unanswered >= maxUnanswered || b.unansweredBytes >= maxUnansweredBytes || b.pause > 0 && b.unanswered > 0:
+		return false
+	default:
+		b.offer(it)
+	}
+	return true
+}
+
+// isHeadObsolete reports whether the first unread entry has to be given up.
+func (b *box) isHeadObsolete(tx *txn.Tx) bool {
+	if b.head == nil {
+		s, err := b.list.PeekUnread()
+		if b.m.logRead(err); s == nil {
+			return false
+		}
+		b.head = &head{s.Entry.To, s.Message.Expires}
+	}
+	return b.m.cfg.Network.HasEnded(b.target, b.head.to) || b.head.expires != 0 && b.head.expires <= tx.Now().UnixMilli()
+}
+
+func (b *box) giveUp(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
+	b.list.Take(it)
+	b.answered = max(b.answered, it.Seq)
+	if it.Entry.Job.Since != 0 {
+		b.m.cfg.OnJobUndelivered(tx, &it.Stored, it.Seq <= b.doubtSeq)
+	} else if b.m.recordLoss(why, b.target, it.Message); why == loss.SessionEnded {
+		b.m.ended.Inc()
+	}
+	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
+		tx.Sync()
+		tx.OnDurable(b.schedule) // the next page
+	}
+}
+
+// remove deletes an entry that has left the front.
+func (b *box) remove(tx *txn.Tx, it *disklist.Item) {
+	b.addBytes(-b.bytes / int64(b.list.Len()))
+	b.list.Delete(tx, it)
+	tx.Answer(it.TakeDone())
+}
+
+func (b *box) offer(it *disklist.Item) {
+	b.list.Take(it)
+	e := Offered{Entry: it.Entry}
+	e.InDoubt = it.Seq <= b.doubtSeq && (b.target.Kind != ToSession || b.doubtNode != b.node)
+	if b.unanswered > 0 {
+		e.Follows = b.lastOffered
+	}
+	if b.pause > 0 {
+		b.m.retried.Inc()
+	}
+	b.offeredTo, b.lastOffered = b.node, it.Entry.Ticket.ID
+	b.unanswered++
+	b.unansweredBytes += it.Message.Size()
+	if b.loans != nil {
+		b.loans[b.lastOffered] = loan{item: it}
+	}
+	b.m.addToParcel(b, it, e)
+}
+
+func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
+	defer b.schedule(tx)
+	b.unanswered--
+	b.unansweredBytes -= it.Message.Size()
+	id := it.Entry.Ticket.ID
+	_, isLent := b.loans[id]
+	switch isSettled := b.loans != nil && !isLent; {
+	case a != Accepted && !isSettled:
+		delete(b.loans, id)
+		if b.failed = append(b.failed, it); a == Unknown {
+			b.recordDoubt(it)
+		}
+		return
+	case isLent:
+		b.loans[id] = loan{it, true}
+		tx.Reply(it.TakeDone())
+	case !isSettled:
+		b.remove(tx, it)
+	}
+	b.pause, b.answered = 0, max(b.answered, it.Seq)
+}
+
+func (b *box) recordDoubt(it *disklist.Item) {
+	if b.doubtSeq <= b.answered {
+		b.doubtNode = b.offeredTo
+	} else if b.doubtNode != b.offeredTo {
+		b.doubtNode = 0
+	}
+	b.doubtSeq = max(b.doubtSeq, it.Seq)
+}
+
+// restart returns the failed entries to the front, and offers them again after a pause.
+func (b *box) restart() {
+	b.list.PutBack(b.failed)
+	if b.failed = nil; b.offeredTo != b.node {
+		return
+	}
+	b.pause, b.isPaused = min(max(2*b.pause, firstPause), maxPause), true
+	time.AfterFunc(b.pause, func() {
+		b.m.cfg.Txns.Do(func(tx *txn.Tx) {
+			b.isPaused = false
+			b.schedule(tx)
+		})
+	})
+}
+
+// recallLoans returns the unsettled entries to the front.
+func (b *box) recallLoans() {
+	var list []*disklist.Item
+	for id, l := range b.loans {
+		if l.isAnswered {
+			delete(b.loans, id)
+			b.recordDoubt(l.item)
+			list = append(list, l.item)
+		}
+	}
+	if len(list) > 0 {
+		b.list.PutBack(list)
+	}
+}
+
+// deleteIfIdle deletes an outbox that has been empty since the previous call.
+func (b *box) deleteIfIdle(tx *txn.Tx) {
+	if wasIdle := b.isIdle; !wasIdle {
+		b.isIdle = b.list.Len() == 0 && b.unanswered == 0
+		return
+	}
+	delete(b.m.boxes, b.target)
+	b.list.Drop(tx)
+}

@@ -1,0 +1,133 @@
+package outbox
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// ErrFull refuses a publisher.
+var ErrFull = errors.New("the disk buffer for the unreachable node is full (cluster_spool_max_bytes)")
+
+// entryBytes is the approximate size of an entry without its message.
+const entryBytes = 32
+
+// usage is the size of the entries for one node.
+type usage struct {
+	bytes    int64
+	reported int // the share of the limit that was last logged, in percent
+}
+
+type counters struct {
+	dropped, refused, ended, retried *metrics.Counter
+	appendTimes                      *metrics.Histogram
+}
+
+func (m *Manager) registerMetrics(r *metrics.Registry) {
+	m.dropped = r.Counter("cluster_spool_dropped", "Messages for an unreachable node that were dropped because the disk buffer for "+
+		"that node was full. Such messages are dropped only if cluster_spool_full is set to drop.")
+	m.refused = r.Counter("cluster_spool_full", "Messages that the broker did not acknowledge to their publishers, because the disk "+
+		"buffer (spool) for an unreachable node was full.")
+	m.ended = r.Counter("cluster_spool_ended", "Messages that were deleted from the disk buffer (spool) because their session had ended.")
+	m.retried = r.Counter("router_deliveries_retried", "Number of times that this node offered a message again that another node had not accepted.")
+	m.appendTimes = r.Histogram("cluster_spool_append_microseconds", "Time taken to write a message to the disk "+
+		"buffer (spool) for an unreachable node.", metrics.Latencies())
+	r.Gauge("cluster_spool_bytes", "Bytes of messages that are stored on disk for unreachable nodes.", func() int64 {
+		return m.sumWaiting(func(message.NodeID) bool { return true })
+	})
+	r.Gauge("router_shared_copies", "Messages of shared subscriptions that this node keeps until a subscriber with a clean session "+
+		"has acknowledged them.", m.CountLoans)
+}
+
+// Size returns the bytes of the entries that wait for a node.
+func (m *Manager) Size(node message.NodeID) int64 {
+	return m.sumWaiting(func(n message.NodeID) bool { return n == node })
+}
+
+// sumWaiting leaves out the outboxes whose entries are all on their way.
+func (m *Manager) sumWaiting(isSelected func(message.NodeID) bool) (sum int64) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for b := range m.busy {
+			if isSelected(b.node) && (b.list.HasUnread() || len(b.list.Front()) > 0 && b.list.Front()[0].IsReady()) {
+				sum += b.bytes
+			}
+		}
+	})
+	return sum
+}
+
+// Check returns the reason why a new message for a target has to be refused, or nil.
+func (m *Manager) Check(_ *txn.Tx, t Target) error {
+	node, isReachable := m.cfg.Network.Locate(t)
+	if b := m.boxes[t]; isReachable && (b == nil || !b.isStuck() && !b.list.HasUnread()) {
+		return nil
+	}
+	if m.isFull(node) && !m.cfg.Drops() {
+		m.refused.Inc()
+		return ErrFull
+	}
+	return m.cfg.Txns.Admit()
+}
+
+func (m *Manager) isFull(node message.NodeID) bool {
+	u := m.usage[node]
+	return u != nil && m.cfg.MaxBytes > 0 && u.bytes >= m.cfg.MaxBytes
+}
+
+func (b *box) addBytes(n int64) {
+	u := b.m.usage[b.node]
+	if u == nil {
+		u = &usage{}
+		b.m.usage[b.node] = u
+	}
+	u.bytes += n
+	b.bytes += n
+}
+
+// charge counts a new entry. The mean size is stored, because the store counts a shared message once for each outbox.
+func (b *box) charge(tx *txn.Tx, n int64) {
+	if b.addBytes(n); b.list.HasUnread() {
+		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
+		b.m.logUsage(b.node)
+	}
+}
+
+// logUsage logs when the entries for a node pass 50, 80 and 95 % of the limit.
+func (m *Manager) logUsage(node message.NodeID) {
+	u, now := m.usage[node], 0
+	for _, percent := range [...]int{50, 80, 95} {
+		if m.cfg.MaxBytes > 0 && u.bytes >= m.cfg.MaxBytes/100*int64(percent) {
+			now = percent
+		}
+	}
+	if now > u.reported {
+		m.cfg.Logger.Warn("messages for an unreachable node are accumulating on disk", "node", node.String(), "bytes", u.bytes,
+			"percent_of_cluster_spool_max_bytes", now)
+	}
+	u.reported = now
+}
+
+func (m *Manager) timeAppend(tx *txn.Tx) {
+	began := tx.Now()
+	tx.OnDurable(func(*txn.Tx) { m.appendTimes.Since(began) })
+}
+
+// recordLoss counts one loss, even for the clean sessions of a node, whose number is not known here.
+func (m *Manager) recordLoss(why loss.Reason, t Target, msg *message.Message) {
+	t.Session.Mountpoint = msg.Mountpoint
+	m.cfg.Losses.Add(loss.Loss{Reason: why, Client: t.Session, Topic: msg.Topic, Message: msg})
+}
+
+func (m *Manager) logRead(err error) {
+	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) { // the store has logged these
+		m.cfg.Logger.Warn("could not read the messages that wait for another node; retrying", "error", err)
+	}
+}
+
+// HasRoomFor reports whether messages of a total size may wait for one unreachable node.
+func (m *Manager) HasRoomFor(bytes int64) bool { return m.cfg.MaxBytes == 0 || bytes < m.cfg.MaxBytes }

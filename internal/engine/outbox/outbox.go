@@ -1,0 +1,221 @@
+// Package outbox keeps the entries that this node has accepted for queues elsewhere, and offers them until their owner has them.
+// Operators know the stored entries as the spool. See ../DESIGN.md.
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Network reaches the receivers. It is called inside a transaction. Implemented by router.Router.
+type Network interface {
+	// Locate returns the node that owns a target at present, which may be this one, or 0.
+	Locate(t Target) (node message.NodeID, isReachable bool)
+	// HasEnded reports whether it is certain that the receiver of an entry no longer exists.
+	HasEnded(t Target, to msgstore.Address) bool
+	// SendOffer keeps the order of its calls. Unless it returns false, answer is called once, by another goroutine.
+	SendOffer(node message.NodeID, o *Offer, w wake.Waker, answer func(Answer, wake.Waker)) bool
+}
+
+// Config has the dependencies and limits of a Manager.
+type Config struct {
+	Txns    *txn.Manager
+	Store   disklist.Store
+	Network Network
+	// OnJobUndelivered takes back a job whose member no longer exists.
+	OnJobUndelivered func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool)
+	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
+	MaxBytes int64
+	// Drops reports whether messages beyond the limit are dropped instead of refused.
+	Drops   func() bool
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// Manager has the outboxes in one store. Methods without a transaction must be called outside of one.
+type Manager struct {
+	cfg Config
+	counters
+	woken chan struct{}
+	// waitingForClean counts the outboxes of the kind ToCleanSessions that have unsent entries.
+	waitingForClean atomic.Int32
+
+	// Guarded by the transaction lock.
+	boxes     map[Target]*box
+	busy      map[*box]struct{} // those with entries
+	due       []*box            // are sent at the end of the transaction
+	parcels   []*parcel         // the offers of this transaction
+	usage     map[message.NodeID]*usage
+	isRunning bool
+}
+
+// New returns the outboxes that a store has. They are sent once Run is called.
+func New(cfg Config) (*Manager, error) {
+	m := &Manager{
+		cfg: cfg, woken: make(chan struct{}, 1),
+		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
+	}
+	m.registerMetrics(cfg.Metrics)
+	var failure error
+	err := cfg.Store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
+		if t, ok := ParseName(name); ok {
+			failure = m.newBox(t, on).restore()
+		}
+		return failure == nil
+	})
+	if err = errors.Join(err, failure); err != nil {
+		return nil, fmt.Errorf("could not read the messages that wait for other nodes: %w", err)
+	}
+	return m, nil
+}
+
+// Has reports whether entries for a target are left, which a new one must not overtake.
+func (m *Manager) Has(_ *txn.Tx, t Target) bool {
+	if len(m.busy) == 0 {
+		return false
+	}
+	b := m.boxes[t]
+	return b != nil && b.list.Len() > 0
+}
+
+// HasUnanswered is Has without the entries that wait only for Settle.
+func (m *Manager) HasUnanswered(_ *txn.Tx, t Target) bool {
+	b := m.boxes[t]
+	return b != nil && (b.unanswered > 0 || b.list.Len() > len(b.loans))
+}
+
+// HasUnsentForClean reports whether a message for the clean sessions of any node has not reached its link yet.
+func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0 }
+
+// Add gives an item its ticket and appends it to an outbox. Item.Done is called when the owner has the item, or when it is stored
+// here and the owner cannot take it. sharers is the number of outboxes that get the same message.
+func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
+	b := m.boxes[t]
+	if b == nil {
+		b = m.newBox(t, msgstore.QueueInfo{})
+	}
+	isFlowing := b.locate() && !b.isStuck()
+	if (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0 && m.isFull(b.node) && m.cfg.Drops() {
+		m.dropped.Inc()
+		m.recordLoss(loss.SpoolFull, t, it.Message)
+		tx.Reply(it.Done)
+		return
+	}
+	if t.Kind == ToSession {
+		it.Entry.Ticket = tx.Issue(t.Session) // the same series as for the queue, when that is on this node
+	} else {
+		it.Entry.Ticket = tx.Issue(b.list.Name)
+	}
+	if isFlowing {
+		b.list.Append(tx, it)
+	} else {
+		b.list.Spill(tx, it)
+		m.timeAppend(tx)
+	}
+	b.isIdle = false
+	b.charge(tx, int64(it.Message.Size()/sharers+entryBytes))
+	b.schedule(tx)
+}
+
+// Settle deletes an entry of the kind ToGroups, because the node is done with it. It reports whether there was such an entry.
+func (m *Manager) Settle(tx *txn.Tx, node message.NodeID, id ticket.ID) bool {
+	b := m.boxes[Target{Kind: ToGroups, Node: node}]
+	if b == nil {
+		return false
+	}
+	l, ok := b.loans[id]
+	if ok {
+		delete(b.loans, id)
+		b.remove(tx, l.item)
+		b.schedule(tx)
+	}
+	return ok
+}
+
+// OnLink offers the loans to a node again, because it may have restarted.
+func (m *Manager) OnLink(node message.NodeID) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
+			b.recallLoans()
+			b.schedule(tx)
+		}
+	})
+	m.Wake()
+}
+
+// Wake reports that the answers of the Network may have changed. It does not block.
+func (m *Manager) Wake() { latch.Signal(m.woken) }
+
+const (
+	sweepInterval = time.Second
+	// restPerBox lengthens the pause between two sweeps, so that very many waiting outboxes do not keep a core busy.
+	restPerBox = 20 * time.Microsecond
+	// boxesPerTx limits the time for which a sweep holds the transaction lock.
+	boxesPerTx = 64
+	// idleTime is the time after which an unused outbox is deleted.
+	idleTime = time.Minute
+)
+
+// Run sends the outboxes until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
+	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
+	for cleanedAt := time.Now(); ctx.Err() == nil; {
+		if n := m.visit(maps.Keys(m.busy), (*box).schedule); n > boxesPerTx {
+			cadence.Pause(ctx, time.Duration(n)*restPerBox)
+		}
+		if time.Since(cleanedAt) >= idleTime {
+			cleanedAt = time.Now()
+			m.visit(maps.Values(m.boxes), (*box).deleteIfIdle)
+		}
+		select {
+		case <-m.woken:
+		case <-time.After(cadence.Until(sweepInterval)):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// visit calls fn for some outboxes in short transactions, and returns their number.
+func (m *Manager) visit(boxes iter.Seq[*box], fn func(*box, *txn.Tx)) int {
+	var list []*box
+	m.cfg.Txns.Do(func(*txn.Tx) { list = slices.Collect(boxes) })
+	for part := range slices.Chunk(list, boxesPerTx) {
+		m.cfg.Txns.Do(func(tx *txn.Tx) {
+			for _, b := range part {
+				fn(b, tx)
+			}
+		})
+	}
+	return len(list)
+}
+
+// Stop ends the offers, and stores the entries that are only in memory.
+func (m *Manager) Stop() {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		m.isRunning = false
+		for b := range m.busy {
+			b.recallLoans()
+			b.list.SecureAll(tx)
+		}
+	})
+}

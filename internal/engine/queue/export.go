@@ -1,0 +1,145 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Page is what one store has of a queue, within a span of time.
+type Page struct {
+	Span    ticket.Span
+	Seen    ticket.Set
+	Entries []Stored
+	// IsLast: no ticket is later than Span.
+	IsLast bool
+	// Token changes whenever the queue may have changed between two pages.
+	Token uint64
+	// IsForked: the client may have exchanged packets with one store that the other does not know of.
+	IsForked bool
+
+	// Inbound are the QoS 2 messages without a PUBREL, as of the connection with the stamp ConnectedAt. Only the first page has them.
+	Inbound     map[uint16]msgstore.Inbound
+	ConnectedAt uint64
+	History     History
+}
+
+// PageEntries is the usual limit for the entries of a Page. Each page makes its receiver wait for the disk once.
+const PageEntries = 2000
+
+// ErrChanged means that a queue has changed since its first page was exported.
+var ErrChanged = errors.New("the queue has changed during the transfer")
+
+// Export returns the page of a queue that follows a time. It closes the connection, and the queue stays unchanged from now on,
+// until it is opened again or deleted. isTheirs is called under the queue's lock, and reports whether the session still belongs to
+// the node that asks; otherwise the error is ErrNotOwner.
+func (m *Manager) Export(ctx context.Context, id message.SessionID, after ticket.Time, limit int, isTheirs func() bool) (Page, error) {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		if m.closed.Load() {
+			return Page{}, ErrClosed
+		}
+		return Page{Span: ticket.Span{After: after, Until: after}, IsLast: true}, nil
+	}
+	if err := q.beginDrain(isTheirs); err != nil {
+		return Page{}, err
+	}
+	p, err := q.exportPage(after, limit)
+	if err == nil && after == 0 { // an inbound record must not outlive the entries of its batch
+		err = q.flush(ctx)
+	}
+	return p, err
+}
+
+// isBeingDrained reports whether the messages are moving to another node. q.mu is held.
+func (q *Queue) isBeingDrained() bool { return q.move.token != 0 }
+
+func (q *Queue) beginDrain(isTheirs func() bool) error {
+	if q.shared.Load() != nil && isTheirs() {
+		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
+			return err
+		}
+	}
+	q.lock()
+	if q.closed || !isTheirs() {
+		q.mu.Unlock()
+		return ErrNotOwner
+	}
+	q.move.token = cmp.Or(q.move.token, rand.Uint64()|1)
+	a := q.detachConsumer()
+	q.stopTimers()
+	q.mu.Unlock()
+	a.close(packet.SessionTakenOver)
+	return nil
+}
+
+func (q *Queue) exportPage(after ticket.Time, limit int) (p Page, err error) {
+	q.lock()
+	defer q.mu.Unlock()
+	if q.closed || !q.isBeingDrained() {
+		return p, ErrNotOwner
+	}
+	if err := errors.Join(q.loadExtent(), q.loadInbound()); err != nil {
+		return p, err
+	}
+	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
+	p.Entries, p.Span, err = q.readSpan(rest, limit)
+	p.Seen, p.IsLast, p.Token, p.IsForked, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hasForked(), q.history()
+	if after == 0 {
+		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
+		for _, m := range q.inbound.byID.all() {
+			if m.stored {
+				p.Inbound[m.pid] = m.record()
+			}
+		}
+	}
+	return p, err
+}
+
+func (q *Queue) hasForked() bool { return q.m.cfg.HasForked != nil && q.m.cfg.HasForked(q.id) }
+
+// readSpan returns about limit entries from the beginning of a span, and the part of the span that has no others. q.mu is held.
+func (q *Queue) readSpan(span ticket.Span, limit int) (list []Stored, read ticket.Span, err error) {
+	read, size, last := span, 0, span.After
+	err = q.eachStored(firstSeqAfter(span.After), q.m.pageSize, func(s Stored) bool {
+		at := s.Entry.Ticket.Time
+		if at > span.Until {
+			return false
+		}
+		if size += s.Message.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
+			read.Until = last
+			return false
+		}
+		list, last = append(list, s), at
+		return true
+	})
+	return list, read, err
+}
+
+// DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
+func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {
+	q, cause := m.Get(id), endMoved
+	if q == nil {
+		return nil
+	}
+	if !q.stored { // its messages were not exported and are lost
+		cause = endReplaced
+	}
+	if !q.endSessionIf(func() bool { return isTheirs() && (!q.stored || token != 0 && token == q.move.token) }, packet.SessionTakenOver, cause) {
+		return ErrChanged
+	}
+	return nil
+}
+
+// DeleteMoved deletes the queue of a session that has another owner, which does not fetch it: the client has begun a new session
+// there. The messages end as after a clean start here. See Export for isTheirs.
+func (m *Manager) DeleteMoved(id message.SessionID, isTheirs func() bool) bool {
+	q := m.Get(id)
+	return q != nil && q.endSessionIf(isTheirs, packet.SessionTakenOver, endReplaced)
+}

@@ -1,0 +1,257 @@
+package queue
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Groups owns the jobs of shared groups. Implemented by group.Manager.
+type Groups interface {
+	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues.
+	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, o Outcome)
+	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
+	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string) bool
+	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.
+	OnCapacityChanged(member message.SessionID)
+	// CountWaiting returns the number of jobs that no member holds.
+	CountWaiting() int64
+}
+
+// Outcome says why a job has left the queue of a member.
+type Outcome byte
+
+// The outcomes.
+const (
+	jobOpen Outcome = iota
+	// JobCompleted: the client has acknowledged the job.
+	JobCompleted
+	// JobReturned: any member may get the job.
+	JobReturned
+	// JobForbidden: only another member may get the job.
+	JobForbidden
+	// JobRejected: the client has answered with an error, so no other member may get the job [MQTT-4.8.2-6].
+	JobRejected
+	// JobAbandoned: the session has ended during a QoS 2 exchange, so no other member may get the job [MQTT-4.8.2-5].
+	JobAbandoned
+	// JobDropped: the job was deleted, and its loss is reported.
+	JobDropped
+)
+
+// jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.
+type jobs struct {
+	stored   map[uint64]groupKey // by sequence number
+	isUnread bool                // a previous process may have stored further ones
+	finished []finishedJob       // for the next transaction
+}
+
+type groupKey struct{ group, filter string }
+
+type finishedJob struct {
+	Stored
+	outcome Outcome
+}
+
+func (j *jobs) addStored(e *entry) {
+	if !e.isJob() {
+		return
+	}
+	if j.stored == nil {
+		j.stored = map[uint64]groupKey{}
+	}
+	j.stored[e.seq] = groupKey{e.group, e.filter}
+}
+
+// Capacity describes a session as a member of one group.
+type Capacity struct {
+	// Limit is the client's limit for messages in flight. It is 0 if the client cannot receive jobs at present.
+	Limit int
+	// MaxBytes limits their size; 0 means no limit.
+	MaxBytes int64
+	// Waiting and InFlight count all messages of the session.
+	Waiting, InFlight int
+}
+
+// Capacity describes a member of a group.
+func (m *Manager) Capacity(id message.SessionID, group, filter string) (c Capacity) {
+	if own := m.Get(id); own != nil {
+		own.addCapacity(&c, group, filter)
+		for _, q := range own.shared.Load().connQueues() {
+			q.addCapacity(&c, group, filter)
+		}
+	}
+	return c
+}
+
+func (q *Queue) addCapacity(c *Capacity, group, filter string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := q.readLengths()
+	c.Waiting, c.InFlight = c.Waiting+n.waiting, c.InFlight+n.inflight
+	if q.isReceiving() && !q.backlog.blocked.isGroupForbidden(group, filter) {
+		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf), q.inflight.maxBytes
+		c.Waiting -= q.backlog.blocked.len()
+	}
+}
+
+func (q *Queue) isReceiving() bool { return q.att != nil && !q.m.isStopping.Load() }
+
+func (q *Queue) reportCapacity() {
+	if groups := q.m.cfg.Groups; groups != nil {
+		groups.OnCapacityChanged(q.sessionID())
+	}
+}
+
+// acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once. q.mu is held.
+func (q *Queue) acceptJob(d *Delivery) bool {
+	e := &entry{msg: d.Message, qos: d.outgoingQoS(q.opts.UpgradeQoS), retain: d.Retain}
+	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
+	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.InDoubt && q.move.isIncomplete && e.qos == 2 {
+		if q.m.messagesIn.Inc(); outcome != jobOpen {
+			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
+		}
+		return true
+	}
+	e.entryOrigin = q.originFor(d)
+	q.finishJob(e, outcome)
+	return false
+}
+
+// findObstacle returns the outcome for a job that the client cannot receive at present, and otherwise jobOpen. q.mu is held.
+func (q *Queue) findObstacle(m *message.Message, group, filter string) Outcome {
+	switch h := q.backlog.blocked; {
+	case !q.isReceiving() || h.isGroupForbidden(group, filter):
+		return JobReturned
+	case h.isForbidden(m.Topic, group, filter):
+		return JobForbidden
+	}
+	return jobOpen
+}
+
+// finishJob reports the end of e with the next transaction, if e is a job. q.mu is held.
+func (q *Queue) finishJob(e *entry, o Outcome) {
+	if e.isJob() && q.m.cfg.Groups != nil {
+		q.jobs.finished = append(q.jobs.finished, finishedJob{e.asStored(), o})
+	}
+}
+
+// reportFinishedJobs passes the finished jobs to their groups. q.mu is held.
+func (q *Queue) reportFinishedJobs(tx *txn.Tx) {
+	for i := range q.jobs.finished {
+		f := &q.jobs.finished[i]
+		q.m.cfg.Groups.FinishJob(tx, q.sessionID(), &f.Stored, f.outcome)
+	}
+	clear(q.jobs.finished)
+	q.jobs.finished = q.jobs.finished[:0]
+}
+
+// takeJobs removes the jobs of the wanted groups for which decide returns an outcome. q.mu is held.
+func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) Outcome) error {
+	take := func(e *entry) bool {
+		if !e.isJob() || !isWanted(groupKey{e.group, e.filter}) {
+			return false
+		}
+		o := decide(e)
+		if o != jobOpen {
+			q.finishJob(e, o)
+		}
+		return o != jobOpen
+	}
+	q.takeUnstored(take)
+	if err := q.indexJobs(); err != nil {
+		return err
+	}
+	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq]) })
+	list, err := q.readMessages(seqs)
+	q.takeStored(list, take)
+	return err
+}
+
+// indexJobs finds the jobs that a previous process has stored. q.mu is held.
+func (q *Queue) indexJobs() error {
+	if !q.jobs.isUnread {
+		return nil
+	}
+	err := errors.Join(q.loadExtent(), q.eachStored(0, q.m.pageSize, func(s Stored) bool {
+		q.jobs.addStored(entryOf(s))
+		return true
+	}))
+	q.jobs.isUnread = err != nil
+	return err
+}
+
+// endJobs finishes all jobs of a session that has ended. q.mu is held.
+func (q *Queue) endJobs() {
+	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
+		switch {
+		case e.state == entryReceived:
+			return JobCompleted
+		case e.qos == 2 && e.state == entrySent || q.move.isDoubtful(e):
+			q.m.sharedLost.Inc()
+			return JobAbandoned
+		}
+		return JobReturned
+	}))
+}
+
+// offerJobsBack returns the jobs that the client cannot receive, now or as soon as another member is online.
+func (q *Queue) offerJobsBack() {
+	q.mu.Lock()
+	mayHaveJobs := q.contents == nil && q.packed.mayHaveJobs || q.contents != nil && (!q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0)
+	q.mu.Unlock()
+	if mayHaveJobs && q.m.cfg.Groups != nil {
+		q.returnJobs(false)
+	}
+}
+
+// ReturnJobs returns the jobs of offline and restricted members to those groups that want them back.
+func (m *Manager) ReturnJobs() {
+	for key := range m.jobHolders.Range {
+		if q, ok := key.(*Queue); ok {
+			q.returnJobs(false)
+		}
+	}
+}
+
+// ReturnUnsentJobs returns the jobs that wait behind the full window of a member.
+func (m *Manager) ReturnUnsentJobs(id message.SessionID) {
+	if own := m.Get(id); own != nil {
+		for _, q := range own.queues() {
+			q.returnJobs(true)
+		}
+	}
+}
+
+func (q *Queue) returnJobs(isStalled bool) {
+	defer q.wakeConsumer()
+	q.commit(func(tx *txn.Tx) {
+		if q.m.jobHolders.Delete(q); q.closed || q.isBeingDrained() {
+			return
+		}
+		hasLeft := false
+		err := q.takeJobs(func(g groupKey) bool {
+			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter)
+			hasLeft = hasLeft || !isWanted
+			return isWanted
+		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })
+		if q.m.logCommit(err); err != nil || hasLeft && (!q.isReceiving() || q.backlog.blocked.len() > 0) {
+			q.m.jobHolders.Store(q, nil)
+		}
+	})
+}
+
+// decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
+func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
+	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || q.move.isDoubtful(e) {
+		return jobOpen
+	}
+	o := q.findObstacle(e.msg, e.group, e.filter)
+	if o == jobOpen && isStalled && e.pid == 0 && e.job.Policy != "by_topic" { // by_topic would choose this member again
+		return JobReturned
+	}
+	return o
+}

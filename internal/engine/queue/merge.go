@@ -1,0 +1,192 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"sort"
+
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// move is the state of a queue whose session comes from another node, or leaves for one. Guarded by Queue.mu.
+type move struct {
+	stamp uint64 // see OpenRequest.Stamp
+	token uint64 // see Page.Token; 0 unless the queue is being exported
+	// formerEnd is above the sequence numbers from an earlier stay on this node.
+	formerEnd uint64
+	// isIncomplete: a former owner has not been merged yet.
+	isIncomplete bool
+}
+
+// isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
+func (v move) isDoubtful(e *entry) bool {
+	return v.isIncomplete && e.qos == 2 && e.seq != 0 && (e.isInDoubt || e.seq < v.formerEnd)
+}
+
+// recordReturn marks the entries that other nodes may have delivered since the session was here. q.mu is held.
+func (q *Queue) recordReturn(r OpenRequest) error {
+	if !r.IsReturning {
+		q.move.formerEnd = 0
+		return nil
+	}
+	err := q.loadExtent()
+	if err == nil && (q.move.formerEnd == 0 || q.isBeingDrained()) {
+		q.move.formerEnd = q.ledger.endSeq()
+	}
+	return err
+}
+
+// holdDoubtful blocks the doubtful messages for a new connection. q.mu is held.
+func (q *Queue) holdDoubtful() {
+	b := &q.backlog
+	if b.blocked == nil && q.move.isIncomplete {
+		b.blocked = &blocked{}
+	}
+	if b.blocked != nil {
+		b.blocked.move = q.move
+		q.blockInFlight()
+	}
+}
+
+// SetComplete releases the doubtful messages of a session if isComplete, which is called under the queue's lock, confirms that
+// no former owner is missing.
+func (m *Manager) SetComplete(id message.SessionID, isComplete func() bool) {
+	q := m.Get(id)
+	if q == nil {
+		return
+	}
+	q.lock()
+	if q.move.isIncomplete && isComplete() {
+		q.move.isIncomplete, q.move.formerEnd = false, 0
+		if h := q.backlog.blocked; h != nil {
+			permissions := h.permissions
+			q.unblockMessages()
+			h.permissions, h.move = permissions, q.move
+		}
+	}
+	q.mu.Unlock()
+	q.wakeConsumer()
+	q.offerJobsBack()
+}
+
+// Merge combines a page from another store with the queue of a session, and waits until the result is durable. Pages may be merged
+// in any order, and more than once.
+func (m *Manager) Merge(ctx context.Context, id message.SessionID, p Page) error {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		return ErrNoSession
+	}
+	if len(p.Entries) > 0 {
+		if err := m.cfg.Txns.Admit(); err != nil {
+			return err
+		}
+	}
+	defer q.wakeConsumer()
+	for isFirst := true; isFirst || p.Span.After < p.Span.Until; isFirst = false {
+		err := q.commitAndWait(ctx, func(tx *txn.Tx) error {
+			if err := cmp.Or(ctx.Err(), q.prepareChange(), q.loadInbound()); err != nil {
+				return err
+			}
+			return (&merger{q: q, tx: tx, page: &p}).mergeFront()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// merger applies ticket.Merge to a queue in one transaction. Queue.mu is held.
+type merger struct {
+	q      *Queue
+	tx     *txn.Tx
+	page   *Page
+	window map[uint64]*entry
+	// losers are the versions whose packet identifiers the queue no longer uses.
+	losers []Stored
+}
+
+// mergeFront merges the beginning of the page and removes it from the page. The queue may have far more entries within the span
+// than the page has.
+func (g *merger) mergeFront() error {
+	q, p := g.q, g.page
+	ours, span, err := q.readSpan(p.Span, PageEntries)
+	if err != nil {
+		return err
+	}
+	g.tx.Sync()
+	g.tx.Issuer().Observe(p.Span.Until)
+	if p.Span.After == 0 {
+		g.mergeInbound()
+	}
+	n := sort.Search(len(p.Entries), func(i int) bool { return p.Entries[i].Entry.Ticket.Time > span.Until })
+	theirs, seen := p.Entries[:n], p.Seen.Within(span)
+	p.Entries, p.Span.After = p.Entries[n:], span.Until
+	g.window = q.inflight.entriesBySeq()
+	for _, pair := range ticket.Merge(versionOf(q.ledger.seen, ours), versionOf(seen, theirs)) {
+		g.mergePair(pair, ours, theirs)
+	}
+	q.ledger.addAll(seen)
+	if p.IsForked || q.hasForked() {
+		for _, s := range g.losers {
+			q.addRelease(g.tx, s)
+		}
+	}
+	return nil
+}
+
+func versionOf(seen ticket.Set, list []Stored) ticket.Version {
+	v := ticket.Version{Seen: seen, Entries: make([]ticket.Entry, len(list))}
+	for i := range list {
+		v.Entries[i] = ticket.Entry{ID: list[i].Entry.Ticket.ID, State: ticket.Waiting + ticket.State(list[i].Entry.State)}
+	}
+	return v
+}
+
+func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
+	var ours, theirs Stored
+	if pair.OurIndex >= 0 {
+		ours = ourList[pair.OurIndex]
+	}
+	if pair.TheirIndex >= 0 {
+		theirs = theirList[pair.TheirIndex]
+	}
+	// An exchange that the present connection has begun has to be finished in any case.
+	e := g.window[ours.Seq]
+	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
+	loser := theirs
+	if pair.Theirs > pair.Ours && !isOpen {
+		if loser = ours; pair.OurIndex >= 0 {
+			g.q.removeStored(ours.Seq, g.window)
+		}
+		if pair.TheirIndex >= 0 {
+			g.q.insertEntry(theirs)
+		}
+	}
+	if loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID {
+		g.losers = append(g.losers, loser)
+	}
+}
+
+// mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none.
+func (g *merger) mergeInbound() {
+	q, p := g.q, g.page
+	isLater := p.ConnectedAt > q.ledger.connectedAt
+	switch {
+	case q.att != nil || p.ConnectedAt < q.ledger.connectedAt:
+		return
+	case isLater:
+		q.clearInbound(g.tx)
+		q.ledger.recordConnection(p.ConnectedAt)
+	}
+	if q.opts.Mode != Exclusive {
+		q.m.inboundForgotten.Add(len(p.Inbound)) // see joinSession
+		return
+	}
+	for pid, in := range p.Inbound {
+		q.inbound.restoreID(pid, in, p.IsForked || !isLater)
+		g.tx.Batch().PutInbound(q.id, pid, q.inbound.byID.find(pid).record())
+	}
+}

@@ -1,0 +1,174 @@
+package queue
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// writeLog has the changes to stored entries that are not durable yet, oldest first. Readers apply them to what the store
+// returns, so they never wait for a batch. The last ones are pending: they join the queue's next transaction, which Pull begins
+// at the latest. Guarded by Queue.mu.
+type writeLog struct {
+	list    fifo.Queue[write]
+	pending int
+}
+
+type write struct {
+	Stored // only Seq is set for a deletion
+	isNew  bool
+	// gated is the entry whose next packet waits for this write, or nil.
+	gated *entry
+}
+
+func (l *writeLog) add(w write) {
+	l.list.Push(w)
+	l.pending++
+}
+
+func writeOf(e *entry, isNew bool) write {
+	w := write{Stored: e.asStored(), isNew: isNew}
+	if !e.ready {
+		w.gated = e
+	}
+	return w
+}
+
+// addStored stores a new entry. q.mu is held.
+func (q *Queue) addStored(e *entry) {
+	q.writes.add(writeOf(e, true))
+	q.expiries.add(e.seq, e.msg)
+	q.jobs.addStored(e)
+}
+
+// updateStored stores the packet identifier and the state of an entry. q.mu is held.
+func (q *Queue) updateStored(e *entry) { q.writes.add(writeOf(e, false)) }
+
+// deleteStored deletes an entry from the disk. q.mu is held.
+func (q *Queue) deleteStored(seq uint64) {
+	q.writes.add(write{Stored: Stored{Seq: seq}})
+	q.backlog.blocked.remove(seq)
+	delete(q.jobs.stored, seq)
+}
+
+// insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.
+func (q *Queue) insertEntry(s Stored) {
+	s.Seq = q.ledger.add(s.Entry.Ticket)
+	if s.Entry.PacketID != 0 {
+		q.inflight.reserveID(s.Entry.PacketID)
+	}
+	q.addStored(entryOf(s))
+	q.backlog.insertStored(s.Seq)
+	q.backlog.diskBytes = 0
+}
+
+// hasPendingChanges reports whether save has work to do. A packed queue has none. q.mu is held.
+func (q *Queue) hasPendingChanges() bool {
+	return q.contents != nil && q.writes.pending+len(q.jobs.finished) > 0
+}
+
+// save adds the pending changes to tx. A closed queue writes nothing, because that would affect the next session. q.mu is held.
+func (q *Queue) save(tx *txn.Tx) {
+	q.reportFinishedJobs(tx)
+	if q.closed || !q.stored {
+		return
+	}
+	if n := q.writes.pending; n > 0 {
+		q.writes.submit(tx, q.id)
+		tx.OnDurable(func(tx *txn.Tx) { q.onDurable(tx, n) })
+	}
+	if q.ledger.isUnsaved() && tx.HasWrites() { // a ticket without a stored entry is not worth a batch
+		q.ledger.save(tx.LazyBatch(), q.id)
+	}
+}
+
+func (l *writeLog) submit(tx *txn.Tx, id message.SessionID) {
+	tx.LazyBatch().Grow(l.pending + 1)
+	for ; l.pending > 0; l.pending-- {
+		switch w := l.list.At(l.list.Len() - l.pending); {
+		case w.Message == nil:
+			tx.LazyBatch().Dequeue(id, w.Seq)
+		case w.isNew:
+			tx.Batch().Enqueue(id, w.Seq, w.Message, w.Entry)
+		default:
+			tx.Batch().SetEntry(id, w.Seq, w.Entry)
+		}
+	}
+}
+
+// onDurable forgets the n oldest writes, and releases the packets that have waited for them.
+func (q *Queue) onDurable(tx *txn.Tx, n int) {
+	q.lock()
+	defer q.mu.Unlock()
+	hasPackets := false
+	for range n {
+		if e := q.writes.list.PopFront().gated; e != nil {
+			e.ready, hasPackets = true, true
+		}
+	}
+	if hasPackets && q.att != nil {
+		tx.Wake(q.att.consumer)
+	}
+	q.packIfIdle()
+}
+
+// saveChanges saves everything that is only in memory, before the queue is closed.
+func (q *Queue) saveChanges() {
+	q.mu.Lock()
+	isUnsaved := q.hasPendingChanges() || q.ledger.unsavedRuns != 0 || q.drops.total() != q.drops.saved
+	q.mu.Unlock()
+	if isUnsaved {
+		q.saveRecord()
+	}
+}
+
+// readStored returns about limit entries behind a place, in an order. None means that there are no more. q.mu is held.
+func (q *Queue) readStored(o order, behind uint64, limit int) ([]Stored, error) {
+	for {
+		page, err := o.readPage(q, behind, limit)
+		if err != nil {
+			return nil, fmt.Errorf("could not read the queue of session %s: %w", q.id, err)
+		}
+		last := uint64(math.MaxUint64)
+		if len(page) > 0 {
+			last = o.place(page[len(page)-1].Seq)
+		}
+		if page = q.writes.applyTo(page, o, behind, last); len(page) > 0 || last == math.MaxUint64 {
+			return page[:min(len(page), limit)], nil
+		}
+		behind, limit = last, max(limit, q.m.pageSize)
+	}
+}
+
+// applyTo applies the writes to a page that has the places above behind, up to last.
+func (l *writeLog) applyTo(page []Stored, o order, behind, last uint64) []Stored {
+	for i := range l.list.Len() {
+		w := l.list.At(i)
+		place := o.place(w.Seq)
+		if place <= behind || place > last {
+			continue
+		}
+		if at := sort.Search(len(page), func(k int) bool { return o.place(page[k].Seq) >= place }); at < len(page) && page[at].Seq == w.Seq {
+			page[at] = w.Stored
+		} else if w.isNew {
+			page = slices.Insert(page, at, w.Stored)
+		}
+	}
+	return slices.DeleteFunc(page, func(s Stored) bool { return s.Message == nil })
+}
+
+// eachStored calls fn for the entries from a sequence number on, until fn returns false. q.mu is held.
+func (q *Queue) eachStored(from uint64, pageSize int, fn func(Stored) bool) error {
+	for behind := max(from, 1) - 1; ; {
+		page, err := q.readStored(oldestFirst{}, behind, pageSize)
+		if len(page) == 0 || slices.ContainsFunc(page, func(s Stored) bool { return !fn(s) }) {
+			return err
+		}
+		behind = page[len(page)-1].Seq
+	}
+}

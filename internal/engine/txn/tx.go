@@ -1,0 +1,186 @@
+package txn
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Tx is one transaction. It holds the lock of the Manager, so its owner must not wait for the network or for a batch.
+// There is no rollback: the owner checks all limits before it changes anything.
+type Tx struct {
+	// Waker belongs to the goroutine that runs the transaction.
+	Waker wake.Waker
+
+	m         *Manager
+	now       time.Time
+	batch     *msgstore.Batch
+	isUrgent  bool
+	finishers []Finisher
+	consumers []wake.Consumer
+	replies   []Done // are called after the lock
+	answers   []Done // are called after the batch
+	onDurable []func(*Tx)
+
+	users    atomic.Int32 // Commit and the store's callback
+	onStored func(error)  // bound once, because binding allocates
+}
+
+// Finisher collects work during a transaction, and does it once at the end.
+type Finisher interface{ FinishTx(tx *Tx) }
+
+var unusedTxs = sync.Pool{New: func() any { return new(Tx) }}
+
+// Begin starts a transaction. Commit has to follow.
+func (m *Manager) Begin(w wake.Waker) *Tx {
+	tx := unusedTxs.Get().(*Tx)
+	if tx.m, tx.Waker = m, w; tx.onStored == nil {
+		tx.onStored = func(err error) { tx.m.onStored(tx, err) }
+	}
+	m.mu.Lock()
+	return tx
+}
+
+// Now returns the time of the transaction.
+func (tx *Tx) Now() time.Time {
+	if tx.now.IsZero() {
+		tx.now = time.Now()
+	}
+	return tx.now
+}
+
+// Time is Now in the unit of tickets.
+func (tx *Tx) Time() ticket.Time { return ticket.Time(tx.Now().UnixMicro()) }
+
+// Issuer returns the source of this node's tickets.
+func (tx *Tx) Issuer() *ticket.Issuer[message.SessionID] { return tx.m.issuer }
+
+// Issue returns the next ticket for a queue.
+func (tx *Tx) Issue(queue message.SessionID) ticket.Ticket {
+	return tx.m.issuer.Issue(queue, tx.Time())
+}
+
+// Batch returns the batch, for changes that somebody waits for.
+func (tx *Tx) Batch() *msgstore.Batch {
+	tx.isUrgent = true
+	return tx.LazyBatch()
+}
+
+// LazyBatch returns the batch, for changes that can share a later sync.
+func (tx *Tx) LazyBatch() *msgstore.Batch {
+	if tx.batch == nil {
+		tx.batch = tx.m.store.NewBatch()
+	}
+	return tx.batch
+}
+
+// Sync makes Answer wait for all earlier transactions, even if this one writes nothing.
+func (tx *Tx) Sync() {
+	if tx.m.store != nil {
+		tx.Batch()
+	}
+}
+
+// Confirm is Sync for a request that repeats an earlier one. It fails whenever storing the message again would.
+func (tx *Tx) Confirm() {
+	if tx.m.store != nil {
+		tx.Batch().RequireCopy()
+	}
+}
+
+// HasWrites reports whether the transaction has a batch so far.
+func (tx *Tx) HasWrites() bool { return tx.batch != nil }
+
+// Defer calls f before the batch is submitted. f may call Defer again.
+func (tx *Tx) Defer(f Finisher) { tx.finishers = append(tx.finishers, f) }
+
+// Wake wakes a connection after the lock is released.
+func (tx *Tx) Wake(c wake.Consumer) { tx.consumers = append(tx.consumers, c) }
+
+// Reply reports success after the lock is released. done may be nil.
+func (tx *Tx) Reply(done Done) {
+	if done != nil {
+		tx.replies = append(tx.replies, done)
+	}
+}
+
+// Answer reports the outcome of the batch, or success if Batch was not called. After an error, the changes still become durable
+// unless the process ends first. done may be nil.
+func (tx *Tx) Answer(done Done) {
+	if done != nil {
+		tx.answers = append(tx.answers, done)
+	}
+}
+
+// OnDurable calls fn in a later transaction, when the batch is durable, however long that takes. The calls keep their order.
+func (tx *Tx) OnDurable(fn func(*Tx)) {
+	tx.LazyBatch()
+	tx.onDurable = append(tx.onDurable, fn)
+}
+
+// Commit submits the batch and releases the lock. It does not wait for the disk.
+func (tx *Tx) Commit() {
+	tx.users.Store(2)
+	w, isSubmitted := tx.Waker, tx.submit()
+	for _, c := range tx.consumers {
+		w.Wake(c)
+	}
+	for _, done := range tx.replies {
+		done(nil, w)
+	}
+	if !isSubmitted {
+		tx.finish(msgstore.ErrClosed, w) // answers are left only if the store has not taken their batch
+	}
+	tx.release()
+}
+
+func (tx *Tx) submit() bool {
+	defer tx.m.mu.Unlock()
+	for i := 0; i < len(tx.finishers); i++ { //nolint:intrange // the list grows
+		tx.finishers[i].FinishTx(tx)
+	}
+	if !tx.isUrgent {
+		tx.replies = append(tx.replies, tx.answers...)
+		tx.answers = emptied(tx.answers)
+		if tx.batch == nil {
+			return false
+		}
+		tx.batch.SetLazy()
+	}
+	return tx.m.store.Submit(tx.batch, tx.onStored)
+}
+
+func (tx *Tx) finish(err error, w wake.Waker) {
+	for _, done := range tx.answers {
+		done(err, w)
+	}
+	tx.release()
+}
+
+func (tx *Tx) release() {
+	if tx.users.Add(-1) > 0 {
+		return
+	}
+	*tx = Tx{
+		finishers: emptied(tx.finishers), consumers: emptied(tx.consumers), replies: emptied(tx.replies), answers: emptied(tx.answers),
+		onDurable: emptied(tx.onDurable), onStored: tx.onStored,
+	}
+	unusedTxs.Put(tx)
+}
+
+func emptied[T any](list []T) []T {
+	clear(list)
+	return list[:0]
+}
+
+// LateWaker returns a Waker that calls Wake. It is valid until Commit.
+func (tx *Tx) LateWaker() wake.Waker { return wake.Through(lateWaker{tx}) }
+
+type lateWaker struct{ *Tx }
+
+func (lateWaker) Yield() {}

@@ -1,0 +1,135 @@
+// Package txn orders all changes to the stored queues of a node. A change is made in memory and added to a batch under one
+// lock, so a batch may span any number of queues, and the disk always holds an earlier state of the memory.
+package txn
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Store writes batches. Implemented by msgstore.Store.
+type Store interface {
+	NewBatch() *msgstore.Batch
+	Submit(b *msgstore.Batch, done func(error)) bool
+	Admit() error
+	IsCongested() bool
+	AwaitRoom()
+}
+
+// Done receives the outcome of a request, once and without the lock. w belongs to the calling goroutine.
+type Done func(err error, w wake.Waker)
+
+// Manager hands out one transaction at a time. Its methods may be called from any goroutine that is not inside a transaction.
+type Manager struct {
+	store Store
+
+	mu     sync.Mutex // held from Begin to Commit
+	issuer *ticket.Issuer[message.SessionID]
+	// overdue are the OnDurable functions of failed batches. The next batch that succeeds makes those durable too.
+	overdue   []func(*Tx)
+	willRetry bool
+}
+
+// New returns a Manager with a new run. With a nil store, transactions must not write.
+func New(store Store) *Manager {
+	return &Manager{store: store, issuer: ticket.NewIssuer[message.SessionID](ticket.Run(rand.Uint64()>>8 | 1))}
+}
+
+// Run identifies this process.
+func (m *Manager) Run() ticket.Run { return m.issuer.Run() }
+
+// Admit returns the reason why no new message can be stored at present, or nil.
+func (m *Manager) Admit() error {
+	if m.store == nil {
+		return nil
+	}
+	return m.store.Admit()
+}
+
+// AwaitRoom slows a producer of new messages down to the speed of the disk.
+func (m *Manager) AwaitRoom(w wake.Waker) {
+	if m.store != nil && m.store.IsCongested() {
+		w.BeforeWait()
+		m.store.AwaitRoom()
+	}
+}
+
+// Do runs fn in a transaction.
+func (m *Manager) Do(fn func(*Tx)) {
+	tx := m.Begin(wake.Waker{})
+	defer tx.Commit()
+	fn(tx)
+}
+
+// DoAndWait runs fn in a transaction. Unless fn fails, it then waits until this and all earlier transactions are durable.
+func (m *Manager) DoAndWait(ctx context.Context, fn func(*Tx) error) error {
+	done := make(chan error, 1)
+	m.Do(func(tx *Tx) {
+		if err := fn(tx); err != nil {
+			done <- err
+			return
+		}
+		tx.Sync()
+		tx.Answer(func(err error, _ wake.Waker) { done <- err })
+	})
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Flush waits until all earlier transactions are durable.
+func (m *Manager) Flush(ctx context.Context) error {
+	return m.DoAndWait(ctx, func(*Tx) error { return nil })
+}
+
+// Observe makes all further tickets later than a time of another node, and returns the time that this node has reached.
+func (m *Manager) Observe(t ticket.Time) ticket.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.issuer.Observe(t)
+}
+
+// retryPause is the time between two attempts to make a failed batch durable.
+const retryPause = 500 * time.Millisecond
+
+// onStored runs the callbacks of a transaction whose batch the store has answered.
+func (m *Manager) onStored(stored *Tx, err error) {
+	m.Do(func(tx *Tx) {
+		if err != nil {
+			m.postpone(stored.onDurable, err)
+			return
+		}
+		for _, list := range [...][]func(*Tx){m.overdue, stored.onDurable} {
+			for _, fn := range list {
+				fn(tx)
+			}
+		}
+		m.overdue = nil
+	})
+	stored.finish(err, wake.Waker{})
+}
+
+func (m *Manager) postpone(callbacks []func(*Tx), cause error) {
+	m.overdue = append(m.overdue, callbacks...)
+	if m.willRetry || len(m.overdue) == 0 || errors.Is(cause, msgstore.ErrClosed) {
+		return
+	}
+	m.willRetry = true
+	time.AfterFunc(retryPause, func() {
+		m.Do(func(tx *Tx) {
+			m.willRetry = false
+			tx.Sync()
+		})
+	})
+}
