@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -46,6 +47,14 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 	if req.GetLocalOnly() {
 		return as.s.cfg.Activity.Measure(ctx, period, limit), nil
 	}
+	var groups *pb.ShowGroupsResponse
+	var groupsErr error
+	var wg sync.WaitGroup
+	if as.s.cfg.Groups != nil { // at the same time, so that a silent member delays the answer only once
+		wg.Go(func() {
+			groups, groupsErr = groupService{s: as.s}.ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: uint32(limit)})
+		})
+	}
 	answers, err := members[*pb.ShowActivityResponse]{
 		s: as.s,
 		local: func(ctx context.Context) (*pb.ShowActivityResponse, error) {
@@ -57,10 +66,13 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 			})
 		},
 	}.ask(ctx, target{all: true})
-	if err != nil {
+	wg.Wait()
+	if err := cmp.Or(err, groupsErr); err != nil {
 		return nil, err
 	}
-	return addActivity(answers, limit), nil
+	sum := addActivity(answers, limit)
+	sum.Groups = groups.GetGroups()
+	return sum, nil
 }
 
 // addActivity makes the answers of all members one. Only topics can be in several.

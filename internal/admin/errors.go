@@ -98,6 +98,8 @@ var reasonCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_SUBSCRIPTION_UNKNOWN: codes.NotFound,
 	pb.ErrorReason_ERROR_REASON_USER_EXISTS:          codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_USER_UNKNOWN:         codes.NotFound,
+	pb.ErrorReason_ERROR_REASON_GROUP_UNKNOWN:        codes.NotFound,
+	pb.ErrorReason_ERROR_REASON_GROUP_EXISTS:         codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_INVALID_FILE:         codes.InvalidArgument,
 
 	pb.ErrorReason_ERROR_REASON_BACKUP_INCOMPLETE:  codes.Unavailable,

@@ -57,6 +57,10 @@ type members[T any] struct {
 	s      *Server
 	local  func(context.Context) (T, error)
 	remote func(context.Context, grpc.ClientConnInterface) (T, error)
+	// failed are the members that did not answer an earlier question of the same call. They are not asked again.
+	failed []*pb.NodeFailure
+	// isLong: the members have work to do, so PeerTimeout does not apply.
+	isLong bool
 }
 
 // ask asks the members of t at the same time. A single member's failure is the
@@ -108,8 +112,15 @@ func (m members[T]) askOne(ctx context.Context, name string, self bool) answer[T
 		a.value, a.err = m.local(ctx)
 		return a
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.s.cfg.PeerTimeout())
-	defer cancel()
+	if i := slices.IndexFunc(m.failed, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
+		a.err = errors.New(m.failed[i].GetMessage())
+		return a
+	}
+	if !m.isLong {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, m.s.cfg.PeerTimeout())
+		defer cancel()
+	}
 	conn, err := m.s.cfg.Peers.Conn(ctx, name)
 	if err != nil {
 		a.err = toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))

@@ -9,6 +9,8 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 type queueService struct {
@@ -63,6 +65,29 @@ func (qs queueService) PurgeQueue(ctx context.Context, req *pb.PurgeQueueRequest
 	}, func(conn grpc.ClientConnInterface) (*pb.PurgeQueueResponse, error) {
 		return pb.NewQueueServiceClient(conn).PurgeQueue(ctx, &pb.PurgeQueueRequest{
 			ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true, DryRun: req.GetDryRun(),
+		})
+	})
+}
+
+func (qs queueService) DeleteQueuedMessage(ctx context.Context, req *pb.DeleteQueuedMessageRequest) (*pb.DeleteQueuedMessageResponse, error) {
+	id, err := sessionID(req)
+	if err != nil {
+		return nil, err
+	}
+	return onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (_ *pb.DeleteQueuedMessageResponse, err error) {
+		n := 0
+		if req.GetDryRun() {
+			err = qs.s.cfg.Queues.Messages(id, req.GetPosition(), msgstore.Inspection{}, func(m queue.WaitingMessage) bool {
+				n = oneIf(m.Position == req.GetPosition())
+				return false
+			})
+		} else {
+			n, err = qs.s.cfg.Groups.GiveUp(ctx, id, req.GetPosition())
+		}
+		return &pb.DeleteQueuedMessageResponse{Effect: newEffect(req, counts{"messages_deleted": n})}, err
+	}, func(conn grpc.ClientConnInterface) (*pb.DeleteQueuedMessageResponse, error) {
+		return pb.NewQueueServiceClient(conn).DeleteQueuedMessage(ctx, &pb.DeleteQueuedMessageRequest{
+			ClientId: id.ClientID, Mountpoint: id.Mountpoint, Position: req.GetPosition(), LocalOnly: true, DryRun: req.GetDryRun(),
 		})
 	})
 }

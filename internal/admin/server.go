@@ -18,7 +18,9 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -63,6 +65,10 @@ type Config struct {
 	Events       Events
 	Bans         Bans
 	Backups      Backups
+	// Groups, GroupMonitor and Declarations are all set or all nil.
+	Groups       groupinfo.Engine
+	GroupMonitor *groupstats.Monitor
+	Declarations Declarations
 	// Users, Access and Manifests are all set or all nil.
 	Users     Users
 	Access    AccessChecker
@@ -278,6 +284,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Bans != nil {
 		pb.RegisterBanServiceServer(r, banService{s: s})
+	}
+	if s.cfg.Groups != nil {
+		pb.RegisterGroupServiceServer(r, groupService{s: s})
 	}
 	if s.cfg.Backups != nil {
 		pb.RegisterBackupServiceServer(r, backupService{s: s})

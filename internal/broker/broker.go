@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
@@ -79,14 +80,16 @@ type Broker struct {
 	losses  *loss.Ledger
 	budget  *budget.Budget
 	history *metrics.History
-	charts  *console.Recorder
-	events  *event.Log
-	banned  *banned
-	users   *clusterUsers
-	bans    *cluster.Bans
-	id      *identity
-	name    string
-	address string // of the cluster port, as other nodes dial it
+	// groupMonitor has the rates and metrics of shared groups.
+	groupMonitor *groupstats.Monitor
+	charts       *console.Recorder
+	events       *event.Log
+	banned       *banned
+	users        *clusterUsers
+	bans         *cluster.Bans
+	id           *identity
+	name         string
+	address      string // of the cluster port, as other nodes dial it
 
 	store     *msgstore.Store
 	txns      *txn.Manager
@@ -358,6 +361,7 @@ func (b *Broker) openEngine() (err error) {
 		CheckReservation:  b.newReservationCheck(),
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
+	b.groupMonitor = b.newGroupMonitor()
 	b.tracer = trace.New(b.sessions)
 	b.openListeners()
 	b.cluster = cluster.New(cluster.Config{

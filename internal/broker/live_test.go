@@ -152,6 +152,8 @@ func probes(dir string) map[string]probe {
 		"max_connect_wait":                      atConnect("7s", "MaxConnectWait"),
 		"max_connect_rate":                      atConnect("9", "MaxConnectRate"),
 		"max_connect_rate_pause":                atConnect("9s", "ConnectPause"),
+		"max_declared_groups":                   {"9", func(b *Broker) any { return b.live.Config().Int("max_declared_groups") }},
+		"max_monitored_groups":                  {"9", func(b *Broker) any { return b.live.Config().Int("max_monitored_groups") }},
 		"max_bans":                              {"9", func(b *Broker) any { return b.live.Config().Int("max_bans") }},
 		"vmq_users.allow_stale":                 {"on", func(b *Broker) any { return b.live.Config().Flag("vmq_users.allow_stale") }},
 		"admin.max_change_size":                 {"9KB", func(b *Broker) any { return b.live.Config().Bytes("admin.max_change_size") }},

@@ -350,6 +350,11 @@ func findDropped(former, now *state.View) (out []string) {
 			out = append(out, "setting "+key)
 		}
 	}
+	for _, d := range former.Declarations() {
+		if now.Declaration(d.Key) == nil {
+			out = append(out, "declared group "+d.Key.String())
+		}
+	}
 	bans := now.Bans()
 	for _, n := range former.Bans() {
 		if !slices.ContainsFunc(bans, func(o *ban.Ban) bool { return o.Target == n.Target }) {

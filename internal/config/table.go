@@ -281,6 +281,15 @@ func overloadSettings() []Setting {
 			Doc: "The maximum total number of banned client ids, users and addresses. Every node keeps all bans in memory.",
 		},
 		{
+			Key: "max_declared_groups", Type: TypeInt, Min: 0, Max: atLeast, Default: "100000", Runtime: true,
+			Doc: "The maximum number of shared groups that operators can declare. Every node keeps all declarations in memory.",
+		},
+		{
+			Key: "max_monitored_groups", Type: TypeInt, Min: 0, Max: atLeast, Default: "100", Runtime: true,
+			Doc: "The maximum number of shared groups that have their own metrics and console charts on a node. Declared groups take precedence. " +
+				"All other groups are summed in the series whose label `group` is empty.",
+		},
+		{
 			Key: "events.kept", Type: TypeInt, Min: 1, Max: 1000000, Default: "1000",
 			Doc: "The number of client events that this node keeps for `mqadmin events`. " +
 				"Events about nodes, listeners and bans are kept in a separate list of the same size.",

@@ -102,7 +102,9 @@ type ShowActivityResponse struct {
 	// The clients with the most waiting messages, longest queue first.
 	Queues []*QueueLength `protobuf:"bytes,4,rep,name=queues,proto3" json:"queues,omitempty"`
 	// Nodes that did not respond.
-	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	// The shared groups that have problems or the most jobs. Their rates cover the last 10 seconds.
+	Groups        []*Group `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +170,13 @@ func (x *ShowActivityResponse) GetQueues() []*QueueLength {
 func (x *ShowActivityResponse) GetFailures() []*NodeFailure {
 	if x != nil {
 		return x.Failures
+	}
+	return nil
+}
+
+func (x *ShowActivityResponse) GetGroups() []*Group {
+	if x != nil {
+		return x.Groups
 	}
 	return nil
 }
@@ -524,18 +533,19 @@ var File_mqadmin_v1_activity_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_activity_proto_rawDesc = "" +
 	"\n" +
 	"\x19mqadmin/v1/activity.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"}\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"}\n" +
 	"\x13ShowActivityRequest\x121\n" +
 	"\x06period\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06period\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x03 \x01(\bR\tlocalOnly\"\x95\x02\n" +
+	"local_only\x18\x03 \x01(\bR\tlocalOnly\"\xc0\x02\n" +
 	"\x14ShowActivityResponse\x12.\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x18.mqadmin.v1.NodeActivityR\x05nodes\x124\n" +
 	"\aclients\x18\x02 \x03(\v2\x1a.mqadmin.v1.ClientActivityR\aclients\x121\n" +
 	"\x06topics\x18\x03 \x03(\v2\x19.mqadmin.v1.TopicActivityR\x06topics\x12/\n" +
 	"\x06queues\x18\x04 \x03(\v2\x17.mqadmin.v1.QueueLengthR\x06queues\x123\n" +
-	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xe6\x01\n" +
+	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12)\n" +
+	"\x06groups\x18\x06 \x03(\v2\x11.mqadmin.v1.GroupR\x06groups\"\xe6\x01\n" +
 	"\fNodeActivity\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\breceived\x18\x02 \x01(\x01R\breceived\x12\x12\n" +
@@ -593,6 +603,7 @@ var file_mqadmin_v1_activity_proto_goTypes = []any{
 	(*QueueLength)(nil),          // 5: mqadmin.v1.QueueLength
 	(*durationpb.Duration)(nil),  // 6: google.protobuf.Duration
 	(*NodeFailure)(nil),          // 7: mqadmin.v1.NodeFailure
+	(*Group)(nil),                // 8: mqadmin.v1.Group
 }
 var file_mqadmin_v1_activity_proto_depIdxs = []int32{
 	6, // 0: mqadmin.v1.ShowActivityRequest.period:type_name -> google.protobuf.Duration
@@ -601,13 +612,14 @@ var file_mqadmin_v1_activity_proto_depIdxs = []int32{
 	4, // 3: mqadmin.v1.ShowActivityResponse.topics:type_name -> mqadmin.v1.TopicActivity
 	5, // 4: mqadmin.v1.ShowActivityResponse.queues:type_name -> mqadmin.v1.QueueLength
 	7, // 5: mqadmin.v1.ShowActivityResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	0, // 6: mqadmin.v1.ActivityService.ShowActivity:input_type -> mqadmin.v1.ShowActivityRequest
-	1, // 7: mqadmin.v1.ActivityService.ShowActivity:output_type -> mqadmin.v1.ShowActivityResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	8, // 6: mqadmin.v1.ShowActivityResponse.groups:type_name -> mqadmin.v1.Group
+	0, // 7: mqadmin.v1.ActivityService.ShowActivity:input_type -> mqadmin.v1.ShowActivityRequest
+	1, // 8: mqadmin.v1.ActivityService.ShowActivity:output_type -> mqadmin.v1.ShowActivityResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_activity_proto_init() }
@@ -615,6 +627,7 @@ func file_mqadmin_v1_activity_proto_init() {
 	if File_mqadmin_v1_activity_proto != nil {
 		return
 	}
+	file_mqadmin_v1_group_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	type x struct{}

@@ -167,6 +167,10 @@ const (
 	ErrorReason_ERROR_REASON_HAS_SESSIONS ErrorReason = 121
 	// A restore is running or was interrupted. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_RESTORE_UNFINISHED ErrorReason = 122
+	// There is no such group, or the call needs a declared group. Status: NOT_FOUND.
+	ErrorReason_ERROR_REASON_GROUP_UNKNOWN ErrorReason = 130
+	// The group is already declared with other settings. Status: ALREADY_EXISTS.
+	ErrorReason_ERROR_REASON_GROUP_EXISTS ErrorReason = 131
 )
 
 // Enum value maps for ErrorReason.
@@ -229,6 +233,8 @@ var (
 		120: "ERROR_REASON_BACKUP_INCOMPLETE",
 		121: "ERROR_REASON_HAS_SESSIONS",
 		122: "ERROR_REASON_RESTORE_UNFINISHED",
+		130: "ERROR_REASON_GROUP_UNKNOWN",
+		131: "ERROR_REASON_GROUP_EXISTS",
 	}
 	ErrorReason_value = map[string]int32{
 		"ERROR_REASON_UNSPECIFIED":           0,
@@ -288,6 +294,8 @@ var (
 		"ERROR_REASON_BACKUP_INCOMPLETE":     120,
 		"ERROR_REASON_HAS_SESSIONS":          121,
 		"ERROR_REASON_RESTORE_UNFINISHED":    122,
+		"ERROR_REASON_GROUP_UNKNOWN":         130,
+		"ERROR_REASON_GROUP_EXISTS":          131,
 	}
 )
 
@@ -323,7 +331,7 @@ var File_mqadmin_v1_error_reason_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x1dmqadmin/v1/error_reason.proto\x12\n" +
-	"mqadmin.v1*\xbb\x0e\n" +
+	"mqadmin.v1*\xfc\x0e\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_REASON_INTERNAL\x10\x01\x12!\n" +
@@ -382,7 +390,9 @@ const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\x19ERROR_REASON_INVALID_FILE\x10f\x12\"\n" +
 	"\x1eERROR_REASON_BACKUP_INCOMPLETE\x10x\x12\x1d\n" +
 	"\x19ERROR_REASON_HAS_SESSIONS\x10y\x12#\n" +
-	"\x1fERROR_REASON_RESTORE_UNFINISHED\x10zB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x1fERROR_REASON_RESTORE_UNFINISHED\x10z\x12\x1f\n" +
+	"\x1aERROR_REASON_GROUP_UNKNOWN\x10\x82\x01\x12\x1e\n" +
+	"\x19ERROR_REASON_GROUP_EXISTS\x10\x83\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_error_reason_proto_rawDescOnce sync.Once

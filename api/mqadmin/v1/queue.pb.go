@@ -523,12 +523,140 @@ func (x *PurgeQueueResponse) GetDeleted() uint64 {
 	return 0
 }
 
+// DeleteQueuedMessageRequest identifies a message.
+type DeleteQueuedMessageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// MQTT client id.
+	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Position of the message, as ShowQueue reports it.
+	Position uint64 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, the call covers only this node. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteQueuedMessageRequest) Reset() {
+	*x = DeleteQueuedMessageRequest{}
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteQueuedMessageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteQueuedMessageRequest) ProtoMessage() {}
+
+func (x *DeleteQueuedMessageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteQueuedMessageRequest.ProtoReflect.Descriptor instead.
+func (*DeleteQueuedMessageRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_queue_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *DeleteQueuedMessageRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *DeleteQueuedMessageRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *DeleteQueuedMessageRequest) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *DeleteQueuedMessageRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *DeleteQueuedMessageRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
+// DeleteQueuedMessageResponse reports the change.
+type DeleteQueuedMessageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts messages_deleted.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteQueuedMessageResponse) Reset() {
+	*x = DeleteQueuedMessageResponse{}
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteQueuedMessageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteQueuedMessageResponse) ProtoMessage() {}
+
+func (x *DeleteQueuedMessageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteQueuedMessageResponse.ProtoReflect.Descriptor instead.
+func (*DeleteQueuedMessageResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_queue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *DeleteQueuedMessageResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_queue_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/queue.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x97\x02\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x97\x02\n" +
 	"\x10ShowQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -590,11 +718,23 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"local_only\x18\x03 \x01(\bR\tlocalOnly\x12\x1d\n" +
 	"\adry_run\x18\x04 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\".\n" +
 	"\x12PurgeQueueResponse\x12\x18\n" +
-	"\adeleted\x18\x01 \x01(\x04R\adeleted2\x82\x02\n" +
+	"\adeleted\x18\x01 \x01(\x04R\adeleted\"\xad\x01\n" +
+	"\x1aDeleteQueuedMessageRequest\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\x04R\bposition\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\"I\n" +
+	"\x1bDeleteQueuedMessageResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xa5\x03\n" +
 	"\fQueueService\x12v\n" +
 	"\tShowQueue\x12\x1c.mqadmin.v1.ShowQueueRequest\x1a\x1d.mqadmin.v1.ShowQueueResponse\"*\xc8\xc1\x18\x01\xd2\xc1\x18\"GET /sessions/{client_id}/messages0\x01\x12z\n" +
 	"\n" +
-	"PurgeQueue\x12\x1d.mqadmin.v1.PurgeQueueRequest\x1a\x1e.mqadmin.v1.PurgeQueueResponse\"-\xc8\xc1\x18\x02\xd2\xc1\x18%DELETE /sessions/{client_id}/messagesB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"PurgeQueue\x12\x1d.mqadmin.v1.PurgeQueueRequest\x1a\x1e.mqadmin.v1.PurgeQueueResponse\"-\xc8\xc1\x18\x02\xd2\xc1\x18%DELETE /sessions/{client_id}/messages\x12\xa0\x01\n" +
+	"\x13DeleteQueuedMessage\x12&.mqadmin.v1.DeleteQueuedMessageRequest\x1a'.mqadmin.v1.DeleteQueuedMessageResponse\"8\xc8\xc1\x18\x02\xd2\xc1\x180DELETE /sessions/{client_id}/messages/{position}B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_queue_proto_rawDescOnce sync.Once
@@ -608,31 +748,37 @@ func file_mqadmin_v1_queue_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_queue_proto_rawDescData
 }
 
-var file_mqadmin_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_mqadmin_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_mqadmin_v1_queue_proto_goTypes = []any{
-	(*ShowQueueRequest)(nil),   // 0: mqadmin.v1.ShowQueueRequest
-	(*ShowQueueResponse)(nil),  // 1: mqadmin.v1.ShowQueueResponse
-	(*ShowQueueSummary)(nil),   // 2: mqadmin.v1.ShowQueueSummary
-	(*QueueRow)(nil),           // 3: mqadmin.v1.QueueRow
-	(*PurgeQueueRequest)(nil),  // 4: mqadmin.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil), // 5: mqadmin.v1.PurgeQueueResponse
-	(*Filter)(nil),             // 6: mqadmin.v1.Filter
-	(*Order)(nil),              // 7: mqadmin.v1.Order
+	(*ShowQueueRequest)(nil),            // 0: mqadmin.v1.ShowQueueRequest
+	(*ShowQueueResponse)(nil),           // 1: mqadmin.v1.ShowQueueResponse
+	(*ShowQueueSummary)(nil),            // 2: mqadmin.v1.ShowQueueSummary
+	(*QueueRow)(nil),                    // 3: mqadmin.v1.QueueRow
+	(*PurgeQueueRequest)(nil),           // 4: mqadmin.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),          // 5: mqadmin.v1.PurgeQueueResponse
+	(*DeleteQueuedMessageRequest)(nil),  // 6: mqadmin.v1.DeleteQueuedMessageRequest
+	(*DeleteQueuedMessageResponse)(nil), // 7: mqadmin.v1.DeleteQueuedMessageResponse
+	(*Filter)(nil),                      // 8: mqadmin.v1.Filter
+	(*Order)(nil),                       // 9: mqadmin.v1.Order
+	(*Effect)(nil),                      // 10: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_queue_proto_depIdxs = []int32{
-	6, // 0: mqadmin.v1.ShowQueueRequest.filters:type_name -> mqadmin.v1.Filter
-	7, // 1: mqadmin.v1.ShowQueueRequest.order_by:type_name -> mqadmin.v1.Order
-	3, // 2: mqadmin.v1.ShowQueueResponse.rows:type_name -> mqadmin.v1.QueueRow
-	2, // 3: mqadmin.v1.ShowQueueResponse.summary:type_name -> mqadmin.v1.ShowQueueSummary
-	0, // 4: mqadmin.v1.QueueService.ShowQueue:input_type -> mqadmin.v1.ShowQueueRequest
-	4, // 5: mqadmin.v1.QueueService.PurgeQueue:input_type -> mqadmin.v1.PurgeQueueRequest
-	1, // 6: mqadmin.v1.QueueService.ShowQueue:output_type -> mqadmin.v1.ShowQueueResponse
-	5, // 7: mqadmin.v1.QueueService.PurgeQueue:output_type -> mqadmin.v1.PurgeQueueResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8,  // 0: mqadmin.v1.ShowQueueRequest.filters:type_name -> mqadmin.v1.Filter
+	9,  // 1: mqadmin.v1.ShowQueueRequest.order_by:type_name -> mqadmin.v1.Order
+	3,  // 2: mqadmin.v1.ShowQueueResponse.rows:type_name -> mqadmin.v1.QueueRow
+	2,  // 3: mqadmin.v1.ShowQueueResponse.summary:type_name -> mqadmin.v1.ShowQueueSummary
+	10, // 4: mqadmin.v1.DeleteQueuedMessageResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 5: mqadmin.v1.QueueService.ShowQueue:input_type -> mqadmin.v1.ShowQueueRequest
+	4,  // 6: mqadmin.v1.QueueService.PurgeQueue:input_type -> mqadmin.v1.PurgeQueueRequest
+	6,  // 7: mqadmin.v1.QueueService.DeleteQueuedMessage:input_type -> mqadmin.v1.DeleteQueuedMessageRequest
+	1,  // 8: mqadmin.v1.QueueService.ShowQueue:output_type -> mqadmin.v1.ShowQueueResponse
+	5,  // 9: mqadmin.v1.QueueService.PurgeQueue:output_type -> mqadmin.v1.PurgeQueueResponse
+	7,  // 10: mqadmin.v1.QueueService.DeleteQueuedMessage:output_type -> mqadmin.v1.DeleteQueuedMessageResponse
+	8,  // [8:11] is the sub-list for method output_type
+	5,  // [5:8] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_queue_proto_init() }
@@ -640,6 +786,7 @@ func file_mqadmin_v1_queue_proto_init() {
 	if File_mqadmin_v1_queue_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_queue_proto_msgTypes[3].OneofWrappers = []any{}
@@ -649,7 +796,7 @@ func file_mqadmin_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_queue_proto_rawDesc), len(file_mqadmin_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,8 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	QueueService_ShowQueue_FullMethodName  = "/mqadmin.v1.QueueService/ShowQueue"
-	QueueService_PurgeQueue_FullMethodName = "/mqadmin.v1.QueueService/PurgeQueue"
+	QueueService_ShowQueue_FullMethodName           = "/mqadmin.v1.QueueService/ShowQueue"
+	QueueService_PurgeQueue_FullMethodName          = "/mqadmin.v1.QueueService/PurgeQueue"
+	QueueService_DeleteQueuedMessage_FullMethodName = "/mqadmin.v1.QueueService/DeleteQueuedMessage"
 )
 
 // QueueServiceClient is the client API for QueueService service.
@@ -49,6 +50,15 @@ type QueueServiceClient interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
+	// DeleteQueuedMessage removes one message from a queue, even if it is in flight. A job of a
+	// shared group becomes a dead letter. If there is no such message, the call changes nothing.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
+	DeleteQueuedMessage(ctx context.Context, in *DeleteQueuedMessageRequest, opts ...grpc.CallOption) (*DeleteQueuedMessageResponse, error)
 }
 
 type queueServiceClient struct {
@@ -88,6 +98,16 @@ func (c *queueServiceClient) PurgeQueue(ctx context.Context, in *PurgeQueueReque
 	return out, nil
 }
 
+func (c *queueServiceClient) DeleteQueuedMessage(ctx context.Context, in *DeleteQueuedMessageRequest, opts ...grpc.CallOption) (*DeleteQueuedMessageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteQueuedMessageResponse)
+	err := c.cc.Invoke(ctx, QueueService_DeleteQueuedMessage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // QueueServiceServer is the server API for QueueService service.
 // All implementations must embed UnimplementedQueueServiceServer
 // for forward compatibility.
@@ -114,6 +134,15 @@ type QueueServiceServer interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
+	// DeleteQueuedMessage removes one message from a queue, even if it is in flight. A job of a
+	// shared group becomes a dead letter. If there is no such message, the call changes nothing.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
+	DeleteQueuedMessage(context.Context, *DeleteQueuedMessageRequest) (*DeleteQueuedMessageResponse, error)
 	mustEmbedUnimplementedQueueServiceServer()
 }
 
@@ -129,6 +158,9 @@ func (UnimplementedQueueServiceServer) ShowQueue(*ShowQueueRequest, grpc.ServerS
 }
 func (UnimplementedQueueServiceServer) PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeQueue not implemented")
+}
+func (UnimplementedQueueServiceServer) DeleteQueuedMessage(context.Context, *DeleteQueuedMessageRequest) (*DeleteQueuedMessageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteQueuedMessage not implemented")
 }
 func (UnimplementedQueueServiceServer) mustEmbedUnimplementedQueueServiceServer() {}
 func (UnimplementedQueueServiceServer) testEmbeddedByValue()                      {}
@@ -180,6 +212,24 @@ func _QueueService_PurgeQueue_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_DeleteQueuedMessage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteQueuedMessageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServiceServer).DeleteQueuedMessage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: QueueService_DeleteQueuedMessage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServiceServer).DeleteQueuedMessage(ctx, req.(*DeleteQueuedMessageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // QueueService_ServiceDesc is the grpc.ServiceDesc for QueueService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -190,6 +240,10 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PurgeQueue",
 			Handler:    _QueueService_PurgeQueue_Handler,
+		},
+		{
+			MethodName: "DeleteQueuedMessage",
+			Handler:    _QueueService_DeleteQueuedMessage_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

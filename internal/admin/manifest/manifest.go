@@ -11,6 +11,8 @@ import (
 	"unicode"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 )
 
 // Manifest is the content of a file. A section that the file does not have is nil, and an empty one is not.
@@ -20,6 +22,7 @@ type Manifest struct {
 	Bans     []Ban
 	APIKeys  []APIKey
 	Settings []Setting
+	Groups   []Group
 }
 
 // User is an entry of the section users.
@@ -54,6 +57,13 @@ type APIKey struct {
 	Name        string
 	Scope, Role string
 	ExpiresAt   time.Time
+}
+
+// Group is an entry of the section groups.
+type Group struct {
+	Line                    int
+	Name, Topic, Mountpoint string
+	Settings                groupspec.Text
 }
 
 // Setting is an entry of the section settings.
@@ -109,6 +119,14 @@ func (k *APIKey) fields() (*int, []field) {
 	}
 }
 
+func (g *Group) fields() (*int, []field) {
+	fields := []field{{key: "name", text: &g.Name}, {key: "topic", text: &g.Topic}, {key: "mountpoint", text: &g.Mountpoint}}
+	for _, f := range g.Settings.Fields() {
+		fields = append(fields, field{key: f.Key, text: f.Value})
+	}
+	return &g.Line, fields
+}
+
 // Most beginnings of a YAML file are valid files, so the first line of an export announces its last line. Both are
 // comments, which other programs and older versions ignore.
 const (
@@ -129,6 +147,9 @@ func (m *Manifest) Marshal() (string, error) {
 	writeList(w, "rules", m.Rules)
 	writeList(w, "bans", m.Bans)
 	writeList(w, "api_keys", m.APIKeys)
+	if len(m.Groups) > 0 { // older versions refuse a file with this section
+		writeList(w, "groups", m.Groups)
+	}
 	settings := &yaml.Node{Kind: yaml.MappingNode}
 	for _, s := range m.Settings {
 		value := newString(s.Value)

@@ -27,7 +27,7 @@ func errorAt(n *yaml.Node, format string, args ...any) *Error {
 	return &Error{Line: n.Line, Message: fmt.Sprintf(format, args...)}
 }
 
-const sectionNames = "users, rules, bans, api_keys and settings"
+const sectionNames = "users, rules, bans, api_keys, groups and settings"
 
 // Parse reads a file in UTF-8, or in UTF-16 with a byte-order mark. Every error is an *Error.
 func Parse(data []byte) (*Manifest, error) {
@@ -54,6 +54,8 @@ func Parse(data []byte) (*Manifest, error) {
 			m.Bans, err = parseList[Ban](key, value)
 		case "api_keys":
 			m.APIKeys, err = parseList[APIKey](key, value)
+		case "groups":
+			m.Groups, err = parseList[Group](key, value)
 		case "settings":
 			m.Settings, err = parseSettings(key, value)
 		default:

@@ -29,7 +29,7 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 	report, err := s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		resp = &pb.ApplyManifestResponse{}
 		a := &applier{plan: p, service: s, manifest: m, prune: r.GetPrune(), caller: caller, now: time.Now(), response: resp}
-		for _, planSection := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, a.planSettings} {
+		for _, planSection := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, a.planGroups, a.planSettings} {
 			if err := planSection(); err != nil {
 				return err
 			}

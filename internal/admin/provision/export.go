@@ -26,7 +26,7 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 	if !hasQuorum && !hasAllCommitted(v) { // an outdated file would undo changes when it is applied
 		return nil, meta.ErrNoQuorum
 	}
-	m := &manifest.Manifest{}
+	m := &manifest.Manifest{Groups: exportGroups(v)}
 	for u := range v.Accounts().Users("") {
 		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID)})
 	}

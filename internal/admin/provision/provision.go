@@ -148,6 +148,7 @@ func (s *Service) logChange(ctx context.Context, r *pb.ChangeReport) {
 	add("rules", r.GetRules())
 	add("bans", r.GetBans())
 	add("api_keys", r.GetApiKeys())
+	add("groups", r.GetGroups())
 	add("settings", r.GetSettings())
 	s.Log.LogAttrs(ctx, slog.LevelInfo, "an operator changed users, ACL rules or other entries that the cluster stores", attrs...)
 }

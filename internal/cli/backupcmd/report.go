@@ -39,6 +39,7 @@ func listFigures(c *pb.BackupContents) []command.Figure {
 		{Name: "api_keys", Value: c.GetApiKeys()},
 		{Name: "settings", Value: c.GetSettings()},
 		{Name: "file_bytes", Value: c.GetFileBytes()},
+		{Name: "groups", Value: c.GetGroups()},
 	}
 }
 

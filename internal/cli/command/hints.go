@@ -51,6 +51,8 @@ var hints = map[string]string{
 	"SCRIPT_UNKNOWN":  `to list the scripts, run: {mqadmin} script show`,
 	"WEBHOOK_UNKNOWN": `to list the endpoints, run: {mqadmin} webhooks show`,
 	"BAN_UNKNOWN":     `to list the bans, run: {mqadmin} ban show`,
+	"GROUP_UNKNOWN":   `to list the groups, run: {mqadmin} group show; to declare one, use: {mqadmin} group add`,
+	"GROUP_EXISTS":    `to change its settings, use: {mqadmin} group set`,
 	"USER_EXISTS":     `to change the password, run: {mqadmin} user passwd name={name}`,
 	"USER_UNKNOWN":    `to add the user, run: {mqadmin} user add name={name}`,
 	"INVALID_FILE":    `nothing was changed; correct the file and run the command again`,

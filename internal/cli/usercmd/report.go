@@ -42,6 +42,7 @@ func listCounts(r *pb.ChangeReport) (out []kindCount) {
 		{"bans", "ban", "bans", r.GetBans()},
 		{"api_keys", "API key", "API keys", r.GetApiKeys()},
 		{"settings", "setting", "settings", r.GetSettings()},
+		{"groups", "group", "groups", r.GetGroups()},
 	} {
 		if c.ChangeCount != nil {
 			out = append(out, c)

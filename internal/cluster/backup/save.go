@@ -104,7 +104,7 @@ func (w *saver) throttle(ctx context.Context, size int) error {
 	})
 }
 
-// saveProvision saves settings, users, ACL rules, bans and API keys.
+// saveProvision saves settings, users, ACL rules, bans, declared groups and API keys.
 func (w *saver) saveProvision(ctx context.Context) error {
 	p, size := &metapb.Provision{Settings: &metapb.ChangeSettings{}}, 0
 	settings := w.cut.view.Settings()
@@ -129,6 +129,10 @@ func (w *saver) saveProvision(ctx context.Context) error {
 	for _, b := range w.cut.view.Bans() {
 		p.PutBans = append(p.PutBans, state.BanToPB(b))
 		onAdded(p.PutBans[len(p.PutBans)-1])
+	}
+	for _, d := range w.cut.view.Declarations() {
+		p.PutGroups = append(p.PutGroups, state.DeclarationToPB(d))
+		onAdded(p.PutGroups[len(p.PutGroups)-1])
 	}
 	for _, k := range w.cut.view.Keys() {
 		p.PutKeys = append(p.PutKeys, k)

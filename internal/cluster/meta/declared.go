@@ -14,17 +14,23 @@ import (
 func (s *Store) PutGroup(ctx context.Context, former, d *groupinfo.Declaration) error {
 	put := &metapb.PutGroup{Former: state.DeclarationToPB(former), Group: state.DeclarationToPB(d)}
 	res, err := s.propose(ctx, put, Options{WithoutQuorum: true})
-	if err == nil && len(res.Existed) == 0 { // the command arrived within a snapshot
+	switch {
+	case err != nil:
+		return err
+	case len(res.Existed) == 0: // the command arrived within a snapshot
 		return state.ErrGroupChanged
 	}
-	return err
+	return s.WaitVisible(ctx, res.Index)
 }
 
 // DropGroup deletes a declaration. It needs a quorum: otherwise it could delete, days later, the jobs that another
 // node has accepted in the meantime.
 func (s *Store) DropGroup(ctx context.Context, k groupinfo.Key) error {
-	_, err := s.Provision(ctx, &metapb.Provision{DropGroups: []*metapb.Group{state.DeclarationToPB(&groupinfo.Declaration{Key: k})}})
-	return err
+	index, err := s.Provision(ctx, &metapb.Provision{DropGroups: []*metapb.Group{state.DeclarationToPB(&groupinfo.Declaration{Key: k})}})
+	if err != nil {
+		return err
+	}
+	return s.WaitVisible(ctx, index)
 }
 
 // Declarations returns the declared groups, ordered by key. The caller must not change them.

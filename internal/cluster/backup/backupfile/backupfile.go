@@ -90,6 +90,7 @@ func newContents(h *Header) *pb.BackupContents {
 func countProvision(c *pb.BackupContents, p *metapb.Provision) {
 	c.Users += uint64(len(p.GetPutAccounts()))
 	c.Rules += uint64(len(p.GetRules()))
+	c.Groups += uint64(len(p.GetPutGroups()))
 	c.Bans += uint64(len(p.GetPutBans()))
 	c.ApiKeys += uint64(len(p.GetPutKeys()))
 	c.Settings += uint64(len(p.GetSettings().GetSet()))

@@ -11,6 +11,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -103,8 +104,13 @@ func (d *decoder) decodeProvision(encoded []byte) error {
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(encoded, &p); err != nil {
 		return damaged("%v", err)
 	}
-	if p.GetIfAccount() != nil || len(p.GetDropAccounts())+len(p.GetDropBans())+len(p.GetDropKeys())+len(p.GetSettings().GetDrop()) > 0 {
-		return damaged("it deletes users, bans, API keys or settings")
+	if p.GetIfAccount() != nil || len(p.GetDropAccounts())+len(p.GetDropBans())+len(p.GetDropGroups())+len(p.GetDropKeys())+len(p.GetSettings().GetDrop()) > 0 {
+		return damaged("it deletes users, bans, groups, API keys or settings")
+	}
+	for _, g := range p.GetPutGroups() {
+		if err := state.DeclarationFromPB(g).Validate(); err != nil {
+			return damaged("invalid group: %v", err)
+		}
 	}
 	countProvision(d.contents, &p)
 	return visit(d.visitor.OnProvision, &p)

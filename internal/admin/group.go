@@ -1,0 +1,186 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+type groupService struct {
+	pb.UnsafeGroupServiceServer // a new method must not compile until written
+	s                           *Server
+}
+
+// Sizes of the lists of groups and dead letters.
+const (
+	defaultGroupRows = 100
+	maxGroupRows     = 1000
+	jobPreviewBytes  = 1024
+)
+
+// groupScope is the group that a request names, with the nodes that did not answer when it was looked up.
+type groupScope struct {
+	groupinfo.Key
+	failed []*pb.NodeFailure
+	// isLong is as in members.
+	isLong bool
+}
+
+// askForGroups sends a request with local_only to all nodes.
+func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScope, local func(context.Context, Req) (Resp, error),
+	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+) (parts []Resp, failures []*pb.NodeFailure, err error) {
+	answers, err := members[Resp]{
+		s: s, failed: scope.failed, isLong: scope.isLong,
+		local: func(ctx context.Context) (Resp, error) { return local(ctx, req) },
+		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
+			return remote(pb.NewGroupServiceClient(conn), ctx, req)
+		},
+	}.ask(ctx, target{all: true})
+	for _, a := range answers {
+		if a.err != nil {
+			failures = append(failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
+		} else {
+			parts = append(parts, a.value)
+		}
+	}
+	return parts, failures, cmp.Or(err, ctx.Err())
+}
+
+func groupPageSize(limit uint32) int { return int(min(cmp.Or(limit, defaultGroupRows), maxGroupRows)) }
+
+// ShowGroups asks each node for one group more than fits on the page. A group that is among the first of the cluster is
+// also among the first of every node that has it, so its sum is complete.
+func (v groupService) ShowGroups(ctx context.Context, req *pb.ShowGroupsRequest) (*pb.ShowGroupsResponse, error) {
+	from, err := parseGroupToken(req.GetPageToken())
+	if err != nil {
+		return nil, err
+	}
+	size := groupPageSize(req.GetLimit())
+	if req.GetLocalOnly() {
+		if size++; req.GetRanked() { // only the sums can be ranked
+			size = math.MaxInt
+		}
+		isSelected := func(k groupinfo.Key) bool { return groupspec.Selects(groupspec.KeyOf(req), k) && k.Compare(from) >= 0 }
+		return &pb.ShowGroupsResponse{Groups: v.s.cfg.GroupMonitor.List(isSelected, size)}, nil
+	}
+	local := proto.CloneOf(req)
+	local.LocalOnly = true
+	parts, failures, err := askForGroups(ctx, v.s, groupScope{}, v.ShowGroups, pb.GroupServiceClient.ShowGroups, local)
+	if err != nil {
+		return nil, err
+	}
+	var groups []*pb.Group
+	for _, part := range parts {
+		groups = append(groups, part.GetGroups()...)
+	}
+	groups = groupstats.Sum(groups, len(failures) > 0)
+	resp := &pb.ShowGroupsResponse{Failures: failures}
+	if req.GetRanked() {
+		groupstats.Rank(groups)
+	} else if len(groups) > size {
+		next := groupspec.KeyOf(groups[size])
+		resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(next.Mountpoint + "\x00" + next.Name + "\x00" + next.Filter))
+	}
+	resp.Groups = groups[:min(size, len(groups))]
+	return resp, nil
+}
+
+// parseGroupToken returns the first key of a page.
+func parseGroupToken(token string) (groupinfo.Key, error) {
+	if token == "" {
+		return groupinfo.Key{}, nil
+	}
+	text, err := base64.RawURLEncoding.DecodeString(token)
+	fields := strings.SplitN(string(text), "\x00", 3)
+	if err != nil || len(fields) != 3 {
+		return groupinfo.Key{}, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
+			"the page token is not from a list of groups", "argument", "page_token")
+	}
+	return groupinfo.Key{Mountpoint: fields[0], Name: fields[1], Filter: fields[2]}, nil
+}
+
+// findGroup returns the one group of the cluster that a request selects.
+func (v groupService) findGroup(ctx context.Context, req groupspec.Named) (groupScope, error) {
+	resp, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: req.GetName(), Topic: req.GetTopic(), Mountpoint: req.GetMountpoint(), Limit: 2})
+	if err != nil {
+		return groupScope{}, err
+	}
+	var keys []groupinfo.Key
+	for _, g := range resp.GetGroups() {
+		keys = append(keys, groupspec.KeyOf(g))
+	}
+	if failed := resp.GetFailures(); keys == nil && len(failed) > 0 {
+		return groupScope{}, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
+			fmt.Sprintf("the group was not found, but %s did not answer: %s", failed[0].GetNode(), failed[0].GetMessage()), "node", failed[0].GetNode())
+	}
+	if err := checkOneGroup(req, keys, "group"); err != nil {
+		return groupScope{}, err
+	}
+	return groupScope{Key: keys[0], failed: resp.GetFailures()}, nil
+}
+
+// checkOneGroup fails unless a request has selected exactly one group.
+func checkOneGroup(req groupspec.Named, selected []groupinfo.Key, noun string) error {
+	switch {
+	case req.GetName() == "":
+		return missing("name", "the name of the group is missing")
+	case len(selected) > 1:
+		return missing("topic", fmt.Sprintf("several groups have this name, such as %.200q and %.200q; specify the topic, and the mountpoint if there is one",
+			selected[0], selected[1]))
+	case len(selected) == 1:
+		return nil
+	}
+	name := req.GetName()
+	if req.GetTopic() != "" {
+		name = groupspec.KeyOf(req).String()
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_GROUP_UNKNOWN, fmt.Sprintf("there is no %s %.200q", noun, name))
+}
+
+func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequest) (*pb.InspectGroupResponse, error) {
+	if req.GetLocalOnly() {
+		resp := v.s.cfg.GroupMonitor.Inspect(groupspec.KeyOf(req), req.GetHistory())
+		jobs, err := v.s.cfg.Groups.OldestJobs(groupspec.KeyOf(req), groupstats.OldestJobs)
+		for _, j := range jobs {
+			resp.OldestJobs = append(resp.OldestJobs, v.describeJob(j, jobPreviewBytes))
+		}
+		return resp, err
+	}
+	g, err := v.findGroup(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	parts, failures, err := askForGroups(ctx, v.s, g, v.InspectGroup, pb.GroupServiceClient.InspectGroup,
+		&pb.InspectGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, History: req.GetHistory(), LocalOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	resp := groupstats.SumDetails(parts, failures)
+	if resp.GetGroup() == nil && failures == nil { // it has just ended
+		return nil, checkOneGroup(req, nil, "group")
+	}
+	return resp, nil
+}
+
+// describeJob copies the beginning of the payload, so that a list does not keep whole messages in memory.
+func (v groupService) describeJob(j groupinfo.Job, maxPayload int) *pb.GroupJob {
+	payload := j.Message.Payload
+	return &pb.GroupJob{
+		Id: j.ID, Node: v.s.cfg.Name, Topic: strings.Clone(j.Message.Topic), Payload: slices.Clone(payload[:min(len(payload), maxPayload)]),
+		PayloadSize: int64(len(payload)), AcceptedAt: timestamp(j.Accepted), Attempts: int64(j.Attempts),
+	}
+}

@@ -1,0 +1,123 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// Declarations are the declared groups of the cluster. *cluster.Declarations implements it.
+type Declarations interface {
+	List(ctx context.Context) ([]*groupinfo.Declaration, error)
+	// Put returns state.ErrGroupChanged if former, which is nil for a new group, is not the present declaration.
+	Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error
+	Delete(ctx context.Context, k groupinfo.Key, dryRun bool) error
+}
+
+// findDeclaration returns the one declared group that a request selects.
+func (v groupService) findDeclaration(ctx context.Context, req groupspec.Named) (found *groupinfo.Declaration, err error) {
+	all, err := v.s.cfg.Declarations.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var keys []groupinfo.Key
+	for _, d := range all {
+		if groupspec.Selects(groupspec.KeyOf(req), d.Key) {
+			found, keys = d, append(keys, d.Key)
+		}
+	}
+	if found == nil && v.s.mayLackChanges() { // the majority may have declared it
+		return nil, meta.ErrNoQuorum
+	}
+	return found, checkOneGroup(req, keys, "declared group")
+}
+
+func isGroupUnknown(err error) bool {
+	return apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_GROUP_UNKNOWN
+}
+
+func applyGroupSettings(d groupinfo.Declaration, s *pb.GroupSettings) (groupinfo.Declaration, error) {
+	d, err := groupspec.Apply(d, s)
+	if e, ok := errors.AsType[*groupinfo.FieldError](err); ok {
+		return d, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, e.Error(), "argument", e.Field)
+	}
+	return d, err
+}
+
+func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*pb.AddGroupResponse, error) {
+	d, err := applyGroupSettings(groupinfo.NewDeclaration(groupspec.KeyOf(req)), req.GetSettings())
+	if err != nil {
+		return nil, err
+	}
+	former, err := v.findDeclaration(ctx, req)
+	if isGroupUnknown(err) {
+		if err = v.s.cfg.Declarations.Put(ctx, nil, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
+			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(newEffect(req, counts{"groups_added": 1}))}, err
+		}
+		former, err = v.findDeclaration(ctx, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if d, err = applyGroupSettings(*former, req.GetSettings()); err == nil && d != *former {
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_GROUP_EXISTS,
+			fmt.Sprintf("the group %.200q is already declared with other settings: %s", d.Key, groupspec.Format(groupspec.ToProto(former))))
+	}
+	return &pb.AddGroupResponse{Effect: newEffect(req, nil)}, err
+}
+
+// SetGroup starts again if another call has changed the group, so that neither change is lost.
+func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
+	if proto.Size(req.GetSettings()) == 0 {
+		return nil, missing("settings", "specify at least one setting")
+	}
+	for {
+		former, err := v.findDeclaration(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+		d, err := applyGroupSettings(*former, req.GetSettings())
+		if err != nil {
+			return nil, err
+		}
+		// An equal declaration is stored too. It must prevail over an earlier change on a node that is cut off.
+		if err := v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
+			return &pb.SetGroupResponse{Effect: v.s.warnInEffect(newEffect(req, counts{"groups_changed": oneIf(d != *former)}))}, err
+		}
+	}
+}
+
+func (v groupService) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.DeleteGroupResponse, error) {
+	d, err := v.findDeclaration(ctx, req)
+	if isGroupUnknown(err) {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_GROUP_UNKNOWN, err.Error()).MarkGoalReached()
+	} else if err != nil {
+		return nil, err
+	}
+	figures, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint})
+	if err != nil {
+		return nil, err
+	}
+	g, deleted := cmp.Or(figures.GetGroups()...), counts{"groups_deleted": 1}
+	if g.GetMembers() == 0 {
+		deleted["jobs_deleted"], deleted["dead_letters_deleted"] = int(g.GetWaiting()), int(g.GetDeadLetters())
+	}
+	effect := newEffect(req, deleted)
+	if g.GetMembers() > 0 {
+		effect.Warnings = append(effect.Warnings, "the group has members, so it continues as an undeclared group and keeps its jobs until the last member leaves")
+	}
+	for _, f := range figures.GetFailures() {
+		effect.Warnings = append(effect.Warnings, f.GetNode()+" did not answer, so its jobs and members are not counted")
+	}
+	return &pb.DeleteGroupResponse{Effect: effect}, v.s.cfg.Declarations.Delete(ctx, d.Key, req.GetDryRun())
+}

@@ -1,0 +1,163 @@
+// Package groupspec converts the settings of a declared group between text, the admin API and the metadata, so that
+// commands and manifests accept the same values.
+package groupspec
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// defaultPolicy is the text for a group that follows shared_subscription_policy.
+const defaultPolicy = "default"
+
+// Text has settings as an operator writes them. An empty value was not given.
+type Text struct {
+	MaxMessages, MaxBytes, Overflow, DeliveryLimit, AckTimeout, MessageExpiry, Window, Policy string
+}
+
+// Field describes one setting of a Text.
+type Field struct {
+	Key, Usage string
+	Value      *string
+	// Words are the valid values, or nil for a number.
+	Words []string
+}
+
+// Fields returns the settings in the order in which they are shown.
+func (t *Text) Fields() []Field {
+	return []Field{
+		{"max_messages", "maximum number of jobs on each node; 0 is no limit", &t.MaxMessages, nil},
+		{"max_bytes", "maximum size of the jobs on each node, such as 500MB; 0 is no limit", &t.MaxBytes, nil},
+		{"overflow", "action at a limit", &t.Overflow, groupinfo.Overflows()},
+		{"delivery_limit", "failed deliveries that make a job a dead letter; 0 is no limit", &t.DeliveryLimit, nil},
+		{"ack_timeout", "disconnect a member that holds a job for this time; 0 is never", &t.AckTimeout, nil},
+		{"message_expiry", "drop a job that has waited for this time; 0 is never", &t.MessageExpiry, nil},
+		{"window", "number of jobs that a member may hold; 0 adapts to its speed", &t.Window, nil},
+		{"policy", "how a member is chosen", &t.Policy, append(groupinfo.Policies(), defaultPolicy)},
+	}
+}
+
+// String lists the given settings.
+func (t *Text) String() string {
+	var pairs []string
+	for _, f := range t.Fields() {
+		if *f.Value != "" {
+			pairs = append(pairs, f.Key+" "+*f.Value)
+		}
+	}
+	return strings.Join(pairs, ", ")
+}
+
+// Parse returns the given settings, or a *groupinfo.FieldError. Apply checks their ranges.
+func (t *Text) Parse() (s *pb.GroupSettings, err error) {
+	number := func(key, text, form string, parse func(string) (int64, bool)) *int64 {
+		if text == "" {
+			return nil
+		}
+		n, ok := parse(text)
+		if !ok && err == nil {
+			err = &groupinfo.FieldError{Field: key, Rule: "must be " + form}
+		}
+		return &n
+	}
+	count := func(key, text string) *int64 { return number(key, text, "a whole number, or 0", parseCount) }
+	duration := func(key, text string) *durationpb.Duration {
+		if n := number(key, text, "a duration such as 30s or 7d, or 0", parseDuration); n != nil {
+			return durationpb.New(time.Duration(*n))
+		}
+		return nil
+	}
+	s = &pb.GroupSettings{
+		MaxMessages: count("max_messages", t.MaxMessages), MaxBytes: number("max_bytes", t.MaxBytes, "a size such as 500MB, or 0", config.ParseSize),
+		DeliveryLimit: count("delivery_limit", t.DeliveryLimit), Window: count("window", t.Window),
+		AckTimeout: duration("ack_timeout", t.AckTimeout), MessageExpiry: duration("message_expiry", t.MessageExpiry),
+	}
+	if t.Overflow != "" {
+		s.Overflow = new(t.Overflow)
+	}
+	if t.Policy == defaultPolicy {
+		s.Policy = new("")
+	} else if t.Policy != "" {
+		s.Policy = new(t.Policy)
+	}
+	return s, err
+}
+
+func parseCount(text string) (int64, bool) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	return n, err == nil && n >= 0
+}
+
+func parseDuration(text string) (int64, bool) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return int64(d), d >= 0
+	}
+	d, ok := config.ParseDuration(text)
+	return int64(d), ok
+}
+
+// Format returns the text of a group's settings. It omits those that are off, as they are by default.
+func Format(s *pb.GroupSettings) *Text {
+	count := func(n int64) string { return strings.TrimPrefix(strconv.FormatInt(n, 10), "0") }
+	duration := func(d *durationpb.Duration) string { return strings.TrimPrefix(d.AsDuration().String(), "0s") }
+	size, units := s.GetMaxBytes(), []string{"", "KB", "MB", "GB"}
+	for size > 0 && size%1024 == 0 && len(units) > 1 {
+		size, units = size/1024, units[1:]
+	}
+	return &Text{
+		MaxMessages: count(s.GetMaxMessages()), MaxBytes: count(size) + units[0], Overflow: s.GetOverflow(),
+		DeliveryLimit: strconv.FormatInt(s.GetDeliveryLimit(), 10), AckTimeout: duration(s.GetAckTimeout()),
+		MessageExpiry: duration(s.GetMessageExpiry()), Window: count(s.GetWindow()), Policy: s.GetPolicy(),
+	}
+}
+
+// ToProto returns all settings of a declaration.
+func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
+	return &pb.GroupSettings{
+		MaxMessages: new(d.MaxMessages), MaxBytes: new(d.MaxBytes), Overflow: new(string(d.Overflow)), DeliveryLimit: new(int64(d.DeliveryLimit)),
+		AckTimeout: durationpb.New(d.AckTimeout), MessageExpiry: durationpb.New(d.MessageExpiry), Window: new(int64(d.Window)),
+		Policy: new(d.Policy), Paused: new(d.Paused),
+	}
+}
+
+// Apply returns d with the settings that are present in changes, or a *groupinfo.FieldError.
+func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declaration, error) {
+	s := ToProto(&d)
+	proto.Merge(s, changes)
+	d = groupinfo.Declaration{
+		Key: d.Key, MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
+		DeliveryLimit: int(s.GetDeliveryLimit()), Window: int(s.GetWindow()), Policy: s.GetPolicy(), Paused: s.GetPaused(),
+		// Merge combines the seconds and nanoseconds of two durations, and ignores 0.
+		AckTimeout:    cmp.Or(changes.GetAckTimeout(), s.GetAckTimeout()).AsDuration(),
+		MessageExpiry: cmp.Or(changes.GetMessageExpiry(), s.GetMessageExpiry()).AsDuration(),
+	}
+	return d, d.Validate()
+}
+
+// Named is a request or response that names a group.
+type Named interface {
+	GetName() string
+	GetTopic() string
+	GetMountpoint() string
+}
+
+// KeyOf returns the key in a message. In a request it may be incomplete; see Selects.
+func KeyOf(n Named) groupinfo.Key {
+	return groupinfo.Key{Mountpoint: n.GetMountpoint(), Name: n.GetName(), Filter: n.GetTopic()}
+}
+
+// Selects reports whether the key of a request matches a group. Empty fields match everything, except that a name and a topic
+// always identify one group. Otherwise a repeated command could go on to a group in another mountpoint.
+func Selects(request, k groupinfo.Key) bool {
+	return (request.Name == "" || request.Name == k.Name) && (request.Filter == "" || request.Filter == k.Filter) &&
+		(request.Mountpoint == k.Mountpoint || request.Mountpoint == "" && request.Filter == "")
+}

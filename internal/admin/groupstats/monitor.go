@@ -1,0 +1,175 @@
+// Package groupstats turns the counters of shared groups into figures for operators. On each node, a Monitor samples the
+// counters and derives rates, metrics and a history from them. Sum adds up the figures of all nodes, and gives a verdict.
+// Each node computes ages and rates with its own clock, so the clocks need not agree.
+package groupstats
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+const (
+	sampleInterval = 2 * time.Second
+	// rateSamples is the number of samples that a rate covers.
+	rateSamples = 5
+	// HistoryStep is the time between two samples of a history.
+	HistoryStep   = rateSamples * sampleInterval
+	historyLength = int(time.Hour / HistoryStep)
+)
+
+// Config has the collaborators of a Monitor.
+type Config struct {
+	Node         string
+	Reports      func() []groupinfo.Report
+	Declarations func() []*groupinfo.Declaration
+	// MaxMonitored returns the number of groups that may have their own metrics and history.
+	MaxMonitored func() int
+	Metrics      *metrics.Registry
+}
+
+// Monitor follows the groups of one node.
+type Monitor struct {
+	cfg Config
+
+	mu sync.Mutex // guards the fields below, and the series
+	// recent has the last samples of each group, the oldest first.
+	recent    map[groupinfo.Key][]sample
+	monitored map[groupinfo.Key]*series
+	// others sums the groups that are not monitored.
+	others *series
+	// samples counts the calls of takeSample.
+	samples int
+}
+
+// sample has the values of a group from which rates are computed.
+type sample struct {
+	at time.Time
+	groupinfo.Counters
+	waiting, waitingBytes int64
+	// completedBy omits the members that have completed nothing.
+	completedBy map[string]uint64
+}
+
+// group is the state of a group on this node. declaration is nil if it has none.
+type group struct {
+	groupinfo.Report
+	declaration *groupinfo.Declaration
+}
+
+// NewMonitor returns a Monitor and registers its metrics.
+func NewMonitor(cfg Config) *Monitor {
+	m := &Monitor{cfg: cfg, monitored: map[groupinfo.Key]*series{}}
+	m.others = m.addSeries(groupinfo.Key{})
+	cfg.Metrics.Gauge("groups_unmonitored", "Shared groups that have no series of their own because max_monitored_groups is reached.", func() int64 {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		return int64(len(m.recent) - len(m.monitored))
+	})
+	return m
+}
+
+// Run takes samples until ctx ends.
+func (m *Monitor) Run(ctx context.Context) {
+	for m.takeSample(); cadence.Sleep(ctx, sampleInterval); {
+		m.takeSample()
+	}
+}
+
+// readGroups returns the selected groups in any order, including declared ones that have nothing on this node.
+func (m *Monitor) readGroups(isSelected func(groupinfo.Key) bool) (groups []*group) {
+	declared := map[groupinfo.Key]*groupinfo.Declaration{}
+	for _, d := range m.cfg.Declarations() {
+		if isSelected(d.Key) {
+			declared[d.Key] = d
+		}
+	}
+	for _, r := range m.cfg.Reports() {
+		if isSelected(r.Key) {
+			groups = append(groups, &group{r, declared[r.Key]})
+			delete(declared, r.Key)
+		}
+	}
+	for k, d := range declared {
+		groups = append(groups, &group{groupinfo.Report{Key: k, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes}, d})
+	}
+	return groups
+}
+
+func (m *Monitor) takeSample() {
+	groups, now := m.readGroups(func(groupinfo.Key) bool { return true }), time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.chooseMonitored(groups)
+	m.updateSeries(groups, now)
+	recent := make(map[groupinfo.Key][]sample, len(groups))
+	for _, g := range groups {
+		kept := m.recent[g.Key]
+		recent[g.Key] = append(slices.Delete(kept, 0, max(len(kept)+1-rateSamples, 0)), g.toSample(now))
+	}
+	m.recent = recent
+	m.samples++
+}
+
+func (g *group) toSample(now time.Time) sample {
+	s := sample{at: now, Counters: g.Counters, waiting: g.Waiting, waitingBytes: g.WaitingBytes}
+	for _, member := range g.Members {
+		if member.Completed == 0 {
+			continue
+		}
+		if s.completedBy == nil {
+			s.completedBy = make(map[string]uint64, len(g.Members))
+		}
+		s.completedBy[member.ClientID] = member.Completed
+	}
+	return s
+}
+
+// findBaseline returns the sample with which the rates of a group begin. A group without samples has no rates, because its
+// counters may have been loaded from disk. m.mu is held.
+func (m *Monitor) findBaseline(g *group, now time.Time) sample {
+	if kept := m.recent[g.Key]; len(kept) > 0 {
+		return kept[0]
+	}
+	return g.toSample(now)
+}
+
+// List returns this node's figures of the first selected groups, ordered by key.
+func (m *Monitor) List(isSelected func(groupinfo.Key) bool, limit int) (out []*pb.Group) {
+	groups, now := m.readGroups(isSelected), time.Now()
+	slices.SortFunc(groups, func(a, b *group) int { return a.Compare(b.Key) })
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, g := range groups[:min(limit, len(groups))] {
+		out = append(out, m.describeGroup(g, now))
+	}
+	return out
+}
+
+// Inspect returns this node's figures, members and history of a group. The response is empty for an unknown group.
+func (m *Monitor) Inspect(k groupinfo.Key, withHistory bool) *pb.InspectGroupResponse {
+	groups, now := m.readGroups(func(o groupinfo.Key) bool { return o == k }), time.Now()
+	if len(groups) == 0 {
+		return &pb.InspectGroupResponse{}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	resp, base := &pb.InspectGroupResponse{Group: m.describeGroup(groups[0], now)}, m.findBaseline(groups[0], now)
+	for _, member := range groups[0].Members {
+		resp.Members = append(resp.Members, m.describeMember(member, base, now))
+	}
+	resp.Members = rankMembers(resp.GetMembers(), maxMembers)
+	if s := m.monitored[k]; s != nil && withHistory {
+		for _, p := range slices.Backward(s.history) {
+			age := uint32(len(resp.GetHistory())) * uint32(HistoryStep/time.Second)
+			resp.History = append(resp.History, &pb.GroupSample{AgeSeconds: age, InRate: p.in, OutRate: p.out, Waiting: p.waiting, Nodes: 1})
+		}
+	}
+	return resp
+}

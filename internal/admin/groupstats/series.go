@@ -1,0 +1,151 @@
+package groupstats
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// series has the metrics and the history of one group, or the metrics of all unmonitored groups.
+type series struct {
+	counters groupinfo.Counters
+	gauges   gauges
+	history  []point // the oldest first
+}
+
+type gauges struct{ waiting, waitingBytes, inFlight, deadLetters, online, stalled, oldest, fill, paused int64 }
+
+type point struct {
+	in, out float64
+	waiting int64
+}
+
+// metric describes one value of a series. Either counter or gauge is set.
+type metric struct {
+	name, help string
+	counter    *uint64
+	gauge      *int64
+}
+
+func (s *series) listMetrics() []metric {
+	c, g := &s.counters, &s.gauges
+	return []metric{
+		{"group_jobs_accepted", "Jobs that a shared group has accepted.", &c.Accepted, nil},
+		{"group_jobs_completed", "Jobs that the members of a shared group have acknowledged.", &c.Completed, nil},
+		{"group_jobs_dead", "Jobs of a shared group that became dead letters.", &c.Dead, nil},
+		{"group_jobs_dropped", "Jobs of a shared group that were dropped at a limit, expired or were purged.", &c.Dropped, nil},
+		{"group_jobs_refused", "Messages that were refused because a shared group was full.", &c.Refused, nil},
+		{"group_jobs_waiting", "Jobs of a shared group that no member holds.", nil, &g.waiting},
+		{"group_jobs_in_flight", "Jobs that the members of a shared group hold.", nil, &g.inFlight},
+		{"group_waiting_bytes", "Size of the waiting jobs of a shared group.", nil, &g.waitingBytes},
+		{"group_dead_letters", "Stored dead letters of a shared group.", nil, &g.deadLetters},
+		{"group_members_online", "Connected members of a shared group.", nil, &g.online},
+		{"group_members_stalled", "Members that hold jobs and have acknowledged none for 30 seconds, or for ack-timeout if that is longer.", nil, &g.stalled},
+		{"group_oldest_job_seconds", "Age of the oldest waiting job of a shared group.", nil, &g.oldest},
+		{"group_fill_percent", "The used share of a shared group's limit on this node, or 0 without a limit.", nil, &g.fill},
+		{"group_paused", "1 if a shared group is paused.", nil, &g.paused},
+	}
+}
+
+func labelsOf(k groupinfo.Key) []metrics.Label {
+	return []metrics.Label{{Name: "group", Value: k.Name}, {Name: "topic", Value: k.Filter}, {Name: "mountpoint", Value: k.Mountpoint}}
+}
+
+func (m *Monitor) addSeries(k groupinfo.Key) *series {
+	s := &series{}
+	for _, d := range s.listMetrics() {
+		register := m.cfg.Metrics.Gauge
+		if d.counter != nil {
+			register = m.cfg.Metrics.CounterFunc
+		}
+		register(d.name, d.help, func() int64 {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			if d.counter != nil {
+				return int64(*d.counter)
+			}
+			return *d.gauge
+		}, labelsOf(k)...)
+	}
+	return s
+}
+
+// maxLabelBytes excludes groups with very long names, which clients choose and which each series would repeat.
+const maxLabelBytes = 1024
+
+// chooseMonitored decides which groups have their own series. It takes declared groups first, and then the lowest keys, so that
+// all nodes choose the same declared groups. m.mu is held.
+func (m *Monitor) chooseMonitored(groups []*group) {
+	var declared, undeclared []groupinfo.Key
+	for _, g := range groups {
+		if g.declaration != nil {
+			declared = append(declared, g.Key)
+		} else if len(g.Name)+len(g.Filter) <= maxLabelBytes {
+			undeclared = append(undeclared, g.Key)
+		}
+	}
+	slices.SortFunc(declared, groupinfo.Key.Compare)
+	slices.SortFunc(undeclared, groupinfo.Key.Compare)
+	keys, former := slices.Concat(declared, undeclared), m.monitored
+	m.monitored = make(map[groupinfo.Key]*series, len(former))
+	for _, k := range keys[:min(m.cfg.MaxMonitored(), len(keys))] {
+		if m.monitored[k] = former[k]; former[k] == nil {
+			m.monitored[k] = m.addSeries(k)
+		}
+		delete(former, k)
+	}
+	for k, s := range former {
+		for _, d := range s.listMetrics() {
+			m.cfg.Metrics.Remove(d.name, labelsOf(k)...)
+		}
+	}
+}
+
+// updateSeries sets the metrics and extends the histories. m.mu is held, and m.recent does not have the new sample yet.
+func (m *Monitor) updateSeries(groups []*group, now time.Time) {
+	m.others.gauges = gauges{}
+	for _, g := range groups {
+		s := m.monitored[g.Key]
+		if s == nil {
+			m.addUnmonitored(g, now)
+			continue
+		}
+		s.counters, s.gauges = g.Counters, gauges{}
+		s.gauges.add(g, now)
+		if m.samples%rateSamples == 0 {
+			figures := m.describeGroup(g, now)
+			s.history = append(s.history[max(len(s.history)+1-historyLength, 0):], point{figures.GetInRate(), figures.GetOutRate(), g.Waiting})
+		}
+	}
+}
+
+// addUnmonitored adds only the increase of each counter, so that the sums do not fall when a group ends. m.mu is held.
+func (m *Monitor) addUnmonitored(g *group, now time.Time) {
+	var last sample
+	if kept := m.recent[g.Key]; len(kept) > 0 {
+		last = kept[len(kept)-1]
+	}
+	c := &m.others.counters
+	c.Accepted += increase(last.Accepted, g.Accepted)
+	c.Completed += increase(last.Completed, g.Completed)
+	c.Dead += increase(last.Dead, g.Dead)
+	c.Dropped += increase(last.Dropped, g.Dropped)
+	c.Refused += increase(last.Refused, g.Refused)
+	m.others.gauges.add(g, now)
+}
+
+func (s *gauges) add(g *group, now time.Time) {
+	s.waiting += g.Waiting
+	s.waitingBytes += g.WaitingBytes
+	s.inFlight += g.InFlight
+	s.deadLetters += g.DeadLetters
+	s.online += g.countOnline()
+	s.stalled += int64(len(g.listStalled(now)))
+	s.oldest = max(s.oldest, int64(secondsSince(g.Oldest, now)))
+	s.fill = max(s.fill, int64(100*g.measureFill()))
+	if g.declaration != nil && g.declaration.Paused {
+		s.paused = 1
+	}
+}

@@ -1,0 +1,102 @@
+package groupstats
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+)
+
+// OldestJobs is the number of jobs in the description of a group.
+const OldestJobs = 5
+
+// Sum adds up the figures that nodes have reported, and returns the groups with their verdicts, ordered by key. isPartial
+// means that a node is missing. Sum changes its argument.
+func Sum(parts []*pb.Group, isPartial bool) (groups []*pb.Group) {
+	slices.SortStableFunc(parts, func(a, b *pb.Group) int { return groupspec.KeyOf(a).Compare(groupspec.KeyOf(b)) })
+	for _, part := range parts {
+		if n := len(groups); n > 0 && groupspec.KeyOf(groups[n-1]) == groupspec.KeyOf(part) {
+			addFigures(groups[n-1], part)
+		} else {
+			groups = append(groups, part)
+		}
+	}
+	for _, g := range groups {
+		addForecast(g)
+		g.Verdict = judgeGroup(g, isPartial)
+	}
+	return groups
+}
+
+func addFigures(g, part *pb.Group) {
+	g.Declared, g.Settings = g.GetDeclared() || part.GetDeclared(), cmp.Or(g.GetSettings(), part.GetSettings())
+	g.Members += part.GetMembers()
+	g.OnlineMembers += part.GetOnlineMembers()
+	g.Waiting += part.GetWaiting()
+	g.WaitingBytes += part.GetWaitingBytes()
+	g.InFlight += part.GetInFlight()
+	g.Accepted += part.GetAccepted()
+	g.Completed += part.GetCompleted()
+	g.Dead += part.GetDead()
+	g.Dropped += part.GetDropped()
+	g.Refused += part.GetRefused()
+	g.DeadLetters += part.GetDeadLetters()
+	g.InRate = round(g.GetInRate() + part.GetInRate())
+	g.OutRate = round(g.GetOutRate() + part.GetOutRate())
+	g.GrowthRate = round(g.GetGrowthRate() + part.GetGrowthRate())
+	g.OldestSeconds = max(g.GetOldestSeconds(), part.GetOldestSeconds())
+	g.Partitions = append(g.Partitions, part.GetPartitions()...)
+	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxStalled)
+}
+
+// SumDetails is Sum for the descriptions of one group. The result has no group if no node knows it.
+func SumDetails(parts []*pb.InspectGroupResponse, failures []*pb.NodeFailure) *pb.InspectGroupResponse {
+	sum := &pb.InspectGroupResponse{Failures: failures}
+	var figures []*pb.Group
+	for _, part := range parts {
+		if part.GetGroup() != nil {
+			figures = append(figures, part.GetGroup())
+		}
+		sum.Members = append(sum.Members, part.GetMembers()...)
+		sum.OldestJobs = append(sum.OldestJobs, part.GetOldestJobs()...)
+		for i, s := range part.GetHistory() {
+			if i == len(sum.GetHistory()) {
+				sum.History = append(sum.History, &pb.GroupSample{AgeSeconds: s.GetAgeSeconds()})
+			}
+			total := sum.GetHistory()[i]
+			total.InRate, total.OutRate = round(total.GetInRate()+s.GetInRate()), round(total.GetOutRate()+s.GetOutRate())
+			total.Waiting += s.GetWaiting()
+			total.Nodes++
+		}
+	}
+	if figures != nil {
+		sum.Group = Sum(figures, len(failures) > 0)[0]
+	}
+	sum.Members, sum.OldestJobs = rankMembers(sum.GetMembers(), maxMembers), FirstJobs(sum.GetOldestJobs(), OldestJobs)
+	return sum
+}
+
+// FirstJobs returns the jobs with the lowest ids. A job that two nodes have after a takeover appears once.
+func FirstJobs(jobs []*pb.GroupJob, limit int) []*pb.GroupJob {
+	slices.SortStableFunc(jobs, func(a, b *pb.GroupJob) int { return strings.Compare(a.GetId(), b.GetId()) })
+	jobs = slices.CompactFunc(jobs, func(a, b *pb.GroupJob) bool { return a.GetId() == b.GetId() })
+	return jobs[:min(limit, len(jobs))]
+}
+
+// Rank moves the groups with problems to the front, followed by those with the most jobs and the highest rates.
+func Rank(groups []*pb.Group) {
+	countProblems := func(g *pb.Group) (n int) {
+		for _, f := range g.GetVerdict() {
+			if f.GetIsProblem() {
+				n++
+			}
+		}
+		return n
+	}
+	slices.SortStableFunc(groups, func(a, b *pb.Group) int {
+		return cmp.Or(countProblems(b)-countProblems(a), cmp.Compare(b.GetWaiting()+b.GetInFlight(), a.GetWaiting()+a.GetInFlight()),
+			cmp.Compare(b.GetInRate(), a.GetInRate()))
+	})
+}

@@ -1,0 +1,197 @@
+package groupstats
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+const (
+	// noiseShare is the share of the incoming rate up to which a change of the backlog is not a trend.
+	noiseShare = 0.03
+	// burstSeconds is the age of the oldest job up to which a growing backlog may be a burst, and is not a problem.
+	burstSeconds = 5
+)
+
+// KindFull is the kind of the finding that a partition has reached its limit.
+const KindFull = "full"
+
+func hasTrend(g *pb.Group) bool {
+	return g.GetWaiting() > 0 && math.Abs(g.GetGrowthRate()) > noiseShare*g.GetInRate()
+}
+
+func isGrowing(g *pb.Group) bool {
+	return hasTrend(g) && g.GetGrowthRate() > 0 && g.GetInRate() > g.GetOutRate()
+}
+
+// addForecast sets the times until the group is empty and full.
+func addForecast(g *pb.Group) {
+	if hasTrend(g) && g.GetGrowthRate() < 0 && g.GetOutRate() > g.GetInRate() { // the growth alone would include a purge
+		g.EmptyInSeconds = new(math.Ceil(float64(g.GetWaiting()) / (g.GetOutRate() - g.GetInRate())))
+	}
+	for _, p := range g.GetPartitions() {
+		if isGrowing(g) || p.GetFullInSeconds() == 0 {
+			g.FullInSeconds = earlier(g.FullInSeconds, p.FullInSeconds)
+		}
+	}
+}
+
+// judgeGroup returns the verdict, which has at least one finding.
+func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
+	findings := []*pb.GroupFinding{judgePause(g), judgeMembers(g, isPartial), judgeLimit(g)}
+	for _, m := range g.GetStalledMembers() {
+		findings = append(findings, judgeStalled(m))
+	}
+	findings = append(findings, judgeTrend(g))
+	if n := g.GetDeadLetters(); n > 0 {
+		findings = append(findings, &pb.GroupFinding{
+			Kind: "dead_letters", Text: "The group has " + plural(n, "dead letter") + ".", Help: `List, replay or delete dead letters with "mqadmin dead-letter".`,
+		})
+	}
+	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
+}
+
+func judgePause(g *pb.Group) *pb.GroupFinding {
+	if !g.GetSettings().GetPaused() {
+		return nil
+	}
+	return &pb.GroupFinding{Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`}
+}
+
+func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
+	if g.GetOnlineMembers() > 0 {
+		return nil
+	}
+	where := ""
+	if isPartial {
+		where = " to the nodes that answered"
+	}
+	return &pb.GroupFinding{
+		Kind: "no_members", IsProblem: (g.GetWaiting() > 0 || g.GetDeclared()) && !g.GetSettings().GetPaused(),
+		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, plural(g.GetWaiting(), "job")),
+		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
+	}
+}
+
+func judgeLimit(g *pb.Group) *pb.GroupFinding {
+	var nodes []string
+	for _, p := range g.GetPartitions() {
+		if p.FullInSeconds != nil && p.GetFullInSeconds() == 0 {
+			nodes = append(nodes, p.GetNode())
+		}
+	}
+	if nodes == nil {
+		return nil
+	}
+	effect := map[groupinfo.Overflow]string{
+		groupinfo.Refuse: ", so publishers are slowed down or refused", groupinfo.DropNew: ", so new jobs are dropped",
+		groupinfo.DropOld: ", so the oldest jobs are dropped",
+	}[groupinfo.Overflow(g.GetSettings().GetOverflow())]
+	return &pb.GroupFinding{
+		Kind: KindFull, IsProblem: true, Text: "The group is at its limit on " + strings.Join(nodes, ", ") + effect + ".", Help: "Add workers, or raise the limit.",
+	}
+}
+
+func judgeStalled(m *pb.GroupMember) *pb.GroupFinding {
+	f := &pb.GroupFinding{
+		Kind: "stalled", IsProblem: true, Help: "Restart the worker. An ack-timeout disconnects such workers automatically.",
+		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
+			m.GetClientId(), plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
+	}
+	if !m.GetIsOnline() {
+		f.Help = `The worker is offline. Start it again, or give its jobs up with "mqadmin queue delete".`
+	}
+	return f
+}
+
+func judgeTrend(g *pb.Group) *pb.GroupFinding {
+	switch {
+	case isGrowing(g):
+		text := "The backlog grows by " + formatRate(g.GetGrowthRate())
+		if g.GetFullInSeconds() > 0 {
+			text += ", and reaches its limit in " + FormatSeconds(g.GetFullInSeconds())
+		}
+		isServed := g.GetOnlineMembers() > 0 && !g.GetSettings().GetPaused() // otherwise another finding names the cause
+		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: adviseWorkers(g)}
+	case g.EmptyInSeconds != nil:
+		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
+			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
+	case g.GetWaiting() > 0:
+		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",
+			plural(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
+	case g.GetOutRate() > 0 || g.GetInFlight() > 0:
+		return &pb.GroupFinding{Kind: "steady", Text: "No job is waiting, and the workers complete " + formatRate(g.GetOutRate()) + "."}
+	}
+	return &pb.GroupFinding{Kind: "idle", Text: "The group is idle."}
+}
+
+// adviseWorkers estimates how many workers are missing. While jobs wait, each member works at its full speed.
+func adviseWorkers(g *pb.Group) string {
+	working := g.GetOnlineMembers()
+	for _, m := range g.GetStalledMembers() {
+		if m.GetIsOnline() {
+			working--
+		}
+	}
+	if working <= 0 || g.GetOutRate() == 0 || g.GetSettings().GetPaused() {
+		return ""
+	}
+	const tolerance = 0.2 // of a worker, because the rates are not exact
+	missing := math.Ceil((g.GetInRate()-g.GetOutRate())/(g.GetOutRate()/float64(working)) - tolerance)
+	return "To keep up, the group needs about " + plural(max(int64(missing), 1), "more worker") + " of this speed."
+}
+
+func plural(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func formatRate(v float64) string {
+	if v < 10 {
+		return fmt.Sprintf("%.1f jobs a second", v)
+	}
+	return fmt.Sprintf("%.0f jobs a second", v)
+}
+
+// FormatSeconds returns an approximate duration, such as "70 s" or "3 h".
+func FormatSeconds(s float64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch {
+	case s < 2*minute:
+		return fmt.Sprintf("%.0f s", s)
+	case s < 2*hour:
+		return fmt.Sprintf("%.0f min", s/minute)
+	case s < 2*day:
+		return fmt.Sprintf("%.0f h", s/hour)
+	}
+	return fmt.Sprintf("%.0f d", s/day)
+}
+
+// Summarize returns the state of a group in a few words, such as "stalled, full in 3 min".
+func Summarize(g *pb.Group) string {
+	if len(g.GetVerdict()) == 0 {
+		return ""
+	}
+	kind, forecast := strings.ReplaceAll(g.GetVerdict()[0].GetKind(), "_", " "), ""
+	switch {
+	case g.GetFullInSeconds() > 0:
+		forecast = "full in " + FormatSeconds(g.GetFullInSeconds())
+	case g.FullInSeconds != nil:
+		forecast = KindFull
+	case g.EmptyInSeconds != nil:
+		forecast = "empty in " + FormatSeconds(g.GetEmptyInSeconds())
+	default:
+		return kind
+	}
+	if kind == "growing" || kind == "shrinking" || kind == KindFull {
+		return forecast
+	}
+	return kind + ", " + forecast
+}

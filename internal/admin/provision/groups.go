@@ -1,0 +1,68 @@
+package provision
+
+import (
+	"cmp"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// A manifest does not say whether a group is paused, so that a scheduled apply does not resume a group during an incident.
+
+func exportGroups(v *state.View) (out []manifest.Group) {
+	for _, d := range v.Declarations() {
+		out = append(out, manifest.Group{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Settings: *groupspec.Format(groupspec.ToProto(d))})
+	}
+	return out
+}
+
+func (a *applier) planGroups() error {
+	if a.manifest.Groups == nil {
+		return nil
+	}
+	a.report.Groups = &pb.ChangeCount{}
+	keys, stored := listed{}, a.view.Declarations()
+	for _, e := range a.manifest.Groups {
+		d, err := parseGroup(e)
+		if err != nil {
+			return invalidFile(manifestFile, e.Line, err.Error())
+		}
+		if err := cmp.Or(keys.add(listedGroup(d.Key), e.Line), cluster.CheckGroupLevel(a.view)); err != nil {
+			return err
+		}
+		former := cmp.Or(a.view.Declaration(d.Key), &groupinfo.Declaration{})
+		d.Paused = former.Paused
+		if act := chooseAction(former.Key == d.Key, *former == d); a.count(a.report.GetGroups(), act) {
+			a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(&d))
+			a.list(act, "group", d.Key.String(), describeUpdate(act, describeGroup(former), describeGroup(&d)))
+		}
+	}
+	for _, d := range stored {
+		if !keys.has(listedGroup(d.Key)) && a.pruneEntry("group", d.Key.String(), describeGroup(d)) {
+			a.count(a.report.GetGroups(), actionDelete)
+			a.command.DropGroups = append(a.command.DropGroups, state.DeclarationToPB(d))
+		}
+	}
+	if len(a.command.GetDropGroups()) > 0 {
+		a.report.Warnings = append(a.report.Warnings, "a deleted group loses its jobs and dead letters as soon as it has no members")
+	}
+	return a.service.checkLimit("max_declared_groups", "declared groups", len(stored), a.report.GetGroups())
+}
+
+func parseGroup(e manifest.Group) (groupinfo.Declaration, error) {
+	settings, err := e.Settings.Parse()
+	if err != nil {
+		return groupinfo.Declaration{}, err
+	}
+	return groupspec.Apply(groupinfo.NewDeclaration(groupinfo.Key{Mountpoint: e.Mountpoint, Name: e.Name, Filter: e.Topic}), settings)
+}
+
+func listedGroup(k groupinfo.Key) string { return k.Mountpoint + "\x00" + k.Subscription() }
+
+func describeGroup(d *groupinfo.Declaration) string {
+	return groupspec.Format(groupspec.ToProto(d)).String()
+}

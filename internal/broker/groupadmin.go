@@ -1,0 +1,17 @@
+package broker
+
+import (
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+)
+
+func (b *Broker) newGroupMonitor() *groupstats.Monitor {
+	return groupstats.NewMonitor(groupstats.Config{
+		Node: b.name, Reports: b.groupEngine().Reports, Declarations: b.meta.Declarations, Metrics: b.metrics,
+		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },
+	})
+}
+
+func (b *Broker) declarations() *cluster.Declarations {
+	return &cluster.Declarations{Meta: b.meta, Max: func() int { return b.live.Config().Int("max_declared_groups") }}
+}

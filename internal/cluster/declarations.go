@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// Declarations changes the declared groups of the cluster.
+type Declarations struct {
+	Meta *meta.Store
+	// Max returns the value of max_declared_groups.
+	Max func() int
+}
+
+// List returns the current declarations or, without a quorum, those that this node has.
+func (g *Declarations) List(ctx context.Context) ([]*groupinfo.Declaration, error) {
+	if err := g.Meta.Sync(ctx); err != nil && !errors.Is(err, meta.ErrNoQuorum) {
+		return nil, err
+	}
+	return g.Meta.Declarations(), nil
+}
+
+// Put replaces the declaration former, which is nil for a new group. It returns state.ErrGroupChanged if former is out of date.
+func (g *Declarations) Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error {
+	view := g.Meta.View()
+	if err := CheckGroupLevel(view); err != nil {
+		return err
+	}
+	if limit := g.Max(); former == nil && len(view.Declarations()) >= limit {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
+			fmt.Sprintf("the cluster has reached the limit of %d declared groups; raise max_declared_groups", limit), "limit", "max_declared_groups")
+	}
+	if dryRun {
+		return nil
+	}
+	return g.Meta.PutGroup(ctx, former, d)
+}
+
+// Delete deletes a declaration. It needs a quorum, also for a dry run.
+func (g *Declarations) Delete(ctx context.Context, k groupinfo.Key, dryRun bool) error {
+	if dryRun {
+		return g.Meta.Sync(ctx)
+	}
+	return g.Meta.DropGroup(ctx, k)
+}
+
+// CheckGroupLevel fails while a member does not support declared groups.
+func CheckGroupLevel(v *state.View) error {
+	if v.Level() >= state.LevelSeals {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+		"a node of the cluster runs an older version that does not support declared groups; upgrade all nodes first")
+}
