@@ -23,6 +23,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -51,6 +52,13 @@ func listAlertCases(t *testing.T) []alertCase {
 		{name: "cordoned", alerts: "NoNodeAcceptsClients NodeStaysCordoned", cause: func(l *alertLab) { cordon{l.Broker}.Set(false, false) }},
 		{name: "burst", alerts: "MessagesDropped", settings: []string{"max_offline_messages = 1"}, cause: func(l *alertLab) { l.queueMessages(l.Broker, 3) }},
 		{name: "job lost", alerts: "MessagesLost", cause: (*alertLab).loseJob},
+		{name: "no worker", alerts: "GroupNearlyFull GroupWithoutMembers", cause: (*alertLab).fillGroup},
+		{name: "hung worker", alerts: "GroupBacklogGrows GroupMemberStalled", continues: true, cause: (*alertLab).hangWorker},
+		{name: "dead letter", alerts: "GroupHasDeadLetters MessagesLost", cause: func(l *alertLab) {
+			l.check(l.meta.PutGroup(l.t.Context(), nil, new(groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"}))))
+			l.loseJob()
+			l.awaitMetric("group_dead_letters")
+		}},
 		{name: "webhook", alerts: "LoginsFailBehindBroker", continues: true, settings: webhookLines(hangUp.URL), cause: logIn},
 		{name: "database", alerts: "LoginsFailBehindBroker", continues: true, cause: logIn, settings: []string{
 			"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.auth_redis.enabled = on", "vmq_diversity.database_timeout = 100",
@@ -143,7 +151,7 @@ func evaluateAlerts(t *testing.T, before, after string, continues bool) (fired [
 	for _, m := range sample.FindAllStringSubmatch(after, -1) {
 		from, step := old[m[1]+m[2]], 0.0
 		to, _ := strconv.ParseFloat(m[3], 64)
-		if continues && (!strings.Contains(after, "# TYPE "+m[1]+" gauge") || m[1] == "vernemq_cluster_spool_bytes") {
+		if continues && (!strings.Contains(after, "# TYPE "+m[1]+" gauge") || isRisingGauge(m[1])) {
 			step = max(to-from, 0)
 		}
 		if strings.Contains(used, m[1]) {

@@ -15,6 +15,7 @@ func contractCases() []contractCase {
 		listeners     = "listener show --jq [.listeners[]|[.port,.status]]"
 		webhook       = "hook=auth_on_publish_m5 endpoint=http://127.0.0.1:1/hook"
 		bridges       = `bridge show --jq [.bridges[].state=="stopped"]`
+		groups        = "group show --jq [.groups[]|[.settings.paused,.waiting,.dead_letters]]"
 		members       = "cluster show --jq [.members[]|[.node,.running,.cordoned]]"
 	)
 	return []contractCase{
@@ -51,6 +52,7 @@ func contractCases() []contractCase {
 		{line: "trace client client-id=c4 --for 30s", kind: streams, stop: "trace stop_all"},
 		{line: "trace stop_all", before: []string{"trace c4"}},
 
+		{line: "queue delete client-id=c1 position={position}", before: []string{"pub topic=plant/oven message=22", "locate c1"}, shows: "queue show client-id=c1"},
 		{line: "queue purge client-id=c1", shows: "queue show client-id=c1"},
 		{line: "retain delete --topic=plant/oven", shows: "retain show"},
 		{line: "retain delete-expired", before: []string{"expire old/news"}},
@@ -60,6 +62,19 @@ func contractCases() []contractCase {
 		{line: "restore {dir}/saved --socket={socket5}", shows: "retain show --socket={socket5}"},
 		{line: "losses show", scope: wholeCluster},
 		{line: "top --once --interval=100ms"},
+
+		{line: "group add name=billing topic=jobs", shows: "export"},
+		{line: "group set name=billing window=5", shows: "export"},
+		{line: "group pause name=billing", shows: groups},
+		{line: "group resume name=billing", shows: groups},
+		{line: "group show", scope: wholeCluster},
+		{line: "group inspect name=billing", scope: wholeCluster},
+		{line: "dead-letter delete group=billing", before: []string{"reject jobs"}, shows: groups},
+		{line: "dead-letter show group=billing", scope: wholeCluster, before: []string{"reject jobs"}},
+		{line: "dead-letter replay group=billing", shows: groups},
+		{line: "group purge name=billing", shows: groups},
+		{line: "group wait name=billing --empty"},
+		{line: "group delete name=billing", shows: "export"},
 
 		{line: "ban add user=guest", shows: "ban show"},
 		{line: "ban show"},

@@ -172,6 +172,10 @@ func (c *contractCluster) prepare(step string) {
 				})
 			}
 		}
+	case "locate":
+		c.variables["position"] = strings.TrimSpace(c.execute("queue show --position --limit=1 --no-headers client-id="+rest, "").stdout)
+	case "reject":
+		c.makeDeadLetter(rest)
 	case "trace":
 		c.running.Go(func() { c.execute("trace client client-id="+rest, "") })
 	case "expire":
@@ -216,4 +220,17 @@ func (c *contractCluster) connect(listener, id string) (net.Conn, error) {
 		return nil, errors.Join(fmt.Errorf("connecting %s: CONNACK % x", id, connack), err)
 	}
 	return conn, nil
+}
+
+// makeDeadLetter ends the session of a member of the group billing while it has a QoS 2 job.
+func (c *contractCluster) makeDeadLetter(topic string) {
+	conn, err := c.connect("mqtt2", "worker")
+	c.check(err)
+	c.prepare("subscriptions add worker $share/billing/" + topic + " 2")
+	c.prepare("pub message=poison --qos=2 topic=" + topic)
+	conn.SetReadDeadline(time.Now().Add(time.Minute))
+	_, err = conn.Read(make([]byte, 1))
+	c.check(err)
+	c.prepare("session disconnect client-id=worker --cleanup")
+	c.prepare("group wait name=billing --empty")
 }

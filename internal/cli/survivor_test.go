@@ -7,7 +7,11 @@ import (
 )
 
 // TestSurvivorScript operates a cluster of two real brokers, of which one stops.
-func TestSurvivorScript(t *testing.T) {
+func TestSurvivorScript(t *testing.T) { runPairScript(t, "survivor.txtar") }
+
+func TestGroupScript(t *testing.T) { runPairScript(t, "group.txtar") }
+
+func runPairScript(t *testing.T, file string) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
@@ -22,5 +26,5 @@ func TestSurvivorScript(t *testing.T) {
 	}
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
 	run(t, nodes[1], "cluster", "join", "discovery-node=n1@"+address)
-	scripts(t, nodes, nil, []string{filepath.Join("testdata", "pair", "survivor.txtar")})
+	scripts(t, nodes, nil, []string{filepath.Join("testdata", "pair", file)})
 }

@@ -30,7 +30,7 @@ func (g *Declarations) List(ctx context.Context) ([]*groupinfo.Declaration, erro
 // Put replaces the declaration former, which is nil for a new group. It returns state.ErrGroupChanged if former is out of date.
 func (g *Declarations) Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error {
 	view := g.Meta.View()
-	if err := CheckGroupLevel(view); err != nil {
+	if err := checkGroupLevel(view); err != nil {
 		return err
 	}
 	if limit := g.Max(); former == nil && len(view.Declarations()) >= limit {
@@ -51,8 +51,8 @@ func (g *Declarations) Delete(ctx context.Context, k groupinfo.Key, dryRun bool)
 	return g.Meta.DropGroup(ctx, k)
 }
 
-// CheckGroupLevel fails while a member does not support declared groups.
-func CheckGroupLevel(v *state.View) error {
+// checkGroupLevel fails while a member does not support declared groups.
+func checkGroupLevel(v *state.View) error {
 	if v.Level() >= state.LevelSeals {
 		return nil
 	}

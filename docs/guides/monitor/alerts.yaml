@@ -135,3 +135,44 @@ groups:
         annotations:
           summary: "disk writes on {{ $labels.node }} take {{ $value | humanize }} microseconds, which delays publishers"
           remedy: "Check whether other processes are using the same disk"
+      - alert: GroupBacklogGrows
+        expr: >-
+          sum by (mountpoint, group, topic) (delta(vernemq_group_jobs_waiting[5m])) > 0
+          and max by (mountpoint, group, topic) (vernemq_group_oldest_job_seconds) > 60
+          unless max by (mountpoint, group, topic) (vernemq_group_paused) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "jobs arrive in the group {{ $labels.group }} faster than its workers complete them"
+          remedy: "Run mqadmin group inspect to see how many workers are missing"
+      - alert: GroupWithoutMembers
+        expr: >-
+          sum by (mountpoint, group, topic) (vernemq_group_jobs_waiting) > 0
+          and sum by (mountpoint, group, topic) (vernemq_group_members_online) == 0
+          unless max by (mountpoint, group, topic) (vernemq_group_paused) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs wait in the group {{ $labels.group }}, and no worker is connected"
+          remedy: "Start the workers"
+      - alert: GroupMemberStalled
+        expr: vernemq_group_member_silent_seconds > 120
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "a worker of the group {{ $labels.group }} on {{ $labels.node }} holds jobs and acknowledges none"
+          remedy: "Run mqadmin group inspect to find the worker, and restart it"
+      - alert: GroupNearlyFull
+        expr: vernemq_group_fill_percent >= 80
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the group {{ $labels.group }} uses {{ $value }} % of its limit on {{ $labels.node }}"
+          remedy: "Add workers, or raise the limit with mqadmin group set"
+      - alert: GroupHasDeadLetters
+        expr: sum by (mountpoint, group, topic) (vernemq_group_dead_letters) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the group {{ $labels.group }} has {{ $value }} dead letters"
+          remedy: "Run mqadmin dead-letter show, and then replay or delete them"

@@ -78,6 +78,7 @@ func newConsole(a services, keys ring, secret byte) *Console {
 	pb.RegisterLossServiceServer(c, a)
 	pb.RegisterEventServiceServer(c, a)
 	pb.RegisterBanServiceServer(c, a)
+	pb.RegisterGroupServiceServer(c, a)
 	pb.RegisterUserServiceServer(c, a)
 	pb.RegisterApiKeyServiceServer(c, a)
 	pb.RegisterBridgeServiceServer(c, a)
@@ -268,7 +269,7 @@ func everyPage() []string {
 	return []string{
 		"", "?range=24h", "clients?q=x", "client?id=x", "topics", "topics?topic=x", "topics?show=busiest", "topics?show=retained", "messages", "nodes", "bridges",
 		"losses", "losses?by=client", "losses?by=topic", "events", "users", "user?name=x", "permissions?topic=x", "keys", "bans", "settings", "setting?key=x",
-		"audit", "login", "nothing",
+		"groups", "group?name=x", "audit", "login", "nothing",
 	}
 }
 

@@ -20,8 +20,9 @@ func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.S
 			running = append(running, m.GetNode())
 		}
 	}
+	ofGroups := r.startGroupCheck()
 	states := askAll(ctx, running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
-	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued)) {
+	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued), <-ofGroups...) {
 		converted := &pb.Problem{Check: "status", Critical: p.IsCritical(), Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command)}
 		if p.severity == minor {
 			minors = append(minors, converted)

@@ -26,6 +26,7 @@ type services interface {
 	pb.LossServiceServer
 	pb.EventServiceServer
 	pb.BanServiceServer
+	pb.GroupServiceServer
 	pb.UserServiceServer
 	pb.ApiKeyServiceServer
 	pb.BridgeServiceServer
@@ -49,6 +50,7 @@ type api struct {
 	pb.UnimplementedLossServiceServer
 	pb.UnimplementedEventServiceServer
 	pb.UnimplementedBanServiceServer
+	pb.UnimplementedGroupServiceServer
 	pb.UnimplementedUserServiceServer
 	pb.UnimplementedApiKeyServiceServer
 	pb.UnimplementedBridgeServiceServer

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 )
 
 // functions are those of the templates.
@@ -24,6 +25,7 @@ var functions = template.FuncMap{
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocolName, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
+	"groupURL": groupURL, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
 	"failure": describeFailure,
 	"title":   func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
 	"lines":   func(s string) string { return escapeHidden(s, layoutControls) },

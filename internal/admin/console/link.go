@@ -63,6 +63,12 @@ var done = map[string]string{
 	"key-revoked":    "The key was revoked.",
 	"bridge-started": "The bridge was started.",
 	"bridge-stopped": "The bridge was stopped on that node until you start it again or the node restarts.",
+	"group-paused":   "The group was paused.",
+	"group-resumed":  "The group was resumed.",
+	"group-purged":   "The waiting jobs were deleted.",
+	"dead-replayed":  "The selected dead letters were added to the group as new jobs.",
+	"dead-deleted":   "The selected dead letters were deleted.",
+	"incomplete":     "The change is incomplete.",
 	"setting-set":    "The value was set.",
 	"setting-reset":  "The value that was set at run time was removed.",
 }

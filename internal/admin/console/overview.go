@@ -62,6 +62,7 @@ func (s *Console) overview(r *request) error {
 		return err
 	}
 	now := time.Now()
+	ofGroups := r.startGroupCheck()
 	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
 	histories, troubles := map[string]*pb.MetricHistory{}, map[string]string{}
 	for _, a := range answers {
@@ -84,7 +85,7 @@ func (s *Console) overview(r *request) error {
 		}
 		p.Nodes = append(p.Nodes, nodeLines{m.GetNode(), w.drawSparks(m.GetNode()), troubles[m.GetNode()]})
 	}
-	p.Problems = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued))
+	p.Problems = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued), <-ofGroups...)
 	s.render(r, http.StatusOK, "overview", "Overview", p)
 	return nil
 }

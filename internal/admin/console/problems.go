@@ -91,8 +91,8 @@ func alarms() []alarm {
 }
 
 // problemsOf lists problems, the worst first.
-func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []longQueue) problemList {
-	out := append(clusterProblems(view), copyProblems(view)...)
+func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []longQueue, ofGroups ...problem) problemList {
+	out := slices.Concat(clusterProblems(view), copyProblems(view), ofGroups)
 	for _, n := range nodes {
 		if n.Err != nil {
 			out = append(out, problem{severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})

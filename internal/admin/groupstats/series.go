@@ -15,7 +15,7 @@ type series struct {
 	history  []point // the oldest first
 }
 
-type gauges struct{ waiting, waitingBytes, inFlight, deadLetters, online, stalled, oldest, fill, paused int64 }
+type gauges struct{ waiting, waitingBytes, inFlight, deadLetters, online, stalled, silent, oldest, fill, paused int64 }
 
 type point struct {
 	in, out float64
@@ -43,6 +43,7 @@ func (s *series) listMetrics() []metric {
 		{"group_dead_letters", "Stored dead letters of a shared group.", nil, &g.deadLetters},
 		{"group_members_online", "Connected members of a shared group.", nil, &g.online},
 		{"group_members_stalled", "Members that hold jobs and have acknowledged none for 30 seconds, or for ack-timeout if that is longer.", nil, &g.stalled},
+		{"group_member_silent_seconds", "The longest time for which a member has held jobs without acknowledging one.", nil, &g.silent},
 		{"group_oldest_job_seconds", "Age of the oldest waiting job of a shared group.", nil, &g.oldest},
 		{"group_fill_percent", "The used share of a shared group's limit on this node, or 0 without a limit.", nil, &g.fill},
 		{"group_paused", "1 if a shared group is paused.", nil, &g.paused},
@@ -143,6 +144,9 @@ func (s *gauges) add(g *group, now time.Time) {
 	s.deadLetters += g.DeadLetters
 	s.online += g.countOnline()
 	s.stalled += int64(len(g.listStalled(now)))
+	for _, member := range g.Members {
+		s.silent = max(s.silent, int64(measureSilence(member, now)))
+	}
 	s.oldest = max(s.oldest, int64(secondsSince(g.Oldest, now)))
 	s.fill = max(s.fill, int64(100*g.measureFill()))
 	if g.declaration != nil && g.declaration.Paused {

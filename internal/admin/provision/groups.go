@@ -6,7 +6,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
-	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -31,7 +30,7 @@ func (a *applier) planGroups() error {
 		if err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
 		}
-		if err := cmp.Or(keys.add(listedGroup(d.Key), e.Line), cluster.CheckGroupLevel(a.view)); err != nil {
+		if err := keys.add(listedGroup(d.Key), e.Line); err != nil {
 			return err
 		}
 		former := cmp.Or(a.view.Declaration(d.Key), &groupinfo.Declaration{})

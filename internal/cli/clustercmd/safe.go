@@ -79,7 +79,7 @@ func askSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool) (*pb
 		defer cancel()
 		return ask(ctx)
 	}
-	ctx, cancel := withWaitTimeout(ctx, f)
+	ctx, cancel := f.WaitContext(ctx)
 	defer cancel()
-	return poll(ctx, ask, (*pb.CheckSafeToStopResponse).GetSafeToStop)
+	return command.Poll(ctx, ask, (*pb.CheckSafeToStopResponse).GetSafeToStop)
 }

@@ -121,7 +121,7 @@ func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.S
 	if !o.wait {
 		return fetch(ctx)
 	}
-	return poll(ctx, fetch, func(resp *pb.ShowClusterResponse) bool { return readiness.FindProblems(resp) == "" })
+	return command.Poll(ctx, fetch, func(resp *pb.ShowClusterResponse) bool { return readiness.FindProblems(resp) == "" })
 }
 
 func roleName(r pb.MemberRole) any {

@@ -16,8 +16,6 @@ import (
 const (
 	// callWait is how long one call waits in the broker. It is short, because a broker that stops waits for its calls.
 	callWait = time.Second
-	// defaultWait replaces the default of --timeout, which is shorter than the start of a large node.
-	defaultWait = time.Minute
 )
 
 func newWait(f *command.Factory) *cobra.Command {
@@ -46,10 +44,10 @@ func newWait(f *command.Factory) *cobra.Command {
 }
 
 func wait(ctx context.Context, f *command.Factory, size uint32) error {
-	ctx, cancel := withWaitTimeout(ctx, f)
+	ctx, cancel := f.WaitContext(ctx)
 	defer cancel()
 	req := &pb.WaitForClusterRequest{Members: size, MaxWait: durationpb.New(callWait)}
-	resp, err := poll(ctx, func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
+	resp, err := command.Poll(ctx, func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
 		return command.CallOrEmulate(ctx, f, pb.NewReadinessServiceClient, pb.ReadinessServiceClient.WaitForCluster, req,
 			func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
 				return readiness.WaitForCluster(ctx, newFetch(f), req)
@@ -64,13 +62,6 @@ func wait(ctx context.Context, f *command.Factory, size uint32) error {
 	return f.Done("The cluster is healthy and has " + command.Count(resp.GetMembers(), "node", "nodes"))
 }
 
-func withWaitTimeout(ctx context.Context, f *command.Factory) (context.Context, context.CancelFunc) {
-	if f.TimeoutSet {
-		return f.Context(ctx)
-	}
-	return context.WithTimeout(ctx, defaultWait)
-}
-
 // newFetch returns a function that reads the state of the cluster from the broker.
 func newFetch(f *command.Factory) readiness.Fetch {
 	return func(ctx context.Context) (*pb.ShowClusterResponse, error) {
@@ -80,32 +71,4 @@ func newFetch(f *command.Factory) readiness.Fetch {
 		}
 		return pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
 	}
-}
-
-// poll calls ask until isDone accepts its response or ctx ends, and returns the last outcome.
-// It keeps trying after errors, except those that waiting cannot fix.
-func poll[Resp any](ctx context.Context, ask func(context.Context) (Resp, error), isDone func(Resp) bool) (resp Resp, err error) {
-	tick := time.NewTicker(readiness.PollInterval)
-	defer tick.Stop()
-	for isFirst := true; ; isFirst = false {
-		next, nextErr := ask(ctx)
-		if nextErr != nil && !isFirst && isExpired(ctx) { // the previous outcome says more than "timed out"
-			return resp, err
-		}
-		resp, err = next, nextErr
-		if code := command.ExitCode(err); err == nil && isDone(resp) || code == command.ExitUsage || code == command.ExitNotAllowed {
-			return resp, err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return resp, err
-		}
-	}
-}
-
-// isExpired reports whether the deadline of ctx has passed. A dial can notice that a moment before ctx does.
-func isExpired(ctx context.Context) bool {
-	end, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(end)
 }

@@ -21,7 +21,7 @@ func New(f *command.Factory) *cobra.Command {
 		"Each session has one queue, which is stored on the node that owns the session. You can run these\n"+
 			"commands on any node.",
 		"  mqadmin queue show client-id=sensor-17",
-		newShow(f, nil), newPurge(f, nil))
+		newShow(f, nil), newPurge(f, nil), newDelete(f))
 }
 
 // request separates the session, which is no filter: its node is asked.

@@ -9,6 +9,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -70,7 +71,18 @@ func buildPanels(r *pb.ShowActivityResponse) []panel {
 			formatName(q.GetClientId(), q.GetMountpoint()), output.Escape(q.GetNode()), state, formatCount(float64(q.GetWaiting())),
 		})
 	}
-	return []panel{nodes, clients, topics, queues}
+	return []panel{nodes, clients, topics, queues, buildGroupPanel(r.GetGroups())}
+}
+
+func buildGroupPanel(groups []*pb.Group) panel {
+	p := panel{header: []string{"Groups", "state", "in/s", "out/s", "held", "queued"}, names: 2}
+	for _, g := range groups {
+		p.rows = append(p.rows, []string{
+			formatName(g.GetName()+"/"+g.GetTopic(), g.GetMountpoint()), groupstats.Summarize(g), formatRate(g.GetInRate()), formatRate(g.GetOutRate()),
+			formatCount(float64(g.GetInFlight())), formatCount(float64(g.GetWaiting())),
+		})
+	}
+	return p
 }
 
 func formatNode(n *pb.NodeActivity) []string {

@@ -86,7 +86,7 @@ func (s *screen) press(key string) tea.Cmd {
 		s.paused = !s.paused
 	case "0":
 		s.shown = ""
-	case "1", "2", "3", "4":
+	case "1", "2", "3", "4", "5":
 		s.shown = names()[key[0]-'1']
 	}
 	return nil
@@ -112,9 +112,12 @@ func (s *screen) render(width, height int) []string {
 	case len(s.last.GetFailures()) > 0:
 		problem = "no answer from " + failures(s.last)
 	}
-	lines := []string{s.at.Format(time.TimeOnly) + " " + state + "  q quit  p pause  0 all  1 nodes 2 clients 3 topics 4 queues", problem}
+	lines := []string{s.at.Format(time.TimeOnly) + " " + state + "  q quit  p pause  0 all  1-5 one table", problem}
 
 	panels := buildPanels(s.last)
+	if s.shown == "" && len(s.last.GetGroups()) == 0 {
+		panels = panels[:len(panels)-1]
+	}
 	switch i := slices.Index(names(), s.shown); {
 	case i >= 0:
 		lines = append(lines, stackPanels(panels[i:i+1], width, height-len(lines))...)

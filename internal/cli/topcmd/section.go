@@ -5,6 +5,7 @@ import (
 	"math"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -21,6 +22,7 @@ func sections() []section {
 		{"clients", "Busiest clients", []string{"client_id", "mountpoint", "node", "received", "sent"}, clientRows},
 		{"topics", "Busiest topics", []string{"topic", "mountpoint", "received"}, topicRows},
 		{"queues", "Longest queues", []string{"client_id", "mountpoint", "node", "waiting", "is_online"}, queueRows},
+		{"groups", "Groups", []string{"name", "topic", "mountpoint", "members", "waiting", "in_flight", "in_rate", "out_rate", "state"}, groupRows},
 	}
 }
 
@@ -70,11 +72,24 @@ func queueRows(r *pb.ShowActivityResponse) (rows [][]any) {
 	return rows
 }
 
+func groupRows(r *pb.ShowActivityResponse) (rows [][]any) {
+	for _, g := range r.GetGroups() {
+		rows = append(rows, []any{
+			g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetMembers(), g.GetWaiting(), g.GetInFlight(), rate(g.GetInRate()), rate(g.GetOutRate()),
+			groupstats.Summarize(g),
+		})
+	}
+	return rows
+}
+
 // writeAll writes all tables in the human format.
 func writeAll(w io.Writer, r *pb.ShowActivityResponse, noHeaders bool) {
 	var list []output.Section
 	for _, s := range sections() {
 		t := output.Section{Title: s.title, Columns: s.columns, Rows: s.rows(r)}
+		if s.name == "groups" && t.Rows == nil {
+			continue
+		}
 		if !hasMountpoint(t.Columns, t.Rows) {
 			t.Hidden = []string{"mountpoint"}
 		}

@@ -35,8 +35,9 @@ func New(f *command.Factory) *cobra.Command {
 		Short: "Watch the busiest nodes, clients and topics",
 		Long: "Shows the load of each node, the clients and topics with the most messages per second, and the\n" +
 			"longest queues. If an online client has a long queue, the client is receiving its messages too\n" +
-			"slowly. The nodes collect statistics on clients and topics only while this command runs.\n\n" +
-			"On a terminal, the screen is updated every --interval and shows as many rows as fit. Press 1 to 4 to\n" +
+			"slowly. The nodes collect statistics on clients and topics only while this command runs. Shared\n" +
+			"groups are listed too, those with problems first.\n\n" +
+			"On a terminal, the screen is updated every --interval and shows as many rows as fit. Press 1 to 5 to\n" +
 			"show one table, 0 to show all, p to pause, and q to quit. A CPU value of 100 % means that one\n" +
 			"processor is fully used.\n\n" +
 			"Without a terminal, or with --once, the command measures one interval and exits. In machine-readable\n" +

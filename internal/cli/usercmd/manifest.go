@@ -24,7 +24,7 @@ func newExport(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print the users, rules, bans, API keys and settings as YAML",
-		Long: "Prints the users, ACL rules, bans, API keys and cluster-wide settings as a YAML file. The commands\n" +
+		Long: "Prints the users, ACL rules, bans, API keys, groups and cluster-wide settings as YAML. The commands\n" +
 			"\"diff\" and \"apply\" read this file format. The file contains the hashes of passwords and API keys, so\n" +
 			"keep it private. The command needs the admin role.\n\n" +
 			"Secret settings, such as database passwords, are printed in clear text, with a warning. With\n" +
@@ -128,7 +128,7 @@ func newApply(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply [-f] FILE",
 		Short: "Make the cluster match a YAML file",
-		Long: "Adds and updates the users, ACL rules, bans, API keys and cluster-wide settings that a file lists.\n" +
+		Long: "Adds and updates the users, ACL rules, bans, API keys, groups and cluster-wide settings in a file.\n" +
 			"The file has the same format as the output of \"export\". The command makes either all of the changes\n" +
 			"or none of them. If the file has an error, the command reports the line number.\n\n" +
 			"With --prune, the command also deletes entries that exist in the cluster but not in the file. If the\n" +

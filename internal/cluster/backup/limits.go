@@ -8,10 +8,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
-// hasAccessLimits reports whether the cluster limits access in a way that nodes below state.LevelSeals would ignore.
+// hasAccessLimits reports whether the cluster has limits on access or declared groups, which nodes below state.LevelSeals would ignore.
 func hasAccessLimits(v *state.View) bool {
 	_, isSet := v.Settings()[config.ReserveSessions]
-	return isSet || v.Accounts().HasDenyRules() || v.Accounts().HasIDPatterns()
+	return isSet || v.Accounts().HasDenyRules() || v.Accounts().HasIDPatterns() || len(v.Declarations()) > 0
 }
 
 // checkAccessLimits refuses a file whose limits a node of the target would ignore.
@@ -20,5 +20,5 @@ func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"the backup has deny rules, client id patterns or reserve_sessions, which a node of this cluster would ignore; upgrade all nodes first")
+		"the backup has declared groups, deny rules, client id patterns or reserve_sessions, which a node of this cluster would ignore; upgrade all nodes first")
 }

@@ -39,9 +39,6 @@ const (
 
 // LevelOf returns the level that a command belongs to.
 func LevelOf(c *metapb.Command) uint32 {
-	if c.GetPutGroup() != nil || hasGroups(c.GetProvision()) {
-		return LevelSeals
-	}
 	switch c.GetOp().(type) {
 	case *metapb.Command_BeginGeneration:
 		return LevelGenerations
@@ -55,6 +52,8 @@ func LevelOf(c *metapb.Command) uint32 {
 		if setsReservations(c.GetChangeSettings()) {
 			return LevelSeals
 		}
+	case *metapb.Command_PutGroup:
+		return LevelSeals
 	case *metapb.Command_PutKey:
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts

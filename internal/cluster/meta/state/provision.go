@@ -24,7 +24,7 @@ func (v *View) Accounts() *account.Table { return v.accounts }
 // and reserve_sessions without applying them.
 func LevelOfProvision(p *metapb.Provision) uint32 {
 	if slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool { return r.GetAccess() == uint32(account.Deny) }) ||
-		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) || setsReservations(p.GetSettings()) {
+		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) || setsReservations(p.GetSettings()) || hasGroups(p) {
 		return LevelSeals
 	}
 	return LevelAccounts

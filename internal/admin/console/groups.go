@@ -1,0 +1,225 @@
+package console
+
+import (
+	"context"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+)
+
+// groupsPage is a page of the list of groups.
+type groupsPage struct {
+	*pb.ShowGroupsResponse
+	Search      string
+	First, Next string
+}
+
+func (s *Console) groups(r *request) error {
+	q := r.URL.Query()
+	resp, err := pb.NewGroupServiceClient(r.conn).ShowGroups(r.Context(), &pb.ShowGroupsRequest{Name: q.Get("q"), Limit: pageRows, PageToken: q.Get("page")})
+	if err != nil {
+		return err
+	}
+	p := groupsPage{ShowGroupsResponse: resp, Search: q.Get("q")}
+	p.First, p.Next = linkPages("groups", q.Get("page"), resp.GetNextPageToken(), "q", p.Search)
+	s.render(r, http.StatusOK, "groups", "Groups", p)
+	return nil
+}
+
+// groupPage describes one group.
+type groupPage struct {
+	*pb.InspectGroupResponse
+	DeadLetters []*pb.GroupJob
+	// First and Next are other pages of the dead letters.
+	First, Next string
+	Done        string
+	// Range, Charts, Start and Step are as in overviewPage.
+	Range       timeRange
+	Charts      []chart
+	Start, Step int64
+}
+
+// Settings lists the settings of a declared group.
+func (p groupPage) Settings() string {
+	return strings.ReplaceAll(groupspec.Format(p.GetGroup().GetSettings()).String(), "_", " ")
+}
+
+// HasGaps reports whether a part of the charts is shaded.
+func (p groupPage) HasGaps() bool { return slices.Contains(p.Charts[0].isShaded, true) }
+
+func listGroupParameters(g groupspec.Named) []string {
+	return []string{"name", g.GetName(), "topic", g.GetTopic(), "mountpoint", g.GetMountpoint()}
+}
+
+func groupURL(g groupspec.Named) string { return pageURL("group", listGroupParameters(g)...) }
+
+func (s *Console) group(r *request) error {
+	q, service := r.URL.Query(), pb.NewGroupServiceClient(r.conn)
+	req := &pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint"), History: true}
+	resp, err := service.InspectGroup(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	p := groupPage{InspectGroupResponse: resp, Done: done[q.Get("done")]}
+	p.drawCharts(time.Now())
+	if resp.GetGroup().GetDeadLetters() > 0 {
+		dead, err := service.ShowDeadLetters(r.Context(), &pb.ShowDeadLettersRequest{
+			Name: req.GetName(), Topic: req.GetTopic(), Mountpoint: req.GetMountpoint(), Limit: pageRows, PageToken: q.Get("page"),
+		})
+		if err != nil {
+			return err
+		}
+		p.DeadLetters = dead.GetDeadLetters()
+		p.First, p.Next = linkPages("group", q.Get("page"), dead.GetNextPageToken(), listGroupParameters(req)...)
+	}
+	s.render(r, http.StatusOK, "group", name(req.GetName()), p)
+	return nil
+}
+
+// drawCharts draws the history, with the present figures as the last point.
+func (p *groupPage) drawCharts(now time.Time) {
+	g := p.GetGroup()
+	nodes := uint32(len(g.GetPartitions()))
+	samples := append([]*pb.GroupSample{{InRate: g.GetInRate(), OutRate: g.GetOutRate(), Waiting: g.GetWaiting(), Nodes: nodes}}, p.GetHistory()...)
+	p.Range = chooseRange("", int(time.Duration(len(samples))*groupstats.HistoryStep/chartStep))
+	p.Start, p.Step = now.Add(-p.Range.Length).UnixMilli(), groupstats.HistoryStep.Milliseconds()
+	points := int(p.Range.Length/groupstats.HistoryStep) + 1
+	samples = samples[:min(len(samples), points)]
+	isShaded := make([]bool, points)
+	for age, s := range samples {
+		isShaded[points-1-age] = s.GetNodes() < nodes
+	}
+	plot := func(label string, value func(*pb.GroupSample) float64) line {
+		l := line{Name: label, Now: value(samples[0]), Values: slices.Repeat([]float64{math.NaN()}, points)}
+		for age, s := range samples {
+			l.Values[points-1-age] = value(s)
+		}
+		return l
+	}
+	in, out := plot("incoming", (*pb.GroupSample).GetInRate), plot("completed", (*pb.GroupSample).GetOutRate)
+	waiting := plot("waiting", func(s *pb.GroupSample) float64 { return float64(s.GetWaiting()) })
+	p.Charts = []chart{
+		{ID: "jobs", Title: "Jobs", Unit: "/s", Lines: []line{in, out}, isShaded: isShaded},
+		{ID: "backlog", Title: "Backlog", Lines: []line{waiting}, isShaded: isShaded},
+	}
+}
+
+// readGroup returns the group that a form acts on.
+func (r *request) readGroup() (name, topic, mountpoint string) {
+	return r.formText("name"), r.formText("topic"), r.formText("mountpoint")
+}
+
+// readLetterID returns nil if a form acts on all dead letters.
+func (r *request) readLetterID() *string {
+	if !r.PostForm.Has("id") {
+		return nil
+	}
+	return new(r.PostForm.Get("id"))
+}
+
+func (s *Console) pauseGroup(r *request) error {
+	isPaused, doneKey := r.PostForm.Has("paused"), "group-resumed"
+	if isPaused {
+		doneKey = "group-paused"
+	}
+	req := &pb.SetGroupRequest{Settings: &pb.GroupSettings{Paused: &isPaused}}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	resp, err := pb.NewGroupServiceClient(r.conn).SetGroup(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	return s.confirm(r, groupURL(req), doneKey, resp.GetEffect().GetWarnings())
+}
+
+func (s *Console) purgeGroup(r *request) error {
+	req := &pb.PurgeGroupRequest{}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	resp, err := pb.NewGroupServiceClient(r.conn).PurgeGroup(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	return s.confirmOnNodes(r, groupURL(req), "group-purged", resp.GetEffect(), resp.GetFailures())
+}
+
+func (s *Console) replayDeadLetters(r *request) error {
+	req := &pb.ReplayDeadLettersRequest{Id: r.readLetterID()}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	resp, err := pb.NewGroupServiceClient(r.conn).ReplayDeadLetters(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	return s.confirmOnNodes(r, groupURL(req), "dead-replayed", resp.GetEffect(), resp.GetFailures())
+}
+
+func (s *Console) deleteDeadLetters(r *request) error {
+	req := &pb.DeleteDeadLettersRequest{Id: r.readLetterID()}
+	req.Name, req.Topic, req.Mountpoint = r.readGroup()
+	resp, err := pb.NewGroupServiceClient(r.conn).DeleteDeadLetters(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	return s.confirmOnNodes(r, groupURL(req), "dead-deleted", resp.GetEffect(), resp.GetFailures())
+}
+
+// confirmOnNodes is confirm for a change that may have failed on some nodes.
+func (s *Console) confirmOnNodes(r *request, backURL, doneKey string, effect *pb.Effect, failures []*pb.NodeFailure) error {
+	var warnings []string
+	for _, f := range failures {
+		warnings = append(warnings, "the change failed on "+f.GetNode()+": "+describeFailure(f))
+	}
+	switch {
+	case warnings != nil:
+		doneKey = "incomplete"
+	case !effect.GetChanged():
+		doneKey = "unchanged"
+	}
+	return s.confirm(r, backURL, doneKey, warnings)
+}
+
+// shownGroups is the number of groups whose problems are listed.
+const shownGroups = 10
+
+// startGroupCheck runs findGroupProblems in the background, so that a silent node delays the caller only once.
+func (r *request) startGroupCheck() <-chan []problem {
+	found := make(chan []problem, 1)
+	go func() { found <- r.findGroupProblems() }()
+	return found
+}
+
+// findGroupProblems returns the problems of the groups that need attention most. It reports no error, because the status
+// of a node that does not answer is a problem of its own.
+func (r *request) findGroupProblems() (problems []problem) {
+	ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
+	defer cancel()
+	resp, _ := pb.NewGroupServiceClient(r.conn).ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: shownGroups})
+	for _, g := range resp.GetGroups() {
+		for _, f := range g.GetVerdict() {
+			if !f.GetIsProblem() {
+				continue
+			}
+			p := problem{
+				severity: upcoming, amount: g.GetWaiting(), Help: f.GetHelp(), Link: groupURL(g), Label: "Show the group",
+				Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
+			}
+			if f.GetKind() == groupstats.KindFull {
+				p.severity = losing
+			}
+			problems = append(problems, p)
+		}
+	}
+	return problems
+}
+
+// classifyGroup returns the CSS class of a group's state.
+func classifyGroup(g *pb.Group) string {
+	if slices.ContainsFunc(g.GetVerdict(), (*pb.GroupFinding).GetIsProblem) || g.GetSettings().GetPaused() {
+		return "warn"
+	}
+	return "ok"
+}

@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// isRisingGauge reports whether a gauge keeps rising while its cause continues.
+func isRisingGauge(name string) bool {
+	return slices.Contains([]string{"cluster_spool_bytes", "group_jobs_waiting", "group_oldest_job_seconds", "group_member_silent_seconds"},
+		strings.TrimPrefix(name, "vernemq_"))
+}
+
+// fillGroup declares a group, and publishes jobs up to its limit.
+func (l *alertLab) fillGroup() {
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
+	d.MaxMessages, d.Window = 3, 1
+	l.check(l.meta.PutGroup(l.t.Context(), nil, &d))
+	publisher := enter(l.t, l.Broker, "publisher", packet.Connect{CleanStart: true})
+	for range d.MaxMessages {
+		publisher.publish("jobs")
+	}
+	await(l.t, "the backlog", func() bool { return metric(l.Broker, "group_jobs_accepted") == d.MaxMessages })
+}
+
+// hangWorker gives a job of a backlog to a worker that does not acknowledge it.
+func (l *alertLab) hangWorker() {
+	enter(l.t, l.Broker, "worker", packet.Connect{CleanStart: true}).subscribe("$share/g/jobs")
+	l.fillGroup()
+	l.awaitMetric("group_member_silent_seconds")
+	l.awaitMetric("group_oldest_job_seconds")
+}

@@ -1,0 +1,161 @@
+package groupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+func toArgKey(field string) string { return strings.ReplaceAll(field, "_", "-") }
+
+func listSettingArgs(text *groupspec.Text) (args []kv.Arg) {
+	for _, field := range text.Fields() {
+		args = append(args, kv.Arg{Key: toArgKey(field.Key), Usage: field.Usage, Value: field.Value, Enum: field.Words})
+	}
+	return args
+}
+
+func parseSettings(text *groupspec.Text) (*pb.GroupSettings, error) {
+	settings, err := text.Parse()
+	if e, ok := errors.AsType[*groupinfo.FieldError](err); ok {
+		return nil, command.Usage("%s %s", toArgKey(e.Field), e.Rule)
+	}
+	return settings, err
+}
+
+func newAdd(f *command.Factory) *cobra.Command {
+	var t target
+	var text groupspec.Text
+	cmd := &cobra.Command{
+		Use:   "add",
+		Short: "Declare a group that keeps its jobs without members",
+		Long: "Declares the group $share/NAME/TOPIC. Workers subscribe as before, and need the same permissions. If\n" +
+			"the group already has members, it keeps them and its jobs.\n\n" +
+			"The limits apply to each node, which stores the jobs that its own clients publish. By default there\n" +
+			"is no limit, overflow is refuse, and delivery-limit is 20. With refuse, a full group slows\n" +
+			"publishers down and then refuses their messages, so it never drops a job that it has acknowledged.",
+		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			settings, err := parseSettings(&text)
+			if err != nil {
+				return err
+			}
+			return command.Do(cmd.Context(), f, "Done", pb.NewGroupServiceClient, pb.GroupServiceClient.AddGroup,
+				&pb.AddGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Settings: settings})
+		},
+	}
+	args := t.listArgs(f, "name")
+	args[1].Usage, args[1].Required = "topic filter, without $share/NAME/", true
+	bindArgs(cmd, append(args, listSettingArgs(&text)...)...)
+	command.MarkChanging(cmd)
+	return cmd
+}
+
+func newSet(f *command.Factory) *cobra.Command {
+	var t target
+	var text groupspec.Text
+	cmd := &cobra.Command{
+		Use:     "set",
+		Short:   "Change the limits of a declared group",
+		Long:    "Changes the given settings on all nodes, and keeps the others. \"group inspect\" shows the present ones.",
+		Example: "  mqadmin group set name=billing max-messages=500000 ack-timeout=2m",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if text == (groupspec.Text{}) {
+				return command.Usage("give at least one setting, such as max-messages=100000")
+			}
+			settings, err := parseSettings(&text)
+			if err != nil {
+				return err
+			}
+			return setGroup(cmd.Context(), f, t, settings)
+		},
+	}
+	bindArgs(cmd, append(t.listArgs(f, "name"), listSettingArgs(&text)...)...)
+	command.MarkChanging(cmd)
+	return cmd
+}
+
+func setGroup(ctx context.Context, f *command.Factory, t target, settings *pb.GroupSettings) error {
+	return command.Do(ctx, f, "Done", pb.NewGroupServiceClient, pb.GroupServiceClient.SetGroup,
+		&pb.SetGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Settings: settings})
+}
+
+func newPause(f *command.Factory) *cobra.Command {
+	return bindPause(f, true, &cobra.Command{
+		Use:   "pause",
+		Short: "Stop sending jobs to the members",
+		Long: "Pauses a declared group, also across restarts. It still accepts jobs up to its limits, and members\n" +
+			"can finish the jobs that they hold.",
+		Example: "  mqadmin group pause name=billing",
+	})
+}
+
+func newResume(f *command.Factory) *cobra.Command {
+	return bindPause(f, false, &cobra.Command{
+		Use:     "resume",
+		Short:   "Send jobs to the members again",
+		Long:    "Ends the pause of a declared group. The members receive the oldest jobs first.",
+		Example: "  mqadmin group resume name=billing",
+	})
+}
+
+func bindPause(f *command.Factory, isPaused bool, cmd *cobra.Command) *cobra.Command {
+	var t target
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return setGroup(cmd.Context(), f, t, &pb.GroupSettings{Paused: &isPaused})
+	}
+	bindArgs(cmd, t.listArgs(f, "name")...)
+	command.MarkChanging(cmd)
+	return cmd
+}
+
+func newPurge(f *command.Factory) *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use:   "purge",
+		Short: "Delete the waiting jobs",
+		Long: "Deletes the jobs that are waiting on all nodes, and counts them as dropped. Dead letters and the\n" +
+			"jobs that members hold are kept. To give up a job that a member holds, use \"queue delete\".",
+		Example: "  mqadmin group purge name=billing",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.Confirm(fmt.Sprintf("The waiting jobs of the group %q will be deleted. Continue?", t.name)); err != nil {
+				return err
+			}
+			return changePartitions(cmd.Context(), f, pb.GroupServiceClient.PurgeGroup,
+				&pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
+		},
+	}
+	bindArgs(cmd, t.listArgs(f, "name")...)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func newDelete(f *command.Factory) *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use:   "delete",
+		Short: "Remove the declaration of a group",
+		Long: "A group without members ends, and its jobs and dead letters are deleted. A group with members\n" +
+			"continues as an undeclared group. The command needs a majority of the nodes.",
+		Example: "  mqadmin group delete name=billing",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := f.Confirm(fmt.Sprintf("Delete the group %q? Unless it has members, its jobs and dead letters will be deleted.", t.name)); err != nil {
+				return err
+			}
+			return command.Do(cmd.Context(), f, "Done", pb.NewGroupServiceClient, pb.GroupServiceClient.DeleteGroup,
+				&pb.DeleteGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
+		},
+	}
+	bindArgs(cmd, t.listArgs(f, "name")...)
+	command.MarkDestructive(cmd)
+	return cmd
+}

@@ -1,0 +1,119 @@
+package groupcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// shownPayload is the number of bytes of a payload in the tables for people.
+const shownPayload = 40
+
+func newInspect(f *command.Factory) *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use:   "inspect",
+		Short: "Explain the state of one group",
+		Long: "Says whether the workers keep up, how many more are needed, and which ones do not acknowledge. It\n" +
+			"then lists the members, the jobs on each node, and the oldest waiting jobs. Of the machine-readable\n" +
+			"formats, only --format api includes these lists.",
+		Example: "  mqadmin group inspect name=billing",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			resp, err := inspectGroup(cmd.Context(), f, t)
+			if err != nil {
+				return err
+			}
+			return cmp.Or(printDetails(f, resp), command.PartialFailures(resp.GetFailures()))
+		},
+	}
+	bindArgs(cmd, t.listArgs(f, "name")...)
+	command.MarkReading(cmd)
+	return cmd
+}
+
+func inspectGroup(ctx context.Context, f *command.Factory, t target) (*pb.InspectGroupResponse, error) {
+	return command.Ask(ctx, f, pb.NewGroupServiceClient, pb.GroupServiceClient.InspectGroup,
+		&pb.InspectGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
+}
+
+func printDetails(f *command.Factory, resp *pb.InspectGroupResponse) error {
+	g := resp.GetGroup()
+	var verdict []string
+	for _, finding := range g.GetVerdict() {
+		verdict = append(verdict, strings.TrimSpace(finding.GetText()+" "+finding.GetHelp()))
+	}
+	if f.OutputFormat() != output.Human {
+		t := f.Table(append(listGroupColumns(), "verdict")...)
+		return cmp.Or(t.Row(append(listGroupCells(g), strings.Join(verdict, " "))...), t.Close())
+	}
+	return f.Lines(func(w io.Writer) {
+		writeFigures(w, g)
+		for _, line := range verdict {
+			fmt.Fprintln(w, output.Escape(line))
+		}
+		fmt.Fprintln(w)
+		output.WriteSections(w, listSections(resp), f.NoHeaders)
+	})
+}
+
+func writeFigures(w io.Writer, g *pb.Group) {
+	settings := "none, because the group is not declared"
+	if g.GetDeclared() {
+		settings = groupspec.Format(g.GetSettings()).String()
+	}
+	fmt.Fprintf(w, "Group     %s\nSettings  %s\n", output.Escape(groupspec.KeyOf(g).String()), settings)
+	fmt.Fprintf(w, "Jobs      %d waiting, %d in flight\n", g.GetWaiting(), g.GetInFlight())
+	fmt.Fprintf(w, "Rates     %.1f/s accepted, %.1f/s completed\n", g.GetInRate(), g.GetOutRate())
+	fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n\n",
+		g.GetAccepted(), g.GetCompleted(), g.GetDead(), g.GetDropped(), g.GetRefused())
+}
+
+func listSections(resp *pb.InspectGroupResponse) []output.Section {
+	members := output.Section{
+		Title: "Members", Columns: []string{"client_id", "node", "is_online", "window", "in_flight", "completed", "out_rate", "oldest_seconds"},
+	}
+	for _, m := range resp.GetMembers() {
+		members.Rows = append(members.Rows, []any{
+			m.GetClientId(), m.GetNode(), m.GetIsOnline(), m.GetWindow(), m.GetInFlight(), m.GetCompleted(), roundRate(m.GetOutRate()), int64(m.GetOldestSeconds()),
+		})
+	}
+	if total := resp.GetGroup().GetMembers(); int64(len(members.Rows)) < total {
+		members.Title += fmt.Sprintf(" (%d of %d)", len(members.Rows), total)
+	}
+	partitions := output.Section{
+		Title: "Partitions", Columns: []string{"node", "waiting", "waiting_bytes", "in_flight", "dead_letters", "max_messages", "max_bytes"},
+	}
+	for _, p := range resp.GetGroup().GetPartitions() {
+		partitions.Rows = append(partitions.Rows, []any{
+			p.GetNode(), p.GetWaiting(), p.GetWaitingBytes(), p.GetInFlight(), p.GetDeadLetters(), formatLimit(p.GetMaxMessages()), formatLimit(p.GetMaxBytes()),
+		})
+	}
+	jobs := output.Section{Title: "Oldest waiting jobs", Columns: []string{"accepted_at", "node", "attempts", "topic", "payload"}}
+	for _, j := range resp.GetOldestJobs() {
+		jobs.Rows = append(jobs.Rows, []any{output.Time(j.GetAcceptedAt()), j.GetNode(), j.GetAttempts(), j.GetTopic(), shortenPayload(j.GetPayload())})
+	}
+	return []output.Section{members, partitions, jobs}
+}
+
+func formatLimit(n int64) any {
+	if n == 0 {
+		return "none"
+	}
+	return n
+}
+
+func shortenPayload(payload []byte) []byte {
+	if len(payload) <= shownPayload {
+		return payload
+	}
+	return fmt.Appendf(nil, "%.*s…", shownPayload, payload)
+}

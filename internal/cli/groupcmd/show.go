@@ -1,0 +1,110 @@
+package groupcmd
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newShow(f *command.Factory) *cobra.Command {
+	var t target
+	var p paging
+	cmd := &cobra.Command{
+		Use:   "show",
+		Short: "List groups with their backlog and rates",
+		Long: "Lists declared and undeclared groups, with figures for the whole cluster. in_rate and out_rate are\n" +
+			"the accepted and completed jobs per second over the last 10 seconds. The column state names the main\n" +
+			"problem, and says when the group will be empty or full at these rates.\n\n" +
+			"--wide adds the counts, which survive restarts:\naccepted = waiting + in_flight + completed + dead + dropped.",
+		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return listing[*pb.ShowGroupsResponse, *pb.Group]{
+				field: "groups", none: "no groups were found", columns: listGroupColumns(), rowsOf: (*pb.ShowGroupsResponse).GetGroups, cellsOf: listGroupCells,
+				fetch: func(limit uint32, token string) (*pb.ShowGroupsResponse, error) {
+					return command.Ask(cmd.Context(), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowGroups,
+						&pb.ShowGroupsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Limit: limit, PageToken: token})
+				},
+			}.printPages(cmd, f, p)
+		},
+	}
+	p.addFlags(cmd)
+	args := t.listArgs(f, "name")
+	args[0].Required = false
+	bindArgs(cmd, args...)
+	command.MarkReading(cmd)
+	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "accepted", "completed", "dropped", "refused", "dead_letters")
+	return cmd
+}
+
+func listGroupColumns() []string {
+	return []string{
+		"name", "topic", "mountpoint", "declared", "members", "online_members", "waiting", "in_flight", "oldest_seconds", "in_rate", "out_rate",
+		"accepted", "completed", "dead", "dropped", "refused", "dead_letters", "state",
+	}
+}
+
+func listGroupCells(g *pb.Group) []any {
+	return []any{
+		g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetDeclared(), g.GetMembers(), g.GetOnlineMembers(), g.GetWaiting(), g.GetInFlight(),
+		int64(g.GetOldestSeconds()), roundRate(g.GetInRate()), roundRate(g.GetOutRate()), g.GetAccepted(), g.GetCompleted(), g.GetDead(),
+		g.GetDropped(), g.GetRefused(), g.GetDeadLetters(), groupstats.Summarize(g),
+	}
+}
+
+func roundRate(v float64) float64 { return math.Round(v*10) / 10 }
+
+func newWait(f *command.Factory) *cobra.Command {
+	var t target
+	var empty bool
+	cmd := &cobra.Command{
+		Use:   "wait",
+		Short: "Wait until all jobs are done",
+		Long: "Waits until all nodes report that no job of the group is waiting or in flight. Dead letters do not\n" +
+			"count. The time limit is one minute, unless you set --timeout. When it is reached, the command\n" +
+			"reports the remaining jobs and exits with code 8.",
+		Example: "  mqadmin group wait name=billing --empty --timeout 10m",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !empty {
+				return command.Usage("the condition is missing; add --empty")
+			}
+			return waitUntilEmpty(cmd.Context(), f, t)
+		},
+	}
+	kv.Bind(cmd, t.listArgs(f, "name")...)
+	cmd.Flags().BoolVar(&empty, "empty", false, "wait until no job is waiting or in flight")
+	command.MarkHTTP(cmd, "name", "topic", "mountpoint", "empty")
+	return cmd
+}
+
+func waitUntilEmpty(ctx context.Context, f *command.Factory, t target) error {
+	ctx, cancel := f.WaitContext(ctx)
+	defer cancel()
+	resp, err := command.Poll(ctx, func(ctx context.Context) (*pb.InspectGroupResponse, error) {
+		return inspectGroup(ctx, f, t)
+	}, func(resp *pb.InspectGroupResponse) bool { return describeRemaining(resp) == "" })
+	if err != nil {
+		return err
+	}
+	if remaining := describeRemaining(resp); remaining != "" {
+		return command.CheckFailed(remaining)
+	}
+	return f.Done("The group is empty")
+}
+
+// describeRemaining returns why a group does not count as empty, or "".
+func describeRemaining(resp *pb.InspectGroupResponse) string {
+	if g := resp.GetGroup(); g.GetWaiting()+g.GetInFlight() > 0 {
+		return fmt.Sprintf("the group is not empty: %d waiting, %d in flight (%s)", g.GetWaiting(), g.GetInFlight(), groupstats.Summarize(g))
+	}
+	if failed := resp.GetFailures(); len(failed) > 0 {
+		return failed[0].GetNode() + " did not answer, and may still have jobs"
+	}
+	return ""
+}
