@@ -54,7 +54,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 		},
 	}
 	args := t.listArgs(f, "name")
-	args[1].Usage, args[1].Required = "topic filter, without $share/NAME/", true
+	args[1].Usage, args[1].Required = "topic filter of the jobs", true
 	bindArgs(cmd, append(args, listSettingArgs(&text)...)...)
 	command.MarkChanging(cmd)
 	return cmd
