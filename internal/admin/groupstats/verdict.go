@@ -179,7 +179,8 @@ func Summarize(g *pb.Group) string {
 	if len(g.GetVerdict()) == 0 {
 		return ""
 	}
-	kind, forecast := strings.ReplaceAll(g.GetVerdict()[0].GetKind(), "_", " "), ""
+	kind := strings.ReplaceAll(g.GetVerdict()[0].GetKind(), "_", " ")
+	var forecast string
 	switch {
 	case g.GetFullInSeconds() > 0:
 		forecast = "full in " + FormatSeconds(g.GetFullInSeconds())

@@ -183,10 +183,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.unsubscribe(c, op.Unsubscribe), nil
 	case *metapb.Command_SetRoute:
 		s.setCleanRoutes(c, op.SetRoute.GetMountpoint(), true, op.SetRoute.GetFilter(), op.SetRoute.GetMore())
-		return Result{}, nil
 	case *metapb.Command_ClearRoute:
 		s.setCleanRoutes(c, op.ClearRoute.GetMountpoint(), false, op.ClearRoute.GetFilter(), op.ClearRoute.GetMore())
-		return Result{}, nil
 	case *metapb.Command_JoinShared:
 		return s.joinShared(c, op.JoinShared), nil
 	case *metapb.Command_LeaveShared:
@@ -207,7 +205,6 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.setRetained(c, op.ImportRetained.GetMessage(), true), nil
 	case *metapb.Command_TrimTombstones:
 		s.trimTombstones(op.TrimTombstones.GetIndex())
-		return Result{}, nil
 	case *metapb.Command_PutKey:
 		return s.putKey(op.PutKey.GetKey()), nil
 	case *metapb.Command_DropKey:
@@ -216,13 +213,10 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.raiseLevel(op.RaiseLevel.GetLevel()), nil
 	case *metapb.Command_BeginGeneration:
 		s.beginGeneration(c, op.BeginGeneration)
-		return Result{}, nil
 	case *metapb.Command_ChangeSettings:
 		s.changeSettings(op.ChangeSettings)
-		return Result{}, nil
 	case *metapb.Command_DropWill:
 		s.dropWill(op.DropWill)
-		return Result{}, nil
 	case *metapb.Command_PutBan:
 		return s.putCurrentBan(c, op.PutBan.GetBan()), nil
 	case *metapb.Command_DropBan:
@@ -239,11 +233,12 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.fenceReplica(op.FenceReplica), nil
 	case *metapb.Command_DropReplica:
 		s.dropReplica(op.DropReplica)
-		return Result{}, nil
 	case *metapb.Command_CopySource:
 		return s.copySource(c, op.CopySource), nil
+	default:
+		return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
 	}
-	return Result{}, fmt.Errorf("applying index %d: %T: %w", s.index, c.GetOp(), ErrUnknownCommand)
+	return Result{}, nil
 }
 
 // ResultInSnapshot returns the result of a command that arrived within a snapshot.
