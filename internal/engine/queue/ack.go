@@ -36,7 +36,7 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 	case outcome != jobOpen:
 		q.inflight.recordProgress(e)
 		q.finishJob(e, outcome)
-		q.completeEntry(e)
+		a.completeEntry(e)
 	default:
 		q.inflight.recordProgress(e)
 		q.recordPubrec(e)
@@ -50,7 +50,8 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 
 // completeEntry removes e, which is completely acknowledged, from the window and the disk.
 // q.mu is held.
-func (q *Queue) completeEntry(e *entry) {
+func (a *Attachment) completeEntry(e *entry) {
+	q := a.q
 	q.inflight.removeEntry(e)
 	if e.owned {
 		e.msg.Release()
@@ -62,20 +63,19 @@ func (q *Queue) completeEntry(e *entry) {
 }
 
 // recordPubrec records the PUBREC of e and queues PUBREL, which waits until that is on disk.
-// q.mu is held.
-func (q *Queue) recordPubrec(e *entry) {
+func (c *contents) recordPubrec(e *entry) {
 	if e.state == entryReceived { // a repeated PUBREC: send PUBREL again
 		if e.sentAt != 0 { // else it is still queued
-			q.inflight.queuePacket(e)
+			c.inflight.queuePacket(e)
 		}
 		return
 	}
 	e.state = entryReceived
-	q.inflight.setOrder(e)
-	q.inflight.queuePacket(e)
+	c.inflight.setOrder(e)
+	c.inflight.queuePacket(e)
 	if e.seq != 0 {
 		e.ready = false
-		q.updateStored(e)
+		c.updateStored(e)
 	}
 }
 

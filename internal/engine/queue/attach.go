@@ -63,7 +63,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 		q.ledger.recordConnection(q.move.stamp)
 	}
 	q.inflight.resendAll()
-	q.unblockMessages()
+	q.backlog.unblockMessages()
 	q.holdDoubtful()
 	q.applyMaxOnline()
 	q.mu.Unlock()
@@ -88,15 +88,6 @@ func (a *Attachment) Trim() {
 	if a.q.att == a {
 		a.q.trim()
 	}
-}
-
-// trim implements Trim. q.mu is held.
-func (q *Queue) trim() {
-	q.backlog.memory.Trim()
-	q.inbound.byID.trim()
-	q.inflight.trim()
-	q.writes.list.Trim()
-	q.spare.release()
 }
 
 // shareOptions returns a pointer to o, the one of the last call if the options are the same: most

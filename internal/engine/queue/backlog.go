@@ -1,6 +1,9 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
+import (
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
 
 // backlog has the messages that wait to be sent. Those that are sent next are in memory. The
 // queue of a durable session has all of them on disk as well, and the rest only there:
@@ -27,7 +30,7 @@ type order interface {
 	// place returns the position of a message among all messages in this order.
 	place(seq uint64) uint64
 	// readPage reads the messages behind a place, in this order.
-	readPage(q *Queue, behind uint64, limit int) ([]Stored, error)
+	readPage(store Store, id message.SessionID, behind uint64, limit int) ([]Stored, error)
 	// next returns the message of a list that is sent next. popNext removes it, popLast the one that is
 	// sent last.
 	next(*entryList) *entry

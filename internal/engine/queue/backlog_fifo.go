@@ -1,13 +1,15 @@
 package queue
 
+import "github.com/mqadmin/mqadmin/internal/mqtt/message"
+
 // oldestFirst is the order of a fifo queue. Its memory has the front of the queue, so a new message is
 // kept there only if none waits on disk. A full queue drops new messages.
 type oldestFirst struct{}
 
 func (oldestFirst) place(seq uint64) uint64 { return seq }
 
-func (oldestFirst) readPage(q *Queue, behind uint64, limit int) ([]Stored, error) {
-	return q.m.cfg.Store.ReadQueue(q.id, behind+1, limit)
+func (oldestFirst) readPage(store Store, id message.SessionID, behind uint64, limit int) ([]Stored, error) {
+	return store.ReadQueue(id, behind+1, limit)
 }
 
 func (oldestFirst) next(m *entryList) *entry    { return m.Front() }

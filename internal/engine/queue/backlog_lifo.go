@@ -1,6 +1,10 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
 
 // newestFirst is the order of a lifo queue. Its memory has the end of the queue, so a new message is
 // always kept there. A full queue drops its oldest message.
@@ -8,8 +12,8 @@ type newestFirst struct{}
 
 func (newestFirst) place(seq uint64) uint64 { return ^seq }
 
-func (newestFirst) readPage(q *Queue, behind uint64, limit int) ([]Stored, error) {
-	page, err := q.m.cfg.Store.ReadQueueBelow(q.id, ^behind, limit)
+func (newestFirst) readPage(store Store, id message.SessionID, behind uint64, limit int) ([]Stored, error) {
+	page, err := store.ReadQueueBelow(id, ^behind, limit)
 	slices.Reverse(page)
 	return page, err
 }
@@ -30,12 +34,12 @@ func (o newestFirst) addNewest(q *Queue, e *entry) {
 	b.memory.Push(e)
 }
 
-func (newestFirst) dropOldest(q *Queue) bool {
+func (o newestFirst) dropOldest(q *Queue) bool {
 	var e *entry
 	b := &q.backlog
 	switch {
 	case b.onDisk > 0:
-		if e = q.findOldest(); e == nil {
+		if e = o.findOldest(q); e == nil {
 			return false
 		}
 		b.onDisk--
@@ -54,12 +58,12 @@ func (newestFirst) dropOldest(q *Queue) bool {
 }
 
 // findOldest returns the oldest waiting message on disk, or nil. q.mu is held.
-func (q *Queue) findOldest() (oldest *entry) {
+func (newestFirst) findOldest(q *Queue) (oldest *entry) {
 	window := q.inflight.entriesBySeq()
 	for _, e := range q.backlog.memory.All() {
 		window[e.seq] = e
 	}
-	q.m.logCommit(q.eachStored(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
+	q.m.logCommit(q.newReader().eachEntry(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
 		if window[s.Seq] == nil {
 			oldest = entryOf(s)
 		}

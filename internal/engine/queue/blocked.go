@@ -3,7 +3,6 @@ package queue
 import (
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -106,7 +105,7 @@ func (a *Attachment) Restrict(p Permissions) {
 	if q.backlog.blocked == nil {
 		q.backlog.blocked = &blocked{}
 	}
-	q.unblockMessages()
+	q.backlog.unblockMessages()
 	q.backlog.blocked.permissions, q.backlog.diskBytes = p, 0
 	q.blockInFlight()
 	q.backlog.memory.Filter(func(e *entry) bool { return !q.blockIfForbidden(e) })
@@ -116,9 +115,9 @@ func (a *Attachment) Restrict(p Permissions) {
 	q.offerJobsBack()
 }
 
-// unblockMessages ends the permissions, and returns the blocked messages to their places in the backlog. q.mu is held.
-func (q *Queue) unblockMessages() {
-	b, h := &q.backlog, q.backlog.blocked
+// unblockMessages ends the permissions, and returns the blocked messages to their places in the backlog.
+func (b *backlog) unblockMessages() {
+	h := b.blocked
 	if h == nil {
 		return
 	}
@@ -196,26 +195,3 @@ func (q *Queue) blockStored(e *entry) bool {
 	}
 	return q.blockIfForbidden(e)
 }
-
-// admitBlocked is admitMessage for a forbidden message. Blocked messages are counted apart from the others, so that they
-// leave room for the topics that the client may read. q.mu is held.
-func (q *Queue) admitBlocked(m *message.Message) bool {
-	h, o := q.backlog.blocked, q.opts
-	if !q.stored {
-		return (o.MaxOnline < 0 || h.len() < o.MaxOnline) && (o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes)
-	}
-	if o.MaxOffline >= 0 && h.len() >= o.MaxOffline {
-		return false
-	}
-	if o.MaxOfflineBytes > 0 {
-		if q.checkDiskLimit() {
-			q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
-			return false
-		}
-		q.backlog.diskBytes += int64(m.Size())
-	}
-	return true
-}
-
-// countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline. q.mu is held.
-func (q *Queue) countUnblocked() int { return q.countWaiting() - q.backlog.blocked.len() }

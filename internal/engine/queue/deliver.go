@@ -2,7 +2,6 @@ package queue
 
 import (
 	"errors"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
@@ -123,8 +122,9 @@ func (q *Queue) recordTicket(tx *txn.Tx, t ticket.Ticket) {
 // deliver puts d into this queue. With a nil tx the message is not stored. It does not keep d.
 func (q *Queue) deliver(tx *txn.Tx, d *Delivery) error {
 	q.lock()
-	e, err := q.receiveMessage(tx, d)
-	a, isAccepted, qos := q.att, e != nil, d.outgoingQoS(q.opts.UpgradeQoS)
+	qos := d.outgoingQoS(q.opts.UpgradeQoS)
+	e, err := (&arrival{q: q, d: *d, qos: qos}).enqueue(tx)
+	a, isAccepted := q.att, e != nil
 	mustWait := isAccepted && !e.ready // the batch will wake the connection
 	if tx != nil {
 		q.save(tx)
@@ -159,95 +159,6 @@ func (q *Queue) checkDelivery(d *Delivery) error {
 		return ErrEarly
 	default:
 		return nil
-	}
-}
-
-// receiveMessage decides about d, and puts the message into the queue. The entry is nil if the queue is done with the message or
-// has refused it. q.mu is held.
-func (q *Queue) receiveMessage(tx *txn.Tx, d *Delivery) (*entry, error) {
-	if err := q.checkDelivery(d); err != nil {
-		return nil, err
-	}
-	qos := d.outgoingQoS(q.opts.UpgradeQoS)
-	isAccepted, err := q.acceptMessage(d, qos)
-	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {
-		q.ledger.add(d.Ticket)
-	}
-	if tx != nil {
-		q.saveDropCount(tx)
-	}
-	if !isAccepted {
-		return nil, err
-	}
-	if q.m.cfg.OnAccepted != nil {
-		q.m.cfg.OnAccepted(q.sessionID(), d.Message)
-	}
-	e := q.newEntry()
-	e.msg, e.size, e.qos, e.retain, e.ready = d.Message, int32(d.Message.Size()), qos, d.Retain, true
-	if tx == nil || !q.stored || qos == 0 {
-		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
-		q.placeEntry(e)
-		return e, nil
-	}
-	ticketed := *d
-	if ticketed.Ticket.IsZero() {
-		tx.Issuer().Observe(q.ledger.seen.Latest())
-		ticketed.Ticket = tx.Issue(q.sessionID())
-	}
-	e.entryOrigin, e.seq = q.originFor(&ticketed), q.ledger.add(ticketed.Ticket)
-	q.placeEntry(e)
-	q.addStored(e)
-	return e, nil
-}
-
-// acceptMessage checks d against the state and the limits of the queue. false without an error means that the message is done
-// with: it has expired, or the client is offline and the message is not kept for it. q.mu is held.
-func (q *Queue) acceptMessage(d *Delivery, qos byte) (bool, error) {
-	switch onlineOnly := q.m.cfg.OnlineOnlyTopic; {
-	case d.isJob():
-		return q.acceptJob(d), nil
-	case d.Group != "" && (!q.isReceiving() || q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter)):
-		return false, ErrNoSession
-	case q.att == nil && (qos == 0 || onlineOnly != nil && onlineOnly(d.Message.Topic)):
-		q.m.unhandled.Inc()
-		q.reportLoss(loss.Offline, d.Message)
-		return false, nil
-	case q.backlog.blocked.isDiscarded(d.Group, d.Message.Topic): // not a loss: the subscription excludes the topic
-		q.m.withheld.Inc()
-		return false, nil
-	case d.Message.Expires != 0 && d.Message.Expired(time.Now().UnixMilli()):
-		q.m.expired.Inc()
-		q.reportDrop(loss.Expired, d.Message)
-		return false, nil
-	}
-	q.m.messagesIn.Inc()
-	switch hasRoom, err := q.admitMessage(d, qos); {
-	case hasRoom || err != nil:
-		return hasRoom, err
-	case q.opts.IsObserver:
-		q.drops.sinceMove.Add(1)
-		return false, nil
-	case d.Group == "": // otherwise another member may accept it
-		q.countDrop()
-		q.reportLoss(loss.QueueFull, d.Message)
-	}
-	return false, ErrFull
-}
-
-// countWaiting returns the number of messages that were not sent. q.mu is held.
-func (q *Queue) countWaiting() int { return q.inflight.preassigned.messages + q.backlog.len() }
-
-// placeEntry puts an accepted entry into the backlog in memory, from which the connection pulls it. A stored message
-// may stay on disk instead, and in a fifo queue it enters the window at once if no message is before it. q.mu is held.
-func (q *Queue) placeEntry(e *entry) {
-	switch {
-	case q.blockIfForbidden(e):
-	case e.seq == 0:
-		q.backlog.memory.Push(e)
-	case q.att == nil:
-		q.backlog.addStored(e.seq)
-	default:
-		q.backlog.order.addNewest(q, e)
 	}
 }
 

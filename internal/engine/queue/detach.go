@@ -49,7 +49,7 @@ func (a *Attachment) Detach(o DetachOptions) bool {
 	case q.att != a:
 		ended := q.closed
 		q.mu.Unlock()
-		q.m.publishLateWill(q, o.Will, ended)
+		q.m.wills.publishLate(q, o.Will, ended)
 		return false
 	case o.Expiry > 0:
 		q.detachConsumer()
@@ -64,7 +64,7 @@ func (a *Attachment) Detach(o DetachOptions) bool {
 func (q *Queue) endConnection(o DetachOptions) {
 	if q.closed {
 		q.mu.Unlock()
-		q.m.publishLateWill(q, o.Will, true)
+		q.m.wills.publishLate(q, o.Will, true)
 		return
 	}
 	if q.expiry = o.Expiry; q.expiry == 0 {
@@ -73,7 +73,7 @@ func (q *Queue) endConnection(o DetachOptions) {
 		if o.IsObserver {
 			cause = endObserved
 		}
-		q.deleteSession(packet.NormalDisconnection, cause)
+		ending{q, packet.NormalDisconnection, cause}.deleteSession()
 		return
 	}
 	q.trim()
@@ -91,9 +91,9 @@ func (q *Queue) endConnection(o DetachOptions) {
 	q.mu.Unlock()
 	switch {
 	case delayed != nil:
-		q.m.storeWill(q.id, o.Will, delayed, q.m.logCommit)
+		q.m.wills.store(q.id, o.Will, delayed, q.m.logCommit)
 	case o.Will != nil:
-		q.m.publishWill(q.id, o.Will)
+		q.m.wills.publish(q.id, o.Will)
 	}
 	q.saveRecord()
 	q.offerJobsBack()
@@ -132,22 +132,13 @@ func (q *Queue) detachConsumer() *Attachment {
 	return a
 }
 
-// revokePreassigned removes the packet identifiers of messages that were never sent: they
-// wait on disk again. q.mu is held.
-func (q *Queue) revokePreassigned() {
-	for _, e := range q.inflight.removePreassigned() {
-		q.backlog.addStored(e.seq)
-		q.updateStored(e)
-	}
-}
-
 // SetWill stores the will, which is published if the connection ends without DISCONNECT.
 // done is called once it is on disk.
-func (a *Attachment) SetWill(w *Will, done func(error)) { a.q.m.storeWill(a.q.id, nil, w, done) }
+func (a *Attachment) SetWill(w *Will, done func(error)) { a.q.m.wills.store(a.q.id, nil, w, done) }
 
 // ClearWill deletes the stored will if it is w, because the client has withdrawn it. With
 // nil it deletes the will of a previous connection.
-func (a *Attachment) ClearWill(w *Will) { a.q.m.deleteWill(a.q.id, w) }
+func (a *Attachment) ClearWill(w *Will) { a.q.m.wills.delete(a.q.id, w) }
 
 // stopTimers stops the timers of expiry, will and retry. q.mu is held.
 func (q *Queue) stopTimers() {

@@ -9,42 +9,52 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Ways in which a session ends on this node.
+// endCause is the way in which a session ends on this node.
+type endCause byte
+
 const (
-	endDeleted  = iota // by its expiry, its client or an administrator
-	endReplaced        // by a clean start
-	endMoved           // its messages are in another queue, here or on another node
-	endObserved        // see DetachOptions.IsObserver
+	endDeleted  endCause = iota // by its expiry, its client or an administrator
+	endReplaced                 // by a clean start
+	endMoved                    // its messages are in another queue, here or on another node
+	endObserved                 // see DetachOptions.IsObserver
 )
 
 // endSession deletes the session on this node. It reports whether there was one.
-func (q *Queue) endSession(reason packet.Reason, cause int) bool {
+func (q *Queue) endSession(reason packet.Reason, cause endCause) bool {
 	return q.endSessionIf(nil, reason, cause)
 }
 
 // endSessionIf is endSession if due, called under q.mu, returns true. As both happen under
 // one lock, no connection can resume the session in between.
-func (q *Queue) endSessionIf(due func() bool, reason packet.Reason, cause int) bool {
+func (q *Queue) endSessionIf(due func() bool, reason packet.Reason, cause endCause) bool {
 	q.lock()
 	if q.closed || due != nil && !due() {
 		q.mu.Unlock()
 		return false
 	}
-	q.deleteSession(reason, cause)
+	ending{q, reason, cause}.deleteSession()
 	return true
 }
 
+// ending deletes a session on this node, and accounts for its messages.
+type ending struct {
+	q      *Queue
+	reason packet.Reason // for its connection
+	cause  endCause
+}
+
 // deleteSession implements endSessionIf. q.mu is held, and released.
-func (q *Queue) deleteSession(reason packet.Reason, cause int) {
+func (end ending) deleteSession() {
+	q, reason, cause := end.q, end.reason, end.cause
 	q.closed = true
 	a, w := q.att, q.absence.will
 	q.att, q.absence.will = nil, nil
 	q.stopTimers()
 	if cause != endMoved {
-		q.endJobs()
+		end.finishJobs()
 	}
 	if cause != endMoved && cause != endObserved {
-		q.endMessages()
+		end.reportLosses()
 	}
 	hasJobs := len(q.jobs.finished) > 0
 	q.backlog.memory.Clear()
@@ -52,7 +62,11 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	q.inflight.leavePool()
 	q.mu.Unlock()
 	if q.stored || hasJobs { // before a new session with this id can write
-		q.commit(q.deleteRecord)
+		q.commit(func(tx *txn.Tx) {
+			if q.stored {
+				tx.Batch().DeleteSession(q.id)
+			}
+		})
 	}
 	q.shared.Load().endConnQueues(q, reason, cause)
 	q.m.removeQueue(q)
@@ -60,19 +74,13 @@ func (q *Queue) deleteSession(reason packet.Reason, cause int) {
 	q.m.teardown.Inc()
 	a.close(reason)
 	if w != nil { // the end of the session cuts the delay short
-		q.m.publishWill(q.id, w)
+		q.m.wills.publish(q.id, w)
 	}
 }
 
-// deleteRecord deletes an ended session from the disk.
-func (q *Queue) deleteRecord(tx *txn.Tx) {
-	if q.stored {
-		tx.Batch().DeleteSession(q.id)
-	}
-}
-
-// endMessages counts and reports the messages that are lost with the session. q.mu is held.
-func (q *Queue) endMessages() {
+// reportLosses counts and reports the messages that are lost with the session. q.mu is held.
+func (end ending) reportLosses() {
+	q := end.q
 	for _, e := range slices.Concat(q.inflight.entries(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
 		if e.state != entryReceived {
 			q.m.unhandled.Inc()
@@ -80,19 +88,20 @@ func (q *Queue) endMessages() {
 		}
 	}
 	if q.stored {
-		q.reportStoredLosses()
+		end.reportStoredLosses()
 	}
 }
 
 // reportStoredLosses counts and reports the messages that are only on disk. It reads the topics of one
 // page and counts the rest, so that a queue of any length is deleted at once. q.mu is held.
-func (q *Queue) reportStoredLosses() {
+func (end ending) reportStoredLosses() {
+	q := end.q
 	remaining := q.backlog.onDisk
 	q.m.unhandled.Add(remaining)
 	var page []Stored
 	if remaining > 0 {
 		var err error
-		if page, err = q.readStored(q.backlog.order, q.backlog.position, q.m.pageSize); err != nil {
+		if page, err = q.newReader().readPage(q.backlog.order, q.backlog.position, q.m.pageSize); err != nil {
 			q.m.logCommit(err)
 		}
 	}

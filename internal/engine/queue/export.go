@@ -47,10 +47,11 @@ func (m *Manager) Export(ctx context.Context, id message.SessionID, after ticket
 		}
 		return Page{Span: ticket.Span{After: after, Until: after}, IsLast: true}, nil
 	}
-	if err := q.beginDrain(isTheirs); err != nil {
+	x := export{q, isTheirs}
+	if err := x.freezeQueue(); err != nil {
 		return Page{}, err
 	}
-	p, err := q.exportPage(after, limit)
+	p, err := x.readPage(after, limit)
 	if err == nil && after == 0 { // an inbound record must not outlive the entries of its batch
 		err = q.flush(ctx)
 	}
@@ -60,14 +61,21 @@ func (m *Manager) Export(ctx context.Context, id message.SessionID, after ticket
 // isBeingDrained reports whether the messages are moving to another node. q.mu is held.
 func (q *Queue) isBeingDrained() bool { return q.move.token != 0 }
 
-func (q *Queue) beginDrain(isTheirs func() bool) error {
-	if q.shared.Load() != nil && isTheirs() {
+// export is one request of a session's new owner.
+type export struct {
+	q        *Queue
+	isTheirs func() bool
+}
+
+func (x export) freezeQueue() error {
+	q := x.q
+	if q.shared.Load() != nil && x.isTheirs() {
 		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
 			return err
 		}
 	}
 	q.lock()
-	if q.closed || !isTheirs() {
+	if q.closed || !x.isTheirs() {
 		q.mu.Unlock()
 		return ErrNotOwner
 	}
@@ -79,7 +87,8 @@ func (q *Queue) beginDrain(isTheirs func() bool) error {
 	return nil
 }
 
-func (q *Queue) exportPage(after ticket.Time, limit int) (p Page, err error) {
+func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
+	q := x.q
 	q.lock()
 	defer q.mu.Unlock()
 	if q.closed || !q.isBeingDrained() {
@@ -89,7 +98,7 @@ func (q *Queue) exportPage(after ticket.Time, limit int) (p Page, err error) {
 		return p, err
 	}
 	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
-	p.Entries, p.Span, err = q.readSpan(rest, limit)
+	p.Entries, p.Span, err = q.newReader().readSpan(rest, limit)
 	p.Seen, p.IsLast, p.Token, p.IsForked, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hasForked(), q.history()
 	if after == 0 {
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
@@ -103,24 +112,6 @@ func (q *Queue) exportPage(after ticket.Time, limit int) (p Page, err error) {
 }
 
 func (q *Queue) hasForked() bool { return q.m.cfg.HasForked != nil && q.m.cfg.HasForked(q.id) }
-
-// readSpan returns about limit entries from the beginning of a span, and the part of the span that has no others. q.mu is held.
-func (q *Queue) readSpan(span ticket.Span, limit int) (list []Stored, read ticket.Span, err error) {
-	read, size, last := span, 0, span.After
-	err = q.eachStored(firstSeqAfter(span.After), q.m.pageSize, func(s Stored) bool {
-		at := s.Entry.Ticket.Time
-		if at > span.Until {
-			return false
-		}
-		if size += s.Message.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
-			read.Until = last
-			return false
-		}
-		list, last = append(list, s), at
-		return true
-	})
-	return list, read, err
-}
 
 // DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
 func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {

@@ -68,19 +68,6 @@ func (q *Queue) SetUpperHalf(upper bool) {
 	q.saveRecord()
 }
 
-// unloadWindow removes the messages in flight from memory, as the session may have had an
-// earlier connection on this node. They stay on disk. q.mu is held.
-func (q *Queue) unloadWindow() {
-	if q.inflight.len() == 0 {
-		return
-	}
-	for _, e := range q.inflight.byID.all() {
-		q.inflight.removeEntry(e)
-		q.backlog.addStored(e.seq)
-	}
-	q.backlog.rewind()
-}
-
 // ResetDelivery returns e as if its message had never been sent to the client.
 func ResetDelivery(e msgstore.Entry) msgstore.Entry {
 	e.PacketID, e.State, e.Order = 0, msgstore.Queued, 0

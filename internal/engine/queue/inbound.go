@@ -3,6 +3,7 @@ package queue
 import (
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -127,4 +128,12 @@ func (in *inbound) removeID(pid uint16) (id message.ID, found bool) {
 	id, *m = m.id, inboundMessage{}
 	inboundPool.Put(m)
 	return id, true
+}
+
+// deleteAll deletes all packet identifiers of a session.
+func (in *inbound) deleteAll(tx *txn.Tx, id message.SessionID) {
+	for _, m := range in.byID.all() {
+		tx.Batch().DeleteInbound(id, m.pid)
+	}
+	*in = inbound{}
 }

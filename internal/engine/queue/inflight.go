@@ -263,7 +263,7 @@ func (w *inflight) removePreassigned() (early []*entry) {
 	return early
 }
 
-// trim implements Queue.trim.
+// trim implements Attachment.Trim.
 func (w *inflight) trim() {
 	w.byID.trim()
 	w.toSend.Trim()

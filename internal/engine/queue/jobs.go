@@ -79,15 +79,15 @@ type Capacity struct {
 // Capacity describes a member of a group.
 func (m *Manager) Capacity(id message.SessionID, group, filter string) (c Capacity) {
 	if own := m.Get(id); own != nil {
-		own.addCapacity(&c, group, filter)
+		c.addQueue(own, group, filter)
 		for _, q := range own.shared.Load().connQueues() {
-			q.addCapacity(&c, group, filter)
+			c.addQueue(q, group, filter)
 		}
 	}
 	return c
 }
 
-func (q *Queue) addCapacity(c *Capacity, group, filter string) {
+func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := q.readLengths()
@@ -106,9 +106,10 @@ func (q *Queue) reportCapacity() {
 	}
 }
 
-// acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once. q.mu is held.
-func (q *Queue) acceptJob(d *Delivery) bool {
-	e := &entry{msg: d.Message, qos: d.outgoingQoS(q.opts.UpgradeQoS), retain: d.Retain}
+// acceptJob reports whether the queue keeps a job. Otherwise the job returns to its group at once.
+func (in *arrival) acceptJob() bool {
+	q, d := in.q, &in.d
+	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
 	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.InDoubt && q.move.isIncomplete && e.qos == 2 {
 		if q.m.messagesIn.Inc(); outcome != jobOpen {
@@ -132,21 +133,21 @@ func (q *Queue) findObstacle(m *message.Message, group, filter string) Outcome {
 	return jobOpen
 }
 
-// finishJob reports the end of e with the next transaction, if e is a job. q.mu is held.
-func (q *Queue) finishJob(e *entry, o Outcome) {
-	if e.isJob() && q.m.cfg.Groups != nil {
-		q.jobs.finished = append(q.jobs.finished, finishedJob{e.asStored(), o})
+// finishJob reports the end of e with the next transaction, if e is a job.
+func (c *contents) finishJob(e *entry, o Outcome) {
+	if e.isJob() {
+		c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), o})
 	}
 }
 
-// reportFinishedJobs passes the finished jobs to their groups. q.mu is held.
-func (q *Queue) reportFinishedJobs(tx *txn.Tx) {
-	for i := range q.jobs.finished {
-		f := &q.jobs.finished[i]
-		q.m.cfg.Groups.FinishJob(tx, q.sessionID(), &f.Stored, f.outcome)
+// reportFinished passes the finished jobs to their groups.
+func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionID) {
+	for i := 0; groups != nil && i < len(j.finished); i++ {
+		f := &j.finished[i]
+		groups.FinishJob(tx, member, &f.Stored, f.outcome)
 	}
-	clear(q.jobs.finished)
-	q.jobs.finished = q.jobs.finished[:0]
+	clear(j.finished)
+	j.finished = j.finished[:0]
 }
 
 // takeJobs removes the jobs of the wanted groups for which decide returns an outcome. q.mu is held.
@@ -166,7 +167,7 @@ func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) Outco
 		return err
 	}
 	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq]) })
-	list, err := q.readMessages(seqs)
+	list, err := q.newReader().readMessages(seqs)
 	q.takeStored(list, take)
 	return err
 }
@@ -176,7 +177,7 @@ func (q *Queue) indexJobs() error {
 	if !q.jobs.isUnread {
 		return nil
 	}
-	err := errors.Join(q.loadExtent(), q.eachStored(0, q.m.pageSize, func(s Stored) bool {
+	err := errors.Join(q.loadExtent(), q.newReader().eachEntry(0, q.m.pageSize, func(s Stored) bool {
 		q.jobs.addStored(entryOf(s))
 		return true
 	}))
@@ -184,8 +185,9 @@ func (q *Queue) indexJobs() error {
 	return err
 }
 
-// endJobs finishes all jobs of a session that has ended. q.mu is held.
-func (q *Queue) endJobs() {
+// finishJobs finishes all jobs of a session that has ended. q.mu is held.
+func (end ending) finishJobs() {
+	q := end.q
 	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
 		switch {
 		case e.state == entryReceived:

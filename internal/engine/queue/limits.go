@@ -8,85 +8,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// admitMessage reports whether the limits of the queue admit d. A full lifo queue drops its oldest
-// messages for it. q.mu is held.
-func (q *Queue) admitMessage(d *Delivery, qos byte) (bool, error) {
-	m := d.Message
-	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
-		return qos == 0 || q.admitBlocked(m), nil
-	}
-	if (!q.stored || qos == 0) && q.isTooLarge(m.Size()) {
-		q.m.droppedMemory.Inc()
-		return false, nil
-	}
-	limit := q.opts.MaxOffline
-	if q.att != nil {
-		limit = q.opts.MaxOnline
-	}
-	full := limit >= 0 && q.countUnblocked() >= limit
-	if full && !q.windowLoaded && q.backlog.onDisk > 0 { // messages in flight before a restart do not count, so load them
-		if err := q.loadHead(); err != nil {
-			return false, err
-		}
-		full = q.countUnblocked() >= limit
-	}
-	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
-		return false, nil
-	}
-	return q.admitBytes(m, qos), nil
-}
-
-// admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit m, and
-// reports whether they do. q.mu is held.
-func (q *Queue) admitBytes(m *message.Message, qos byte) bool {
-	switch {
-	case q.att != nil:
-		return q.stored && qos > 0 || !q.isMemoryFull() || q.freeMemory()
-	case !q.stored || q.opts.MaxOfflineBytes <= 0:
-		return true
-	}
-	for q.checkDiskLimit() {
-		q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
-		if !q.backlog.order.dropOldest(q) {
-			return false
-		}
-	}
-	q.backlog.diskBytes += int64(m.Size())
-	return true
-}
-
-// freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether
-// it is. q.mu is held.
-func (q *Queue) freeMemory() bool {
-	for q.isMemoryFull() {
-		if q.isOverBudget() {
-			q.m.droppedMemory.Inc()
-		} else {
-			q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
-		}
-		if q.stored || !q.backlog.order.dropOldest(q) {
-			return false
-		}
-	}
-	return true
-}
-
 // isMemoryFull reports whether the messages in memory have reached MaxOnlineBytes or the memory budget. q.mu is held.
 func (q *Queue) isMemoryFull() bool {
 	return q.opts.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes+q.inflight.bytes) >= q.opts.MaxOnlineBytes || q.isOverBudget()
-}
-
-// checkDiskLimit reports whether the messages on disk have reached MaxOfflineBytes. It reads their
-// size from the store if that is not known. q.mu is held.
-func (q *Queue) checkDiskLimit() bool {
-	if q.backlog.diskBytes == 0 {
-		on, err := q.m.cfg.Store.Queue(q.id)
-		if err != nil {
-			q.m.logCommit(err)
-		}
-		q.backlog.diskBytes = on.Bytes
-	}
-	return q.backlog.diskBytes >= q.opts.MaxOfflineBytes
 }
 
 // reportByteLimit counts a message that is dropped for a limit in bytes, and logs one such

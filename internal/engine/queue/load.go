@@ -1,11 +1,8 @@
 package queue
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 )
 
 // loadExtent reads once how many messages the queue has on disk, and which tickets it has seen. q.mu is held.
@@ -79,7 +76,7 @@ func (q *Queue) loadInFlight() error {
 	if err != nil {
 		return fmt.Errorf("could not read the messages in flight: %w", err)
 	}
-	list, err := q.readMessages(seqs)
+	list, err := q.newReader().readMessages(seqs)
 	for _, s := range list {
 		if isRelease(s.Message) && uses[s.Entry.PacketID] > 1 {
 			uses[s.Entry.PacketID]--
@@ -92,90 +89,4 @@ func (q *Queue) loadInFlight() error {
 		}
 	}
 	return err
-}
-
-// readPage reads the next messages from disk for a, and reports whether there were any. Only
-// the goroutine that calls Pull may call it.
-func (q *Queue) readPage(a *Attachment) bool {
-	q.lock()
-	defer q.mu.Unlock()
-	b := &q.backlog
-	if q.att != a || b.memory.Len() > 0 {
-		return false
-	}
-	page, err := q.readStored(b.order, b.position, q.m.pageSize)
-	if err != nil {
-		q.m.logCommit(err)
-		time.AfterFunc(readRetryPause, a.wake) // nothing else may wake the connection
-		return false
-	}
-	if len(page) == 0 { // a merge may have deleted surplus messages
-		b.onDisk, b.surplus = b.blocked.countSkipped(), surplus{}
-	}
-	q.placePage(page, q.inflight.entriesBySeq())
-	return len(page) > 0
-}
-
-// readRetryPause is the pause after which a failed read is repeated.
-const readRetryPause = time.Second
-
-// placePage moves messages that were read from disk into memory, except for those in skip. q.mu is held.
-func (q *Queue) placePage(page []Stored, skip map[uint64]*entry) {
-	b := &q.backlog
-	for _, s := range page {
-		b.position = b.order.place(s.Seq)
-		switch {
-		case skip[s.Seq] != nil || b.blocked.isSkipped(s.Seq):
-		case isRelease(s.Message) && (s.Entry.PacketID == 0 || q.inflight.byID.find(s.Entry.PacketID) != nil):
-			q.dropRelease(s)
-		case b.blocked.remove(s.Seq): // the surplus does not include it
-			q.placeStored(s)
-		case s.Entry.PacketID == 0 && b.surplus.excludeNext(s.Seq):
-			q.dropEntry(entryOf(s))
-		default:
-			q.placeStored(s)
-		}
-	}
-	slices.SortFunc(b.memory.All(), func(x, y *entry) int { return cmp.Compare(x.seq, y.seq) })
-}
-
-// placeStored puts a message that was read from disk into the window or the backlog in memory.
-// q.mu is held.
-func (q *Queue) placeStored(s Stored) {
-	e := entryOf(s)
-	q.backlog.uncountStored()
-	if q.blockStored(e) {
-		return
-	}
-	if q.inflight.byID.find(e.pid) != nil { // a late import whose identifier is in use: both halves are
-		e.pid, e.state = 0, entryUnsent
-	}
-	if e.pid == 0 {
-		q.backlog.memory.Push(e)
-		return
-	}
-	q.inflight.addEntry(e)
-	q.inflight.queuePacket(e)
-}
-
-// readMessages reads the messages at some places, which are in ascending order. Messages that are
-// gone are missing from the result.
-func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
-	for len(seqs) > 0 {
-		page, err := q.readStored(oldestFirst{}, seqs[0]-1, min(len(seqs), q.m.pageSize))
-		if err != nil {
-			return nil, err
-		}
-		if len(page) == 0 {
-			break
-		}
-		for _, s := range page {
-			if _, wanted := slices.BinarySearch(seqs, s.Seq); wanted {
-				list = append(list, s)
-			}
-		}
-		read, _ := slices.BinarySearch(seqs, page[len(page)-1].Seq+1)
-		seqs = seqs[read:]
-	}
-	return list, nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"log/slog"
-	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -79,10 +78,9 @@ type Manager struct {
 	shard    [shards]shard
 	removals atomic.Uint64 // queues that were removed from shard
 
-	mu       sync.Mutex // orders closed, and the goroutines that wg counts
-	closed   atomic.Bool
-	wg       sync.WaitGroup
-	dueWills atomic.Int32 // number of wills that are being published and deleted
+	mu     sync.Mutex // orders closed, and the goroutines that wg counts
+	closed atomic.Bool
+	wg     sync.WaitGroup
 
 	waitingCache waitingCache
 
@@ -91,8 +89,7 @@ type Manager struct {
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
 	lastOptions          atomic.Pointer[Options] // see shareOptions
 
-	willMu sync.Mutex                  // guards wills, and keeps their batches in order
-	wills  map[message.SessionID]*Will // the stored wills; a connection deletes only its own
+	wills willKeeper
 
 	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
 
@@ -106,7 +103,8 @@ type Manager struct {
 // New returns a Manager with the durable sessions of the store. Their queues are read when
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed(), wills: map[message.SessionID]*Will{}}
+	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
+	m.wills = willKeeper{m: m, stored: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Txns == nil {
 		m.cfg.Txns = txn.New(cfg.Store)
@@ -162,19 +160,7 @@ func (m *Manager) restore() error {
 	if err := m.mergeConnQueues(branches); err != nil {
 		return err
 	}
-	err = m.cfg.Store.Wills(func(id message.SessionID, b []byte) bool {
-		w, err := DecodeWill(b)
-		if err != nil {
-			m.log.Error("a stored will message cannot be decoded and is discarded", "client", id, "error", err)
-			return true
-		}
-		m.wills[id] = &w
-		return true
-	})
-	if err != nil {
-		return fmt.Errorf("could not read the will messages stored on this node: %w", err)
-	}
-	return nil
+	return m.wills.restore()
 }
 
 // SetGroups sets Config.Groups, which needs the Manager itself. It has to precede Start.
@@ -182,12 +168,7 @@ func (m *Manager) SetGroups(g Groups) { m.cfg.Groups = g }
 
 // Start begins the timers of the restored sessions and wills. Call it once the functions in Config are ready.
 func (m *Manager) Start() {
-	m.willMu.Lock()
-	wills := maps.Clone(m.wills)
-	m.willMu.Unlock()
-	for id, w := range wills {
-		m.resumeWill(id, w)
-	}
+	m.wills.resumeAll()
 	for _, q := range m.allQueues() {
 		q.mu.Lock()
 		if q.att == nil {
@@ -214,7 +195,7 @@ func (m *Manager) Close() {
 			a.close(packet.ServerShuttingDown)
 		}
 	}
-	m.awaitWills()
+	m.wills.awaitPublished()
 	m.wg.Wait()
 }
 

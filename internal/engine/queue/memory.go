@@ -107,7 +107,7 @@ func (m *Manager) ShedMemory(keep func(total int64) int64) (hasFreed bool) {
 	limit := findCommonLimit(list, allowed)
 	m.maxBacklogBytes.Store(limit)
 	for _, b := range list {
-		if b.bytes > limit && b.q.cutBacklog(limit) {
+		if b.bytes > limit && (shedding{b.q, limit}).cutBacklog() {
 			hasFreed = true
 		}
 	}
@@ -138,31 +138,38 @@ func (q *Queue) unloadPage() int64 {
 	return int64(freed)
 }
 
+// shedding cuts the waiting messages in the memory of one queue down to a size.
+type shedding struct {
+	q     *Queue
+	limit int64
+}
+
 // cutBacklog drops the messages that the queue would not have kept under the limit, and reports whether there were any.
 // Messages that are on disk are never dropped.
-func (q *Queue) cutBacklog(limit int64) bool {
+func (s shedding) cutBacklog() bool {
+	q := s.q
 	q.lock()
 	defer q.mu.Unlock()
-	hasDropped := q.cutList(&q.backlog.memory, limit)
-	if h := q.backlog.blocked; h != nil && q.cutList(&h.memory, limit-int64(q.backlog.memory.bytes)) {
+	hasDropped := s.cutList(&q.backlog.memory, s.limit)
+	if h := q.backlog.blocked; h != nil && s.cutList(&h.memory, s.limit-int64(q.backlog.memory.bytes)) {
 		return true
 	}
 	return hasDropped
 }
 
 // cutList is cutBacklog for one list. q.mu is held.
-func (q *Queue) cutList(memory *entryList, limit int64) bool {
+func (s shedding) cutList(memory *entryList, limit int64) bool {
 	count, total, older := memory.Len(), int64(memory.bytes), int64(0)
 	memory.Filter(func(e *entry) bool {
 		ahead := older // the size of the messages that are sent before e
-		if older += int64(e.size); q.opts.LIFO {
+		if older += int64(e.size); s.q.opts.LIFO {
 			ahead = total - older
 		}
-		if ahead < limit && !q.isTooLarge(int(e.size)) || e.seq != 0 {
+		if ahead < limit && !s.q.isTooLarge(int(e.size)) || e.seq != 0 {
 			return true
 		}
-		q.m.droppedMemory.Inc()
-		q.dropEntry(e)
+		s.q.m.droppedMemory.Inc()
+		s.q.dropEntry(e)
 		return false
 	})
 	return memory.Len() < count

@@ -62,7 +62,7 @@ func (m *Manager) SetComplete(id message.SessionID, isComplete func() bool) {
 		q.move.isIncomplete, q.move.formerEnd = false, 0
 		if h := q.backlog.blocked; h != nil {
 			permissions := h.permissions
-			q.unblockMessages()
+			q.backlog.unblockMessages()
 			h.permissions, h.move = permissions, q.move
 		}
 	}
@@ -112,7 +112,7 @@ type merger struct {
 // than the page has.
 func (g *merger) mergeFront() error {
 	q, p := g.q, g.page
-	ours, span, err := q.readSpan(p.Span, PageEntries)
+	ours, span, err := q.newReader().readSpan(p.Span, PageEntries)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (g *merger) mergeFront() error {
 	q.ledger.addAll(seen)
 	if p.IsForked || q.hasForked() {
 		for _, s := range g.losers {
-			q.addRelease(g.tx, s)
+			g.addRelease(s)
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (g *merger) mergeInbound() {
 	case q.att != nil || p.ConnectedAt < q.ledger.connectedAt:
 		return
 	case isLater:
-		q.clearInbound(g.tx)
+		q.inbound.deleteAll(g.tx, q.id)
 		q.ledger.recordConnection(p.ConnectedAt)
 	}
 	if q.opts.Mode != Exclusive {

@@ -111,7 +111,7 @@ func (q *Queue) reopen(r OpenRequest) error {
 	q.mu.Unlock()
 	old.close(packet.SessionTakenOver)
 	if w != nil {
-		q.m.deleteWill(q.id, w)
+		q.m.wills.delete(q.id, w)
 	}
 	q.saveRecord()
 	return nil

@@ -1,25 +1,5 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/mqtt/message"
-
-// contents are the parts of a Queue that deal with messages. They take two thirds of its memory, and are nearly empty
-// while the session is offline. The queue then keeps only their packed form. Guarded by Queue.mu.
-type contents struct {
-	backlog  backlog
-	inflight inflight
-	inbound  inbound
-	writes   writeLog
-	jobs     jobs
-
-	// oldSubscriptions are those of a session record that an older version has written. The next
-	// record is without them, so they are stored one by one with it.
-	oldSubscriptions []message.Subscription
-
-	// Memory that is used again.
-	spare       spareEntries
-	groupOrigin *entryOrigin // see originFor
-}
-
 // packedContents have all that is needed to restore contents whose messages are on disk only.
 type packedContents struct {
 	onDisk           int

@@ -125,19 +125,11 @@ func (q *Queue) deleteInbound() (n int, err error) {
 	q.commit(func(tx *txn.Tx) {
 		if err = q.loadInbound(); err == nil && !q.closed {
 			n = q.inbound.len()
-			q.clearInbound(tx)
+			q.inbound.deleteAll(tx, q.id)
 		}
 	})
 	if n == 0 {
 		return 0, err
 	}
 	return n, q.flush(context.Background())
-}
-
-// clearInbound implements deleteInbound. q.mu is held.
-func (q *Queue) clearInbound(tx *txn.Tx) {
-	for _, m := range q.inbound.byID.all() {
-		tx.Batch().DeleteInbound(q.id, m.pid)
-	}
-	q.inbound = inbound{}
 }

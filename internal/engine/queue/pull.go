@@ -1,9 +1,12 @@
 package queue
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -36,7 +39,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.inflight.sendPubrels(&p)
 		} else {
 			q.inflight.sendQueued(&p)
-			q.sendWaiting(&p)
+			a.sendWaiting(&p)
 		}
 		if p.publishes > 0 {
 			q.m.messagesOut.Add(p.publishes)
@@ -46,18 +49,18 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.m.heavyWindows.Add(int(q.inflight.timesHeavy))
 			q.inflight.timesHeavy = 0
 		}
-		q.startRetryTimer()
+		a.startRetryTimer()
 		q.spare.release()
 		read := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
 		hasPending := q.hasPendingChanges()
 		q.mu.Unlock()
 		if hasPending {
-			q.commitPending()
+			q.commit(func(*txn.Tx) {})
 		}
 		if p.bytes >= pullBytes {
 			a.consumer.Wake()
 		}
-		if !read || !mayRead || !q.readPage(a) {
+		if !read || !mayRead || !a.readPage() {
 			return p.packets, !read || mayRead
 		}
 	}
@@ -66,7 +69,8 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 // sendWaiting moves waiting messages into the window while there is room, and adds their packets to p. A PUBLISH of QoS 2
 // waits until its packet identifier is stored, because the client must never see the message under two identifiers.
 // q.mu is held.
-func (q *Queue) sendWaiting(p *pull) {
+func (a *Attachment) sendWaiting(p *pull) {
+	q := a.q
 	for !p.isFull() {
 		b := &q.backlog
 		if b.memory.Len() == 0 {
@@ -99,16 +103,17 @@ func (q *Queue) sendWaiting(p *pull) {
 
 // startRetryTimer starts the timer for packets that are not acknowledged on the open
 // connection. q.mu is held.
-func (q *Queue) startRetryTimer() {
+func (a *Attachment) startRetryTimer() {
+	q := a.q
 	if q.opts.RetryInterval <= 0 || q.inflight.len() == 0 || q.retryTimer != nil {
 		return
 	}
-	a := q.att
-	q.retryTimer = time.AfterFunc(q.opts.RetryInterval, func() { q.resendUnacknowledged(a) })
+	q.retryTimer = time.AfterFunc(q.opts.RetryInterval, a.resendUnacknowledged)
 }
 
 // resendUnacknowledged sends packets again that were not acknowledged within RetryInterval.
-func (q *Queue) resendUnacknowledged(a *Attachment) {
+func (a *Attachment) resendUnacknowledged() {
+	q := a.q
 	q.lock()
 	q.retryTimer = nil
 	if q.att != a || q.closed {
@@ -116,7 +121,72 @@ func (q *Queue) resendUnacknowledged(a *Attachment) {
 		return
 	}
 	q.inflight.resendOlder(monotonic.Of(time.Now().Add(-q.opts.RetryInterval)))
-	q.startRetryTimer()
+	a.startRetryTimer()
 	q.mu.Unlock()
 	a.consumer.Wake()
+}
+
+// readPage reads the next messages from disk, and reports whether there were any. Only
+// the goroutine that calls Pull may call it.
+func (a *Attachment) readPage() bool {
+	q := a.q
+	q.lock()
+	defer q.mu.Unlock()
+	b := &q.backlog
+	if q.att != a || b.memory.Len() > 0 {
+		return false
+	}
+	page, err := q.newReader().readPage(b.order, b.position, q.m.pageSize)
+	if err != nil {
+		q.m.logCommit(err)
+		time.AfterFunc(readRetryPause, a.wake) // nothing else may wake the connection
+		return false
+	}
+	if len(page) == 0 { // a merge may have deleted surplus messages
+		b.onDisk, b.surplus = b.blocked.countSkipped(), surplus{}
+	}
+	a.placePage(page, q.inflight.entriesBySeq())
+	return len(page) > 0
+}
+
+// readRetryPause is the pause after which a failed read is repeated.
+const readRetryPause = time.Second
+
+// placePage moves messages that were read from disk into memory, except for those in skip. q.mu is held.
+func (a *Attachment) placePage(page []Stored, skip map[uint64]*entry) {
+	q, b := a.q, &a.q.backlog
+	for _, s := range page {
+		b.position = b.order.place(s.Seq)
+		switch {
+		case skip[s.Seq] != nil || b.blocked.isSkipped(s.Seq):
+		case isRelease(s.Message) && (s.Entry.PacketID == 0 || q.inflight.byID.find(s.Entry.PacketID) != nil):
+			q.dropRelease(s)
+		case b.blocked.remove(s.Seq): // the surplus does not include it
+			a.placeStored(s)
+		case s.Entry.PacketID == 0 && b.surplus.excludeNext(s.Seq):
+			q.dropEntry(entryOf(s))
+		default:
+			a.placeStored(s)
+		}
+	}
+	slices.SortFunc(b.memory.All(), func(x, y *entry) int { return cmp.Compare(x.seq, y.seq) })
+}
+
+// placeStored puts a message that was read from disk into the window or the backlog in memory.
+// q.mu is held.
+func (a *Attachment) placeStored(s Stored) {
+	q, e := a.q, entryOf(s)
+	q.backlog.uncountStored()
+	if q.blockStored(e) {
+		return
+	}
+	if q.inflight.byID.find(e.pid) != nil { // a late merge has brought an identifier that is in use
+		e.pid, e.state = 0, entryUnsent
+	}
+	if e.pid == 0 {
+		q.backlog.memory.Push(e)
+		return
+	}
+	q.inflight.addEntry(e)
+	q.inflight.queuePacket(e)
 }

@@ -57,46 +57,6 @@ func (q *Queue) purgeMessages(ctx context.Context) (deleted int, err error) {
 	return deleted, err
 }
 
-// takeUnstored removes those messages that are only in memory and for which take returns true. q.mu is held.
-func (q *Queue) takeUnstored(take func(*entry) bool) {
-	for _, e := range q.inflight.entries() {
-		if e.seq == 0 && take(e) {
-			q.inflight.removeEntry(e)
-		}
-	}
-	keep := func(e *entry) bool { return e.seq != 0 || !take(e) }
-	if h := q.backlog.blocked; h != nil {
-		h.memory.Filter(keep)
-	}
-	q.backlog.memory.Filter(keep)
-}
-
-// takeStored deletes those messages of a page for which take returns true. They may be in flight. q.mu is held.
-func (q *Queue) takeStored(page []Stored, take func(*entry) bool) {
-	window := q.inflight.entriesBySeq()
-	for _, s := range page {
-		e := window[s.Seq]
-		if e == nil {
-			e = entryOf(s)
-		}
-		if take(e) {
-			q.removeStored(s.Seq, window)
-		}
-	}
-}
-
-// removeStored deletes a stored message, wherever it is. q.mu is held.
-func (q *Queue) removeStored(seq uint64, window map[uint64]*entry) {
-	if e := window[seq]; e != nil {
-		q.inflight.removeEntry(e)
-	} else {
-		q.backlog.unloadMemory()
-		q.backlog.uncountStored()
-	}
-	q.backlog.diskBytes = 0
-	q.deleteStored(seq)
-}
-
 // takeRange calls takeStored for the sequence numbers from first up to, but not including, end. The error is ErrMoving if the
 // session has another owner.
 func (q *Queue) takeRange(ctx context.Context, first, end uint64, take func(*entry) bool) error {

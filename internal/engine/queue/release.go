@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -15,19 +14,19 @@ const releaseExpiry = 1
 
 func isRelease(m *message.Message) bool { return m.Expires == releaseExpiry }
 
-// addRelease adds the release for a message, if the client may hold its identifier. q.mu is held.
-func (q *Queue) addRelease(tx *txn.Tx, s Stored) {
+// addRelease adds the release for a message, if the client may hold its identifier.
+func (g *merger) addRelease(s Stored) {
 	if s.Entry.QoS == 2 && s.Entry.PacketID != 0 && !isRelease(s.Message) {
-		q.insertEntry(Stored{
+		g.q.insertEntry(Stored{
 			Message: &message.Message{Mountpoint: s.Message.Mountpoint, Topic: s.Message.Topic, QoS: 2, Expires: releaseExpiry},
-			Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: s.Entry.PacketID, Ticket: tx.Issue(q.id)},
+			Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: s.Entry.PacketID, Ticket: g.tx.Issue(g.q.id)},
 		})
 	}
 }
 
 // dropRelease deletes a release that is not needed, because a message has its identifier or the client has discarded its
-// state. q.mu is held.
-func (q *Queue) dropRelease(s Stored) {
-	q.backlog.uncountStored()
-	q.deleteStored(s.Seq)
+// state.
+func (c *contents) dropRelease(s Stored) {
+	c.backlog.uncountStored()
+	c.deleteStored(s.Seq)
 }

@@ -226,12 +226,12 @@ func (ss *sharedSession) closeConnections(reason packet.Reason) error {
 		q.mu.Unlock()
 		a.close(reason)
 	}
-	return ss.sessionQueue.mergeQueues(further...)
+	return mergeQueues(ss.sessionQueue, further...)
 }
 
 // endConnQueues deletes the queues of further connections when ended, the session's own queue, has
 // ended.
-func (ss *sharedSession) endConnQueues(ended *Queue, reason packet.Reason, cause int) {
+func (ss *sharedSession) endConnQueues(ended *Queue, reason packet.Reason, cause endCause) {
 	if ss == nil || ss.sessionQueue != ended {
 		return
 	}

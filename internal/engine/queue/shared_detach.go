@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -25,18 +26,18 @@ func (ss *sharedSession) detachConnection(a *Attachment, o DetachOptions) bool {
 	q.mu.Unlock()
 	if !mine {
 		ss.mu.Unlock()
-		q.m.publishLateWill(q, o.Will, main.isClosed())
+		q.m.wills.publishLate(q, o.Will, main.isClosed())
 		return false
 	}
 	if isLast := ss.endQueue(q); !isLast {
 		if o.Will != nil { // the session stays online, so the delay does not apply
-			q.m.publishWill(q.id, o.Will)
+			q.m.wills.publish(q.id, o.Will)
 		}
 		return true
 	}
 	if q != main && o.Will != nil {
-		main.m.storeWill(main.id, nil, o.Will, main.m.logCommit)
-		main.m.deleteWill(q.id, o.Will)
+		main.m.wills.store(main.id, nil, o.Will, main.m.logCommit)
+		main.m.wills.delete(q.id, o.Will)
 	}
 	main.lock()
 	main.endConnection(o)
@@ -56,10 +57,10 @@ func (ss *sharedSession) endQueue(q *Queue) (isLast bool) {
 	switch {
 	case !isLast:
 		if err = ss.redeliverBelow(q, end); err == nil || main.isClosed() {
-			err = q.endRedelivered()
+			err = ss.endRedelivered(q)
 		}
 	case q != main:
-		err = main.mergeQueues(q)
+		err = mergeQueues(main, q)
 	}
 	if err != nil { // the queue is merged at the next start
 		q.m.logCommit(fmt.Errorf("could not take over the messages of a closed connection of client %s: %w", main.id, err))
@@ -103,12 +104,15 @@ func (ss *sharedSession) redeliverBelow(q *Queue, end uint64) error {
 
 // endRedelivered ends the queue of a connection after other queues have got its messages. The session's
 // own queue remains, without messages.
-func (q *Queue) endRedelivered() error {
-	if q.sessionQueue() != q {
+func (ss *sharedSession) endRedelivered(q *Queue) error {
+	if q != ss.sessionQueue {
 		q.endSession(packet.NormalDisconnection, endMoved)
 		return nil
 	}
-	return q.deleteMessages()
+	return q.changePages(context.Background(), 0, math.MaxUint64, func(page []Stored) error {
+		q.takeStored(page, func(*entry) bool { return true })
+		return nil
+	})
 }
 
 // removeQueue removes a queue from the session after a connection failed to attach.

@@ -1,9 +1,7 @@
 package queue
 
 import (
-	"context"
 	"fmt"
-	"math"
 
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -12,43 +10,49 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// mergeQueues appends the messages of connection queues to q, each once, and deletes those queues. If the
-// messages of one connection are all that the session has, those in flight keep their packet identifiers.
-func (q *Queue) mergeQueues(list ...*Queue) error {
+// connMerger moves the messages of connection queues into the session's own queue.
+type connMerger struct {
+	own *Queue
+	// known has the tickets that own has. It is nil if the messages of one connection are all that the session has; those in flight
+	// then keep their packet identifiers.
+	known map[ticket.ID]struct{}
+}
+
+// mergeQueues appends the messages of connection queues to own, each once, and deletes those queues.
+func mergeQueues(own *Queue, list ...*Queue) error {
 	if len(list) == 0 {
 		return nil
 	}
-	known := map[ticket.ID]struct{}{}
-	err := q.copyPages(func(_ *txn.Tx, page []Stored) error {
-		for _, s := range page {
-			known[s.Entry.Ticket.ID] = struct{}{}
-		}
-		return nil
-	})
-	if len(list) == 1 && len(known) == 0 {
-		known = nil
+	g := &connMerger{own, map[ticket.ID]struct{}{}}
+	if err := own.copyPages(g.recordKnown); err != nil {
+		return err
+	}
+	if len(list) == 1 && len(g.known) == 0 {
+		g.known = nil
 	}
 	for _, further := range list {
-		if err == nil {
-			err = further.copyPages(func(tx *txn.Tx, page []Stored) error {
-				q.lock()
-				defer q.mu.Unlock()
-				defer q.save(tx)
-				return q.mergePage(page, known)
-			})
-		}
-		if err != nil {
+		if err := further.copyPages(g.mergePage); err != nil {
 			return err
 		}
 		further.endSession(packet.NormalDisconnection, endMoved)
 	}
-	q.wakeConsumer()
+	own.wakeConsumer()
 	return nil
 }
 
-// mergePage appends messages of a connection queue to q, except for those in known, which it extends. If that
-// is nil, the messages keep their packet identifiers. q.mu is held.
-func (q *Queue) mergePage(page []Stored, known map[ticket.ID]struct{}) error {
+func (g *connMerger) recordKnown(_ *txn.Tx, page []Stored) error {
+	for _, s := range page {
+		g.known[s.Entry.Ticket.ID] = struct{}{}
+	}
+	return nil
+}
+
+// mergePage appends messages of a connection queue.
+func (g *connMerger) mergePage(tx *txn.Tx, page []Stored) error {
+	q := g.own
+	q.lock()
+	defer q.mu.Unlock()
+	defer q.save(tx)
 	if q.closed {
 		return ErrClosed
 	}
@@ -56,11 +60,11 @@ func (q *Queue) mergePage(page []Stored, known map[ticket.ID]struct{}) error {
 		return err
 	}
 	for _, s := range page {
-		if _, has := known[s.Entry.Ticket.ID]; has {
+		if _, has := g.known[s.Entry.Ticket.ID]; has {
 			continue
 		}
-		if known != nil { // several clients may have used the same packet identifiers
-			known[s.Entry.Ticket.ID] = struct{}{}
+		if g.known != nil { // several clients may have used the same packet identifiers
+			g.known[s.Entry.Ticket.ID] = struct{}{}
 			if s.Entry.State == msgstore.Released {
 				continue // the client has received it
 			}
@@ -69,14 +73,6 @@ func (q *Queue) mergePage(page []Stored, known map[ticket.ID]struct{}) error {
 		q.insertEntry(s)
 	}
 	return nil
-}
-
-// deleteMessages deletes all messages of the queue, after other queues have got them.
-func (q *Queue) deleteMessages() error {
-	return q.changePages(context.Background(), 0, math.MaxUint64, func(page []Stored) error {
-		q.takeStored(page, func(*entry) bool { return true })
-		return nil
-	})
 }
 
 // mergeConnQueues merges the connection queues that a previous process has left into the
@@ -94,7 +90,7 @@ func (m *Manager) mergeConnQueues(ids []message.SessionID) error {
 		}
 	}
 	for q, list := range further {
-		if err := q.mergeQueues(list...); err != nil {
+		if err := mergeQueues(q, list...); err != nil {
 			return fmt.Errorf("could not merge the queues of several connections of client %s: %w", q.id, err)
 		}
 	}

@@ -50,9 +50,6 @@ func (q *Queue) commit(change func(*txn.Tx)) {
 	})
 }
 
-// commitPending saves the pending changes.
-func (q *Queue) commitPending() { q.commit(func(*txn.Tx) {}) }
-
 // commitAndWait is commit, and waits until this and all earlier changes are durable.
 func (q *Queue) commitAndWait(ctx context.Context, change func(*txn.Tx) error) error {
 	return q.m.cfg.Txns.DoAndWait(ctx, func(tx *txn.Tx) error {
@@ -79,7 +76,7 @@ func (q *Queue) changePages(ctx context.Context, first, end uint64, change func(
 			}
 			var page []Stored
 			end = min(end, q.ledger.endSeq())
-			if page, err = q.readStored(oldestFirst{}, from-1, q.m.pageSize); len(page) == 0 {
+			if page, err = q.newReader().readPage(oldestFirst{}, from-1, q.m.pageSize); len(page) == 0 {
 				from = end
 				return
 			}
@@ -97,7 +94,7 @@ func (q *Queue) changePages(ctx context.Context, first, end uint64, change func(
 func (q *Queue) copyPages(fn func(*txn.Tx, []Stored) error) error {
 	for behind := uint64(0); ; {
 		q.lock()
-		page, err := q.readStored(oldestFirst{}, behind, q.m.pageSize)
+		page, err := q.newReader().readPage(oldestFirst{}, behind, q.m.pageSize)
 		q.mu.Unlock()
 		if len(page) == 0 {
 			return err

@@ -55,16 +55,23 @@ func (m *Manager) DropExpired(ctx context.Context) error {
 	now := time.Now().UnixMilli()
 	for _, own := range m.allQueues() {
 		for _, q := range own.queues() {
-			if ctx.Err() == nil && !m.isStopping.Load() && q.sweepMemory(now) {
-				g.Go(func() error { return q.sweepDisk(ctx, now) })
+			if w := (sweep{q, now}); ctx.Err() == nil && !m.isStopping.Load() && w.dropUnstored() {
+				g.Go(func() error { return w.dropStored(ctx) })
 			}
 		}
 	}
 	return g.Wait()
 }
 
-// sweepMemory drops the expired messages that are only in memory, and reports whether the disk may have some too.
-func (q *Queue) sweepMemory(now int64) (mustReadDisk bool) {
+// sweep drops the messages of one queue that have expired by a time.
+type sweep struct {
+	q   *Queue
+	now int64 // Unix milliseconds
+}
+
+// dropUnstored drops the expired messages that are only in memory, and reports whether the disk may have some too.
+func (w sweep) dropUnstored() (mustReadDisk bool) {
+	q, now := w.q, w.now
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.readLengths().waiting == 0 {
@@ -93,14 +100,15 @@ func (q *Queue) sweepMemory(now int64) (mustReadDisk bool) {
 	return q.stored && q.expiries == nil
 }
 
-// sweepDisk drops the stored messages that have expired.
-func (q *Queue) sweepDisk(ctx context.Context, now int64) error {
+// dropStored drops the stored messages that have expired.
+func (w sweep) dropStored(ctx context.Context) error {
+	q := w.q
 	if q.hasMoved() {
 		return nil
 	}
-	err := q.indexExpiries(ctx)
+	err := w.indexExpiries(ctx)
 	if err == nil {
-		err = q.dropDueSpans(ctx, now)
+		err = w.dropDueSpans(ctx)
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +122,8 @@ func (q *Queue) sweepDisk(ctx context.Context, now int64) error {
 }
 
 // indexExpiries builds the index from the disk, unless the queue has one.
-func (q *Queue) indexExpiries(ctx context.Context) error {
+func (w sweep) indexExpiries(ctx context.Context) error {
+	q := w.q
 	q.mu.Lock()
 	isIndexed, isPacked := q.expiries != nil, q.contents == nil
 	if !isIndexed {
@@ -138,9 +147,10 @@ func (q *Queue) indexExpiries(ctx context.Context) error {
 	})
 }
 
-func (q *Queue) dropDueSpans(ctx context.Context, now int64) error {
+func (w sweep) dropDueSpans(ctx context.Context) error {
+	q := w.q
 	q.mu.Lock()
-	spans := q.expiries.takeDue(now)
+	spans := q.expiries.takeDue(w.now)
 	q.mu.Unlock()
 	if len(spans) == 0 {
 		return nil
@@ -150,7 +160,7 @@ func (q *Queue) dropDueSpans(ctx context.Context, now int64) error {
 			return ErrMoving
 		}
 		err := q.takeRange(ctx, span, span+sweepSpan, func(e *entry) bool {
-			if !q.selectExpired(e.asStored(), now) {
+			if !w.selectExpired(e.asStored()) {
 				return false
 			}
 			q.m.expired.Inc()
@@ -172,15 +182,15 @@ func (q *Queue) dropDueSpans(ctx context.Context, now int64) error {
 }
 
 // selectExpired reports whether a waiting message is to be dropped now, and otherwise returns it to the index. q.mu is held.
-func (q *Queue) selectExpired(s Stored, now int64) bool {
+func (w sweep) selectExpired(s Stored) bool {
 	switch {
 	case s.Entry.PacketID != 0 || isRelease(s.Message):
 		return false
-	case !s.Message.Expired(now):
-		q.expiries.add(s.Seq, s.Message)
+	case !s.Message.Expired(w.now):
+		w.q.expiries.add(s.Seq, s.Message)
 		return false
 	}
-	b := &q.backlog
+	b := &w.q.backlog
 	isBlocked := b.blocked != nil && (b.blocked.stored.has(s.Seq) || b.blocked.unchecked.has(s.Seq))
 	if b.surplus.count > 0 && s.Seq < b.surplus.end && !isBlocked { // a message that exceeded the limit takes its place
 		b.surplus.count--

@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"fmt"
-	"math"
 	"slices"
 	"sort"
 
@@ -46,16 +44,6 @@ func (q *Queue) addStored(e *entry) {
 	q.jobs.addStored(e)
 }
 
-// updateStored stores the packet identifier and the state of an entry. q.mu is held.
-func (q *Queue) updateStored(e *entry) { q.writes.add(writeOf(e, false)) }
-
-// deleteStored deletes an entry from the disk. q.mu is held.
-func (q *Queue) deleteStored(seq uint64) {
-	q.writes.add(write{Stored: Stored{Seq: seq}})
-	q.backlog.blocked.remove(seq)
-	delete(q.jobs.stored, seq)
-}
-
 // insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.
 func (q *Queue) insertEntry(s Stored) {
 	s.Seq = q.ledger.add(s.Entry.Ticket)
@@ -74,7 +62,7 @@ func (q *Queue) hasPendingChanges() bool {
 
 // save adds the pending changes to tx. A closed queue writes nothing, because that would affect the next session. q.mu is held.
 func (q *Queue) save(tx *txn.Tx) {
-	q.reportFinishedJobs(tx)
+	q.jobs.reportFinished(tx, q.m.cfg.Groups, q.sessionID())
 	if q.closed || !q.stored {
 		return
 	}
@@ -127,24 +115,6 @@ func (q *Queue) saveChanges() {
 	}
 }
 
-// readStored returns about limit entries behind a place, in an order. None means that there are no more. q.mu is held.
-func (q *Queue) readStored(o order, behind uint64, limit int) ([]Stored, error) {
-	for {
-		page, err := o.readPage(q, behind, limit)
-		if err != nil {
-			return nil, fmt.Errorf("could not read the queue of session %s: %w", q.id, err)
-		}
-		last := uint64(math.MaxUint64)
-		if len(page) > 0 {
-			last = o.place(page[len(page)-1].Seq)
-		}
-		if page = q.writes.applyTo(page, o, behind, last); len(page) > 0 || last == math.MaxUint64 {
-			return page[:min(len(page), limit)], nil
-		}
-		behind, limit = last, max(limit, q.m.pageSize)
-	}
-}
-
 // applyTo applies the writes to a page that has the places above behind, up to last.
 func (l *writeLog) applyTo(page []Stored, o order, behind, last uint64) []Stored {
 	for i := range l.list.Len() {
@@ -160,15 +130,4 @@ func (l *writeLog) applyTo(page []Stored, o order, behind, last uint64) []Stored
 		}
 	}
 	return slices.DeleteFunc(page, func(s Stored) bool { return s.Message == nil })
-}
-
-// eachStored calls fn for the entries from a sequence number on, until fn returns false. q.mu is held.
-func (q *Queue) eachStored(from uint64, pageSize int, fn func(Stored) bool) error {
-	for behind := max(from, 1) - 1; ; {
-		page, err := q.readStored(oldestFirst{}, behind, pageSize)
-		if len(page) == 0 || slices.ContainsFunc(page, func(s Stored) bool { return !fn(s) }) {
-			return err
-		}
-		behind = page[len(page)-1].Seq
-	}
 }

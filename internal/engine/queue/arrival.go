@@ -1,0 +1,203 @@
+package queue
+
+import (
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// arrival is one message at the entrance of a queue. It applies the limits, and finds the place of the entry. Queue.mu is held.
+type arrival struct {
+	q   *Queue
+	d   Delivery // a pointer would move the caller's value to the heap
+	qos byte     // with which the client gets the message
+}
+
+// enqueue decides about the message, and puts it into the queue. The entry is nil if the queue is done with the message or
+// has refused it.
+func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
+	q, d, qos := in.q, &in.d, in.qos
+	if err := q.checkDelivery(d); err != nil {
+		return nil, err
+	}
+	isAccepted, err := in.acceptMessage()
+	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {
+		q.ledger.add(d.Ticket)
+	}
+	if tx != nil {
+		q.saveDropCount(tx)
+	}
+	if !isAccepted {
+		return nil, err
+	}
+	if q.m.cfg.OnAccepted != nil {
+		q.m.cfg.OnAccepted(q.sessionID(), d.Message)
+	}
+	e := q.newEntry()
+	e.msg, e.size, e.qos, e.retain, e.ready = d.Message, int32(d.Message.Size()), qos, d.Retain, true
+	if tx == nil || !q.stored || qos == 0 {
+		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
+		in.placeEntry(e)
+		return e, nil
+	}
+	if d.Ticket.IsZero() {
+		tx.Issuer().Observe(q.ledger.seen.Latest())
+		d.Ticket = tx.Issue(q.sessionID())
+	}
+	e.entryOrigin, e.seq = q.originFor(d), q.ledger.add(d.Ticket)
+	in.placeEntry(e)
+	q.addStored(e)
+	return e, nil
+}
+
+// acceptMessage checks the message against the state and the limits of the queue. false without an error means that the message is done
+// with: it has expired, or the client is offline and the message is not kept for it.
+func (in *arrival) acceptMessage() (bool, error) {
+	q, d := in.q, &in.d
+	switch onlineOnly := q.m.cfg.OnlineOnlyTopic; {
+	case d.isJob():
+		return in.acceptJob(), nil
+	case d.Group != "" && (!q.isReceiving() || q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter)):
+		return false, ErrNoSession
+	case q.att == nil && (in.qos == 0 || onlineOnly != nil && onlineOnly(d.Message.Topic)):
+		q.m.unhandled.Inc()
+		q.reportLoss(loss.Offline, d.Message)
+		return false, nil
+	case q.backlog.blocked.isDiscarded(d.Group, d.Message.Topic): // not a loss: the subscription excludes the topic
+		q.m.withheld.Inc()
+		return false, nil
+	case d.Message.Expires != 0 && d.Message.Expired(time.Now().UnixMilli()):
+		q.m.expired.Inc()
+		q.reportDrop(loss.Expired, d.Message)
+		return false, nil
+	}
+	q.m.messagesIn.Inc()
+	switch hasRoom, err := in.admitMessage(); {
+	case hasRoom || err != nil:
+		return hasRoom, err
+	case q.opts.IsObserver:
+		q.drops.sinceMove.Add(1)
+		return false, nil
+	case d.Group == "": // otherwise another member may accept it
+		q.countDrop()
+		q.reportLoss(loss.QueueFull, d.Message)
+	}
+	return false, ErrFull
+}
+
+// admitMessage reports whether the limits of the queue admit the message. A full lifo queue drops its oldest
+// messages for it.
+func (in *arrival) admitMessage() (bool, error) {
+	q, d, m := in.q, &in.d, in.d.Message
+	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
+		return in.qos == 0 || in.admitBlocked(), nil
+	}
+	if (!q.stored || in.qos == 0) && q.isTooLarge(m.Size()) {
+		q.m.droppedMemory.Inc()
+		return false, nil
+	}
+	limit := q.opts.MaxOffline
+	if q.att != nil {
+		limit = q.opts.MaxOnline
+	}
+	full := limit >= 0 && q.countUnblocked() >= limit
+	if full && !q.windowLoaded && q.backlog.onDisk > 0 { // messages in flight before a restart do not count, so load them
+		if err := q.loadHead(); err != nil {
+			return false, err
+		}
+		full = q.countUnblocked() >= limit
+	}
+	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
+		return false, nil
+	}
+	return in.admitBytes(), nil
+}
+
+// admitBytes drops the oldest messages of a lifo queue until the limits in bytes admit the message, and
+// reports whether they do.
+func (in *arrival) admitBytes() bool {
+	q := in.q
+	switch {
+	case q.att != nil:
+		return q.stored && in.qos > 0 || !q.isMemoryFull() || in.freeMemory()
+	case !q.stored || q.opts.MaxOfflineBytes <= 0:
+		return true
+	}
+	for in.checkDiskLimit() {
+		q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
+		if !q.backlog.order.dropOldest(q) {
+			return false
+		}
+	}
+	q.backlog.diskBytes += int64(in.d.Message.Size())
+	return true
+}
+
+// admitBlocked is admitMessage for a forbidden message. Blocked messages are counted apart from the others, so that they
+// leave room for the topics that the client may read.
+func (in *arrival) admitBlocked() bool {
+	q := in.q
+	h, o := q.backlog.blocked, q.opts
+	if !q.stored {
+		return (o.MaxOnline < 0 || h.len() < o.MaxOnline) && (o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes)
+	}
+	if o.MaxOffline >= 0 && h.len() >= o.MaxOffline {
+		return false
+	}
+	if o.MaxOfflineBytes > 0 {
+		if in.checkDiskLimit() {
+			q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
+			return false
+		}
+		q.backlog.diskBytes += int64(in.d.Message.Size())
+	}
+	return true
+}
+
+// freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether
+// it is.
+func (in *arrival) freeMemory() bool {
+	q := in.q
+	for q.isMemoryFull() {
+		if q.isOverBudget() {
+			q.m.droppedMemory.Inc()
+		} else {
+			q.m.reportByteLimit(q.sessionID(), "max_online_bytes")
+		}
+		if q.stored || !q.backlog.order.dropOldest(q) {
+			return false
+		}
+	}
+	return true
+}
+
+// checkDiskLimit reports whether the messages on disk have reached MaxOfflineBytes. It reads their
+// size from the store if that is not known.
+func (in *arrival) checkDiskLimit() bool {
+	q := in.q
+	if q.backlog.diskBytes == 0 {
+		on, err := q.m.cfg.Store.Queue(q.id)
+		if err != nil {
+			q.m.logCommit(err)
+		}
+		q.backlog.diskBytes = on.Bytes
+	}
+	return q.backlog.diskBytes >= q.opts.MaxOfflineBytes
+}
+
+// placeEntry puts an accepted entry into the backlog in memory, from which the connection pulls it. A stored message
+// may stay on disk instead, and in a fifo queue it enters the window at once if no message is before it.
+func (in *arrival) placeEntry(e *entry) {
+	q := in.q
+	switch {
+	case q.blockIfForbidden(e):
+	case e.seq == 0:
+		q.backlog.memory.Push(e)
+	case q.att == nil:
+		q.backlog.addStored(e.seq)
+	default:
+		q.backlog.order.addNewest(q, e)
+	}
+}

@@ -1,0 +1,109 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/mqtt/message"
+
+// contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the
+// session nor the store. The contents take two thirds of a queue's memory, and are nearly empty while the session is offline.
+// The queue then keeps only their packed form. Guarded by Queue.mu.
+type contents struct {
+	backlog  backlog
+	inflight inflight
+	inbound  inbound
+	writes   writeLog
+	jobs     jobs
+
+	// oldSubscriptions are those of a session record that an older version has written. The next
+	// record is without them, so they are stored one by one with it.
+	oldSubscriptions []message.Subscription
+
+	// Memory that is used again.
+	spare       spareEntries
+	groupOrigin *entryOrigin // see originFor
+}
+
+// countWaiting returns the number of messages that were not sent.
+func (c *contents) countWaiting() int { return c.inflight.preassigned.messages + c.backlog.len() }
+
+// countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline.
+func (c *contents) countUnblocked() int { return c.countWaiting() - c.backlog.blocked.len() }
+
+// updateStored stores the packet identifier and the state of an entry.
+func (c *contents) updateStored(e *entry) { c.writes.add(writeOf(e, false)) }
+
+// deleteStored deletes an entry from the disk.
+func (c *contents) deleteStored(seq uint64) {
+	c.writes.add(write{Stored: Stored{Seq: seq}})
+	c.backlog.blocked.remove(seq)
+	delete(c.jobs.stored, seq)
+}
+
+// takeUnstored removes those messages that are only in memory and for which take returns true.
+func (c *contents) takeUnstored(take func(*entry) bool) {
+	for _, e := range c.inflight.entries() {
+		if e.seq == 0 && take(e) {
+			c.inflight.removeEntry(e)
+		}
+	}
+	keep := func(e *entry) bool { return e.seq != 0 || !take(e) }
+	if h := c.backlog.blocked; h != nil {
+		h.memory.Filter(keep)
+	}
+	c.backlog.memory.Filter(keep)
+}
+
+// takeStored deletes those messages of a page for which take returns true. They may be in flight.
+func (c *contents) takeStored(page []Stored, take func(*entry) bool) {
+	window := c.inflight.entriesBySeq()
+	for _, s := range page {
+		e := window[s.Seq]
+		if e == nil {
+			e = entryOf(s)
+		}
+		if take(e) {
+			c.removeStored(s.Seq, window)
+		}
+	}
+}
+
+// removeStored deletes a stored message, wherever it is.
+func (c *contents) removeStored(seq uint64, window map[uint64]*entry) {
+	if e := window[seq]; e != nil {
+		c.inflight.removeEntry(e)
+	} else {
+		c.backlog.unloadMemory()
+		c.backlog.uncountStored()
+	}
+	c.backlog.diskBytes = 0
+	c.deleteStored(seq)
+}
+
+// unloadWindow removes the messages in flight from memory, as the session may have had an
+// earlier connection on this node. They stay on disk.
+func (c *contents) unloadWindow() {
+	if c.inflight.len() == 0 {
+		return
+	}
+	for _, e := range c.inflight.byID.all() {
+		c.inflight.removeEntry(e)
+		c.backlog.addStored(e.seq)
+	}
+	c.backlog.rewind()
+}
+
+// revokePreassigned removes the packet identifiers of messages that were never sent: they
+// wait on disk again.
+func (c *contents) revokePreassigned() {
+	for _, e := range c.inflight.removePreassigned() {
+		c.backlog.addStored(e.seq)
+		c.updateStored(e)
+	}
+}
+
+// trim implements Attachment.Trim.
+func (c *contents) trim() {
+	c.backlog.memory.Trim()
+	c.inbound.byID.trim()
+	c.inflight.trim()
+	c.writes.list.Trim()
+	c.spare.release()
+}

@@ -1,0 +1,92 @@
+package queue
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// entryReader reads the stored entries of a queue, with the changes that are not durable yet. It is valid while Queue.mu is held.
+type entryReader struct {
+	store    Store
+	id       message.SessionID
+	pageSize int
+	writes   *writeLog
+}
+
+func (q *Queue) newReader() entryReader {
+	return entryReader{q.m.cfg.Store, q.id, q.m.pageSize, &q.writes}
+}
+
+// readPage returns about limit entries behind a place, in an order. None means that there are no more.
+func (r entryReader) readPage(o order, behind uint64, limit int) ([]Stored, error) {
+	for {
+		page, err := o.readPage(r.store, r.id, behind, limit)
+		if err != nil {
+			return nil, fmt.Errorf("could not read the queue of session %s: %w", r.id, err)
+		}
+		last := uint64(math.MaxUint64)
+		if len(page) > 0 {
+			last = o.place(page[len(page)-1].Seq)
+		}
+		if page = r.writes.applyTo(page, o, behind, last); len(page) > 0 || last == math.MaxUint64 {
+			return page[:min(len(page), limit)], nil
+		}
+		behind, limit = last, max(limit, r.pageSize)
+	}
+}
+
+// eachEntry calls fn for the entries from a sequence number on, until fn returns false.
+func (r entryReader) eachEntry(from uint64, pageSize int, fn func(Stored) bool) error {
+	for behind := max(from, 1) - 1; ; {
+		page, err := r.readPage(oldestFirst{}, behind, pageSize)
+		if len(page) == 0 || slices.ContainsFunc(page, func(s Stored) bool { return !fn(s) }) {
+			return err
+		}
+		behind = page[len(page)-1].Seq
+	}
+}
+
+// readSpan returns about limit entries from the beginning of a span, and the part of the span that has no others.
+func (r entryReader) readSpan(span ticket.Span, limit int) (list []Stored, read ticket.Span, err error) {
+	read, size, last := span, 0, span.After
+	err = r.eachEntry(firstSeqAfter(span.After), r.pageSize, func(s Stored) bool {
+		at := s.Entry.Ticket.Time
+		if at > span.Until {
+			return false
+		}
+		if size += s.Message.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
+			read.Until = last
+			return false
+		}
+		list, last = append(list, s), at
+		return true
+	})
+	return list, read, err
+}
+
+// readMessages reads the messages at some places, which are in ascending order. Messages that are
+// gone are missing from the result.
+func (r entryReader) readMessages(seqs []uint64) (list []Stored, err error) {
+	for len(seqs) > 0 {
+		page, err := r.readPage(oldestFirst{}, seqs[0]-1, min(len(seqs), r.pageSize))
+		if err != nil {
+			return nil, err
+		}
+		if len(page) == 0 {
+			break
+		}
+		for _, s := range page {
+			if _, wanted := slices.BinarySearch(seqs, s.Seq); wanted {
+				list = append(list, s)
+			}
+		}
+		read, _ := slices.BinarySearch(seqs, page[len(page)-1].Seq+1)
+		seqs = seqs[read:]
+	}
+	return list, nil
+}
