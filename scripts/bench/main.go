@@ -98,7 +98,7 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	var all []bench.Measurement
 	bench.Header(out)
 	if o.against != "" {
-		return compareBuilds(ctx, suite, o.against, slices.DeleteFunc(bench.BuildScenarios(times), isUnwanted))
+		return compareBuilds(ctx, suite, o, want, slices.DeleteFunc(bench.BuildScenarios(times), isUnwanted))
 	}
 	for _, group := range bench.Groups(chosen) {
 		got, err := suite.Run(ctx, group...)
@@ -198,16 +198,17 @@ func measureGrowth(ctx context.Context, s *bench.Suite, dir string, o options, w
 }
 
 // compareBuilds measures our broker against another build of it.
-func compareBuilds(ctx context.Context, s *bench.Suite, against string, chosen []bench.Scenario) error {
+func compareBuilds(ctx context.Context, s *bench.Suite, o options, want *regexp.Regexp, chosen []bench.Scenario) error {
 	other := *s.Launcher
-	other.Bin, other.Dir = against, filepath.Join(s.Launcher.Dir, "against")
+	other.Bin, other.Dir = o.against, filepath.Join(s.Launcher.Dir, "against")
 	b := bench.Builds{This: s.Launcher, Other: &other, Rounds: s.Rounds, Log: s.Log}
 	for _, sc := range chosen {
 		if err := b.Run(ctx, sc); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := measureClusters(ctx, bench.Cluster{Bin: s.Launcher.Bin, Against: o.against, Dir: s.Launcher.Dir, Log: s.Log}, o, want)
+	return err
 }
 
 // measureClusters measures clusters, and mqadmin on one, as far as wanted.
@@ -220,8 +221,8 @@ func measureClusters(ctx context.Context, c bench.Cluster, o options, want *rege
 		c.Sizes.Rounds = o.rounds
 	}
 	all, err := c.Run(ctx, want.MatchString)
-	if err != nil {
-		return nil, err
+	if err != nil || c.Against != "" {
+		return all, err
 	}
 	rows, err := c.Admin(ctx, want.MatchString)
 	return append(all, rows...), err

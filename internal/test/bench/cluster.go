@@ -21,7 +21,7 @@ type ClusterSizes struct {
 	Times
 	// Rounds of comparisons with a single node.
 	Rounds int
-	// Rate is how long SUBSCRIBEs and connects are counted.
+	// Rate is how long SUBSCRIBEs, connects and jobs are counted.
 	Rate time.Duration
 	// Storm is how long a connection storm is measured; 0 leaves it out.
 	Storm time.Duration
@@ -29,6 +29,8 @@ type ClusterSizes struct {
 	Sessions int
 	// Queued messages wait for the session that moves.
 	Queued int
+	// Members is the size of a large shared group, and Backlog the number of jobs in a large backlog.
+	Members, Backlog int
 	// Nodes are the sizes of cluster between which the costs grow.
 	Nodes []int
 }
@@ -37,9 +39,11 @@ type ClusterSizes struct {
 var (
 	OrdinaryCluster = ClusterSizes{
 		Times: OrdinaryTimes, Rounds: 5, Rate: 5 * time.Second, Storm: 20 * time.Second, Sessions: 100_000, Queued: 10_000, Nodes: []int{1, 3, 5},
+		Members: 800, Backlog: 5_000_000,
 	}
 	QuickCluster = ClusterSizes{
 		Times: QuickTimes, Rounds: 3, Rate: 2 * time.Second, Storm: 8 * time.Second, Sessions: 10_000, Queued: 10_000, Nodes: []int{1, 3},
+		Members: 800, Backlog: 500_000,
 	}
 )
 
@@ -55,10 +59,13 @@ type Cluster struct {
 	Bin, Dir string
 	Sizes    ClusterSizes
 	Log      io.Writer
+	// Against is the directory of another build. If it is set, Run makes only the measurements that compare both.
+	Against string
 
-	rows   []ClusterRow
-	nodes  int       // started so far
-	output io.Writer // of nodes that start
+	rows        []ClusterRow
+	nodes       int       // started so far
+	output      io.Writer // of nodes that start
+	hasNoLimits bool      // the queues of nodes that start are unlimited
 }
 
 // Run makes the measurements that want selects by their names, and returns their rows.
@@ -69,6 +76,10 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 	}{
 		{"flows", c.flows},
 		{"copies", c.copies},
+		{"jobs lone", c.measureLoneJobs},
+		{"jobs full", c.measureFullLoad},
+		{"members", c.measureMembers},
+		{"backlog", c.measureBacklog},
 		{"subacks", c.subacks},
 		{"subscribes", c.subscribes},
 		{"connects", c.connects},
@@ -78,7 +89,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"size", c.large},
 		{"growth", c.growth},
 	} {
-		if !want(ClusterName) && !want(ClusterName+" "+step.name) {
+		if !want(ClusterName) && !want(ClusterName+" "+step.name) || c.Against != "" && !strings.HasPrefix(step.name, "jobs ") {
 			continue
 		}
 		if err := step.run(ctx); err != nil {
@@ -132,12 +143,16 @@ func (c *Cluster) start(ctx context.Context, n int) (nodes []*clustertest.Node, 
 			stop()
 		}
 	}()
+	limit := queueLimit
+	if c.hasNoLimits {
+		limit = -1
+	}
 	for range n {
 		c.nodes++
 		node, err := clustertest.New(clustertest.Config{
 			Bin: c.Bin, Dir: filepath.Join(c.Dir, fmt.Sprintf("c%d", c.nodes)), Name: fmt.Sprintf("c%d@127.0.0.1", c.nodes), Output: c.output, Settings: []string{
-				fmt.Sprintf("max_online_messages = %d", queueLimit),
-				fmt.Sprintf("max_offline_messages = %d", queueLimit),
+				fmt.Sprintf("max_online_messages = %d", limit),
+				fmt.Sprintf("max_offline_messages = %d", limit),
 				fmt.Sprintf("max_inflight_messages = %d", inflightLimit),
 				"listener.max_connections = 20000",
 			},

@@ -16,7 +16,7 @@ func TestCluster(t *testing.T) {
 	bin, dir := findPrograms(t), t.TempDir()
 	c := Cluster{Bin: bin, Dir: dir, Log: t.Output(), Sizes: ClusterSizes{
 		Times: Times{Warmup: 10 * time.Millisecond, Measure: 100 * time.Millisecond}, Rounds: 1, Rate: 100 * time.Millisecond,
-		Sessions: 20, Queued: 100, Nodes: []int{2},
+		Sessions: 20, Queued: 100, Nodes: []int{2}, Members: 30, Backlog: 1000,
 	}}
 	rows, err := c.Run(t.Context(), func(name string) bool { return name == ClusterName })
 	if err != nil {
@@ -30,6 +30,7 @@ func TestCluster(t *testing.T) {
 	MarkdownCluster(&b, append(rows, more...))
 	for _, want := range []string{
 		"CPU of both nodes", "p50 of PUBACK", "first SUBACK after", "SUBSCRIBEs per second", "200 subscriptions of 20 durable sessions", "with 100 queued messages, in order", "2 nodes: idle", "3 nodes, 200 subscriptions: idle",
+		"syncs of both nodes per job", "QoS 2 at full load", "with 30 members", "backlog of 1000 jobs",
 		"process from start to exit", "of one client id", "regular expression over all", "memory of mqadmin", "while searches follow", "batch count=20",
 	} {
 		if !strings.Contains(b.String(), want) {

@@ -26,6 +26,8 @@ type flow struct {
 	ending    atomic.Bool
 	failed    chan error
 	wg        sync.WaitGroup
+
+	syncsBefore int64 // the first message
 }
 
 func runFlow(ctx context.Context, s Spec) (Result, error) {
@@ -53,6 +55,11 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 	if err := f.complete(ctx); err != nil {
 		return Result{}, err
 	}
+	syncs, err := s.readSyncs()
+	if err != nil {
+		return Result{}, err
+	}
+	r.Syncs = float64(syncs-f.syncsBefore) / float64(f.delivered.Load())
 	f.close()
 	if s.Persistent {
 		if err := f.endSessions(ctx); err != nil {
@@ -70,6 +77,13 @@ func runFlow(ctx context.Context, s Spec) (Result, error) {
 	}
 	r.AckP50 = acks.quantile(0.50)
 	return r, nil
+}
+
+func (s Spec) readSyncs() (int64, error) {
+	if s.countSyncs == nil {
+		return 0, nil
+	}
+	return s.countSyncs()
 }
 
 // startSender runs a function that publishes until the flow is stopped.
@@ -96,6 +110,9 @@ func (f *flow) open(ctx context.Context) error {
 	}
 	f.subs = slices.DeleteFunc(f.subs, func(s *subscriber) bool { return s == nil })
 	f.pubs = slices.DeleteFunc(f.pubs, func(p *publisher) bool { return p == nil })
+	if err == nil {
+		f.syncsBefore, err = f.readSyncs()
+	}
 	return err
 }
 
@@ -135,6 +152,7 @@ func (f *flow) dialSubscriber(ctx context.Context, i int) (*subscriber, error) {
 func (f *flow) dialPublisher(ctx context.Context, i int) (*publisher, error) {
 	c, err := dial(ctx, login{
 		address: cmp.Or(f.PublishAt, f.Address), version: f.Version, id: fmt.Sprintf("bench-pub-%d", i), buffer: f.readBuffer(),
+		persistent: f.DurablePublishers,
 	})
 	if err != nil {
 		return nil, err

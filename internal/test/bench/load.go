@@ -65,7 +65,9 @@ type Spec struct {
 	TimeAcks bool
 	// Persistent: the subscribers have durable sessions, which the run deletes at its end.
 	Persistent bool
-	Rate       int
+	// DurablePublishers have sessions too, in which the broker records their QoS 2 messages.
+	DurablePublishers bool
+	Rate              int
 	// PayloadBytes is the size of each payload, if that is not Payload.
 	PayloadBytes int
 	// Connections of Connects and Idle, Parallel of them being opened at once.
@@ -75,6 +77,9 @@ type Spec struct {
 	First int64
 	// Patience is how long a run may go without any progress.
 	Patience time.Duration
+
+	// countSyncs returns the syncs of all nodes so far. It is nil if they are not measured.
+	countSyncs func() (int64, error)
 }
 
 // Payload is the usual size of a payload. It contains a time, the publisher, a sequence number and padding.
@@ -93,6 +98,8 @@ type Result struct {
 	P50, P99 time.Duration
 	// AckP50 is from PUBLISH to PUBACK, with Spec.TimeAcks.
 	AckP50 time.Duration
+	// Syncs is the number of disk syncs per delivery, if they were counted.
+	Syncs float64
 	// RSS is the broker's at the end, RSSBefore that before the first connection.
 	RSS, RSSBefore int64
 }

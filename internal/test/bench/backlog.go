@@ -1,0 +1,70 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// runBacklog publishes jobs while the only subscriber is offline, and then lets it receive them. The brokers must be new, because
+// the result has their whole CPU time, and the sum of their peaks of memory.
+func runBacklog(ctx context.Context, s Spec, jobs int64) (r Result, err error) {
+	s.Publishers, s.Subscribers, s.Window = 1, 1, 1000
+	f := &flow{Spec: s, base: time.Now(), failed: make(chan error, 2)}
+	defer f.close()
+	if err := f.open(ctx); err != nil {
+		return r, err
+	}
+	// Waiting for the broker to close the connection keeps the first jobs from being sent to it.
+	if _, err := f.subs[0].c.Write(packet.Append(nil, s.Version, &packet.Disconnect{})); err != nil {
+		return r, err
+	}
+	_ = f.subs[0].c.fill()
+	f.subs[0].c.abort()
+	f.wg.Go(func() { f.note(f.pubs[0].acks()) })
+	if err := f.pubs[0].sendBacklog(ctx, jobs); err != nil {
+		return r, err
+	}
+	c, err := dial(ctx, login{address: s.Address, version: s.Version, id: subscriberID(0), persistent: true, buffer: f.readBuffer()})
+	if err != nil {
+		return r, err
+	}
+	f.subs[0].c = c
+	f.wg.Go(func() { f.note(f.subs[0].run()) })
+	if err := f.complete(ctx); err != nil {
+		return r, err
+	}
+	r.Units, r.Seconds = jobs, time.Since(f.base).Seconds()
+	for _, pid := range append([]int{s.PID}, s.Also...) {
+		peak, err := highWaterBytes(pid)
+		if err != nil {
+			return r, err
+		}
+		r.RSS += peak
+	}
+	r.CPU, err = s.cpu()
+	return r, err
+}
+
+// sendBacklog returns when the broker has acknowledged all jobs. It does not wait for deliveries.
+func (p *publisher) sendBacklog(ctx context.Context, jobs int64) error {
+	for p.completed.Load() < jobs {
+		if n := min(jobs, p.completed.Load()+int64(p.f.Window)) - p.sent.Load(); n > 0 {
+			if err := p.send(int(n)); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-p.kick:
+		case err := <-p.f.failed:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(p.f.Patience):
+			return fmt.Errorf("%w: nothing was acknowledged for %v", errBehaviour, p.f.Patience)
+		}
+	}
+	return nil
+}
