@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -19,6 +20,8 @@ type follower struct {
 	layer     *layer
 	transport *raft.NetworkTransport
 	raft      *raft.Raft
+	// applying is held while a group of the shortcut is written.
+	applying *semaphore.Weighted
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
 	// copied is the Lineage.Copied that the owner has reported when the log began.
@@ -26,7 +29,7 @@ type follower struct {
 }
 
 func startFollower(h *held, id, last uint64, copied msgstore.Position) (f *follower, err error) {
-	f = &follower{held: h, id: id, layer: newLayer(holderID, nil), copied: copied}
+	f = &follower{held: h, id: id, layer: newLayer(holderID, nil), copied: copied, applying: semaphore.NewWeighted(1)}
 	f.last.Store(last)
 	f.transport = newTransport(f.layer, h.cfg.Logger)
 	if f.raft, err = startRaft(holderID, f, f, f.transport, h.cfg.Logger); err != nil {
@@ -38,6 +41,7 @@ func startFollower(h *held, id, last uint64, copied msgstore.Position) (f *follo
 // stop returns when the follower no longer changes the replica.
 func (f *follower) stop() {
 	_ = errors.Join(f.transport.Close(), f.raft.Shutdown().Error()) // the replica has everything that was accepted
+	lock(f.applying)()
 }
 
 // FirstIndex implements raft.LogStore. To Raft, all entries are in the snapshot.

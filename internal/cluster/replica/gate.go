@@ -17,7 +17,6 @@ var errStopping = fmt.Errorf("the node stops before its replica has the batch: %
 // gate is the msgstore.Log of the owner. While it is closed, a group is answered only when the holder has it. While it
 // is open, the local disk is enough.
 type gate struct {
-	timeout func() time.Duration
 	// wake asks the Owner to look at the state. It does not block.
 	wake func()
 
@@ -29,8 +28,9 @@ type gate struct {
 	isOpen   bool
 	// isLate: the present group has waited for longer than the timeout.
 	isLate bool
-	// refuses is Settings.Refuses.
+	// refuses and timeout are from Settings.
 	refuses bool
+	timeout time.Duration
 	// isStopping: nobody will open the gate any more.
 	isStopping bool
 }
@@ -46,15 +46,21 @@ func (g *gate) Begin() (copied msgstore.Position, refuses bool) {
 func (g *gate) Append(c msgstore.Changes) {
 	g.mu.Lock()
 	g.appended = c.Position()
-	s := g.stream
+	s, isInStep := g.stream, !g.isOpen && g.accepted == c.Previous()
 	g.mu.Unlock()
 	if s != nil {
-		s.append(c)
+		s.append(c, isInStep)
 	}
 }
 
 // Await implements msgstore.Log.
 func (g *gate) Await(p msgstore.Position, onStalled func()) error {
+	g.mu.Lock()
+	s, limit, began := g.stream, g.timeout, time.Now()
+	g.mu.Unlock()
+	if s != nil {
+		s.awaitShortcut(limit)
+	}
 	var timeout <-chan time.Time
 	for {
 		changed, err := g.check(p)
@@ -62,7 +68,7 @@ func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 			return err
 		}
 		if timeout == nil {
-			timeout = time.After(g.timeout())
+			timeout = time.After(limit - time.Since(began))
 		}
 		select {
 		case <-changed:

@@ -124,8 +124,12 @@ func (h *Holder) dispatchConn(ctx context.Context, c net.Conn) {
 	if replica == nil {
 		return
 	}
-	if f := replica.follower.Load(); f != nil && f.id == binary.BigEndian.Uint64(log[:]) && keepOpen() {
+	switch f, id := replica.follower.Load(), binary.BigEndian.Uint64(log[:]); {
+	case f == nil:
+	case id == f.id && keepOpen():
 		f.layer.offer(c)
+	case id == shortcutID(f.id) && keepOpen():
+		f.serveShortcut(c)
 	}
 }
 

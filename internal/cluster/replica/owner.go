@@ -69,13 +69,13 @@ type Owner struct {
 // NewOwner returns an Owner. If the store has a replica, it answers no batch from now on until Run allows it.
 func NewOwner(cfg Config) *Owner {
 	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
-	o.gate.timeout, o.gate.wake = func() time.Duration { return cfg.Settings().Timeout }, o.Wake
+	o.gate.timeout, o.gate.wake = cfg.Settings().Timeout, o.Wake
 	if cfg.Store.NeedsRepair() {
 		o.markOutdated()
 	}
 	o.placement.cfg = &o.cfg
 	o.snapshots = cfg.Metrics.Counter("message_store_copy_snapshots", "Number of times that this node sent its whole message store to "+
-		"the node that holds the second copy. That happens after a crash, but not after a planned restart.")
+		"the node that holds the second copy. That can happen after a crash, but not after a planned restart.")
 	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, uncomparedFile))
 	o.isUncompared = !errors.Is(err, fs.ErrNotExist)
 	o.inStepLog = readLogID(cfg.FS, o.inStepPath())
@@ -192,9 +192,8 @@ func (o *Owner) update(ctx context.Context) {
 		o.openWithoutReplica()
 	}
 	closeOnce(&o.checked)
-	isWanted := o.isCopyWanted()
-	refuses := isWanted && o.cfg.Settings().Refuses
-	o.gate.update(func() { o.gate.refuses = refuses })
+	isWanted, settings := o.isCopyWanted(), o.cfg.Settings()
+	o.gate.update(func() { o.gate.refuses, o.gate.timeout = isWanted && settings.Refuses, settings.Timeout })
 	if !isWanted {
 		o.giveUpReplica(ctx, record, hasRecord)
 		return

@@ -35,6 +35,7 @@ type stream struct {
 	transport *transport
 	raft      *raft.Raft
 	log       *ownerLog
+	shortcut  shortcut
 	archiving sync.WaitGroup
 
 	// last is the position of the last changes. Only the committer uses it.
@@ -77,19 +78,21 @@ func (s *stream) stop() {
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
-func (s *stream) dial(ctx context.Context) (net.Conn, error) {
+func (s *stream) dial(ctx context.Context) (net.Conn, error) { return s.dialWithID(ctx, s.id) }
+
+func (s *stream) dialWithID(ctx context.Context, id uint64) (net.Conn, error) {
 	c, err := s.cfg.Port.DialReplica(ctx, s.holder)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.Write(binary.BigEndian.AppendUint64(nil, s.id)); err != nil {
+	if _, err := c.Write(binary.BigEndian.AppendUint64(nil, id)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// append adds the changes of a group to the log.
-func (s *stream) append(c msgstore.Changes) {
+// append adds the changes of a group to the log. isInStep says that the holder has all earlier groups, and is waited for.
+func (s *stream) append(c msgstore.Changes, isInStep bool) {
 	if s.last != 0 && c.Previous() != s.last { // the store was opened again after an error
 		s.end()
 	}
@@ -97,6 +100,9 @@ func (s *stream) append(c msgstore.Changes) {
 		return
 	}
 	s.last = c.Position()
+	if isInStep && s.sendShortcut(c) {
+		return
+	}
 	s.raft.Apply(c, 0) // the transport reports when the holder has the entry
 	closeOnce(&s.begun)
 }

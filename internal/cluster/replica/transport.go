@@ -16,7 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -144,7 +143,7 @@ func (t *transport) awaitHolder() error {
 			break
 		}
 		t.CloseStreams() // they may lead to a former process of the holder
-		resp, err := callHold(ctx, s.cfg, s.holder, s.id, s.seal)
+		resp, err := s.callHold(ctx)
 		s.fences.record(resp.GetFence())
 		switch {
 		case err != nil:
@@ -156,7 +155,9 @@ func (t *transport) awaitHolder() error {
 			s.fences.record(cmp.Or(resp.GetFence(), &clusterpb.Fence{Log: s.id})) // an older holder names no position
 			s.end()
 		case resp.GetRequired() == 0: // otherwise the request was overtaken by the log
-			t.isHeld.Store(true)
+			if t.isHeld.Store(true); resp.GetShortcut() {
+				s.dialShortcut()
+			}
 		}
 	}
 	return ctx.Err()
@@ -167,14 +168,16 @@ func isOutdated(store *msgstore.Store, resp *clusterpb.HoldResponse) bool {
 	return uint64(store.Lineage().Copied) < resp.GetRequired()
 }
 
-// callHold asks a node to compare the store with its replica, and to follow a log.
-func callHold(ctx context.Context, cfg *Config, holder message.NodeID, log uint64, seal msgstore.Position) (*clusterpb.HoldResponse, error) {
+// callHold asks the holder to compare the store with its replica, and to follow the log.
+func (s *stream) callHold(ctx context.Context) (*clusterpb.HoldResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	conn, err := cfg.Port.Conn(ctx, holder)
+	conn, err := s.cfg.Port.Conn(ctx, s.holder)
 	if err != nil {
 		return nil, err
 	}
-	l := cfg.Store.Lineage()
-	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied), Log: log, Seal: uint64(seal)})
+	l := s.cfg.Store.Lineage()
+	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{
+		Store: uint64(l.Store), Copied: uint64(l.Copied), Log: s.id, Seal: uint64(s.seal), Accepted: uint64(s.gate.state().accepted),
+	})
 }

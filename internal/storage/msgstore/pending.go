@@ -28,8 +28,8 @@ type pending struct {
 	urgent int
 	// expected is the number of urgent batches for which gather waits, 0 while it does not.
 	expected int
-	// hasLazyTimer: wakeForLazy will be called.
-	hasLazyTimer bool
+	// lazyTimer wakes the committer. It runs while the oldest batch is a lazy one.
+	lazyTimer *time.Timer
 }
 
 func (p *pending) init(limit int64) {
@@ -37,6 +37,8 @@ func (p *pending) init(limit int64) {
 	p.gathered = make(chan struct{}, 1)
 	p.space.L = &p.mu
 	p.limit = limit
+	p.lazyTimer = time.AfterFunc(lazyDelay, func() { latch.Signal(p.wake) })
+	p.lazyTimer.Stop()
 }
 
 // put appends b, waiting for space. A batch larger than the limit is let in
@@ -59,8 +61,8 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 		p.urgent++
 		latch.Signal(p.wake)
 		p.checkGathered()
-	case !p.hasLazyTimer:
-		p.startLazyTimer(lazyDelay)
+	case len(p.batches) == 1:
+		p.lazyTimer.Reset(lazyDelay)
 	}
 	return blocked, true
 }
@@ -73,29 +75,9 @@ func (p *pending) addBytes(n int64) {
 	}
 }
 
-// lazyDelay is the longest time for which a lazy batch waits for another batch.
-const lazyDelay = 10 * time.Millisecond
-
-// wakeForLazy wakes the committer once the oldest batch has waited for lazyDelay. The batch that started the timer has
-// usually been written by then, and a younger one must not cause an fsync of its own.
-func (p *pending) wakeForLazy() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.hasLazyTimer = false; len(p.batches) == 0 {
-		return
-	}
-	if left := lazyDelay - time.Since(p.batches[0].at); left > 0 {
-		p.startLazyTimer(left)
-		return
-	}
-	latch.Signal(p.wake)
-}
-
-// startLazyTimer schedules wakeForLazy. p.mu is held.
-func (p *pending) startLazyTimer(after time.Duration) {
-	p.hasLazyTimer = true
-	time.AfterFunc(after, p.wakeForLazy)
-}
+// lazyDelay is the longest time for which a lazy batch waits for another batch. From 25 messages a second on, that is the
+// batch of the next message.
+const lazyDelay = 40 * time.Millisecond
 
 func countUrgent(batches []*Batch) (n int) {
 	for _, b := range batches {
@@ -155,6 +137,7 @@ func (p *pending) take() (batches []*Batch, more bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	batches, p.batches, p.urgent = p.batches, nil, 0
+	p.lazyTimer.Stop()
 	if p.closed {
 		latch.Signal(p.wake) // the next caller finds the end again
 	}

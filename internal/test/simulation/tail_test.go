@@ -194,3 +194,25 @@ func TestFenceExcludesBehind(t *testing.T) {
 		}
 	})
 }
+
+// The lost groups have not passed Raft, so the index of the log does not show the loss.
+func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		r := newTailRun(c)
+		image := r.holder.Backup()
+		if err := <-r.write("confirmed", 1); err != nil {
+			c.T.Fatal(err)
+		}
+		r.holder.Kill()
+		r.holder.Restore(image)
+		startNode(c, r.holder)
+		c.AwaitSettled()
+		awaitCopies(c)
+		r.deleteStore()
+		if _, err := runWithReopens(r.home); err != nil {
+			c.T.Fatal(err)
+		}
+		r.expectKey("confirmed", true)
+	})
+}
