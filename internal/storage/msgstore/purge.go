@@ -45,11 +45,11 @@ func (in *instance) purgeQueue(queue uint64) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	in.records.DeleteRange(prefix, end)
+	in.records.ClearRange(prefix, end)
 	if isLast {
 		for _, kind := range []byte{keyInbound, keyDedup, keyFilter, keyNote} {
 			keys := appendQueueRange(nil, kind, queue)
-			in.records.DeleteRange(keys, after(keys))
+			in.records.ClearRange(keys, after(keys))
 		}
 		in.records.Delete(appendQueueRange(nil, keyPurge, queue))
 	}

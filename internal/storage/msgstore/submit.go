@@ -28,6 +28,9 @@ func (s *Store) Admit() error {
 	if s.isSealed.Load() {
 		return ErrClosed
 	}
+	if err := s.halted.Load(); err != nil {
+		return *err
+	}
 	if err := s.Err(); err != nil {
 		if errors.Is(err, errFull) {
 			s.n.refused.Inc()

@@ -26,8 +26,7 @@ func TestReplaceTail(t *testing.T) {
 		waitPurged(t, s)
 		commit(t, s, func(*Batch) {})
 		r := openTestReplica(t, fs, s)
-		commit(t, s, func(b *Batch) { m.step(rng, b, &next) })
-		waitPurged(t, s)
+		commit(t, s, func(b *Batch) { b.Enqueue(sid("tail"), 1, msg(1<<20, 10), Entry{QoS: 1}) })
 		tail, err := r.ReadTail()
 		if seed%2 == 0 {
 			err = firstError(err, s.ReplaceTail(tail))
@@ -53,7 +52,7 @@ func TestReplaceTail(t *testing.T) {
 		}
 		closeStore(t, s)
 	}
-	if replaced[0] == 0 || replaced[1] == 0 {
+	if replaced != [2]int{10, 10} {
 		t.Errorf("only %v tails were replaced", replaced)
 	}
 }

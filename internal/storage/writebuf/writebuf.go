@@ -140,6 +140,20 @@ func (b *Buffer) DeleteRange(lower, upper []byte) {
 	b.work.deleted = append(b.work.deleted, keyRange{bytes.Clone(lower), bytes.Clone(upper)})
 }
 
+// ClearRange is DeleteRange for a range that is usually small. It deletes a few records one by one, which needs no flush.
+func (b *Buffer) ClearRange(lower, upper []byte) {
+	const few = 32
+	found := 0
+	err := b.Scan(lower, upper, false, func(key, value []byte) (bool, error) {
+		b.DeleteSized(key, len(value))
+		found++
+		return found < few, nil
+	})
+	if err != nil || found == few {
+		b.DeleteRange(lower, upper)
+	}
+}
+
 // Discard undoes the writes since the last commit.
 func (b *Buffer) Discard() {
 	b.mu.Lock()
@@ -154,7 +168,7 @@ func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	size := b.redo.Len()
 	switch {
 	case len(b.work.deleted) > 0 || b.work.bytes+size > maxBytes || b.work.records.Len() > maxRecords:
-		return b.Flush(write)
+		return b.flush(write, true)
 	case b.redo.Empty():
 		return nil
 	}
@@ -167,12 +181,18 @@ func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 }
 
 // Flush is Commit, after which Pebble has all records under their own keys, and no redo record.
-func (b *Buffer) Flush(write func(*pebble.Batch) error) error {
+func (b *Buffer) Flush(write func(*pebble.Batch) error) error { return b.flush(write, false) }
+
+// flush implements Flush. With setsBase it leaves one empty redo record, so that the database has a Base.
+func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 	pb := b.db.NewBatch()
 	defer func() { _ = pb.Close() }()
 	b.work.appendTo(pb)
 	if b.hasRedo {
 		_ = pb.DeleteRange([]byte{b.prefix}, []byte{b.prefix + 1}, nil)
+	}
+	if b.hasRedo = false; setsBase {
+		_ = pb.Set(b.nextRedoKey(), new(pebble.Batch).Repr(), nil)
 	}
 	b.publish() // first, because an older layer would hide a part of the batch
 	if !pb.Empty() {
@@ -180,7 +200,7 @@ func (b *Buffer) Flush(write func(*pebble.Batch) error) error {
 			return err
 		}
 	}
-	b.work, b.hasRedo = newLayer(), false
+	b.work = newLayer()
 	b.publish()
 	return nil
 }
