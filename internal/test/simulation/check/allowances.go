@@ -11,9 +11,8 @@ import (
 // state each one.
 type Allowance string
 
-func (a Allowance) String() string { return "allowance: " + string(a) }
-
 const (
+	noAllowance       Allowance = ""
 	allowLimit        Allowance = "the message was dropped at a configured limit, and counted"
 	allowCleanWorker  Allowance = "a clean member's connection broke with the QoS 2 message in flight"
 	allowMemory       Allowance = "the message was on its way to a clean session when a node failed or was cut off"

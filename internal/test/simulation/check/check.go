@@ -3,7 +3,6 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -12,16 +11,13 @@ import (
 // Result is the verdict on one run.
 type Result struct {
 	Findings []record.Finding
-	// Excused counts the violations that each excuse has covered.
-	Excused map[Excuse]int
+	// Excused counts the violations that each allowance has covered.
+	Excused map[Allowance]int
 }
-
-// Excuse is a reason to accept one violation: an Allowance or a KnownFault. A nil Excuse accepts nothing.
-type Excuse interface{ fmt.Stringer }
 
 // rule grants an excuse to the violations for which the history has evidence.
 type rule[V any] struct {
-	excuse  Excuse
+	excuse  Allowance
 	applies func(*checker, V) bool
 }
 
@@ -30,37 +26,36 @@ type rules struct {
 	lost       []rule[delivery]
 	twice      []rule[duplicate]
 	order      []rule[swap]
-	late       []rule[delay]
 	unreleased []rule[arrival]
 	reset      []rule[reset]
 	retained   []rule[staleValue]
 	will       []rule[willFault]
 }
 
-func findExcuse[V any](k *checker, violation V, allowed, known []rule[V]) Excuse {
-	for _, r := range slices.Concat(allowed, known) {
+func findExcuse[V any](k *checker, violation V, allowed []rule[V]) Allowance {
+	for _, r := range allowed {
 		if r.applies(k, violation) {
 			return r.excuse
 		}
 	}
-	return nil
+	return noAllowance
 }
 
 // checker has one run and indexes into it.
 type checker struct {
 	*record.Run
-	allowed, known rules
-	troubles       []trouble
-	placements     map[string][]placement // by client
-	arrivals       map[string][]arrival   // by payload, in the order of time
-	entries        map[string][]entry     // likewise
-	result         Result
+	allowed    rules
+	troubles   []trouble
+	placements map[string][]placement // by client
+	arrivals   map[string][]arrival   // by payload, in the order of time
+	entries    map[string][]entry     // likewise
+	result     Result
 }
 
 func newChecker(r *record.Run) *checker {
 	k := &checker{
-		Run: r, allowed: listAllowances(), known: listKnownFaults(), placements: indexPlacements(r), arrivals: indexArrivals(r), entries: indexEntries(r),
-		result: Result{Findings: slices.Clone(r.Findings), Excused: map[Excuse]int{}},
+		Run: r, allowed: listAllowances(), placements: indexPlacements(r), arrivals: indexArrivals(r), entries: indexEntries(r),
+		result: Result{Findings: slices.Clone(r.Findings), Excused: map[Allowance]int{}},
 	}
 	k.troubles = k.listTroubles()
 	return k
@@ -95,8 +90,8 @@ func Run(r *record.Run) Result {
 }
 
 // judge counts the excuse of a violation, or reports the violation if it has none.
-func (k *checker) judge(excuse Excuse, f record.Finding) {
-	if excuse != nil {
+func (k *checker) judge(excuse Allowance, f record.Finding) {
+	if excuse != noAllowance {
 		k.result.Excused[excuse]++
 		return
 	}

@@ -94,33 +94,33 @@ func TestVerdicts(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil   func(story)
 		want    string
-		excused Excuse
+		excused Allowance
 	}{
-		"correct":                             {func(story) {}, "", nil},
+		"correct":                             {func(story) {}, "", noAllowance},
 		"dropped at a limit":                  {func(s story) { s.lose("m1").drop("m1", "sub") }, "", allowLimit},
-		"dropped for another client":          {func(s story) { s.lose("m1").drop("m1", "other") }, "lost ×1", nil},
+		"dropped for another client":          {func(s story) { s.lose("m1").drop("m1", "other") }, "lost ×1", noAllowance},
 		"a drop is counted twice":             {func(s story) { s.lose("m1").lose("m2").drop("m1", "sub").drop("m1", "sub") }, "lost ×1", allowLimit},
 		"lost with a disk":                    {func(s story) { s.lose("m9").disturb("n2", record.Down, record.DiskLost) }, "", allowLostDisk},
-		"lost long before a disk":             {func(s story) { s.lose("m1").disturb("n2", record.Down, record.DiskLost) }, "lost ×1", nil},
-		"lost in a crash":                     {func(s story) { s.lose("m9").disturb("n2", record.Down) }, "lost ×1", nil},
+		"lost long before a disk":             {func(s story) { s.lose("m1").disturb("n2", record.Down, record.DiskLost) }, "lost ×1", noAllowance},
+		"lost in a crash":                     {func(s story) { s.lose("m9").disturb("n2", record.Down) }, "lost ×1", noAllowance},
 		"a crash interrupts a clean worker":   {func(s story) { s.interruptWorker().disturb("n2", record.Down) }, "", allowCleanWorker},
-		"a stop interrupts a clean worker":    {func(s story) { s.interruptWorker().disturb("n2") }, "lost ×1", nil},
+		"a stop interrupts a clean worker":    {func(s story) { s.interruptWorker().disturb("n2") }, "lost ×1", noAllowance},
 		"resent across a cut":                 {func(s story) { s.resend().disturb("n1", record.Cut) }, "", allowFork},
-		"resent after a crash":                {func(s story) { s.resend().disturb("n1", record.Down) }, "", knownResent},
-		"resent after a planned stop":         {func(s story) { s.resend().disturb("n1") }, "twice ×1", nil},
-		"resent after another node's crash":   {func(s story) { s.resend().disturb("n3", record.Down) }, "twice ×1", nil},
+		"resent after a crash":                {func(s story) { s.resend().disturb("n1", record.Down) }, "twice ×1", noAllowance},
+		"resent after a planned stop":         {func(s story) { s.resend().disturb("n1") }, "twice ×1", noAllowance},
+		"resent after another node's crash":   {func(s story) { s.resend().disturb("n3", record.Down) }, "twice ×1", noAllowance},
 		"another message repeats in a cut":    {func(s story) { s.resend().disturb("n1", record.Cut).receive("m8", 102*sec) }, "twice ×1", allowFork},
-		"swapped on one path in a cut":        {func(s story) { s.disturb("n1", record.Cut).sub.Receipts[8].Position = 1e6 }, "order ×1", nil},
-		"late":                                {func(s story) { s.lose("m9").receive("m9", 121*sec) }, "late ×1", nil},
-		"late behind a cut":                   {func(s story) { s.lose("m9").disturb("n1", record.Cut).receive("m9", 121*sec) }, "", nil},
-		"late while another node is down":     {func(s story) { s.lose("m9").disturb("n3", record.Down).receive("m9", 121*sec) }, "late ×1", nil},
-		"no PUBREL, and another disk is lost": {func(s story) { s.disturb("n1", record.Down, record.DiskLost).sub.Receipts[9].Unreleased = true }, "unreleased ×1", nil},
-		"a reset that no node decided":        {func(s story) { s.disturb("n1", record.Cut).sub.Connections[0].Reset = true }, "session ×1", nil},
+		"swapped on one path in a cut":        {func(s story) { s.disturb("n1", record.Cut).sub.Receipts[8].Position = 1e6 }, "order ×1", noAllowance},
+		"late":                                {func(s story) { s.lose("m9").receive("m9", 121*sec) }, "late ×1", noAllowance},
+		"late behind a cut":                   {func(s story) { s.lose("m9").disturb("n1", record.Cut).receive("m9", 121*sec) }, "", noAllowance},
+		"late while another node is down":     {func(s story) { s.lose("m9").disturb("n3", record.Down).receive("m9", 121*sec) }, "late ×1", noAllowance},
+		"no PUBREL, and another disk is lost": {func(s story) { s.disturb("n1", record.Down, record.DiskLost).sub.Receipts[9].Unreleased = true }, "unreleased ×1", noAllowance},
+		"a reset that no node decided":        {func(s story) { s.disturb("n1", record.Cut).sub.Connections[0].Reset = true }, "session ×1", noAllowance},
 	} {
 		s := newStory()
 		c.spoil(s)
-		excused := map[Excuse]int{}
-		if c.excused != nil {
+		excused := map[Allowance]int{}
+		if c.excused != noAllowance {
 			excused[c.excused] = 1
 		}
 		if got := Run(s.Run); got.Summary() != c.want || !cmp.Equal(got.Excused, excused) {

@@ -113,7 +113,7 @@ func (k *checker) isPromised(d delivery) bool {
 
 func (k *checker) checkLoss(d delivery) {
 	if len(d.copies) == 0 && k.isPromised(d) {
-		k.judge(findExcuse(k, d, k.allowed.lost, k.known.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
+		k.judge(findExcuse(k, d, k.allowed.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
 	}
 }
 
@@ -129,9 +129,9 @@ func (d delivery) isAtMostOnce() bool { return min(d.QoS, d.to[0].QoS) != 1 }
 // checkDuplicates requires an excuse for each further copy. QoS 0 is never sent again, so it has none.
 func (k *checker) checkDuplicates(d delivery) {
 	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
-		var excuse Excuse
+		var excuse Allowance
 		if d.QoS == 2 {
-			excuse = findExcuse(k, duplicate{d, d.copies[i-1], d.copies[i]}, k.allowed.twice, k.known.twice)
+			excuse = findExcuse(k, duplicate{d, d.copies[i-1], d.copies[i]}, k.allowed.twice)
 		}
 		k.judge(excuse, d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, d.copies[i].At.Seconds()))
 	}
@@ -181,6 +181,6 @@ func (k *checker) checkOrder(flow []delivery) {
 		}
 		f := d.describe(record.KindOrder, "%s got %s after %s", d.copies[0].by.ID, d.Payload, earliest.Payload)
 		f.Payloads = append(f.Payloads, earliest.Payload)
-		k.judge(findExcuse(k, swap{d, earliest}, k.allowed.order, k.known.order), f)
+		k.judge(findExcuse(k, swap{d, earliest}, k.allowed.order), f)
 	}
 }

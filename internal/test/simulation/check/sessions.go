@@ -12,7 +12,7 @@ import (
 func (k *checker) checkReleases(s *record.Subscriber) {
 	for _, r := range s.Receipts {
 		if r.Unreleased {
-			k.judge(findExcuse(k, arrival{r, s}, k.allowed.unreleased, k.known.unreleased), record.Finding{
+			k.judge(findExcuse(k, arrival{r, s}, k.allowed.unreleased), record.Finding{
 				Kind: record.KindUnreleased, Text: fmt.Sprintf("%s has no PUBREL for %s", s.ID, r.Payload),
 				Payloads: []string{r.Payload}, Clients: []string{s.ID},
 			})
@@ -29,7 +29,7 @@ type reset struct {
 func (k *checker) checkResets(client *record.Client) {
 	for _, c := range client.Connections {
 		if c.Reset {
-			k.judge(findExcuse(k, reset{c, client}, k.allowed.reset, k.known.reset), record.Finding{
+			k.judge(findExcuse(k, reset{c, client}, k.allowed.reset), record.Finding{
 				Kind: record.KindSession, Text: fmt.Sprintf("the session of %s was missing at %.3f", client.ID, c.Accepted.Seconds()),
 				Payloads: []string{"the session is gone"}, Clients: []string{client.ID},
 			})
@@ -53,7 +53,7 @@ func (k *checker) checkRetained(p *record.Publisher) {
 		}
 	}
 	if v.last != nil {
-		k.judge(findExcuse(k, v, k.allowed.retained, k.known.retained), record.Finding{
+		k.judge(findExcuse(k, v, k.allowed.retained), record.Finding{
 			Kind: record.KindRetained, Text: fmt.Sprintf("%q is retained, but %s was acknowledged later", k.Retained[v.last.Topic], v.last.Payload),
 			Payloads: []string{v.last.Topic}, Clients: []string{p.ID},
 		})

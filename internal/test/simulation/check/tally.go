@@ -20,33 +20,29 @@ const (
 // Tally sums the results of runs, and measures the sensitivity of the checker on those that passed. Its zero value is empty.
 type Tally struct {
 	runs, failed, messages, wills int
-	excused                       map[Excuse]int
+	excused                       map[Allowance]int
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
 }
 
 // sample counts the verdicts on invented faults of one kind.
 type sample struct {
-	total, noticed, allowed, known int
-	excused                        map[Excuse]int
+	total, noticed, allowed int
+	excused                 map[Allowance]int
 }
 
 type samples map[invention]*sample
 
 func (all samples) add(kind invention, verdict Result) {
 	if all[kind] == nil {
-		all[kind] = &sample{excused: map[Excuse]int{}}
+		all[kind] = &sample{excused: map[Allowance]int{}}
 	}
 	s := all[kind]
 	s.total++
 	s.noticed += len(verdict.Findings)
 	for excuse := range verdict.Excused {
 		s.excused[excuse]++
-		if _, ok := excuse.(Allowance); ok {
-			s.allowed++
-		} else {
-			s.known++
-		}
+		s.allowed++
 	}
 }
 
@@ -55,7 +51,7 @@ func (s *sample) percent(n int) float64 { return 100 * float64(n) / float64(s.to
 // Add counts a run with its result.
 func (t *Tally) Add(r *record.Run, result Result) {
 	if t.runs++; t.runs == 1 {
-		t.excused, t.invented, t.planned = map[Excuse]int{}, samples{}, samples{}
+		t.excused, t.invented, t.planned = map[Allowance]int{}, samples{}, samples{}
 	}
 	for _, p := range r.Publishers {
 		t.messages += len(p.Messages)
@@ -80,7 +76,7 @@ func (t *Tally) Add(r *record.Run, result Result) {
 func (t *Tally) CheckSensitivity() error {
 	var errs []error
 	for kind, s := range t.invented {
-		if n := s.total - s.noticed - s.allowed - s.known; n != 0 {
+		if n := s.total - s.noticed - s.allowed; n != 0 {
 			errs = append(errs, fmt.Errorf("the checker overlooks %d invented %s", n, kind))
 		}
 		if share := s.percent(s.allowed); share >= maxAllowedShare && t.runs-t.failed >= minRuns {
@@ -98,7 +94,7 @@ func (t *Tally) CheckSensitivity() error {
 func (t *Tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs, %d failed, %d messages, %d wills\n", t.runs, t.failed, t.messages, t.wills)
-	for _, excuse := range sortExcuses(t.excused) {
+	for _, excuse := range slices.Sorted(maps.Keys(t.excused)) {
 		fmt.Fprintf(&b, "%8d × %v\n", t.excused[excuse], excuse)
 	}
 	t.invented.format(&b, "")
@@ -109,13 +105,9 @@ func (t *Tally) String() string {
 func (all samples) format(b *strings.Builder, scope string) {
 	for _, kind := range slices.Sorted(maps.Keys(all)) {
 		s := all[kind]
-		fmt.Fprintf(b, "%d invented %s%s: allowances excuse %.2f %%, known faults %.2f %%\n", s.total, kind, scope, s.percent(s.allowed), s.percent(s.known))
-		for _, excuse := range sortExcuses(s.excused) {
+		fmt.Fprintf(b, "%d invented %s%s: allowances excuse %.2f %%\n", s.total, kind, scope, s.percent(s.allowed))
+		for _, excuse := range slices.Sorted(maps.Keys(s.excused)) {
 			fmt.Fprintf(b, "%8.2f %% %v\n", s.percent(s.excused[excuse]), excuse)
 		}
 	}
-}
-
-func sortExcuses(counts map[Excuse]int) []Excuse {
-	return slices.SortedFunc(maps.Keys(counts), func(a, b Excuse) int { return strings.Compare(a.String(), b.String()) })
 }

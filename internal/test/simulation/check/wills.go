@@ -40,7 +40,7 @@ func (k *checker) checkWill(d *record.Device) {
 		for _, s := range k.listWatchers() {
 			f.Clients = append(f.Clients, s.ID)
 		}
-		k.judge(findExcuse(k, willFault{d, kind, copies}, k.allowed.will, k.known.will), f)
+		k.judge(findExcuse(k, willFault{d, kind, copies}, k.allowed.will), f)
 	}
 	for _, s := range k.listWatchers() {
 		if copies, _ := k.findArrivals(d.Will, audience{s}); len(copies) > 1 {
