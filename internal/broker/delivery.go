@@ -32,6 +32,7 @@ func (b *Broker) openDelivery() (err error) {
 		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router,
 		Limits:           func() queue.Options { return b.settings.load().Options },
 		OnlineOnlyTopic:  b.onlineOnly.match,
+		OnLent:           b.sys.OnLent,
 		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
 		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -66,6 +67,8 @@ type System struct {
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
 	Observers []meta.Observer
+	// OnLent is group.Config.OnLent.
+	OnLent func(lending.Member, *message.Message)
 	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.
 	OnQueued func(message.SessionID, *message.Message)
 }

@@ -67,6 +67,8 @@ type Config struct {
 	Limits func() queue.Options
 	// OnlineOnlyTopic is as in queue.Config.
 	OnlineOnlyTopic func(name string) bool
+	// OnLent lets tests record the path of each job. It may be nil.
+	OnLent func(member lending.Member, job *message.Message)
 	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
 	OnForeignSettled func(node message.NodeID, id ticket.ID)
 	Losses           *loss.Ledger

@@ -211,7 +211,9 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
 	p.pool.RecordLoan(b, e.Job.Loan)
 	target := p.targetOf(b)
-	m.cfg.Cluster.CountLoan(b.Node)
+	if m.cfg.Cluster.CountLoan(b.Node); m.cfg.OnLent != nil {
+		m.cfg.OnLent(b.Member, it.Message)
+	}
 	if b.Node == m.cfg.Self && (b.IsDurable && !m.cfg.Outboxes.Has(tx, target) || !b.IsDurable && !it.IsStored) {
 		d := queue.DeliveryOf(it.Message, &e)
 		if d.Clean = !b.IsDurable; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {

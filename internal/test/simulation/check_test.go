@@ -129,7 +129,7 @@ func (in inspection) inspectConnections() {
 	}
 }
 
-// inspectLeftovers checks that no move is incomplete, and that the spools are empty.
+// inspectLeftovers checks that no move is incomplete, and that all copies are current.
 func (in inspection) inspectLeftovers() {
 	view := in.w.c.Nodes[0].Parts().Meta.View()
 	view.Sessions(message.SessionID{}, func(s *state.Session) bool {
@@ -143,12 +143,27 @@ func (in inspection) inspectLeftovers() {
 		return true
 	})
 	for _, n := range in.w.nodes() {
+		in.inspectQueues(n)
 		if !in.w.plan.isSet("message_store.copies", "1") && !n.Parts().Replica.IsCurrent() {
 			in.report(record.KindLeftover, "", "%s has no current second copy", n.Name)
 		}
 	}
-	if n := metric(in.w.c, "cluster_spool_bytes"); n > 0 {
-		in.report(record.KindLeftover, "", "the spools still hold %d bytes; replicas: %+v", n, view.Replicas())
+}
+
+// inspectQueues checks that a node has opened the queue of each durable session that it owns, and that its outboxes and
+// partitions are empty.
+func (in inspection) inspectQueues(n *simulation.Node) {
+	p := n.Parts()
+	for s := range p.Meta.Sessions {
+		if q, ok := p.Queues.Info(s.ID); s.Durable && s.Owner == p.Node && (!ok || q.State == queue.Drain) {
+			in.report(record.KindLeftover, s.ID.ClientID, "%s owns %s, but has no open queue for it", n.Name, s.ID.ClientID)
+		}
+	}
+	if node, unowned := p.Outboxes.FindWaiting(), p.Outboxes.Size(0); node != 0 || unowned > 0 {
+		in.report(record.KindLeftover, "", "the outboxes of %s are not empty: node %v, %d loans, %d bytes without an owner", n.Name, node, p.Outboxes.CountLoans(), unowned)
+	}
+	if jobs := p.Groups.CountWaiting(); jobs > 0 {
+		in.report(record.KindLeftover, "", "%d jobs still wait on %s", jobs, n.Name)
 	}
 }
 

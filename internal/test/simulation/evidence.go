@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -29,7 +30,8 @@ func (c *Cluster) Evidence() record.Evidence {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return record.Evidence{
-		Entries: slices.Clone(e.Entries), Drops: slices.Clone(e.Drops), Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages),
+		Entries: slices.Clone(e.Entries), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
+		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages),
 	}
 }
 
@@ -95,6 +97,17 @@ func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)})
+}
+
+func (w *witness) recordLoan(to lending.Member, m *message.Message) {
+	if w.host.dead.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	h.Add(to.ClientID, "lent %s from %s to %s", m.Payload, w.n.Name, e.names[to.Node])
+	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(m.Payload)})
 }
 
 func (w *witness) recordDrop(x loss.Loss) {

@@ -7,55 +7,55 @@ import (
 )
 
 // An Allowance is an exception from the promises that follows from MQTT, from a setting, or from a fault that no
-// design can hide. It applies to one message, and only with evidence about that message. docs/reliability.md must
-// state each one.
+// design can hide. It applies to one message, and only with evidence about that message. docs/internals/allowances.md
+// explains each one.
 type Allowance string
 
 const (
-	noAllowance       Allowance = ""
-	allowLimit        Allowance = "the message was dropped at a configured limit, and counted"
-	allowCleanWorker  Allowance = "a clean member's connection broke with the QoS 2 message in flight"
-	allowMemory       Allowance = "the message was on its way to a clean session when a node failed or was cut off"
-	allowLostDisk     Allowance = "the message was only on a disk that was lost"
-	allowLostMetadata Allowance = "a wipe or a forced removal lost the metadata"
-	allowFork         Allowance = "two nodes served the session without each other's state"
-	allowUnanswered   Allowance = "the message was refused or had no answer when a later one was sent"
-	allowLatePart     Allowance = "the message waited on a former node of its subscriber that did not answer in time"
-	allowLateOrigin   Allowance = "the message waited on its publisher's node, which could not pass it on"
-	allowReset        Allowance = "the client was told to discard its messages in flight"
-	allowClock        Allowance = "without a majority, a wrong clock decided which change is later"
-	allowWillInDoubt  Allowance = "a fault kept the end of the connection, or the publication of its will, from the cluster"
+	noAllowance      Allowance = ""
+	allowLimit       Allowance = "limit: the message was dropped at a configured limit, and counted"
+	allowBoundJob    Allowance = "bound job: a member's connection broke with the QoS 2 job in flight"
+	allowMemory      Allowance = "clean session: the message was on its way to one when a node failed or was cut off"
+	allowDestroyed   Allowance = "destroyed: every current copy of the data was lost or wiped"
+	allowFork        Allowance = "fork: a node served the client without the state on a node that it could not reach"
+	allowUnreachable Allowance = "unreachable: the message waited on or for a node that could not be reached"
+	allowUnanswered  Allowance = "unanswered: the message was refused or had no answer when a later one was sent"
+	allowWillInDoubt Allowance = "will in doubt: a fault kept the end of the connection, or the publication of its will, from the cluster"
 )
 
 func listAllowances() rules {
 	return rules{
 		lost: []rule[delivery]{
 			{allowLimit, (*checker).wasDroppedAtLimit},
-			{allowCleanWorker, (*checker).wasInFlightToCleanWorker},
-			{allowReset, (*checker).wasDiscardedAtReset},
+			{allowBoundJob, (*checker).wasInFlightToCleanWorker},
+			{allowFork, (*checker).wasDiscardedAtReset},
 			{allowMemory, (*checker).wasOnlyInMemory},
-			{allowLostDisk, (*checker).wasOnLostDisk},
-			{allowLostMetadata, (*checker).wasRoutedWithoutSession},
+			{allowDestroyed, (*checker).wasOnLostDisk},
+			{allowDestroyed, (*checker).wasRoutedWithoutSession},
 		},
 		twice: []rule[duplicate]{
-			{allowReset, (*checker).wasInFlightAtReset},
+			{allowFork, (*checker).wasInFlightAtReset},
 			{allowFork, (*checker).wasAcceptedOnBothSides},
 			{allowFork, (*checker).wasDeliveredOnBothSides},
 		},
 		order: []rule[swap]{
 			{allowUnanswered, (*checker).wasUnansweredInFault},
 			{allowLimit, func(k *checker, s swap) bool { return k.wasDroppedAtLimit(s.delivery) }},
-			{allowLateOrigin, (*checker).wasHeldOnOrigin},
-			{allowLatePart, (*checker).wasHeldOnSource},
+			{allowUnreachable, (*checker).wasHeldOnOrigin},
+			{allowUnreachable, (*checker).wasHeldOnSource},
 		},
-		unreleased: []rule[arrival]{{allowLostDisk, (*checker).wasOpenOnLostDisk}},
+		late: []rule[delay]{
+			{allowUnreachable, (*checker).wasLentAcrossFault},
+			{allowBoundJob, (*checker).wasSentToAbsentMember},
+		},
+		unreleased: []rule[arrival]{{allowDestroyed, (*checker).wasOpenOnLostDisk}},
 		reset: []rule[reset]{
-			{allowReset, (*checker).wasResetAnnounced},
-			{allowLostMetadata, func(k *checker, r reset) bool { return k.hasMissedJoin(r.Node, r.client.ID, r.From) }},
+			{allowFork, (*checker).wasResetAnnounced},
+			{allowDestroyed, func(k *checker, r reset) bool { return k.hasMissedJoin(r.Node, r.client.ID, r.From) }},
 		},
 		retained: []rule[staleValue]{
-			{allowLostMetadata, func(k *checker, v staleValue) bool { return k.hasLostMetadata(v.last.Last().Node, v.last.Acknowledged) }},
-			{allowClock, func(k *checker, v staleValue) bool {
+			{allowDestroyed, func(k *checker, v staleValue) bool { return k.hasLostMetadata(v.last.Last().Node, v.last.Acknowledged) }},
+			{allowFork, func(k *checker, v staleValue) bool {
 				return v.value != nil && k.hasClockDecided(v.value.First().At, v.last.Acknowledged)
 			}},
 			{allowUnanswered, (*checker).wasRetainedLate},
@@ -64,11 +64,11 @@ func listAllowances() rules {
 			{allowLimit, (*checker).wasWillDropped},
 			{allowWillInDoubt, (*checker).wasWillInDoubt},
 			{allowFork, (*checker).hasReturnedToOtherSide},
-			{allowLostMetadata, (*checker).wasWillInLostMetadata},
-			{allowClock, func(k *checker, w willFault) bool {
+			{allowDestroyed, (*checker).wasWillInLostMetadata},
+			{allowFork, func(k *checker, w willFault) bool {
 				return w.isAfterReturn() && k.hasClockDecided(w.Began, w.Returned+WillMargin)
 			}},
-			{allowReset, func(_ *checker, w willFault) bool {
+			{allowFork, func(_ *checker, w willFault) bool {
 				return w.kind == record.KindWillTwice && hasReset(&w.copies[0].by.Client, w.copies[0].At, w.copies[1].At)
 			}},
 		},

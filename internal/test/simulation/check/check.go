@@ -26,6 +26,7 @@ type rules struct {
 	lost       []rule[delivery]
 	twice      []rule[duplicate]
 	order      []rule[swap]
+	late       []rule[delay]
 	unreleased []rule[arrival]
 	reset      []rule[reset]
 	retained   []rule[staleValue]
@@ -46,16 +47,17 @@ type checker struct {
 	*record.Run
 	allowed    rules
 	troubles   []trouble
-	placements map[string][]placement // by client
-	arrivals   map[string][]arrival   // by payload, in the order of time
-	entries    map[string][]entry     // likewise
+	placements map[string][]placement   // by client
+	arrivals   map[string][]arrival     // by payload, in the order of time
+	entries    map[string][]entry       // likewise
+	loans      map[string][]record.Loan // likewise
 	result     Result
 }
 
 func newChecker(r *record.Run) *checker {
 	k := &checker{
 		Run: r, allowed: listAllowances(), placements: indexPlacements(r), arrivals: indexArrivals(r), entries: indexEntries(r),
-		result: Result{Findings: slices.Clone(r.Findings), Excused: map[Allowance]int{}},
+		loans: indexLoans(r), result: Result{Findings: slices.Clone(r.Findings), Excused: map[Allowance]int{}},
 	}
 	k.troubles = k.listTroubles()
 	return k

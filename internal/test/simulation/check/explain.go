@@ -58,7 +58,7 @@ func formatTrail(events []record.Event, f record.Finding) string {
 	moments := slices.DeleteFunc(slices.Clone(events), func(e record.Event) bool { return !hasPayload(e) })
 	var lines []string
 	for _, e := range events {
-		isTraffic := strings.HasPrefix(e.Text, "PUB") || strings.HasPrefix(e.Text, "queued") ||
+		isTraffic := strings.HasPrefix(e.Text, "PUB") || strings.HasPrefix(e.Text, "queued") || strings.HasPrefix(e.Text, "lent") ||
 			strings.HasPrefix(e.Text, "got ") && !strings.HasPrefix(e.Text, "got DISCONNECT")
 		isNear := len(moments) == 0 || slices.ContainsFunc(moments, func(m record.Event) bool { return (e.At - m.At).Abs() < near })
 		if hasPayload(e) || isNear && !isTraffic && (e.Who == "test" || slices.Contains(f.Clients, e.Who)) {

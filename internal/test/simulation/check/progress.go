@@ -11,6 +11,13 @@ import (
 // while the cluster notices that an unrelated node has failed.
 const Patience = 8 * time.Second
 
+// delay is a message that had not arrived when it was due at an idle subscriber.
+type delay struct {
+	delivery
+	idle *record.Subscriber
+	due  record.Time
+}
+
 func (k *checker) checkProgress(d delivery) {
 	if len(d.copies) == 0 || d.copies[0].At < d.Acknowledged+Patience || k.detectsSlowly() {
 		return
@@ -22,7 +29,7 @@ func (k *checker) checkProgress(d delivery) {
 	for _, s := range d.to {
 		if due := k.findDue(d, s, Patience); due < arrived {
 			f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
-			k.judge(noAllowance, f)
+			k.judge(findExcuse(k, delay{d, s, due}, k.allowed.late), f)
 		}
 	}
 }

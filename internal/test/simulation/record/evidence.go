@@ -39,16 +39,22 @@ func (f Fault) Has(effects ...Effect) bool {
 // Evidence is observed in the brokers and on their disks. Each list is in the order of time.
 type Evidence struct {
 	Entries    []Entry
+	Loans      []Loan
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
 }
 
-// Entry says that a message was routed into the queue of a client. A queue that moves gets no new entries, and neither
-// does one that is assembled from a second copy and the spools.
+// Entry says that a message has entered the queue of a client, directly or from an outbox. A merge adds no entries.
 type Entry struct {
 	At                    Time
 	Node, Client, Payload string
+}
+
+// Loan says that the partition on Lender has lent a job to a member on Node.
+type Loan struct {
+	At                            Time
+	Lender, Node, Client, Payload string
 }
 
 // Drop is a loss that a node has counted. Client and Payload are empty if the node did not name them.
