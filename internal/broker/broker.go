@@ -42,6 +42,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -105,6 +106,7 @@ type Broker struct {
 	replica   *replica.Owner
 	holder    *replica.Holder
 	presence  *presence.Announcer
+	mixed     *mixed.Adapter
 	standIns  *standin.Service
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
@@ -367,7 +369,8 @@ func (b *Broker) openEngine() (err error) {
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
-		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica, StandIns: b.standIns,
+		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
+		StandIns: b.mixed.WrapStandIns(b.standIns), NewTransferClient: b.mixed.NewTransferClient,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
@@ -377,7 +380,7 @@ func (b *Broker) openEngine() (err error) {
 		Stop:        func() { b.stop.Do(func() { close(b.stopped) }) },
 		Metrics:     b.metrics, Logger: b.log.With("part", "cluster"),
 	})
-	b.port.SetReceiver(b.router)
+	b.port.SetReceiver(b.mixed)
 	b.followSettings()
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)

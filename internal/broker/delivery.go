@@ -10,26 +10,27 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // openDelivery opens the outboxes and the shared groups, and connects them to the queues and the router.
 func (b *Broker) openDelivery() (err error) {
+	b.mixed = mixed.New(mixed.Config{
+		Self: b.id.node, Port: b.port, Meta: b.meta, Router: b.router, Txns: b.txns, Queues: b.queues, Losses: b.losses,
+		NewID: func() message.ID { return b.nextIDs(1) }, Settings: b.routing.Load, SeparateOverlapping: b.cfg.Enum("overlapping_subscriptions") == "separate",
+	})
 	b.outboxes, err = outbox.New(outbox.Config{
-		Txns: b.txns, Store: b.store, Network: b.router, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		OnJobUndelivered: func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-			b.groups.TakeBack(tx, job, mayHaveArrived)
-		},
-		Drops:  func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
-		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
+		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
+		OnJobUndelivered: b.mixed.TakeBack,
+		Drops:            func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
+		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	if err != nil {
 		return err
 	}
 	b.groups, err = group.New(group.Config{
-		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router,
+		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.mixed,
 		Limits:           func() queue.Options { return b.settings.load().Options },
 		OnlineOnlyTopic:  b.onlineOnly.match,
 		OnLent:           b.sys.OnLent,
@@ -40,7 +41,7 @@ func (b *Broker) openDelivery() (err error) {
 		return err
 	}
 	b.queues.SetGroups(b.groups)
-	b.router.Attach(b.outboxes, b.groups)
+	b.mixed.Attach(b.outboxes, b.groups)
 	return nil
 }
 

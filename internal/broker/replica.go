@@ -25,7 +25,7 @@ func (b *Broker) openReplicas() (err error) {
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
 		OnCopyUsed: func() { b.cluster.HoldJobs() },
-OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		OnFetched:  b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
 		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
@@ -41,7 +41,7 @@ OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.diverg
 
 func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
-		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
+		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.mixed, Txns: b.txns, Groups: b.groups,
 		Losses: b.losses, Logger: b.log.With("part", "replica"),
 	})
 }

@@ -28,11 +28,13 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -127,6 +129,8 @@ type Config struct {
 	Replicas               Replicas
 	StandIns               StandIns
 	Stalls                 *stall.Detector
+	// NewTransferClient returns the client for a member. If it is nil, the generated client is used.
+	NewTransferClient func(message.NodeID, grpc.ClientConnInterface) clusterpb.TransferServiceClient
 	// RegistersAlone returns allow_register_during_netsplit.
 	RegistersAlone func() bool
 	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.

@@ -154,21 +154,27 @@ func (c *Cluster) collectTaken() bool {
 	return true
 }
 
-// findHeir returns a member that can take this node's jobs, or 0.
-func (c *Cluster) findHeir() message.NodeID {
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions.
+func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
-		if c.CanLendTo(node) {
-			return node
+		if c.CanLendTo(node) && !c.hasPartitions(heir) {
+			heir = node
 		}
 	}
-	return 0
+	return heir
+}
+
+// hasPartitions reports whether a member runs a version that can store waiting jobs, and lend them from a replica.
+func (c *Cluster) hasPartitions(node message.NodeID) bool {
+	m, ok := c.cfg.Meta.Member(node)
+	return ok && m.Level >= state.LevelSeals
 }
 
 // finishJobs precedes a planned stop. If no holder will lend the jobs of this node, they go to another member.
 func (c *Cluster) finishJobs(ctx context.Context) {
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
-	hasTakeover := len(c.cfg.Meta.Members()) > 2 || c.cfg.RegistersAlone() && c.cfg.Meta.SupportsSeals()
-	if heir := c.findHeir(); heir != 0 && !(hasTakeover && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder)) {
+	hasTakeover := len(c.cfg.Meta.Members()) > 2 && c.hasPartitions(r.Holder) || c.cfg.RegistersAlone() && c.cfg.Meta.SupportsSeals()
+	if heir := c.findHeir(); c.hasPartitions(heir) && !(hasTakeover && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder)) {
 		if err := c.cfg.Groups.PassOn(ctx, heir, true); err != nil {
 			c.log.Warn("some messages of shared subscriptions stay on this node until it starts again", "reason", err)
 		}

@@ -22,8 +22,8 @@ import (
 
 // service answers the calls of other nodes.
 type service struct {
-	clusterpb.UnimplementedClusterServiceServer
-	c *Cluster
+	clusterpb.UnimplementedClusterServiceServer // package legacy/mixed answers Pull and Mark
+	c                                           *Cluster
 }
 
 // RegisterGRPC adds the cluster's calls to the server of the cluster port.
@@ -31,7 +31,7 @@ func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	s := &service{c: c}
 	clusterpb.RegisterClusterServiceServer(r, s)
 	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
-	clusterpb.RegisterTransferServiceServer(r, transferService{service: s, c: c})
+	clusterpb.RegisterTransferServiceServer(r, c.TransferServer())
 }
 
 // caller returns the identity of the calling node. There is always one: the cluster port refuses

@@ -20,7 +20,15 @@ type transferService struct {
 	c       *Cluster
 }
 
+// TransferServer returns the service that hands the queues of this node over.
+func (c *Cluster) TransferServer() clusterpb.TransferServiceServer {
+	return transferService{service: &service{c: c}, c: c}
+}
+
 func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServiceClient {
+	if c.cfg.NewTransferClient != nil {
+		return c.cfg.NewTransferClient(node, memberConn{c.cfg.Port, node})
+	}
 	return clusterpb.NewTransferServiceClient(memberConn{c.cfg.Port, node})
 }
 

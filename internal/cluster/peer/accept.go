@@ -103,7 +103,12 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 		}
 	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)
-	if _, err = s.writeHello(t, labelAcceptor, proof, hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own, process: p.start}); err != nil {
+	answer := hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own, process: p.start}
+	if h.isTooOld() {
+		cause = newTooOldError(h)
+		answer.addUpgradeAdvice()
+	}
+	if _, err = s.writeHello(t, labelAcceptor, proof, answer); err != nil {
 		return p.refuseConn(raw, refusalReason(err, false), err, h.id)
 	}
 	if st != statusOK {

@@ -3,16 +3,14 @@ package peer
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file encodes each Frame, for a link and for a spool.
-//
-// All released versions read these encodings, so frames without a message of their own use values that no client
-// can produce: a Mark is typePublish with QoS 1 and no topic, Notes is the same with QoS 0, and the queries are
-// typeDirect without a client id. The QoS also decides whether the link spools the frame.
+// This file encodes each Frame. Frames without a message of their own use values that no client can produce: Notes is typePublish
+// with QoS 0 and no topic, and RetainedQuery is typeDirect without a client id and a group.
 
 // Bits of the options of typeDirect and typeAddressed.
 const (
@@ -73,32 +71,12 @@ func (f *Direct) toQueued() queuedFrame {
 	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, direct: &own, size: frameOverhead + f.Message.Size() + names}
 }
 
-func (f *Mark) toQueued() queuedFrame {
-	return (&Publish{Applied: f.Index, Message: &message.Message{QoS: 1}}).toQueued()
-}
-
 func (f *Notes) toQueued() queuedFrame {
 	return (&Publish{Message: &message.Message{Payload: f.Data}}).toQueued()
 }
 
-func (f *GroupQuery) toQueued() queuedFrame {
-	return (&Direct{
-		Message: &message.Message{ID: f.ID, Mountpoint: f.Mountpoint, Topic: f.Topic, QoS: 1},
-		Group:   f.Group, Filter: f.Filter, RefuseIfOffline: true, Clean: true, Spooled: f.Redispatched,
-	}).toQueued()
-}
-
-func (*RetainedQuery) toQueued() queuedFrame { return (&GroupQuery{}).toQueued() }
-
-// asSpooled returns the frame with the option that obliges the receiver to store its message.
-func (e queuedFrame) asSpooled() queuedFrame {
-	e.options |= optionSpooled
-	if e.direct != nil {
-		f := *e.direct
-		f.Spooled = true
-		e.direct = &f
-	}
-	return e
+func (*RetainedQuery) toQueued() queuedFrame {
+	return (&Direct{Message: &message.Message{QoS: 1}, RefuseIfOffline: true, Clean: true}).toQueued()
 }
 
 // appendTo appends the frame as it is written to a link.
@@ -139,56 +117,6 @@ func (f *Direct) appendTarget(b []byte) []byte {
 	return b
 }
 
-// carriesFrame reports whether typ is the encoding of a Frame.
-func carriesFrame(typ byte) bool {
-	return typ == typePublish || typ == typeRepeat || typ == typeAddressed || typ == typeDirect
-}
-
-// EncodeSpooled encodes a frame for a Spool.
-func EncodeSpooled(f Frame) []byte { return encodeSpoolRecord(f.toQueued()) }
-
-// encodeSpoolRecord returns the type of a frame and the fields behind its sequence, which is the key of the record.
-func encodeSpoolRecord(e queuedFrame) []byte {
-	e = e.asSpooled()
-	return e.appendBody(append(make([]byte, 0, e.size), e.frameType))
-}
-
-// spooledType returns the frame type of a record.
-func spooledType(s Spooled) (byte, error) {
-	if len(s.Frame) < 2 || !carriesFrame(s.Frame[0]) {
-		return 0, fmt.Errorf("the disk buffer (spool) has an entry in an unknown format (number %d)", s.Seq)
-	}
-	return s.Frame[0], nil
-}
-
-// appendSpooled appends the frame that a record of a Spool holds.
-func appendSpooled(b []byte, s Spooled) ([]byte, error) {
-	typ, err := spooledType(s)
-	if err != nil {
-		return b, err
-	}
-	b, at := beginFrame(b, typ)
-	b = binary.AppendUvarint(b, s.Seq)
-	return finishFrame(append(b, s.Frame[1:]...), at), nil
-}
-
-// DecodeSpooled decodes a frame from a Spool, for delivery to another node than the one it was
-// spooled for.
-func DecodeSpooled(s Spooled) (Frame, error) {
-	typ, err := spooledType(s)
-	if err != nil {
-		return nil, err
-	}
-	f, err := new(frameDecoder).decode(typ, s.Frame[1:])
-	if err != nil {
-		return nil, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
-	}
-	if p, ok := f.(*Publish); ok {
-		p.Narrowed = s.Narrowed
-	}
-	return f, nil
-}
-
 // frameDecoder decodes the frames of one stream.
 type frameDecoder struct {
 	messages message.Decoder
@@ -212,12 +140,10 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 	switch f.Message, err = d.decodeMessage(&r); {
 	case err != nil:
 		return nil, err
-	case f.Message.Topic != "":
-		return f, nil
-	case f.Message.QoS == 0:
+	case f.Message.Topic == "" && f.Message.QoS == 0:
 		return &Notes{Data: f.Message.Payload}, nil
 	}
-	return &Mark{Index: f.Applied}, nil
+	return f, nil
 }
 
 // decodeMessage decodes the last field of a frame.
@@ -260,11 +186,20 @@ func (d *frameDecoder) decodeDirect(r *fieldReader) (_ Frame, err error) {
 	switch f.Message, err = d.decodeMessage(r); {
 	case err != nil:
 		return nil, err
-	case f.Session.ClientID != "":
-		return f, nil
-	case f.Group == "":
+	case f.Session.ClientID == "" && f.Group == "":
 		return &RetainedQuery{}, nil
 	}
-	m := f.Message
-	return &GroupQuery{ID: m.ID, Mountpoint: m.Mountpoint, Topic: m.Topic, Group: f.Group, Filter: f.Filter, Redispatched: f.Spooled}, nil
+	return f, nil
+}
+
+// DecodeSpooled decodes a frame that an earlier release has stored.
+func DecodeSpooled(s Spooled) (Frame, error) {
+	if len(s.Frame) < 2 || !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect}, s.Frame[0]) {
+		return nil, fmt.Errorf("the disk buffer (spool) has an entry in an unknown format (number %d)", s.Seq)
+	}
+	f, err := new(frameDecoder).decode(s.Frame[0], s.Frame[1:])
+	if err != nil {
+		return nil, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
+	}
+	return f, nil
 }

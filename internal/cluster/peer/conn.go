@@ -19,7 +19,8 @@ type conn struct {
 	peer     Identity
 	// peerProcess is hello.process of the other node.
 	peerProcess uint64
-	isDialled   bool // by this node
+	protocol    uint16 // the highest version that both nodes support
+	isDialled   bool   // by this node
 }
 
 func (c *conn) peerHello() hello     { return hello{id: c.peer, process: c.peerProcess} }
@@ -29,6 +30,7 @@ func (c *conn) isOutgoingLink() bool { return c.isDialled && c.kind == KindLink 
 // port was closed, or its identity or members changed, during the handshake.
 func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own Identity, peer hello, isDialled bool) *conn {
 	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer.id, peerProcess: peer.process, isDialled: isDialled}
+	c.protocol = min(p.versions.Max, peer.versions.Max)
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
 	isValid := p.ctx.Err() == nil && !p.isStale(c)

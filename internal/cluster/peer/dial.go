@@ -112,7 +112,7 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello
 // has agreed.
 func checkAcceptor(own, h hello) status {
 	switch {
-	case !h.versions.overlaps(own.versions):
+	case !h.versions.overlaps(own.versions), h.isTooOld():
 		return statusVersion
 	case own.target != 0 && h.id.Node != own.target:
 		return statusNode

@@ -41,15 +41,11 @@ var (
 	ErrClosed = errors.New("peer port is closed")
 	// ErrUnknownNode: the node is not in the list given to SetMembers.
 	ErrUnknownNode = errors.New("unknown cluster member")
-	// ErrLinkDown: the link is down, and the frame, which is for one session, must not wait. It
-	// was not sent.
+	// ErrLinkDown: the link is down, and the frame must not wait. It was not sent.
 	ErrLinkDown = errors.New("the connection to the node is down")
-	// ErrUnknownOutcome: the link failed after the frame was written and before an answer arrived,
-	// so the other node may have the message. Only frames for a clean session, or of QoS 0 for one
-	// session, fail in this way.
+	// ErrUnknownOutcome: the link failed after the frame was written and before an answer arrived, so the other node may have it.
 	ErrUnknownOutcome = errors.New("the connection failed before the node answered")
-	// ErrAbandoned accompanies ErrClosed or ErrNotSpooled for a frame for one session that had been written: the
-	// other node may have the message.
+	// ErrAbandoned accompanies ErrClosed for an Envelope or Direct that had been written: the other node may have it.
 	ErrAbandoned = errors.New("the message was sent, but the other node did not acknowledge it")
 	// ErrBufferFull: outgoing_clustering_buffer_size is reached. A publish of QoS 0 is dropped and
 	// counted; for other frames the publisher must wait.

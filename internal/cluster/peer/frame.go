@@ -7,8 +7,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Frame is one message from one node to another: a *Publish, *Direct, *Mark, *Notes, *GroupQuery or
-// *RetainedQuery. codec.go has their encodings.
+// Frame is one message from one node to another: an *Envelope, *Publish, *Direct, *Notes or *RetainedQuery. codec.go has their
+// encodings. The fields marked as legacy matter only to package legacy/mixed.
 type Frame interface {
 	// toQueued returns the frame in the form in which a link keeps it.
 	toQueued() queuedFrame
@@ -19,19 +19,14 @@ type Publish struct {
 	// Applied is the metadata index at which the sender matched the message.
 	Applied uint64
 	Message *message.Message
-	// Addressed reports that the sender has decided which durable sessions get the message: those in
-	// Recipients, and no others. Without it the receiver works them out from Applied. Only messages of QoS 0
-	// and clusters with a member older than state.LevelWills use that form.
+	// Addressed reports that only the durable sessions in Recipients get the message. This release always sets it.
 	Addressed bool
 	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
 	Recipients []Recipient
-	// Repeated reports that the publisher has sent the message again and that its node has no
-	// record of the sessions that have received it.
+	// Repeated (legacy) reports that the publisher has sent the message again.
 	Repeated bool
-	// Spooled is as in Direct. It is transferred only if the frame is Addressed.
+	// Spooled reports that the frame may have arrived before. It is transferred only if the frame is Addressed.
 	Spooled bool
-	// Narrowed is that of the Spooled from which the frame was decoded. It is not transferred.
-	Narrowed bool
 	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
 	// after the member has acknowledged it. It is not transferred.
 	Owned bool
@@ -48,8 +43,7 @@ type Recipient struct {
 	Stamp uint64
 }
 
-// Direct carries a message to one session: a member of a shared group that the sender has chosen, or a session
-// that has moved since the message was matched.
+// Direct carries a QoS 0 message to the member of a shared group that the sender has chosen. It fails with its connection.
 type Direct struct {
 	// Applied is the metadata index at which the sender chose the node.
 	Applied uint64
@@ -57,44 +51,26 @@ type Direct struct {
 	Session message.SessionID
 	// QoS is the QoS granted to the session.
 	QoS byte
-	// Group and Filter name the shared subscription, so that the receiver can choose another
-	// member if the session has left the group.
+	// Group and Filter name the shared subscription.
 	Group, Filter   string
 	SubscriptionIDs []uint32
-	// Repeated is as in Publish: the owner of the session has to check whether the session has received
-	// the message.
+	// Repeated (legacy) is as in Publish.
 	Repeated bool
-	// RefuseIfOffline requests CodeOffline instead of queueing while the client is offline. If the link
-	// is down, Send fails with ErrLinkDown.
+	// RefuseIfOffline (legacy) requests CodeOffline instead of queueing while the client is offline.
 	RefuseIfOffline bool
-	// Clean reports that the session ends with its connection. Such frames are never spooled.
+	// Clean (legacy) reports that the session ends with its connection.
 	Clean bool
-	// Spooled is set by the link on a frame from the spool. Its sender was already told
-	// CodeAccepted, so a refusal reaches nobody, and the receiver has to store the message.
+	// Spooled (legacy) obliges the receiver to store the message, because the sender ignores a refusal.
 	Spooled bool
 	// Waker is as in Publish.
 	Waker wake.Waker
-	// Relayed says that the answer to another frame waits for the answer to this one. The receiver then does not hold
+	// Relayed (legacy) says that the answer to another frame waits for the answer to this one. The receiver then does not hold
 	// it back behind earlier frames, which may in turn be waiting for that other frame.
 	Relayed bool
 }
 
-// Mark reports how far the stream of a node has come: all frames behind it were matched at Index or later. It
-// keeps its position in the stream and in the spool. A mark of index 0 has no effect.
-type Mark struct{ Index uint64 }
-
-// Notes carries data from one router to another. It is never spooled.
+// Notes carries data from one router to another.
 type Notes struct{ Data []byte }
-
-// GroupQuery asks whether a member of a shared group on the receiver has received a message. The answer is
-// CodeAccepted if one has, and CodeNoSession otherwise. If the link is down, Send fails with ErrLinkDown.
-type GroupQuery struct {
-	ID                message.ID
-	Mountpoint, Topic string
-	Group, Filter     string
-	// Redispatched: deliveries at the time of the publication do not count, as those members gave the message up.
-	Redispatched bool
-}
 
 // RetainedQuery asks whether every member has the retained messages that the receiver has routed. The answer is
 // CodeAccepted if so, and CodeOffline otherwise. If the link is down, Send fails with ErrLinkDown.
@@ -154,18 +130,14 @@ type Receiver interface {
 	// which pauses reading from that sender. done must be called once, unless the process is about
 	// to end; it may be called later, in any order and from any goroutine, and does not block. The
 	// port drops repeated frames by their sequence while this process lives; after a restart, the
-	// store of the destination has to recognise repeated messages of QoS ≥ 1 by their ids.
+	// store of the destination has to recognise repeated messages of QoS ≥ 1 by their tickets.
 	//
 	// f is valid until Receive returns; its fields stay valid. ctx ends when the port closes.
 	Receive(ctx context.Context, from Identity, f Frame, done func(Code))
 }
 
-// Spooled is one frame in a Spool.
+// Spooled is a frame in the store or backup of an earlier release: its type, and the fields behind its sequence.
 type Spooled struct {
 	Seq   uint64
 	Frame []byte
-	// Narrowed: the Spool has removed recipients that no longer need the frame.
-	Narrowed bool
-	// FillsPage: the Spool has ended a page with this frame because of its size in bytes.
-	FillsPage bool
 }

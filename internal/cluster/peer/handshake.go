@@ -55,7 +55,8 @@ const flagAnyCluster = 0x01
 // max when frames change, and min when support for an old format ends.
 type versionRange struct{ Min, Max uint16 }
 
-func supportedVersions() versionRange { return versionRange{1, 1} }
+// supportedVersions includes version 1, which has no Envelope; see Port.ProtocolOf.
+func supportedVersions() versionRange { return versionRange{1, 2} }
 
 // overlaps reports whether there is a version in both ranges.
 func (v versionRange) overlaps(o versionRange) bool { return v.Min <= o.Max && o.Min <= v.Max }

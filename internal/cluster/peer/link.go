@@ -43,6 +43,7 @@ type link struct {
 
 	label           metrics.Label // of the member in metrics
 	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
+	protocol        atomic.Uint32 // see Port.ProtocolOf
 	isRefused       atomic.Bool   // see Port.IsRefusing
 
 	mu          sync.Mutex
@@ -260,6 +261,7 @@ func (l *link) connect() (*linkConn, error) {
 
 // exchangeFrames writes frames and reads answers until the connection fails.
 func (l *link) exchangeFrames(s *linkConn) error {
+	l.protocol.Store(uint32(s.conn.protocol))
 	l.checkRestart(s.conn.peer.Incarnation)
 	l.markUp(s.receivedSeq)
 	l.p.callbacks.Add(func() { l.p.cfg.OnLink(l.node, true) })

@@ -54,9 +54,8 @@ func (l *link) checkRestart(incarnation uint32) {
 	reportFailures(failed)
 }
 
-// filterBuffer keeps the frames for which fate returns keep. Other frames fail with the error of
-// fate; without an error they have moved to the spool, which counts their bytes. Refused frames,
-// which wait only for their acknowledgement, are dropped. mu is held.
+// filterBuffer keeps the frames for which fate returns keep. Other frames fail with the error of fate. Refused frames, which wait
+// only for their acknowledgement, are dropped. mu is held.
 func (l *link) filterBuffer(fate func(*queuedFrame) (keep bool, err error)) (failed []failure) {
 	var kept fifo.Queue[queuedFrame]
 	for l.buffer.Len() > 0 {

@@ -140,6 +140,3 @@ func (p *Port) resolveTarget(target string) (string, message.NodeID) {
 
 // incarnationShift is the position of the sender's incarnation in the sequence number of a frame.
 const incarnationShift = 40
-
-// IncarnationOf returns the incarnation of the process that assigned a sequence number.
-func IncarnationOf(seq uint64) uint32 { return uint32(seq >> incarnationShift) }

@@ -175,8 +175,8 @@ func (p *Port) IsHeard(node message.NodeID) bool {
 
 // Send queues a frame on the link to a member. It never blocks. Frames arrive in the order of Send.
 // done (may be nil) is called exactly once, without locks held, possibly before Send returns, and
-// must not block. With a nil error the code is the answer of the other node, or CodeAccepted after
-// the frame was spooled.
+// must not block. With a nil error the code is the answer of the other node, or CodeAccepted for
+// a Publish of QoS 1 or 2 that waits for the next connection.
 func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
 	var w wake.Waker
 	if direct, ok := f.(*Direct); ok {

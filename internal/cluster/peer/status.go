@@ -37,7 +37,7 @@ func checkDialer(own Identity, versions versionRange, h hello, member bool) stat
 		return statusKind
 	case h.id.Node == own.Node:
 		return statusSelf
-	case !h.versions.overlaps(versions):
+	case !h.versions.overlaps(versions), h.isTooOld():
 		return statusVersion
 	case h.target != 0 && h.target != own.Node:
 		return statusNode
@@ -61,6 +61,9 @@ func describeRefusal(s status, own, peer hello) error {
 	name := cmp.Or(peer.id.Name, peer.id.Node.String())
 	switch s {
 	case statusVersion:
+		if peer.isTooOld() {
+			return newTooOldError(peer)
+		}
 		return newRefusal(ErrVersion, "%s (%s) supports %s of the cluster protocol, but this node supports %s: upgrade the older node first",
 			name, peer.id.Version, peer.versions, own.versions)
 	case statusCluster:

@@ -16,7 +16,7 @@ const restPoll = 5 * time.Millisecond
 // StopReceiving makes the port ignore all further frames. Their senders keep them.
 func (p *Port) StopReceiving() { p.ignoresFrames.Store(true) }
 
-// AwaitRest waits until this node has answered all received frames, and its own frames are answered or spooled. It does
+// AwaitRest waits until this node has answered all received frames, and its own frames are answered. It does
 // not wait for the answers of nodes for which isStopping returns true.
 func (p *Port) AwaitRest(ctx context.Context, isStopping func(message.NodeID) bool) error {
 	isBusy := func(l *link) bool { return !isStopping(l.node) && (p.owesAnswers(l) || l.awaitsAnswers()) }

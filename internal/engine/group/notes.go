@@ -81,14 +81,15 @@ func (m *Manager) RecordGrant(tx *txn.Tx, from message.NodeID, k Key, clientID s
 
 func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
 	if r.from == m.cfg.Self {
-		m.recordSettled(tx, r.from, r.ticket.ID)
+		m.RecordSettled(tx, r.from, r.ticket.ID)
 		return
 	}
 	n := m.notesFor(tx, r.from)
 	n.settled = append(n.settled, r.ticket.ID)
 }
 
-func (m *Manager) recordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
+// RecordSettled deletes the loan with a ticket, because a node is done with it.
+func (m *Manager) RecordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
 	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() && m.cfg.OnForeignSettled != nil {
 		m.cfg.OnForeignSettled(by, id)
 	}
@@ -129,7 +130,7 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 			run := ticket.Run(r.Number())
 			m.RecordGrant(tx, from, k, id.ClientID, run, lending.Grant{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(&r)})
 		case noteSettled:
-			m.recordSettled(tx, from, ticket.ReadID(&r))
+			m.RecordSettled(tx, from, ticket.ReadID(&r))
 		default:
 			r.Fail()
 		}

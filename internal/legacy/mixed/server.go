@@ -1,0 +1,83 @@
+package mixed
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Server answers the calls that only old nodes make.
+type Server struct {
+	clusterpb.UnsafeStandInServiceServer
+
+	a       *Adapter
+	exports exports
+}
+
+// NewServer returns a Server that reads and deletes queues through transfers.
+func (a *Adapter) NewServer(transfers clusterpb.TransferServiceServer) *Server {
+	return &Server{a: a, exports: exports{transfers: transfers}}
+}
+
+// RegisterGRPC adds the calls about replicas to the server of the cluster port.
+func (s *Server) RegisterGRPC(r grpc.ServiceRegistrar) { clusterpb.RegisterStandInServiceServer(r, s) }
+
+// Intercept is a grpc.UnaryServerInterceptor for Pull and Mark, which belong to a service that package cluster registers.
+func (s *Server) Intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	switch req := req.(type) {
+	case *clusterpb.PullRequest:
+		return s.exports.answerPull(ctx, req)
+	case *clusterpb.MarkRequest:
+		return &clusterpb.MarkResponse{}, s.sendMark(ctx, req.GetIndex())
+	}
+	return next(ctx, req)
+}
+
+// sendMark tells the caller that all further frames were addressed at index or later.
+func (s *Server) sendMark(ctx context.Context, index uint64) error {
+	caller, _ := peer.CallerFrom(ctx)
+	if err := s.a.cfg.Meta.WaitApplied(ctx, index); err != nil {
+		return err
+	}
+	tx := s.a.cfg.Txns.Begin(wake.Waker{}) // offers are addressed and sent under this lock
+	defer tx.Commit()
+	mark := &peer.Publish{Applied: index, Message: &message.Message{QoS: 1}}
+	return s.a.cfg.Port.TrySend(caller.Node, mark, tx.LateWaker(), replyFunc(func(peer.Code, error) {}))
+}
+
+// PullCopy refuses; see errOtherVersion.
+func (*Server) PullCopy(context.Context, *clusterpb.PullCopyRequest) (*clusterpb.PullCopyResponse, error) {
+	return nil, errOtherVersion
+}
+
+// ReadSpool returns no frames, because an outbox follows its session by itself.
+func (*Server) ReadSpool(_ context.Context, req *clusterpb.ReadSpoolRequest) (*clusterpb.ReadSpoolResponse, error) {
+	return &clusterpb.ReadSpoolResponse{Complete: req.GetIndex()}, nil
+}
+
+// standIns serves queues from the replicas that this node holds.
+type standIns struct {
+	cluster.StandIns
+
+	meta *meta.Store
+}
+
+// WrapStandIns withholds the position of an old node's replica. That node would delete all messages up to the position when it
+// returns, although the stand-in has moved its unsent jobs out of the queues.
+func (a *Adapter) WrapStandIns(s cluster.StandIns) cluster.StandIns { return standIns{s, a.cfg.Meta} }
+
+func (s standIns) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
+	resp, err := s.StandIns.ReadQueue(ctx, owner, req)
+	if m, ok := s.meta.Member(message.NodeID(req.GetReplicaOf())); err == nil && (!ok && !s.meta.SupportsSeals() || ok && m.Level < state.LevelSeals) {
+		resp.Position, resp.Exact = 0, false
+	}
+	return resp, err
+}
