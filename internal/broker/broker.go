@@ -43,6 +43,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
+	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -96,6 +97,7 @@ type Broker struct {
 	txns      *txn.Manager
 	outboxes  *outbox.Manager
 	groups    *group.Manager
+	remnants  *upgrade.Remnants
 	port      *peer.Port
 	meta      *meta.Store
 	router    *router.Router
@@ -250,8 +252,7 @@ func (b *Broker) openData() (err error) {
 		Dir: b.cfg.String("message_store.directory"), Replacement: filepath.Join(b.replicasPath(), replica.FetchedDir),
 		FS: b.sys.Disk.FS(), CacheBytes: storeCache(b.cfg), Sync: mode, Repairs: b.storeRepairs(),
 		SyncInterval: b.cfg.Duration("message_store.sync_interval"), PendingBytes: pendingBytes(b.sizeBuffer("message_store.max_pending_bytes", b.budget.BufferBytes())),
-		OpenFiles: b.limits.store, KeepFormat: true, // until replica.Owner knows that no member is older
-		ContinuesLog: true,
+		OpenFiles: b.limits.store, ContinuesLog: true,
 		MinFreeBytes: minFreeBytes(b.cfg.Bytes("message_store.min_free_space")),
 		Logger:       b.log.With("part", "msgstore"), Metrics: b.metrics,
 	})
@@ -295,9 +296,14 @@ func (b *Broker) measureDisk() {
 func (b *Broker) openStates() error {
 	b.waiting("reading the metadata and the queues")
 	b.openHooks()
-	queues := make(chan error, 1)
-	go func() { queues <- b.openQueues() }()
-	err := errors.Join(b.openMetadata(), <-queues)
+	isOld, err := upgrade.IsNeeded(b.store)
+	if isOld {
+		err = openOldStates(b)
+	} else if err == nil {
+		queues := make(chan error, 1)
+		go func() { queues <- b.openQueues() }()
+		err = errors.Join(b.openMetadata(), <-queues)
+	}
 	b.onClose(func() { // after the queues, whose last writes are copied too
 		if b.replica != nil {
 			b.replica.Close()
@@ -343,7 +349,8 @@ func (b *Broker) openEngine() (err error) {
 	b.router = router.New(router.Config{
 		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: b.port,
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
-		Settings: b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
+		HasReceived: func(m message.ID, id message.SessionID, g group.Key) bool { return b.remnants.HasReceived(m, id, g) },
+		Settings:    b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
 		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
@@ -375,10 +382,10 @@ func (b *Broker) openEngine() (err error) {
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
-		PublishWill: b.sessions.PublishWill,
-		OnLeft:      func() { b.leave.Do(func() { close(b.left) }) },
-		Stop:        func() { b.stop.Do(func() { close(b.stopped) }) },
-		Metrics:     b.metrics, Logger: b.log.With("part", "cluster"),
+		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded,
+		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
+		Stop:    func() { b.stop.Do(func() { close(b.stopped) }) },
+		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.port.SetReceiver(b.mixed)
 	b.followSettings()

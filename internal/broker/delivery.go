@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
+	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -42,7 +43,8 @@ func (b *Broker) openDelivery() (err error) {
 	}
 	b.queues.SetGroups(b.groups)
 	b.mixed.Attach(b.outboxes, b.groups)
-	return nil
+	b.remnants, err = upgrade.OpenRemnants(b.store, b.queues, b.groups)
+	return err
 }
 
 // runDelivery sends the outboxes and lends the jobs until ctx ends. It first waits for a batch, because the store may still have to

@@ -37,6 +37,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -125,6 +126,7 @@ type Config struct {
 	Txns                   *txn.Manager
 	Outboxes               *outbox.Manager
 	Groups                 *group.Manager
+	DropCopied             func(context.Context, *state.Session) error // see handover.Config
 	Listeners              Listeners
 	Replicas               Replicas
 	StandIns               StandIns
@@ -230,7 +232,7 @@ func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
 		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf,
-		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady,
+		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions

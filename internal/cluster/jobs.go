@@ -150,6 +150,11 @@ func (c *Cluster) collectTaken() bool {
 	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && !r.MayGoAlone || c.cfg.Meta.HasGivenUpView() {
 		return false
 	}
+	for s := range c.cfg.Meta.View().ClientSessions {
+		if c.cfg.DropCopied != nil && c.cfg.DropCopied(c.ctx, s) != nil {
+			return false
+		}
+	}
 	c.cfg.Groups.Release(edition)
 	return true
 }

@@ -42,6 +42,8 @@ type Config struct {
 	Queues  *queue.Manager
 	Router  Router
 	Copies  Copies
+	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
+	Upgrade func(*msgstore.Store, message.NodeID) error
 	// QueueOptions returns the options for the queue of a session without a connection.
 	QueueOptions func() queue.Options
 	// Reconciled is closed when the metadata has the sessions that are on this node's disk.

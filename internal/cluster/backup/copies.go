@@ -62,7 +62,7 @@ func (d *snapshotSender) openCopy(node message.NodeID) error {
 	}
 	d.close()
 	d.store, d.copyDir = store, dir
-	return nil
+	return cfg.Upgrade(store, node)
 }
 
 // close releases the snapshot, and deletes the checkpoint of a copy.

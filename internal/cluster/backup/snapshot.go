@@ -77,7 +77,7 @@ func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.Snapsho
 		return d.openCopy(message.NodeID(req.GetCopyOf()))
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE:
 		d.next.Current = d.s.isCurrent()
-		_, err := d.s.cfg.Store.Logs() // Store.Err would also refuse a full disk, which can still be read
+		_, err := d.s.cfg.Store.HasMessages() // Store.Err would also refuse a full disk, which can still be read
 		return err
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PAUSE:
 		d.closeSnapshot()

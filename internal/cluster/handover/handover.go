@@ -59,6 +59,8 @@ type Config struct {
 	// NameOf returns the name of a member, for operators.
 	NameOf func(message.NodeID) string
 	Ending *EndingSessions
+	// DropCopied deletes the messages of a session that an older version has fetched from this node's replica. It may be nil.
+	DropCopied func(context.Context, *state.Session) error
 	// PageEntries is the number of messages in one page.
 	PageEntries int
 	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica

@@ -208,6 +208,9 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	q, err := r.cfg.Queues.Open(o)
+	if err == nil {
+		err = r.cfg.dropCopied(r.ctx, &reg.Session)
+	}
 	if err != nil || !o.HasSources || reg.Previous == r.cfg.Self {
 		return q, err
 	}

@@ -22,7 +22,7 @@ func EncodePage(p *queue.Page) []byte {
 	b = fields.AppendStrings(p.Seen.AppendBinary(b), p.History.OfflineReason)
 	b = fields.AppendNumbers(b, p.History.Dropped, offlineSince, uint64(len(p.Inbound)))
 	for pid, in := range p.Inbound {
-		b = fields.AppendNumbers(b, uint64(pid), uint64(in.Sum), uint64(in.ID.Origin), uint64(in.ID.Incarnation), in.ID.Sequence)
+		b = fields.AppendNumbers(b, uint64(pid), fields.Flag(in.Routed), uint64(in.Sum), uint64(in.ID.Origin), uint64(in.ID.Incarnation), in.ID.Sequence)
 	}
 	var body []byte
 	for i := range p.Entries {
@@ -46,7 +46,7 @@ func DecodePage(b []byte) (p queue.Page, err error) {
 	for range r.Count() {
 		pid := uint16(r.Number())
 		p.Inbound[pid] = msgstore.Inbound{
-			Routed: true, Sum: uint32(r.Number()),
+			Routed: r.Number() != 0, Sum: uint32(r.Number()),
 			ID: message.ID{Origin: message.NodeID(r.Number()), Incarnation: uint32(r.Number()), Sequence: r.Number()},
 		}
 	}

@@ -79,7 +79,6 @@ func NewOwner(cfg Config) *Owner {
 	_, err := cfg.FS.Stat(cfg.FS.PathJoin(cfg.Dir, uncomparedFile))
 	o.isUncompared = !errors.Is(err, fs.ErrNotExist)
 	o.inStepLog = readLogID(cfg.FS, o.inStepPath())
-	o.updateFormat()
 	if record, ok := cfg.Metadata.Replica(cfg.Self); ok || !o.unmarkInStep() {
 		o.continueLog(record.Holder)
 		o.attach()
@@ -147,7 +146,6 @@ func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
 func (o *Owner) Run(ctx context.Context) {
 	defer o.gate.update(func() { o.gate.isStopping = true })
 	for {
-		o.updateFormat()
 		o.noticeStall()
 		if o.update(ctx); o.isOutdated.Load() {
 			o.recoverStore(ctx)
@@ -162,13 +160,6 @@ func (o *Owner) Run(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// updateFormat allows redo records once all members can hold a replica, because the same versions can read them. While another
-// version is a member, this node may still be rolled back.
-func (o *Owner) updateFormat() {
-	isSupported, _ := o.cfg.Metadata.SupportsReplicas()
-	o.cfg.Store.SetKeepFormat(!isSupported)
 }
 
 // Close ends the log. Run must have returned, if it was called.

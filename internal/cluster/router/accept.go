@@ -51,6 +51,10 @@ func (r *Router) mustSpool(nodes []remoteNode) bool {
 	return r.outboxes.HasUnsentForClean() || slices.ContainsFunc(nodes, func(n remoteNode) bool { return n.hasClean && !r.cfg.Links.IsUp(n.id) })
 }
 
+func (r *Router) hasReceived(m *message.Message, id message.SessionID, g group.Key) bool {
+	return m.QoS == 2 && r.cfg.HasReceived != nil && r.cfg.HasReceived(m.ID, id, g)
+}
+
 // acceptance is one PUBLISH with its destinations.
 type acceptance struct {
 	*scratch
@@ -88,7 +92,9 @@ func (a *acceptance) commit() error {
 		}
 	}
 	for i := 0; a.isJob && i < len(a.groups); i++ {
-		if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
+		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].name()) {
+			a.p.matched++
+		} else if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
 			a.p.matched++
 		}
 	}
@@ -133,6 +139,10 @@ func (a *acceptance) arrivalAt(g *roster) group.Arrival {
 // addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
 func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 	r, s, t := a.r, h.sub.session(), outbox.Target{Kind: outbox.ToSession, Session: h.id}
+	if r.hasReceived(a.m, h.id, group.Key{}) {
+		a.p.matched++
+		return
+	}
 	d := newDelivery(a.m, &h.sub, h.ids)
 	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
 		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -67,6 +68,7 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 		return err
 	}
 	d := queue.DeliveryOf(o.Message, &e.Entry)
+	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
 	if d.Ticket, d.Follows, d.InDoubt = e.Ticket, e.Follows, e.InDoubt; e.Job.Since != 0 {
 		err = r.groups.Borrow(tx, from, id, &d)
 	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {

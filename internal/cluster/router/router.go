@@ -66,6 +66,8 @@ type Config struct {
 	Retained      RetainedStore
 	// Settings returns the present settings. It is called for each message that needs them.
 	Settings func() *Settings
+	// HasReceived reports whether an older version has given a message to a session, or else to a group. It may be nil.
+	HasReceived func(message.ID, message.SessionID, group.Key) bool
 	// NewID returns an unused message id.
 	NewID func() message.ID
 	// SeparateOverlapping delivers one copy for each matching subscription of a session, instead of one copy

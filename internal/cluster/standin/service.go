@@ -32,6 +32,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Config holds the dependencies of a Service.
@@ -42,6 +43,8 @@ type Config struct {
 	Port    *peer.Port
 	Holder  *replica.Holder
 	Network outbox.Network
+	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
+	Upgrade func(*msgstore.Store, message.NodeID) error
 	// Txns and Groups are this node's own.
 	Txns   *txn.Manager
 	Groups *group.Manager
@@ -111,7 +114,7 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 	if err != nil {
 		return nil, err
 	}
-	resp.Store, resp.Log, resp.Position = record.Store, record.Log, uint64(in.frozen.Position)
+	resp.Store, resp.Log = record.Store, record.Log // no position; see state.CopiedQueue
 	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.IsSealed(node))
 	return resp, nil
 }

@@ -94,6 +94,9 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 		Dir: in.frozen.Dir, FS: cfg.FS, Sync: msgstore.SyncNever, CacheBytes: cacheBytes, OpenFiles: openFiles, MinFreeBytes: -1,
 		OnFailure: in.onFailure, Logger: log, Metrics: metrics.New(),
 	})
+	if err == nil {
+		err = cfg.Upgrade(in.store, in.node)
+	}
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,8 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 func (in *arrival) acceptMessage() (bool, error) {
 	q, d := in.q, &in.d
 	switch onlineOnly := q.m.cfg.OnlineOnlyTopic; {
+	case d.IsReceived:
+		return false, nil
 	case d.isJob():
 		return in.acceptJob(), nil
 	case d.Group != "" && (!q.isReceiving() || q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter)):

@@ -27,6 +27,8 @@ type Delivery struct {
 	Follows ticket.ID
 	// InDoubt: a former owner of the session may have received the message too.
 	InDoubt bool
+	// IsReceived: the session has had the message without this ticket, so the queue only records the ticket.
+	IsReceived bool
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool

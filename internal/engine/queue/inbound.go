@@ -22,6 +22,7 @@ type inboundMessage struct {
 	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed
 	stored     bool          // the identifier is on disk or in a batch
 	isDoubtful bool          // see DoubtInbound
+	isUnrouted bool          // an older version has stored the identifier before it routed the message
 	sum        uint32        // of the content; 0 if it is not known
 	waiters    []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
 }
@@ -49,12 +50,14 @@ func (in *inbound) len() int { return in.byID.len() }
 // restoreID adds a packet identifier from a store, unless it is in memory already.
 func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, isDoubtful bool) {
 	if in.byID.find(pid) == nil {
-		in.byID.set(pid, &inboundMessage{pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isDoubtful: isDoubtful})
+		in.byID.set(pid, &inboundMessage{
+			pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isDoubtful: isDoubtful, isUnrouted: !stored.Routed,
+		})
 	}
 }
 
 func (m *inboundMessage) record() msgstore.Inbound {
-	return msgstore.Inbound{ID: m.id, Sum: m.sum, Routed: true}
+	return msgstore.Inbound{ID: m.id, Sum: m.sum, Routed: !m.isUnrouted}
 }
 
 // removeIfReused deletes the record of an earlier message if the client has evidently released it on another node.
@@ -82,7 +85,9 @@ func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.I
 	case InboundRouting:
 		m.waiters = append(m.waiters, wait)
 	case InboundResumed:
-		m.state = InboundRouting
+		if m.state = InboundRouting; m.isUnrouted {
+			return m.id, InboundNew
+		}
 		return m.id, InboundResumed
 	case InboundNew, InboundRouted: // a repeated PUBLISH
 	}

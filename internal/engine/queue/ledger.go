@@ -40,7 +40,7 @@ const stampNote = math.MaxUint64
 func firstSeqAfter(t ticket.Time) uint64 { return uint64(t+1) << laneBits }
 
 // readLedger reads the ledger of a queue whose entries begin at the sequence number first.
-func readLedger(store Store, id message.SessionID, first uint64) (l ledger, err error) {
+func readLedger(store NoteReader, id message.SessionID, first uint64) (l ledger, err error) {
 	err = store.Notes(id, func(key uint64, r *fields.Reader) {
 		switch {
 		case key == stampNote:

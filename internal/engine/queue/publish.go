@@ -55,7 +55,7 @@ func (q *Queue) StoreInbound(tx *txn.Tx, pid uint16, id message.ID) error {
 	if m == nil || q.closed || q.isBeingDrained() {
 		return ErrDetached
 	}
-	m.stored = true
+	m.stored, m.isUnrouted = true, false
 	tx.Batch().PutInbound(q.id, pid, m.record())
 	q.save(tx)
 	return nil

@@ -36,7 +36,7 @@ func (in *instance) apply(batches []*Batch, errs []error, sync bool) {
 		for i := range batches {
 			in.apply(batches[i:i+1], errs[i:i+1], false)
 		}
-	case errors.Is(err, ErrCorrupt) || errors.Is(err, ErrFormat) || errors.Is(err, errLogName):
+	case errors.Is(err, ErrCorrupt) || errors.Is(err, ErrFormat):
 		errs[0] = err
 	case batches[0].isSubmitted(): // no later batch may succeed before it
 		in.db.Fail(err)
@@ -97,7 +97,7 @@ func (in *instance) buildHeaders() {
 // write passes the built records to Pebble and updates the caches. A failure shows in db.Err.
 func (in *instance) write(sync bool) {
 	commit := in.records.Commit
-	if in.format < formatStoreRedo {
+	if in.format < formatTickets {
 		commit = in.records.Flush
 	}
 	if commit(func(pb *pebble.Batch) error { return in.writeBatch(pb, sync) }) == nil {
@@ -110,6 +110,9 @@ func (in *instance) flushRecords() {
 	_ = in.records.Flush(func(pb *pebble.Batch) error { return in.writeBatch(pb, false) })
 }
 
+// maxEarlyChanges limits the bytes that are collected for a Log that is not set yet.
+const maxEarlyChanges = 32 << 20
+
 // writeBatch applies a batch to the database, and adds it to the changes for the replica.
 func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 	if err := in.markChanged(pb); err != nil {
@@ -118,6 +121,9 @@ func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 	if in.changes != nil {
 		if err := in.changes.Apply(pb, nil); err != nil {
 			in.db.Fail(err)
+		}
+		if in.changes.Len() > maxEarlyChanges && in.s.isAwaitingLog() { // the replica gets a snapshot instead
+			in.previous, in.changes = 0, nil
 		}
 	}
 	if in.isSynced = sync; sync {

@@ -13,6 +13,7 @@ type opKind byte
 
 const (
 	opEnqueue opKind = iota + 1
+	opReinsert
 	opDequeue
 	opSetEntry
 	opPutInbound
@@ -21,17 +22,9 @@ const (
 	opDeleteSession
 	opPutWill
 	opDeleteWill
-	opPutMeta
-	opAppendLog
-	opTruncateLog
-	opPutDestination
-	opDeleteDestination
-	opRename
-	opPutDedupKey
-	opDeleteDedupKeys
+	opPutRecord
 	opPutSubscriptions
 	opDeleteSubscriptions
-	opKeepQueue
 	opPutNote
 )
 
@@ -45,8 +38,9 @@ type op struct {
 	msg   *message.Message
 	entry Entry
 	id    message.ID
-	name  string // log name, meta key or destination
+	name  string // the key of opPutRecord
 	data  []byte
+	at    Position // of opReinsert
 }
 
 // opCost is added to Config.PendingBytes for each operation, besides its data: the memory of a
@@ -109,11 +103,6 @@ func (b *Batch) Enqueue(sid message.SessionID, seq uint64, m *message.Message, e
 	b.add(op{kind: opEnqueue, sid: sid, seq: seq, msg: m, entry: e}, m.Size(), true)
 }
 
-// Requeue undoes a Dequeue whose outcome is unknown. Unlike Enqueue, it is accepted while the store refuses new messages.
-func (b *Batch) Requeue(sid message.SessionID, s Stored) {
-	b.add(op{kind: opEnqueue, sid: sid, seq: s.Seq, msg: s.Message, entry: s.Entry}, s.Message.Size(), false)
-}
-
 // Dequeue removes seq from the session's queue, and the message with its last
 // reference. An absent seq is no error.
 func (b *Batch) Dequeue(sid message.SessionID, seq uint64) {
@@ -126,9 +115,6 @@ func (b *Batch) SetEntry(sid message.SessionID, seq uint64, e Entry) {
 	b.add(op{kind: opSetEntry, sid: sid, seq: seq, entry: e}, 0, false)
 }
 
-// KeepQueue sets QueueInfo.KeptAt of the session's queue to the position of the batch.
-func (b *Batch) KeepQueue(sid message.SessionID) { b.add(op{kind: opKeepQueue, sid: sid}, 0, false) }
-
 // PutInbound notes that the client has sent a QoS 2 PUBLISH under packetID,
 // until DeleteInbound.
 func (b *Batch) PutInbound(sid message.SessionID, packetID uint16, in Inbound) {
@@ -138,29 +124,6 @@ func (b *Batch) PutInbound(sid message.SessionID, packetID uint16, in Inbound) {
 // DeleteInbound forgets packetID: PUBREL was received.
 func (b *Batch) DeleteInbound(sid message.SessionID, packetID uint16) {
 	b.add(op{kind: opDeleteInbound, sid: sid, seq: uint64(packetID)}, 0, false)
-}
-
-// PutDestination adds a destination, named as the caller likes, to the destination list of a message:
-// the destination has the message and must not get it again. In the batch of the Enqueue, the list is
-// right whenever the process ends.
-func (b *Batch) PutDestination(id message.ID, destination string) {
-	b.add(op{kind: opPutDestination, id: id, name: destination}, len(destination), true)
-}
-
-// DeleteDestination removes a destination from the destination list of a message.
-func (b *Batch) DeleteDestination(id message.ID, destination string) {
-	b.add(op{kind: opDeleteDestination, id: id, name: destination}, len(destination), false)
-}
-
-// PutDedupKey writes a dedup key of the session to a position, and replaces the key there. Each origin
-// and incarnation has positions of its own.
-func (b *Batch) PutDedupKey(sid message.SessionID, position uint16, k DedupKey) {
-	b.add(op{kind: opPutDedupKey, sid: sid, seq: uint64(position), id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation, Sequence: k.Mark}}, 0, false)
-}
-
-// DeleteDedupKeys deletes the session's dedup keys with the origin and incarnation of k.
-func (b *Batch) DeleteDedupKeys(sid message.SessionID, k DedupKey) {
-	b.add(op{kind: opDeleteDedupKeys, sid: sid, id: message.ID{Origin: k.Origin, Incarnation: k.Incarnation}}, 0, false)
 }
 
 // PutSession writes the session's record.
@@ -199,13 +162,6 @@ func (b *Batch) DeleteSession(sid message.SessionID) {
 	b.add(op{kind: opDeleteSession, sid: sid}, 0, false)
 }
 
-// Rename gives all that DeleteSession would drop but the record to another
-// client id of the same mountpoint, which must have none. It costs the same for
-// any length of queue.
-func (b *Batch) Rename(sid message.SessionID, clientID string) {
-	b.add(op{kind: opRename, sid: sid, name: clientID}, len(clientID), false)
-}
-
 // PutWill stores the session's will in the caller's format.
 func (b *Batch) PutWill(sid message.SessionID, will []byte) {
 	b.add(op{kind: opPutWill, sid: sid, data: will}, len(will), false)
@@ -218,15 +174,5 @@ func (b *Batch) DeleteWill(sid message.SessionID) {
 
 // PutMeta stores v under key; a nil v deletes the key.
 func (b *Batch) PutMeta(key string, v []byte) {
-	b.add(op{kind: opPutMeta, name: key, data: v}, len(v), false)
-}
-
-// AppendLog writes record seq of a log, and replaces an existing one.
-func (b *Batch) AppendLog(log string, seq uint64, data []byte) {
-	b.add(op{kind: opAppendLog, name: log, seq: seq, data: data}, len(data), true)
-}
-
-// TruncateLog removes the records of a log up to and including upTo.
-func (b *Batch) TruncateLog(log string, upTo uint64) {
-	b.add(op{kind: opTruncateLog, name: log, seq: upTo}, 0, false)
+	b.add(op{kind: opPutRecord, name: string(keyMeta) + key, data: v}, len(v), false)
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 )
@@ -19,13 +21,13 @@ import (
 // model is the expected content of a store. Each batch is one step from one model to the next, and
 // a crash may occur between any two.
 type model struct {
-	queues       map[string]map[uint64]message.ID
-	inbound      map[string]map[uint16]Inbound
-	destinations map[string]bool // id, destination
+	queues  map[string]map[uint64]message.ID
+	inbound map[string]map[uint16]Inbound
+	notes   map[string]uint64 // by queue and key
 }
 
 func newModel() model {
-	return model{map[string]map[uint64]message.ID{}, map[string]map[uint16]Inbound{}, map[string]bool{}}
+	return model{map[string]map[uint64]message.ID{}, map[string]map[uint16]Inbound{}, map[string]uint64{}}
 }
 
 func (m model) clone() model {
@@ -36,7 +38,7 @@ func (m model) clone() model {
 	for k, v := range m.inbound {
 		c.inbound[k] = maps.Clone(v)
 	}
-	c.destinations = maps.Clone(m.destinations)
+	c.notes = maps.Clone(m.notes)
 	return c
 }
 
@@ -76,14 +78,14 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 			id := uint16(1 + rng.IntN(5))
 			if in, ok := m.inbound[name][id]; ok && in.Routed {
 				b.DeleteInbound(sid(name), id)
-				b.DeleteDestination(in.ID, name)
+				b.PutNote(sid(name), uint64(id), nil)
 				delete(m.inbound[name], id)
-				delete(m.destinations, in.ID.String()+name)
+				delete(m.notes, fmt.Sprint(name, id))
 			} else {
 				if !ok {
-					in = Inbound{ID: message.ID{Sequence: *next, Origin: message.NodeID(id)}, HasDestinationList: true}
-					b.PutDestination(in.ID, name)
-					m.destinations[in.ID.String()+name] = true
+					in = Inbound{ID: message.ID{Sequence: *next, Origin: message.NodeID(id)}, Sum: uint32(*next)}
+					b.PutNote(sid(name), uint64(id), fields.AppendNumbers(nil, *next))
+					m.notes[fmt.Sprint(name, id)] = *next
 				} else {
 					in.Routed = true
 				}
@@ -94,12 +96,14 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 			b.DeleteSession(sid(name))
 			delete(m.queues, name)
 			delete(m.inbound, name)
+			maps.DeleteFunc(m.notes, func(key string, _ uint64) bool { return strings.HasPrefix(key, name) })
 		}
 	}
 }
 
 // matches compares the store with the model.
 func (m model) matches(s *Store) error {
+	notes := map[string]uint64{}
 	for i := range 5 {
 		name := fmt.Sprint("c", i)
 		all, err := s.ReadQueue(sid(name), 0, 1<<20)
@@ -120,16 +124,14 @@ func (m model) matches(s *Store) error {
 		if !maps.Equal(in, m.inbound[name]) {
 			return fmt.Errorf("%s: inbound %v, want %v", name, in, m.inbound[name])
 		}
+		if err := s.Notes(sid(name), func(key uint64, r *fields.Reader) { notes[fmt.Sprint(name, key)] = r.Number() }); err != nil {
+			return err
+		}
 	}
-	destinations := map[string]bool{}
-	err := s.Destinations(func(id message.ID, destination string) bool {
-		destinations[id.String()+destination] = true
-		return true
-	})
-	if err == nil && !maps.Equal(destinations, m.destinations) {
-		err = fmt.Errorf("destinations %v, want %v", destinations, m.destinations)
+	if !maps.Equal(notes, m.notes) {
+		return fmt.Errorf("notes %v, want %v", notes, m.notes)
 	}
-	return err
+	return nil
 }
 
 // crashRun is a run of random batches and an image of the disk as a crash in

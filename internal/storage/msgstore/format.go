@@ -1,66 +1,43 @@
 package msgstore
 
 import (
-	"context"
-
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
-// The formats of a store as a whole.
-const (
-	formatStore = 1
-	// formatStoreRedo: the store may have redo records. Versions that would ignore them refuse to open it.
-	formatStoreRedo = 2
-)
+// formatTickets is the format of the store as a whole. Format 2 has no tickets, and format 1 no redo records either. A version
+// refuses to open a store with a higher format than its own.
+const formatTickets = 3
 
-// SetKeepFormat changes Config.KeepFormat. The change is on the disk when the next batch is.
-func (s *Store) SetKeepFormat(keep bool) {
-	if s.keepsFormat.Swap(keep) != keep && keep {
-		s.Commit(s.NewBatch(), nil)
-	}
-}
+// upgradeKey exists from the first write to a store of an older format until FinishUpgrade.
+const upgradeKey = string(keyStore) + "upgrade"
 
-// recoverRecords checks the format, and moves the content of the redo records to their own keys. A store that continues
-// its log keeps them instead, and so stays equal to its replica.
+// recoverRecords checks the format, and reads the redo records. It changes no record, so the store stays equal to its replica.
 func (in *instance) recoverRecords() error {
 	if err := in.applyTail(); err != nil {
 		return err
 	}
-	key := appendName(nil, keyStore, storeFormat)
-	format, err := value(writebuf.Direct{Reader: in.db}, key)
-	switch in.format = formatStore; {
+	format, err := value(writebuf.Direct{Reader: in.db}, appendName(nil, keyStore, storeFormat))
+	switch {
 	case err != nil:
 		return err
-	case format != nil && (len(format) != 1 || format[0] > formatStoreRedo):
+	case format == nil: // a new store
+	case len(format) != 1 || format[0] > formatTickets:
 		return ErrFormat
-	case format != nil && format[0] == formatStore:
-		return nil
-	case format != nil && in.s.c.ContinuesLog:
-		in.format = formatStoreRedo
-		return in.records.Load()
+	default:
+		in.format = format[0]
 	}
-	pb := in.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	if err := firstError(writebuf.Recover(in.db.DB, keyRedo, pb), pb.Set(key, []byte{formatStore}, nil)); err != nil {
-		return err
-	}
-	if err := in.db.Write(pb, pebble.Sync); err != nil || format == nil {
-		return err
-	}
-	return in.db.FlushAndWait(context.Background()) // the estimate of LogSize sees only tables
+	return in.records.Load()
 }
 
-// updateFormat runs before each group, and switches redo records on or off.
+// updateFormat runs before each group. It flushes the format, because other versions read it before any redo record.
 func (in *instance) updateFormat() {
-	wanted := byte(formatStoreRedo)
-	if in.s.keepsFormat.Load() {
-		wanted = formatStore
+	if in.format == formatTickets {
+		return
 	}
-	if in.format != wanted && !in.s.isAwaitingLog() {
-		in.format = wanted
-		in.records.Set(appendName(nil, keyStore, storeFormat), []byte{wanted})
-		in.flushRecords()
+	if in.format != 0 {
+		in.records.Set([]byte(upgradeKey), nil)
 	}
+	in.format = formatTickets
+	in.records.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets})
+	in.flushRecords()
 }

@@ -11,37 +11,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
 
-// An older version reads only Pebble's keys. It must either find every message there, or refuse the format.
-func TestOlderVersionsMissNoMessage(t *testing.T) {
-	fs := vfs.NewMem()
-	c := testConfig(fs)
-	c.KeepFormat = true
-	s := open(t, c)
-	var count uint64
-	check := func(when string, wantFormat byte) {
-		t.Helper()
-		count++
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), count, msg(count, 10), Entry{QoS: 1}) })
-		db := writebuf.Direct{Reader: s.in.db}
-		format, err := value(db, appendName(nil, keyStore, storeFormat))
-		h, _, headerErr := readHeader(db, sid("c"))
-		if err = errors.Join(err, headerErr); err != nil || format[0] != wantFormat || (h.count == count) != (wantFormat == formatStore) {
-			t.Errorf("%s: format %v, %d of %d messages have their own keys, error %v", when, format, h.count, count, err)
-		}
-	}
-	check("at first", formatStore)
-	s.SetKeepFormat(false)
-	check("after the upgrade", formatStoreRedo)
-	s.SetKeepFormat(true)
-	check("in a cluster with older members", formatStore)
-	s.SetKeepFormat(false)
-	check("after the second upgrade", formatStoreRedo)
-	closeStore(t, s)
-	s = open(t, c)
-	check("after a restart", formatStore)
-	closeStore(t, s)
-}
-
 func TestFailedBatchLeavesItsGroupIntact(t *testing.T) {
 	s := openMem(t)
 	pause, err := s.Pause(t.Context(), time.Minute)
@@ -53,12 +22,13 @@ func TestFailedBatchLeavesItsGroupIntact(t *testing.T) {
 		b := s.NewBatch()
 		b.Enqueue(sid(name), 1, msg(1, 500), Entry{QoS: 1})
 		if i == 1 {
-			b.AppendLog(string(make([]byte, 256)), 1, nil)
+			b.PutRecord(appendSessionKey(nil, keyHeader, sid("bad")), []byte{0})
+			b.Dequeue(sid("bad"), 1)
 		}
 		s.Commit(b, func(err error) { results <- err })
 	}
 	pause.Close()
-	if a, b, c := <-results, <-results, <-results; a != nil || !errors.Is(b, errLogName) || c != nil {
+	if a, b, c := <-results, <-results, <-results; a != nil || !errors.Is(b, ErrCorrupt) || c != nil {
 		t.Errorf("results: %v, %v, %v", a, b, c)
 	}
 	equal(t, seqs(t, s, sid("a")), 1)
@@ -90,4 +60,31 @@ func TestLazyBatch(t *testing.T) {
 			t.Errorf("it took %v, because the timer of an earlier batch has caused an fsync", d)
 		}
 	})
+}
+
+// An older version reads the format from Pebble, without redo records. It can open its store until the first batch.
+func TestFirstBatchRaisesTheFormat(t *testing.T) {
+	c, key := testConfig(vfs.NewMem()), appendName(nil, keyStore, storeFormat)
+	s := open(t, c)
+	defer func() { closeStore(t, s) }()
+	expect := func(format byte, needsUpgrade bool) {
+		t.Helper()
+		closeStore(t, s)
+		s = open(t, c)
+		got, err := value(writebuf.Direct{Reader: s.in.db}, key)
+		isNeeded, failure := s.NeedsUpgrade()
+		if equal(t, got, format); isNeeded != needsUpgrade || err != nil || failure != nil {
+			t.Errorf("NeedsUpgrade is %v: %v, %v", isNeeded, err, failure)
+		}
+	}
+	commit(t, s, func(*Batch) {})
+	expect(formatTickets, false)
+	for old := byte(1); old < formatTickets; old++ {
+		commitUnbuffered(t, s, func(b *Batch) { b.PutRecord(key, []byte{old}) })
+		expect(old, true)
+		commit(t, s, func(*Batch) {})
+		expect(formatTickets, true)
+		commit(t, s, (*Batch).FinishUpgrade)
+		expect(formatTickets, false)
+	}
 }

@@ -40,14 +40,6 @@ func openMem(t testing.TB) *Store {
 	return s
 }
 
-// openUnbuffered opens a store whose records a test can change directly in Pebble.
-func openUnbuffered(t testing.TB) *Store {
-	t.Helper()
-	s := openMem(t)
-	s.SetKeepFormat(true)
-	return s
-}
-
 func closeStore(t testing.TB, s *Store) {
 	t.Helper()
 	if err := s.Close(); err != nil {
@@ -214,7 +206,7 @@ func waitPurged(t testing.TB, s *Store) {
 	for {
 		commit(t, s, func(b *Batch) { b.PutMeta("tick", []byte{1}) })
 		left := false
-		err := s.scan("test", keyPurge, func([]byte, []byte) (bool, error) {
+		err := s.scan("test", []byte{keyPurge}, func([]byte, []byte) (bool, error) {
 			left = true
 			return false, nil
 		})
@@ -233,4 +225,11 @@ func equal[T comparable](t testing.TB, got []T, want ...T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
+}
+
+// commitUnbuffered is commit, after which a test can change the records directly in Pebble.
+func commitUnbuffered(t *testing.T, s *Store, fill func(b *Batch)) {
+	t.Helper()
+	commit(t, s, fill)
+	pauseStore(t, s).Close()
 }

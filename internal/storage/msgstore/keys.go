@@ -3,6 +3,7 @@ package msgstore
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -11,41 +12,38 @@ import (
 // order of keys is the order of sequences.
 //
 //	a name                    store-wide: "format", "queue" (last queue number), "lineage", "progress" (of a Replica)
-//	d message-id destination  the destination has a QoS 2 message that may come again
 //	h mountpoint NUL client   queue header, see header
 //	i queue packet-id         received QoS 2 PUBLISH, see Inbound
 //	j number                  redo record, see package writebuf
 //	k key                     caller's metadata
-//	l len(name) name seq      record of a log
 //	m message-id              message shared by queues
-//	n queue origin inc. pos.  message that a queue has received lately, see DedupKey
 //	q queue seq               entry of a queue, see record
 //	r message-id queue seq    reference to a shared message
 //	s mountpoint NUL client   session record
 //	t queue filter            subscription of the session, for when the metadata is lost
-//	u queue key                note, see Batch.PutNote
+//	u queue key               note, see Batch.PutNote
 //	w mountpoint NUL client   will
 //	x queue                   queue of a deleted session, not yet emptied
 //
+// The kinds d, l and n belong to the formats 1 and 2; see package upgrade. Records of kind n are deleted with their queue.
+//
 // Keys that end in a session are never the prefix of a range; ranges are made
-// of fixed-width parts or a length-prefixed name, so none runs into another.
+// of fixed-width parts, so none runs into another.
 const (
-	keyStore       = 'a'
-	keyDestination = 'd'
-	keyHeader      = 'h'
-	keyInbound     = 'i'
-	keyRedo        = 'j'
-	keyMeta        = 'k'
-	keyLog         = 'l'
-	keyMessage     = 'm'
-	keyDedup       = 'n'
-	keyQueue       = 'q'
-	keyRef         = 'r'
-	keySession     = 's'
-	keyFilter      = 't'
-	keyNote        = 'u'
-	keyWill        = 'w'
-	keyPurge       = 'x'
+	keyStore   = 'a'
+	keyHeader  = 'h'
+	keyInbound = 'i'
+	keyRedo    = 'j'
+	keyMeta    = 'k'
+	keyMessage = 'm'
+	keyDedup   = 'n'
+	keyQueue   = 'q'
+	keyRef     = 'r'
+	keySession = 's'
+	keyFilter  = 't'
+	keyNote    = 'u'
+	keyWill    = 'w'
+	keyPurge   = 'x'
 )
 
 // Store-wide keys.
@@ -88,34 +86,14 @@ func appendInboundKey(b []byte, queue uint64, packetID uint16) []byte {
 	return binary.BigEndian.AppendUint16(appendQueueRange(b, keyInbound, queue), packetID)
 }
 
-// appendDedupRange returns the common prefix of a queue's dedup keys for one
-// incarnation of a node.
-func appendDedupRange(b []byte, queue uint64, k DedupKey) []byte {
-	b = binary.BigEndian.AppendUint64(appendQueueRange(b, keyDedup, queue), uint64(k.Origin))
-	return binary.BigEndian.AppendUint32(b, k.Incarnation)
-}
-
 func appendMessageKey(b []byte, id message.ID) []byte {
 	return id.AppendBinary(append(b, keyMessage))
-}
-
-func appendDestinationKey(b []byte, id message.ID, destination string) []byte {
-	return append(id.AppendBinary(append(b, keyDestination)), destination...)
 }
 
 func appendRefKey(b []byte, id message.ID, queue, seq uint64) []byte {
 	b = id.AppendBinary(append(b, keyRef))
 	b = binary.BigEndian.AppendUint64(b, queue)
 	return binary.BigEndian.AppendUint64(b, seq)
-}
-
-func appendLogRange(b []byte, name string) []byte {
-	b = binary.AppendUvarint(append(b, keyLog), uint64(len(name)))
-	return append(b, name...)
-}
-
-func appendLogKey(b []byte, name string, seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(appendLogRange(b, name), seq)
 }
 
 // keySeq returns the last eight bytes of a key as a sequence.
@@ -137,3 +115,6 @@ func after(prefix []byte) []byte {
 	}
 	return nil
 }
+
+// IsInternal reports whether a queue belongs to the broker and not to a session. No client id has a NUL [MQTT-1.5.4-2].
+func IsInternal(name message.SessionID) bool { return strings.HasPrefix(name.ClientID, "\x00") }

@@ -1,6 +1,6 @@
 // Package msgstore stores the data that the broker has acknowledged but not yet delivered: the queues of durable
-// sessions, the packet identifiers of received QoS 2 messages, session records, wills, and the spool for
-// unreachable nodes. A batch of changes is written atomically and is on disk before its callback runs, so a message
+// sessions, the packet identifiers of received QoS 2 messages, session records, wills, outboxes, and the jobs of
+// shared groups. A batch of changes is written atomically and is on disk before its callback runs, so a message
 // that is acknowledged in the callback survives a crash. Many batches share one fsync.
 package msgstore
 
@@ -92,8 +92,6 @@ type Config struct {
 	// RetryInterval is the pause before the store is opened again after an I/O
 	// error; it doubles up to 16 times while that fails.
 	RetryInterval time.Duration
-	// KeepFormat keeps the store readable for versions that do not know redo records. Writes then cost more.
-	KeepFormat bool
 	// ContinuesLog makes the store collect its changes until SetLog, which has to follow soon.
 	ContinuesLog bool
 	Logger       *slog.Logger
@@ -172,27 +170,10 @@ type Stored struct {
 // Inbound is the record of a received QoS 2 PUBLISH until its PUBREL.
 type Inbound struct {
 	ID message.ID
-	// Routed: every destination has the message, it must not be routed again.
+	// Routed: every destination has the message, it must not be routed again. Only earlier versions have stored false.
 	Routed bool
-	// HasDestinationList: each destination that has the message was recorded with
-	// Batch.PutDestination, so any other has never had it. It is false in records of the first format.
-	HasDestinationList bool
 	// Sum is a hash of the topic and the payload. It is 0 in the records of earlier versions.
 	Sum uint32
-}
-
-// DedupKey identifies a message that a queue has received: an incarnation of a node, and a mark that
-// distinguishes its messages.
-type DedupKey struct {
-	Origin      message.NodeID
-	Incarnation uint32
-	Mark        uint64
-}
-
-// LogRecord is one record of a durable log.
-type LogRecord struct {
-	Seq  uint64
-	Data []byte
 }
 
 // QueueInfo describes a queue without reading it.
@@ -205,6 +186,4 @@ type QueueInfo struct {
 	// Messages and Bytes count the queued messages. Bytes are those of encoded messages.
 	Messages int
 	Bytes    int64
-	// KeptAt is the position of the last Batch.KeepQueue, or 0.
-	KeptAt Position
 }

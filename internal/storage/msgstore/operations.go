@@ -1,8 +1,6 @@
 package msgstore
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -11,7 +9,7 @@ import (
 // operation translates one operation of a batch into writes of records.
 func (in *instance) operation(o *op) error {
 	switch o.kind {
-	case opEnqueue:
+	case opEnqueue, opReinsert:
 		return in.enqueue(o)
 	case opDequeue:
 		return in.dequeue(o)
@@ -19,40 +17,28 @@ func (in *instance) operation(o *op) error {
 		return in.setEntry(o)
 	case opPutNote:
 		return in.putNote(o)
-	case opKeepQueue:
-		return in.keepQueue(o.sid)
 	case opPutInbound, opDeleteInbound:
 		return in.inbound(o)
 	case opDeleteSession:
 		return in.deleteSession(o.sid)
-	case opRename:
-		return in.rename(o)
-	case opAppendLog, opTruncateLog:
-		return in.logOperation(o)
 	case opPutSubscriptions, opDeleteSubscriptions:
 		return in.subscriptions(o)
-	case opPutDedupKey, opDeleteDedupKeys:
-		return in.applyDedupKey(o)
 	case opPutSession:
 		in.records.Set(appendSessionKey(in.key[:0], keySession, o.sid), o.data)
 	case opPutWill:
 		in.records.Set(appendSessionKey(in.key[:0], keyWill, o.sid), o.data)
 	case opDeleteWill:
 		in.records.Delete(appendSessionKey(in.key[:0], keyWill, o.sid))
-	case opPutMeta:
-		in.putMeta(o)
-	case opPutDestination:
-		in.records.Set(appendDestinationKey(in.key[:0], o.id, o.name), nil)
-	case opDeleteDestination:
-		in.records.Delete(appendDestinationKey(in.key[:0], o.id, o.name))
+	case opPutRecord:
+		in.putRecord(o)
 	default:
 		return fmt.Errorf("unknown operation %d", o.kind)
 	}
 	return nil
 }
 
-func (in *instance) putMeta(o *op) {
-	if in.key = appendName(in.key[:0], keyMeta, o.name); o.data == nil {
+func (in *instance) putRecord(o *op) {
+	if in.key = append(in.key[:0], o.name...); o.data == nil {
 		in.records.Delete(in.key)
 	} else {
 		in.records.Set(in.key, o.data)
@@ -73,7 +59,9 @@ func (in *instance) enqueue(o *op) error {
 	if err != nil {
 		return err
 	}
-	r.entry, r.position = o.entry, in.position
+	if r.entry, r.position = o.entry, in.position; o.kind == opReinsert {
+		r.position = o.at
+	}
 	if h.count == 0 || o.seq < h.head {
 		h.head = o.seq
 	}
@@ -181,15 +169,6 @@ func (in *instance) setEntry(o *op) error {
 	return nil
 }
 
-func (in *instance) keepQueue(sid message.SessionID) error {
-	h, err := in.header(sid, false)
-	if err == nil && h != nil {
-		h.keptAt = in.position
-		in.touch(h)
-	}
-	return err
-}
-
 func (in *instance) inbound(o *op) error {
 	put := o.kind == opPutInbound
 	h, err := in.header(o.sid, put)
@@ -201,9 +180,7 @@ func (in *instance) inbound(o *op) error {
 		in.records.Delete(in.key)
 		return nil
 	}
-	if in.val = appendInbound(in.val[:0], o.flags, o.id); o.sum != 0 {
-		in.val = binary.BigEndian.AppendUint32(in.val, o.sum)
-	}
+	in.val = appendInbound(in.val[:0], o.flags, o.id, o.sum)
 	in.records.Set(in.key, in.val)
 	return nil
 }
@@ -232,23 +209,6 @@ func (in *instance) subscriptions(o *op) error {
 	return nil
 }
 
-func (in *instance) applyDedupKey(o *op) error {
-	isPut := o.kind == opPutDedupKey
-	h, err := in.header(o.sid, isPut)
-	if err != nil || h == nil {
-		return err
-	}
-	in.key = appendDedupRange(in.key[:0], h.queue, DedupKey{Origin: o.id.Origin, Incarnation: o.id.Incarnation})
-	if !isPut {
-		in.records.DeleteRange(in.key, after(in.key))
-		return nil
-	}
-	in.key = binary.BigEndian.AppendUint16(in.key, uint16(o.seq))
-	in.val = binary.BigEndian.AppendUint64(in.val[:0], o.id.Sequence)
-	in.records.Set(in.key, in.val)
-	return nil
-}
-
 // deleteSession forgets the session at once; its queue, which no key leads to
 // any more, is left to purge.
 func (in *instance) deleteSession(sid message.SessionID) error {
@@ -262,45 +222,5 @@ func (in *instance) deleteSession(sid message.SessionID) error {
 	h.exists = false
 	in.dropped = append(in.dropped, h.queue)
 	in.records.Set(appendQueueRange(nil, keyPurge, h.queue), nil)
-	return nil
-}
-
-// rename lets another session's key lead to the queue.
-func (in *instance) rename(o *op) error {
-	in.key = appendSessionKey(in.key[:0], keySession, o.sid)
-	in.records.Delete(in.key)
-	h, err := in.header(o.sid, false)
-	if err != nil || h == nil {
-		return err
-	}
-	id := message.SessionID{Mountpoint: o.sid.Mountpoint, ClientID: o.name}
-	if there, err := in.header(id, false); err != nil || there != nil {
-		return firstError(err, fmt.Errorf("%w: a queue for %s already exists", ErrCorrupt, id))
-	}
-	to := in.headers[id]
-	to.header, to.exists, to.stray, to.probe = h.header, true, h.stray, h.probe
-	h.exists = false
-	in.touch(h)
-	in.touch(to)
-	return nil
-}
-
-// errLogName: a log's name is at most 255 bytes, so that its keys stay small.
-var errLogName = errors.New("the name of a log in the message store is longer than 255 bytes")
-
-func (in *instance) logOperation(o *op) error {
-	if len(o.name) > 255 {
-		return errLogName
-	}
-	if o.kind == opAppendLog {
-		in.key = appendLogKey(in.key[:0], o.name, o.seq)
-		in.records.Set(in.key, o.data)
-		return nil
-	}
-	upper := after(appendLogRange(nil, o.name))
-	if o.seq+1 != 0 {
-		upper = appendLogKey(nil, o.name, o.seq+1)
-	}
-	in.records.DeleteRange(appendLogRange(nil, o.name), upper)
 	return nil
 }

@@ -199,7 +199,7 @@ func (s *Store) Queue(sid message.SessionID) (QueueInfo, error) {
 }
 
 func (h *header) info() QueueInfo {
-	q := QueueInfo{First: h.head, Next: h.next, Messages: int(h.count), Bytes: int64(h.bytes), KeptAt: h.keptAt}
+	q := QueueInfo{First: h.head, Next: h.next, Messages: int(h.count), Bytes: int64(h.bytes)}
 	if h.count == 0 {
 		q.First = q.Next
 	}
@@ -244,27 +244,6 @@ func (s *Store) Inbound(sid message.SessionID) (map[uint16]Inbound, error) {
 		})
 	})
 	return ids, err
-}
-
-// DedupKeys calls fn with the dedup keys of the session's queue, by origin and incarnation,
-// until it returns false.
-func (s *Store) DedupKeys(sid message.SessionID, fn func(position uint16, k DedupKey) bool) error {
-	return s.read("reading the duplicate detection records of a queue", func(db writebuf.Reader) error {
-		h, ok, err := readHeader(db, sid)
-		if err != nil || !ok {
-			return err
-		}
-		lower := appendQueueRange(nil, keyDedup, h.queue)
-		return each(db, lower, after(lower), func(key, v []byte) (bool, error) {
-			at := key[len(lower):]
-			if len(at) != 14 || len(v) != 8 {
-				return false, ErrCorrupt
-			}
-			return fn(binary.BigEndian.Uint16(at[12:]), DedupKey{
-				Origin: message.NodeID(binary.BigEndian.Uint64(at)), Incarnation: binary.BigEndian.Uint32(at[8:]), Mark: binary.BigEndian.Uint64(v),
-			}), nil
-		})
-	})
 }
 
 // Session returns the session's record with its subscriptions, nil for none.
@@ -315,4 +294,13 @@ func (s *Store) Meta(key string) ([]byte, error) {
 		return err
 	})
 	return v, err
+}
+
+// findKey returns the first key with a prefix, or nil.
+func findKey(db writebuf.Reader, prefix []byte) (found []byte, err error) {
+	err = each(db, prefix, after(prefix), func(key, _ []byte) (bool, error) {
+		found = slices.Clone(key)
+		return false, nil
+	})
+	return found, err
 }

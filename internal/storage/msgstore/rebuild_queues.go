@@ -3,6 +3,7 @@ package msgstore
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
@@ -39,6 +40,7 @@ func (r *rebuild) restoreQueues() error {
 			return true, r.out.Delete(key)
 		}))
 	}
+	err = firstError(err, r.out.Set([]byte(upgradeKey), nil)) // the replica may have had an older format
 	key := appendName(nil, keyStore, storeQueue)
 	stored, readErr := value(r.db, key)
 	return firstError(err, readErr, r.out.Set(key, binary.BigEndian.AppendUint64(nil, max(next, keySeq(stored)))))
@@ -68,9 +70,13 @@ func (r *rebuild) restoreQueue(sid message.SessionID, stored header) error {
 	r.hasMismatch = r.hasMismatch || h.count != stored.count || h.bytes != stored.bytes || h.head < stored.head
 	if h.count < stored.count {
 		r.lost += stored.count - h.count
-		r.log.Error("queued messages are lost because of a damaged file", "client", sid.String(), "messages", stored.count-h.count)
+		kind, name := "client", sid.String()
+		if IsInternal(sid) {
+			kind, name = "queue", strings.TrimSpace(strings.ReplaceAll(name, "\x00", " "))
+		}
+		r.log.Error("queued messages are lost because of a damaged file", kind, name, "messages", stored.count-h.count)
 	}
-	if h.count > 0 {
+	if h.count > 0 && !IsInternal(sid) {
 		err = r.restoreSession(sid)
 	}
 	return firstError(err, r.out.Set(appendSessionKey(nil, keyHeader, sid), h.appendBinary(nil)))
@@ -107,7 +113,7 @@ func (r *rebuild) deleteUnreferenced() error {
 	return each(r.db, []byte{keyMessage}, []byte{keyMessage + 1}, func(key, _ []byte) (bool, error) {
 		prefix := bytes.Clone(key)
 		prefix[0] = keyRef
-		if ref, err := findKey(r.db, prefix, after(prefix), false); err != nil || ref != nil {
+		if ref, err := findKey(r.db, prefix); err != nil || ref != nil {
 			return true, err
 		}
 		return true, r.out.Delete(key)

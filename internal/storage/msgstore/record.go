@@ -8,7 +8,7 @@ import (
 )
 
 // Format bytes of the records. Other formats are refused. Queue records and headers that have a position use the
-// following number, so a store that has never had a replica stays readable for older versions.
+// following number.
 const (
 	formatRecord       = 2
 	formatHeader       = 1
@@ -139,7 +139,7 @@ type header struct {
 	next   uint64 // one above the highest sequence ever enqueued
 	count  uint64
 	bytes  uint64
-	keptAt Position // see QueueInfo.KeptAt
+	keptAt Position // see Store.DescribeOld
 }
 
 func (h *header) appendBinary(b []byte) []byte {
@@ -163,21 +163,21 @@ func decodeHeader(b []byte) (header, error) {
 // Bits of the flags byte of an inbound record.
 const (
 	inboundRouted  = 0x01
-	inboundHasList = 0x02
+	inboundHasList = 0x02 // set only by earlier versions
 )
 
 func (in Inbound) flags() (f byte) {
 	if in.Routed {
 		f |= inboundRouted
 	}
-	if in.HasDestinationList {
-		f |= inboundHasList
-	}
 	return f
 }
 
-func appendInbound(b []byte, flags byte, id message.ID) []byte {
-	return id.AppendBinary(append(b, formatInbound, flags))
+func appendInbound(b []byte, flags byte, id message.ID, sum uint32) []byte {
+	if b = id.AppendBinary(append(b, formatInbound, flags)); sum != 0 {
+		b = binary.BigEndian.AppendUint32(b, sum)
+	}
+	return b
 }
 
 // decodeInbound reads an inbound record.
@@ -188,7 +188,7 @@ func decodeInbound(b []byte) (Inbound, error) {
 	if flags&^(inboundRouted|inboundHasList) != 0 {
 		d.fail()
 	}
-	in := Inbound{Routed: flags&inboundRouted != 0, HasDestinationList: flags&inboundHasList != 0, ID: d.id()}
+	in := Inbound{Routed: flags&inboundRouted != 0, ID: d.id()}
 	if len(d.b) == 4 {
 		in.Sum = binary.BigEndian.Uint32(d.take(4))
 	}

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -47,6 +49,17 @@ func sampleRecords() map[string]record {
 				SubscriptionIDs: []uint32{1, 268435455}, Group: "g", Filter: "a/#",
 			},
 			body: body, size: len(body),
+		},
+		"ticket": {
+			entry:  Entry{QoS: 2, InDoubt: true, Ticket: ticket.Ticket{ID: ticket.ID{Run: 0xbeef, Time: 1 << 50}, Previous: 1<<50 - 300}},
+			shared: true, id: message.ID{Origin: 1, Sequence: 9}, size: 200, position: 77,
+		},
+		"job": {
+			entry: Entry{
+				QoS: 1, Group: "g", Filter: "a/#", To: Address{ClientID: "c", Stamp: 500, Cluster: 0xc1},
+				Job: Job{Since: 1 << 50, Policy: "random", Loan: ticket.ID{Run: 3, Time: 4}, Refusers: []uint64{5, 1 << 63}},
+			},
+			shared: true, id: message.ID{Origin: 1, Sequence: 9}, size: 200,
 		},
 		"shared": {
 			entry:  Entry{QoS: 1, State: Sent, PacketID: 1},
@@ -91,17 +104,21 @@ func TestRecordFormat(t *testing.T) {
 func TestInboundFormat(t *testing.T) {
 	id := message.ID{Origin: 0xfeed, Incarnation: 3, Sequence: 9}
 	for name, in := range map[string]Inbound{
-		"inbound-v2-arrived": {ID: id, HasDestinationList: true},
+		"inbound-v2-arrived": {ID: id},
+		"inbound-v2-sum":     {ID: id, Routed: true, Sum: 0x01020304},
 		"inbound-v2-routed":  {ID: id, Routed: true},
 	} {
-		b := appendInbound(nil, in.flags(), in.ID)
+		b := appendInbound(nil, in.flags(), in.ID, in.Sum)
+		if !in.Routed {
+			b[1] |= inboundHasList
+		}
 		golden(t, name, b)
 		got, err := decodeInbound(b)
 		if err != nil || got != in {
 			t.Errorf("%s: %+v %v", name, got, err)
 		}
 		for i := range b {
-			if _, err := decodeInbound(b[:i]); err == nil {
+			if _, err := decodeInbound(b[:i]); err == nil && i != 2+message.IDSize { // the sum is optional
 				t.Errorf("%s: the first %d bytes decode without error", name, i)
 			}
 		}
@@ -137,7 +154,7 @@ func TestKeyFormat(t *testing.T) {
 		appendSessionKey(nil, keyHeader, s),
 		appendInboundKey(nil, 300, 7),
 		appendName(nil, keyMeta, "k"),
-		appendLogKey(nil, "spool", 5),
+		appendNumbers([]byte("l\x05spool"), 5), // of earlier formats
 		appendMessageKey(nil, id),
 		appendQueueKey(nil, 300, 5),
 		appendRefKey(nil, id, 300, 5),
@@ -153,8 +170,6 @@ func TestKeyFormat(t *testing.T) {
 		}
 	}
 	golden(t, "keys-v1", all)
-	golden(t, "keys-settled", appendDestinationKey(nil, id, "destination"))
-	golden(t, "keys-given", appendDedupRange(nil, 300, DedupKey{Origin: id.Origin, Incarnation: id.Incarnation}))
 	golden(t, "keys-subscription", append(appendQueueRange(nil, keyFilter, 300), "a/#"...))
 	if got, err := parseSessionKey(keys[1]); got != s || err != nil {
 		t.Errorf("%v %v", got, err)
@@ -172,7 +187,7 @@ func FuzzRecord(f *testing.F) {
 	}
 	h := header{queue: 300, head: 5, next: 6, count: 1, bytes: 9}
 	f.Add(h.appendBinary(nil))
-	f.Add(appendInbound(nil, inboundRouted, message.ID{Origin: 1, Sequence: 2}))
+	f.Add(appendInbound(nil, inboundRouted, message.ID{Origin: 1, Sequence: 2}, 7))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := decodeRecord(b); err == nil {
 			encoded := r.appendBinary(nil)
@@ -189,7 +204,7 @@ func FuzzRecord(f *testing.F) {
 			_, _ = r.message()
 		}
 		if in, err := decodeInbound(b); err == nil {
-			if again, err := decodeInbound(appendInbound(nil, in.flags(), in.ID)); err != nil || again != in {
+			if again, err := decodeInbound(appendInbound(nil, in.flags(), in.ID, in.Sum)); err != nil || again != in {
 				t.Fatalf("%+v %+v %v", in, again, err)
 			}
 		}
@@ -203,8 +218,8 @@ func FuzzRecord(f *testing.F) {
 
 // A damaged record fails the batch that needs it and no other.
 func TestCorruptRecord(t *testing.T) {
-	s := openUnbuffered(t)
-	commit(t, s, func(b *Batch) {
+	s := openMem(t)
+	commitUnbuffered(t, s, func(b *Batch) {
 		b.Enqueue(sid("c"), 1, msg(1, 0), Entry{})
 		b.Enqueue(sid("d"), 1, msg(2, 500), Entry{})
 	})
@@ -224,4 +239,13 @@ func TestCorruptRecord(t *testing.T) {
 	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
 	waitPurged(t, s)
 	mustAudit(t, s)
+}
+
+func TestEntriesFollowEachOther(t *testing.T) {
+	for name, sample := range sampleRecords() {
+		r := fields.Reader{Rest: AppendEntry(AppendEntry(nil, &sample.entry), &sample.entry)}
+		if d := cmp.Diff([]Entry{sample.entry, sample.entry}, []Entry{ReadEntry(&r), ReadEntry(&r)}); d != "" || r.Err != nil || len(r.Rest) > 0 {
+			t.Errorf("%s: %s, %+v", name, d, r)
+		}
+	}
 }

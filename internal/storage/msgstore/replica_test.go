@@ -112,17 +112,17 @@ func TestPositionsOfRecords(t *testing.T) {
 	before := s.Lineage()
 	commit(t, s, func(b *Batch) {
 		b.SetEntry(sid("a"), 2, Entry{QoS: 1, State: Sent, PacketID: 1})
-		b.KeepQueue(sid("a"))
+		b.Reinsert(sid("b"), Stored{Seq: 1, Message: msg(9, 0), Position: 5})
 	})
 	closeStore(t, s)
 	s = open(t, testConfig(fs))
 	defer closeStore(t, s)
 	enqueue(3)
 	list, err := s.ReadQueue(sid("a"), 0, 10)
-	info, _ := s.Queue(sid("a"))
-	if err != nil || len(list) != 3 || list[0].Position != 0 || list[1].Position != before.Position || list[2].Position <= info.KeptAt+1 ||
-		info.KeptAt != before.Position+1 || s.Lineage().Store != before.Store {
-		t.Errorf("after position %d the queue has %+v and %+v: %v", before.Position, list, info, err)
+	moved, _ := s.ReadQueue(sid("b"), 0, 1)
+	if err != nil || len(list) != 3 || list[0].Position != 0 || list[1].Position != before.Position || list[2].Position <= before.Position+1+1 ||
+		moved[0].Position != 5 || s.Lineage().Store != before.Store {
+		t.Errorf("after position %d the queue has %+v and %+v: %v", before.Position, list, moved, err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
@@ -14,31 +15,28 @@ const scanPage = 256
 
 type pair struct{ key, value []byte }
 
-// scan calls fn for each pair with that kind of key, without holding anything
-// meanwhile.
-func (s *Store) scan(doing string, kind byte, fn func(key, value []byte) (bool, error)) error {
-	next := []byte{kind}
-	for next != nil {
+// scan calls fn for each pair whose key has a prefix, without holding anything meanwhile.
+func (s *Store) scan(doing string, prefix []byte, fn func(key, value []byte) (bool, error)) error {
+	for next := prefix; next != nil; {
 		var page []pair
 		err := s.read(doing, func(db writebuf.Reader) error {
-			return each(db, next, []byte{kind + 1}, func(key, v []byte) (bool, error) {
-				page = append(page, pair{append([]byte(nil), key...), append([]byte(nil), v...)})
-				return len(page) < scanPage, nil
+			from, size := next, 0
+			next = nil
+			return each(db, from, after(prefix), func(key, v []byte) (bool, error) {
+				page, size = append(page, pair{bytes.Clone(key), bytes.Clone(v)}), size+len(v)
+				if len(page) == scanPage || size >= PageBytes {
+					next = append(bytes.Clone(key), 0)
+				}
+				return next == nil, nil
 			})
 		})
 		if err != nil {
 			return err
 		}
-		next = nil
-		if len(page) == scanPage {
-			next = append(append([]byte(nil), page[scanPage-1].key...), 0)
-		}
 		for _, p := range page {
-			more, err := fn(p.key, p.value)
-			if err != nil {
+			if more, err := fn(p.key, p.value); err != nil {
 				return fmt.Errorf("%s: %w", doing, err)
-			}
-			if !more {
+			} else if !more {
 				return nil
 			}
 		}
@@ -50,7 +48,7 @@ func (s *Store) scan(doing string, kind byte, fn func(key, value []byte) (bool, 
 // until it returns false. Subscriptions with records of their own are not read. A record that cannot be
 // decoded ends the walk.
 func (s *Store) Sessions(fn func(*message.SessionRecord) bool) error {
-	return s.scan("reading sessions", keySession, func(_, v []byte) (bool, error) {
+	return s.scan("reading sessions", []byte{keySession}, func(_, v []byte) (bool, error) {
 		r, err := message.DecodeSessionRecord(v)
 		if err != nil {
 			return false, err
@@ -59,10 +57,10 @@ func (s *Store) Sessions(fn func(*message.SessionRecord) bool) error {
 	})
 }
 
-// Queues calls fn with each session that has a queue or inbound packet ids,
+// Queues calls fn with each queue, including the empty and the internal ones,
 // until it returns false. QueueInfo.First is a lower bound here.
 func (s *Store) Queues(fn func(message.SessionID, QueueInfo) bool) error {
-	return s.scan("reading queues", keyHeader, func(key, v []byte) (bool, error) {
+	return s.scan("reading queues", []byte{keyHeader}, func(key, v []byte) (bool, error) {
 		sid, err := parseSessionKey(key)
 		if err != nil {
 			return false, err
@@ -75,32 +73,9 @@ func (s *Store) Queues(fn func(message.SessionID, QueueInfo) bool) error {
 	})
 }
 
-// AllInbound calls fn with each received QoS 2 PUBLISH that awaits its PUBREL,
-// of whichever session, until it returns false.
-func (s *Store) AllInbound(fn func(Inbound) bool) error {
-	return s.scan("reading inbound packet ids", keyInbound, func(_, v []byte) (bool, error) {
-		in, err := decodeInbound(v)
-		if err != nil {
-			return false, err
-		}
-		return fn(in), nil
-	})
-}
-
-// Destinations calls fn with each entry of all destination lists until it returns false.
-func (s *Store) Destinations(fn func(id message.ID, destination string) bool) error {
-	return s.scan("reading destination lists", keyDestination, func(key, _ []byte) (bool, error) {
-		id, rest, err := message.DecodeID(key[1:])
-		if err != nil {
-			return false, ErrCorrupt
-		}
-		return fn(id, string(rest)), nil
-	})
-}
-
 // Wills calls fn with each stored will until it returns false.
 func (s *Store) Wills(fn func(sid message.SessionID, will []byte) bool) error {
-	return s.scan("reading wills", keyWill, func(key, v []byte) (bool, error) {
+	return s.scan("reading wills", []byte{keyWill}, func(key, v []byte) (bool, error) {
 		sid, err := parseSessionKey(key)
 		if err != nil {
 			return false, err
@@ -109,17 +84,13 @@ func (s *Store) Wills(fn func(sid message.SessionID, will []byte) bool) error {
 	})
 }
 
-// HasMessages reports whether any queue or log has a record.
+// HasMessages reports whether any queue has a message.
 func (s *Store) HasMessages() (found bool, err error) {
 	err = s.Queues(func(_ message.SessionID, q QueueInfo) bool {
 		found = q.Messages > 0
 		return !found
 	})
-	if found || err != nil {
-		return found, err
-	}
-	logs, err := s.Logs()
-	return len(logs) > 0, err
+	return found, err
 }
 
 // ForgetInbound deletes the records of all received QoS 2 messages, and waits for the disk. It is for a store that was put

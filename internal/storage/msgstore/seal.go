@@ -31,8 +31,7 @@ func (in *instance) sealIfRequested(group []*Batch) {
 		return
 	}
 	in.s.isSealed.Store(true)
-	in.format, in.purges = formatStore, nil
-	in.records.Set(appendName(nil, keyStore, storeFormat), []byte{formatStore})
+	in.purges = nil
 	if in.changes != nil {
 		in.records.Set(appendName(nil, keyStore, storeSealed), appendNumbers(nil, uint64(in.position)))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/writebuf"
 )
@@ -181,19 +182,7 @@ func (sn *Snapshot) ReadQueue(q SnapshotQueue, fn func(Stored) (more bool, err e
 	return walk(sn, appendQueueKey(nil, q.header.queue, q.header.head), appendQueueRange(nil, keyQueue, q.header.queue), decode, fn)
 }
 
-// Logs returns the names of all logs that have records.
-func (sn *Snapshot) Logs() (names []string, err error) {
-	err = sn.read(func() (err error) {
-		names, err = listLogs(sn.db)
-		return err
-	})
-	return names, err
-}
-
-// ReadLog calls fn with the records of a log, oldest first, until it returns false.
-func (sn *Snapshot) ReadLog(log string, fn func(LogRecord) (more bool, err error)) error {
-	prefix := appendLogRange(nil, log)
-	return walk(sn, prefix, prefix, func(key, v []byte) (LogRecord, int, error) {
-		return LogRecord{Seq: keySeq(key), Data: bytes.Clone(v)}, len(v), nil
-	}, fn)
+// Notes is like Store.Notes.
+func (sn *Snapshot) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+	return sn.read(func() error { return readNotes(sn.db, sid, fn) })
 }

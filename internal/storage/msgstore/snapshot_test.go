@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 )
 
 func pauseStore(t *testing.T, s *Store) *Snapshot {
@@ -48,7 +50,7 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 	commit(t, s, func(b *Batch) {
 		for seq := uint64(1); seq <= count; seq++ {
 			b.Enqueue(sid("a"), seq, msg(seq, 1000), Entry{QoS: 1})
-			b.AppendLog("log", seq, make([]byte, 1000))
+			b.PutNote(sid("a"), seq, []byte{1})
 		}
 	})
 	sn := pauseStore(t, s)
@@ -56,7 +58,6 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 	sn.Resume()
 	commit(t, s, func(b *Batch) {
 		b.DeleteSession(sid("a"))
-		b.TruncateLog("log", count)
 		b.Enqueue(sid("b"), 1, msg(1000, 10), Entry{QoS: 1})
 	})
 	waitPurged(t, s)
@@ -69,12 +70,12 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 			return true, nil
 		})
 	})
-	err = errors.Join(err, sn.ReadLog("log", func(LogRecord) (bool, error) { records++; return true, nil }))
+	err = errors.Join(err, sn.Notes(sid("a"), func(uint64, *fields.Reader) { records++ }))
 	if err != nil || last != count || records != count {
 		t.Errorf("%d messages and %d records, %v", last, records, err)
 	}
 	closeStore(t, s) // while the snapshot is open
-	if _, err := sn.Logs(); !errors.Is(err, ErrClosed) {
+	if err := sn.Notes(sid("a"), nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("reading after Close: %v", err)
 	}
 }

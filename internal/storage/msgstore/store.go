@@ -39,12 +39,11 @@ type Store struct {
 	full      atomic.Bool    // the disk has less than MinFreeBytes
 	keeper    sync.WaitGroup
 
-	keepsFormat atomic.Bool // see Config.KeepFormat
-	changeLog   atomic.Pointer[Log]
-	lineage     atomic.Pointer[Lineage]
-	sealedAt    Position    // see SealedAt
-	isSealed    atomic.Bool // by this process
-	openedAt    Position    // see OpenedAt
+	changeLog atomic.Pointer[Log]
+	lineage   atomic.Pointer[Lineage]
+	sealedAt  Position    // see SealedAt
+	isSealed  atomic.Bool // by this process
+	openedAt  Position    // see OpenedAt
 
 	halted atomic.Pointer[error] // see Halt
 
@@ -73,7 +72,6 @@ func Open(c Config) (*Store, error) {
 	}
 	cache := pebble.NewCache(c.CacheBytes + 2*int64(c.memTable)) // Pebble takes its current and its spare memory table off the cache
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: cache, pauses: make(chan pause)}
-	s.keepsFormat.Store(c.KeepFormat)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
 	in, err := s.openFirstInstance()

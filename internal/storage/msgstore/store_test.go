@@ -3,13 +3,14 @@ package msgstore
 import (
 	"errors"
 	"fmt"
-	"maps"
+	"reflect"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -118,7 +119,7 @@ func TestMessageIsShared(t *testing.T) {
 func countKind(t testing.TB, s *Store, kind byte) int {
 	t.Helper()
 	n := 0
-	if err := s.scan("test", kind, func([]byte, []byte) (bool, error) { n++; return true, nil }); err != nil {
+	if err := s.scan("test", []byte{kind}, func([]byte, []byte) (bool, error) { n++; return true, nil }); err != nil {
 		t.Fatal(err)
 	}
 	return n
@@ -157,39 +158,6 @@ func TestWithinOneBatch(t *testing.T) {
 	}
 	waitPurged(t, s)
 	mustAudit(t, s)
-}
-
-// The received messages of a queue are stored by slot for each incarnation of a node, until they
-// are forgotten or the session ends.
-func TestDedupKeys(t *testing.T) {
-	s := openMem(t)
-	old, now := DedupKey{Origin: 7, Incarnation: 1, Mark: 10}, DedupKey{Origin: 7, Incarnation: 2, Mark: 20}
-	read := func() map[DedupKey]uint16 {
-		got := map[DedupKey]uint16{}
-		if err := s.DedupKeys(sid("c"), func(slot uint16, k DedupKey) bool { got[k] = slot; return true }); err != nil {
-			t.Fatal(err)
-		}
-		return got
-	}
-	commit(t, s, func(b *Batch) {
-		b.PutDedupKey(sid("c"), 3, DedupKey{Origin: 7, Incarnation: 1, Mark: 9})
-		b.PutDedupKey(sid("c"), 3, old)
-		b.PutDedupKey(sid("c"), 3, now)
-		b.PutDedupKey(sid("ca"), 1, old)
-	})
-	if got := read(); !maps.Equal(got, map[DedupKey]uint16{old: 3, now: 3}) {
-		t.Errorf("%v", got)
-	}
-	commit(t, s, func(b *Batch) { b.DeleteDedupKeys(sid("c"), old) })
-	if got := read(); !maps.Equal(got, map[DedupKey]uint16{now: 3}) {
-		t.Errorf("without the former incarnation: %v", got)
-	}
-	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
-	waitPurged(t, s)
-	commit(t, s, func(b *Batch) { b.PutSession(&message.SessionRecord{ID: sid("c")}) })
-	if got := read(); len(got) != 0 {
-		t.Errorf("of a former session: %v", got)
-	}
 }
 
 // Session ids that are prefixes of one another have nothing in common.
@@ -266,62 +234,6 @@ func TestDeleteSessionPurges(t *testing.T) {
 	}
 }
 
-// A renamed queue is all there, and its former name begins anew.
-func TestRename(t *testing.T) {
-	s := openMem(t)
-	for i := range uint64(10) {
-		commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), i, msg(i, 200), Entry{}) })
-	}
-	commit(t, s, func(b *Batch) {
-		b.Dequeue(sid("c"), 0)
-		b.Rename(sid("c"), "heir")
-		b.Enqueue(sid("c"), 5, msg(100, 10), Entry{})
-		b.Dequeue(sid("heir"), 3)
-	})
-	commit(t, s, func(b *Batch) { b.Rename(sid("nobody"), "x") })
-	mustAudit(t, s)
-	equal(t, seqs(t, s, sid("heir")), 1, 2, 4, 5, 6, 7, 8, 9)
-	equal(t, seqs(t, s, sid("c")), 5)
-	if err := commitErr(s, func(b *Batch) { b.Rename(sid("c"), "heir") }); err == nil {
-		t.Error("one queue took the place of another")
-	}
-}
-
-func TestLogsAndMeta(t *testing.T) {
-	s := openMem(t)
-	for i := range uint64(10) {
-		commit(t, s, func(b *Batch) {
-			b.AppendLog("peer", i, []byte{byte(i)})
-			b.AppendLog("peer2", i, []byte{9})
-		})
-	}
-	commit(t, s, func(b *Batch) { b.TruncateLog("peer", 3); b.PutMeta("k", []byte("v")) })
-	got, err := s.ReadLog("peer", 0, 3)
-	if err != nil || len(got) != 3 || got[0].Seq != 4 || got[2].Data[0] != 6 {
-		t.Errorf("%v %v", got, err)
-	}
-	if first, next, err := s.LogBounds("peer"); first != 4 || next != 10 || err != nil {
-		t.Errorf("%d %d %v", first, next, err)
-	}
-	if got, _ := s.ReadLog("peer2", 8, 100); len(got) != 2 {
-		t.Errorf("%v", got)
-	}
-	commit(t, s, func(b *Batch) { b.TruncateLog("peer2", 1<<64-1) })
-	if first, next, _ := s.LogBounds("peer2"); first != 0 || next != 0 {
-		t.Errorf("%d %d", first, next)
-	}
-	if v, err := s.Meta("k"); string(v) != "v" || err != nil {
-		t.Errorf("%q %v", v, err)
-	}
-	commit(t, s, func(b *Batch) { b.PutMeta("k", nil) })
-	if v, err := s.Meta("k"); v != nil || err != nil {
-		t.Errorf("%q %v", v, err)
-	}
-	if err := commitErr(s, func(b *Batch) { b.AppendLog(string(make([]byte, 256)), 1, nil) }); err == nil {
-		t.Error("a log name of 256 bytes was taken")
-	}
-}
-
 // Dequeues far from the head still leave a head that is close to the truth.
 func TestHeadCatchesUp(t *testing.T) {
 	s := openMem(t)
@@ -339,7 +251,7 @@ func TestHeadCatchesUp(t *testing.T) {
 	commit(t, s, func(b *Batch) { b.Enqueue(sid("c"), 2*n, msg(n, 0), Entry{}) })
 	mustAudit(t, s)
 	equal(t, seqs(t, s, sid("c")), 2*n-2, 2*n)
-	err := s.scan("test", keyHeader, func(_, v []byte) (bool, error) {
+	err := s.scan("test", []byte{keyHeader}, func(_, v []byte) (bool, error) {
 		if h, err := decodeHeader(v); err != nil || h.head < 2*(n-2*probeAfter) {
 			t.Errorf("%+v %v", h, err)
 		}
@@ -389,7 +301,7 @@ func TestClosed(t *testing.T) {
 func TestNewerFormat(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, testConfig(fs))
-	if err := s.in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatStoreRedo + 1}, nil); err != nil {
+	if err := s.in.db.Set(appendName(nil, keyStore, storeFormat), []byte{formatTickets + 1}, nil); err != nil {
 		t.Fatal(err)
 	}
 	closeStore(t, s)
@@ -460,4 +372,29 @@ func TestForgetInboundKeepsMessages(t *testing.T) {
 		}
 	}
 	equal(t, seqs(t, s, sid("b")), 1)
+}
+
+func TestMeta(t *testing.T) {
+	s := openMem(t)
+	for _, want := range [][]byte{[]byte("v"), nil} {
+		commit(t, s, func(b *Batch) { b.PutMeta("k", want) })
+		if v, err := s.Meta("k"); !reflect.DeepEqual(v, want) || err != nil {
+			t.Errorf("%q %v", v, err)
+		}
+	}
+}
+
+func TestNotesEndWithTheirQueue(t *testing.T) {
+	s := openMem(t)
+	commit(t, s, func(b *Batch) {
+		b.PutNote(sid("c"), 1, []byte{0x80})
+		b.PutNote(sid("ca"), 1, []byte{1})
+		b.PutNote(sid("none"), 1, nil)
+	})
+	if err := s.Notes(sid("c"), func(_ uint64, r *fields.Reader) { r.Number() }); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("a truncated note: %v", err)
+	}
+	commit(t, s, func(b *Batch) { b.DeleteSession(sid("c")) })
+	waitPurged(t, s)
+	equal(t, []int{countKind(t, s, keyNote), countKind(t, s, keyHeader)}, 1, 1)
 }

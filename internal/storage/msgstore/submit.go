@@ -111,6 +111,7 @@ func (in *instance) replay(batches []*Batch) (err error) {
 			in.db.Fail(err)
 		}
 	}()
+	in.updateFormat()
 	in.applyGroup(batches, make([]error, len(batches)), false)
 	if err := in.db.Err(); err != nil {
 		return err

@@ -75,8 +75,8 @@ func TestSubscriptionFormat(t *testing.T) {
 
 // A damaged record is an error, not another subscription.
 func TestDamagedSubscription(t *testing.T) {
-	s := openUnbuffered(t)
-	commit(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "x"}}) })
+	s := openMem(t)
+	commitUnbuffered(t, s, func(b *Batch) { b.PutSubscriptions(sid("c"), []message.Subscription{{Filter: "x"}}) })
 	for _, v := range [][]byte{{}, {formatSubscription}, {formatSubscription + 1, 0, 0, 0}, {formatSubscription, 0, 0, 1, 'x'}, {formatSubscription, 0, 0, 0, 0}} {
 		if err := s.in.db.Set(append(appendQueueRange(nil, keyFilter, 1), 'x'), v, pebble.NoSync); err != nil {
 			t.Fatal(err)

@@ -34,7 +34,8 @@ func (r Replica) IsExact() bool { return !r.Behind && !r.MayGoAlone }
 // returns, and the other members no longer send them to it.
 type CopiedQueue struct {
 	Node message.NodeID
-	// Store and Log are those of the Replica. The messages are those that were queued up to Position.
+	// Store and Log are those of the Replica. Only versions without tickets set Position. They have fetched all messages that
+	// were queued up to it, including those of shared groups.
 	Store, Log, Position uint64
 	// Exact: the node had acknowledged nothing that the replica lacked.
 	Exact bool
