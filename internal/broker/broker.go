@@ -336,6 +336,8 @@ func (b *Broker) openQueues() (err error) {
 		},
 		BridgeOptions:   b.bridgeSessions.adjustOptions,
 		OnStored:        b.notifier.OfflineMessage,
+		Refuses:         func() bool { return b.routing.Load().QueuesRefuse },
+		DeliveryLimit:   func(job *queue.Stored) int { return b.groups.FindDeliveryLimit(job) },
 		OnlineOnlyTopic: b.onlineOnly.match,
 		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
 	})

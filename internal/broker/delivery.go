@@ -33,6 +33,7 @@ func (b *Broker) openDelivery() (err error) {
 	b.groups, err = group.New(group.Config{
 		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.mixed,
 		Limits:           func() queue.Options { return b.settings.load().Options },
+		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
 		OnLent:           b.sys.OnLent,
 		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
@@ -55,6 +56,7 @@ func (b *Broker) runDelivery(ctx context.Context) {
 	}
 	var running sync.WaitGroup
 	running.Go(func() { b.outboxes.Run(ctx) })
+	running.Go(func() { b.router.AnnounceFullQueues(ctx) })
 	b.groups.Run(ctx)
 	running.Wait()
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -46,6 +47,8 @@ func routerSettings(c *config.Config) *router.Settings {
 		Policy: lending.Policy(c.Enum("shared_subscription_policy")), UpgradeQoS: c.Flag("upgrade_outgoing_qos"),
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
 		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
+		QueuesRefuse: c.Enum("queue_overflow") == "refuse",
+		Groups:       group.Settings{Refuses: c.Enum("shared_subscription_overflow") == "refuse", MaxDeadLetters: c.Int("max_dead_letters")},
 	}
 }
 

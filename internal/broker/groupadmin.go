@@ -7,7 +7,7 @@ import (
 
 func (b *Broker) newGroupMonitor() *groupstats.Monitor {
 	return groupstats.NewMonitor(groupstats.Config{
-		Node: b.name, Reports: b.groupEngine().Reports, Declarations: b.meta.Declarations, Metrics: b.metrics,
+		Node: b.name, Reports: b.groups.Reports, Declarations: b.meta.Declarations, Metrics: b.metrics,
 		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },
 	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -153,6 +154,10 @@ func probes(dir string) map[string]probe {
 		"max_connect_rate":                      atConnect("9", "MaxConnectRate"),
 		"max_connect_rate_pause":                atConnect("9s", "ConnectPause"),
 		"max_declared_groups":                   {"9", func(b *Broker) any { return b.live.Config().Int("max_declared_groups") }},
+		"max_dead_letters":                      {"9", func(b *Broker) any { return b.routing.Load().Groups.MaxDeadLetters }},
+		"shared_subscription_overflow":          {"refuse", func(b *Broker) any { return b.routing.Load().Groups.Refuses }},
+		"queue_overflow":                        {"refuse", func(b *Broker) any { return b.routing.Load().QueuesRefuse }},
+		"overflow_wait":                         {"9s", func(b *Broker) any { return b.settings.load().OverflowWait }},
 		"max_monitored_groups":                  {"9", func(b *Broker) any { return b.live.Config().Int("max_monitored_groups") }},
 		"max_bans":                              {"9", func(b *Broker) any { return b.live.Config().Int("max_bans") }},
 		"vmq_users.allow_stale":                 {"on", func(b *Broker) any { return b.live.Config().Flag("vmq_users.allow_stale") }},

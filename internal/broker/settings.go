@@ -69,6 +69,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		AllowPublish:             c.Flag("allow_publish_during_netsplit"),
 		AllowSubscribe:           c.Flag("allow_subscribe_during_netsplit"),
 		AllowUnsubscribe:         c.Flag("allow_unsubscribe_during_netsplit"),
+		OverflowWait:             c.Duration("overflow_wait"),
 		MaxPendingAcks:           c.Int("max_incoming_inflight"),
 		ServerKeepAlive:          uint16(c.Int("max_keepalive")),
 		ResponseInformation:      c.String("response_information"),

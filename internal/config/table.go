@@ -1,6 +1,8 @@
 package config
 
-import "math"
+import (
+	"math"
+)
 
 // area groups settings for the documentation.
 type area struct {
@@ -283,6 +285,26 @@ func overloadSettings() []Setting {
 		{
 			Key: "max_declared_groups", Type: TypeInt, Min: 0, Max: atLeast, Default: "100000", Runtime: true,
 			Doc: "The maximum number of shared groups that operators can declare. Every node keeps all declarations in memory.",
+		},
+		{
+			Key: "max_dead_letters", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
+			Doc: "The maximum number of dead letters that a node keeps for each shared group. Beyond this limit, the node deletes the oldest ones.",
+		},
+		{
+			Key: "shared_subscription_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
+			Doc: "What the broker does with a QoS 1 or 2 message for a full shared group that is not declared. With `refuse`, the publisher " +
+				"waits for up to `overflow_wait` and is then refused. On each node, such a group holds as much as the queues of all its members could.",
+		},
+		{
+			Key: "queue_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,
+			Doc: "What the broker does with a QoS 1 or 2 message for a client whose queue is full. With `refuse`, the publisher waits for up to " +
+				"`overflow_wait` and is then refused, so one slow or offline client stops its topics for all subscribers. " +
+				"Messages that other nodes have already accepted are kept, and can exceed the limit of the queue.",
+		},
+		{
+			Key: "overflow_wait", Type: TypeDuration, Unit: Seconds, Default: "5s", Runtime: true,
+			Doc: "How long a PUBLISH waits for room in a full group or queue that refuses messages. After this time, an MQTT 5 client gets the " +
+				"reason code 0x97, and an MQTT 3 client is disconnected without an acknowledgement.",
 		},
 		{
 			Key: "max_monitored_groups", Type: TypeInt, Min: 0, Max: atLeast, Default: "100", Runtime: true,

@@ -33,9 +33,15 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	a := acceptance{r: r, m: m, o: o, p: p}
 	a.scratch, _ = r.findDestinations(recent, m, forAll)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
-	a.isJob = len(a.groups) > 0 && (a.isQueued || r.cfg.Settings().UpgradeQoS)
+	if err := a.checkQueues(); err != nil {
+		return err
+	}
+	a.jobs = a.groups[:a.declared]
+	if len(a.groups) > 0 && (a.isQueued || r.cfg.Settings().UpgradeQoS) {
+		a.jobs = a.groups
+	}
 	a.spoolsClean = a.isQueued && len(a.nodes) > 0 && (o.Inbound != nil || r.mustSpool(a.nodes))
-	if o.Inbound != nil || a.isJob || a.spoolsClean || a.isQueued && len(a.durable) > 0 {
+	if o.Inbound != nil || len(a.jobs) > 0 || a.spoolsClean || a.isQueued && len(a.durable) > 0 {
 		if err := a.commit(); err != nil {
 			return err
 		}
@@ -63,7 +69,8 @@ type acceptance struct {
 	o *session.PublishOptions
 	p *pending
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
-	isQueued, isJob, spoolsClean bool
+	isQueued, spoolsClean bool
+	jobs                  []*roster // the first of scratch.groups
 }
 
 // commit checks all limits, and then adds the message to all queues in one transaction.
@@ -91,7 +98,7 @@ func (a *acceptance) commit() error {
 			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Stamp: a.index}})
 		}
 	}
-	for i := 0; a.isJob && i < len(a.groups); i++ {
+	for i := range a.jobs {
 		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].name()) {
 			a.p.matched++
 		} else if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
@@ -122,10 +129,10 @@ func (a *acceptance) checkOthers(tx *txn.Tx) (err error) {
 			err = a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id})
 		}
 	}
-	for i := 0; a.isJob && i < len(a.groups) && err == nil; i++ {
-		err = a.r.groups.Check(tx, new(a.arrivalAt(a.groups[i])))
+	if err != nil {
+		return err
 	}
-	return err
+	return a.checkGroups(tx)
 }
 
 func (a *acceptance) policy() lending.Policy {
@@ -133,7 +140,10 @@ func (a *acceptance) policy() lending.Policy {
 }
 
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
-	return group.Arrival{Key: g.name(), Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc}
+	return group.Arrival{
+		Key: g.name(), Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc,
+		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw,
+	}
 }
 
 // addToSession adds the message to the queue of a durable session, or to its outbox if the queue is not open here.
@@ -196,7 +206,7 @@ func (a *acceptance) sendUnstored(d *queue.Delivery) {
 	if len(a.nodes) > 0 {
 		a.forwardToNodes(isOwned)
 	}
-	for i := 0; !a.isJob && i < len(a.groups); i++ {
+	for i := len(a.jobs); i < len(a.groups); i++ {
 		a.p.matched++
 		(&dispatch{r: a.r, group: a.groups[i], message: a.m, policy: a.policy(), isOwned: isOwned}).run(a.o.Waker)
 	}

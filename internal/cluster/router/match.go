@@ -98,7 +98,10 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 				return
 			}
 		}
-		s.groups = append(s.groups, g)
+		if s.groups = append(s.groups, g); g.Declaration() != nil {
+			s.groups[len(s.groups)-1], s.groups[s.declared] = s.groups[s.declared], g
+			s.declared++
+		}
 	})
 }
 
@@ -169,13 +172,14 @@ func (m *recentMatches) limitMemory(s *scratch) {
 
 // scratch is the reusable memory of one match.
 type scratch struct {
-	hits    []hit // the clean sessions
-	durable []hit
-	hitOf   map[message.SessionID]int // index into hits, used from linearMerge hits on
-	nodes   []remoteNode
-	groups  []*roster
-	input   matchInput // for which hits, nodes and groups were collected
-	index   uint64     // of the tables at input.edition
+	hits     []hit // the clean sessions
+	durable  []hit
+	hitOf    map[message.SessionID]int // index into hits, used from linearMerge hits on
+	nodes    []remoteNode
+	groups   []*roster
+	declared int        // the number of declared groups, which come first
+	input    matchInput // for which hits, nodes and groups were collected
+	index    uint64     // of the tables at input.edition
 	// hasNoLocal: the result depends on the publisher.
 	hasNoLocal bool
 	// separate creates one hit per subscription (Config.SeparateOverlapping).
@@ -270,5 +274,5 @@ func (s *scratch) reset() {
 	clear(s.nodes)
 	clear(s.groups)
 	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]
-	s.input, s.hasNoLocal = matchInput{}, false
+	s.input, s.hasNoLocal, s.declared = matchInput{}, false, 0
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/smallmap"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -61,19 +63,33 @@ func (t *tables) deleteIfEmpty(g *roster) {
 	}
 }
 
+// openRoster finds or adds a group. The caller holds sessionsMu.
+func (t *tables) openRoster(mountpoint string, key groupKey) *roster {
+	groups := t.getOrCreate(mountpoint).groups
+	g, ok := groups.Get(key.filter, key)
+	if !ok {
+		g = &roster{mountpoint: mountpoint, key: key}
+		groups.Set(key.filter, key, g)
+		t.sortedGroups.Set(g)
+	}
+	return g
+}
+
+// setDeclaration declares a group, or with nil makes it an ordinary one.
+func (t *tables) setDeclaration(k group.Key, d *groupinfo.Declaration) {
+	t.sessionsMu.Lock()
+	defer t.sessionsMu.Unlock()
+	g := t.openRoster(k.Mountpoint, groupKey{k.Name, k.Filter})
+	g.declaration.Store(d)
+	t.deleteIfEmpty(g)
+}
+
 // setMember adds a session to a group, replaces its options there, or removes it. It returns the new
 // member, if there is one. session is nil if the metadata has none any more.
 func (t *tables) setMember(sm state.SharedMember, session *state.Session, present bool) (m *member) {
 	t.sessionsMu.Lock()
 	defer t.sessionsMu.Unlock()
-	key := groupKey{sm.Group, sm.Inner}
-	groups := t.getOrCreate(sm.Session.Mountpoint).groups
-	g, ok := groups.Get(sm.Inner, key)
-	if !ok {
-		g = &roster{mountpoint: sm.Session.Mountpoint, key: key}
-		groups.Set(sm.Inner, key, g)
-		t.sortedGroups.Set(g)
-	}
+	g := t.openRoster(sm.Session.Mountpoint, groupKey{sm.Group, sm.Inner})
 	defer t.deleteIfEmpty(g)
 	p := t.presences[sm.Session]
 	if p == nil {
@@ -167,7 +183,7 @@ func (r *Router) updateRanks(members []*member) {
 	})
 }
 
-// findGroup returns nil if the group has no members.
+// findGroup returns nil if the group has neither members nor a declaration.
 func (r *Router) findGroup(mountpoint string, key groupKey) *roster {
 	t := r.tables.lookup(mountpoint)
 	if t == nil {

@@ -116,6 +116,14 @@ func (r *Router) FindRoster(k group.Key) group.Roster {
 	return nil
 }
 
+// EachRoster implements group.Cluster.
+func (r *Router) EachRoster(yield func(group.Key, group.Roster) bool) {
+	r.tables.mu.RLock()
+	groups := r.tables.sortedGroups.Copy()
+	r.tables.mu.RUnlock()
+	groups.Scan(func(g *roster) bool { return yield(g.name(), g) })
+}
+
 // CountLoan implements group.Cluster.
 func (r *Router) CountLoan(node message.NodeID) {
 	if node != r.cfg.Self {

@@ -14,6 +14,10 @@ import (
 )
 
 func (r *Router) receiveEnvelope(from peer.Identity, f *peer.Envelope, done func(peer.Code)) {
+	if f.Message == nil && len(f.Header) > 0 && f.Header[0] == noteFullFilters {
+		r.answerFrame(from.Name, done, r.receiveFullFilters(from.Node, f.Header[1:]))
+		return
+	}
 	if f.Message == nil {
 		r.answerFrame(from.Name, done, r.groups.ReceiveNotes(from.Node, f.Header, f.Waker))
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -15,9 +16,10 @@ import (
 // roster has the members of a shared group on all nodes. They are sorted into ranks when they change, so that the
 // choice of a member costs the same with ten members and ten thousand; only ByTopic looks at each.
 type roster struct {
-	mountpoint string
-	key        groupKey
-	version    atomic.Uint64 // see group.Roster
+	mountpoint  string
+	key         groupKey
+	version     atomic.Uint64 // see group.Roster
+	declaration atomic.Pointer[groupinfo.Declaration]
 
 	mu    sync.Mutex // guards the fields below; taken after tables.sessionsMu and Queue.mu
 	ranks []*rank    // those with members; at most eight for each node
@@ -65,7 +67,7 @@ func (g *roster) remove(m *member) {
 func (g *roster) isEmpty() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.ranks) == 0
+	return len(g.ranks) == 0 && g.Declaration() == nil
 }
 
 // updateRank moves members to the ranks for their current owners and connection states, unless they have
@@ -166,6 +168,9 @@ func (g *roster) name() group.Key {
 
 // Version implements group.Roster.
 func (g *roster) Version() uint64 { return g.version.Load() }
+
+// Declaration implements group.Roster.
+func (g *roster) Declaration() *groupinfo.Declaration { return g.declaration.Load() }
 
 // Members implements group.Roster.
 func (g *roster) Members() []lending.Member {

@@ -8,6 +8,7 @@ package router
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -93,6 +94,9 @@ type Settings struct {
 	// MessageExpiry and RetainedExpiry are the lifetimes of queued and of retained messages whose publisher has set
 	// none; 0 means no limit.
 	MessageExpiry, RetainedExpiry time.Duration
+	// QueuesRefuse: a full queue refuses publishers instead of dropping messages.
+	QueuesRefuse bool
+	Groups       group.Settings
 }
 
 // Router has the routing tables. The metadata store updates them through the meta.Observer methods;
@@ -122,6 +126,7 @@ type Router struct {
 	cleanMu     sync.Mutex
 	seenByClean ticket.Set // the tickets of messages for clean sessions; guarded by cleanMu
 	notes       notes
+	fullFilters sync.Map // *fullFilters by node
 
 	// Retained messages.
 	retain        retainTable
@@ -217,10 +222,19 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 	p := r.newPending()
 	p.done = done
 	queued, retained := r.applyDefaultExpiries(m)
+	var err error
 	if m.Retain {
-		r.storeRetained(retained, o.AllowNetsplit, p)
+		if err = r.checkRoom(queued, &o); err == nil { // a refused message must not be retained
+			r.storeRetained(retained, o.AllowNetsplit, p)
+		}
 	}
-	p.finishDestination(r.routeMessage(queued, &o, p))
+	if err == nil {
+		err = r.routeMessage(queued, &o, p)
+	}
+	if full, ok := errors.AsType[*session.FullError](err); ok && o.Full != nil {
+		*o.Full, p.done = full, func(session.PublishResult) {}
+	}
+	p.finishDestination(err)
 }
 
 // recordRefused counts a message that is not routed as lost, unless its publisher sends it again.

@@ -1,12 +1,14 @@
 package router
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tidwall/btree"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -122,6 +124,9 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 			s, _ := r.cfg.Metadata.Session(e.Member.Session)
 			r.tables.setMember(e.Member, s, e.Present)
 			r.groups.Wake()
+		case state.DeclarationChanged:
+			r.tables.setDeclaration(cmp.Or(e.New, e.Old).Key, e.New)
+			r.groups.Wake()
 		case state.GroupsLeft:
 			r.onGroupsLeft(e.Session)
 		case state.RetainedChanged:
@@ -168,7 +173,7 @@ func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, presen
 // the view. Clean sessions of this node keep their subscriptions, and their routes are announced
 // again.
 func (r *Router) Reset(index uint64, v *state.View) {
-	r.rebuildTables(index, v)
+	r.rebuildTables(index, v, v.Declarations()...)
 	r.outboxes.Wake()
 	r.groups.Wake()
 }
@@ -183,7 +188,7 @@ type view interface {
 	AllRetained(fn func(*message.Packed) bool)
 }
 
-func (r *Router) rebuildTables(index uint64, v view) {
+func (r *Router) rebuildTables(index uint64, v view, declared ...*groupinfo.Declaration) {
 	fresh := &tables{}
 	fresh.init(r.cfg.Self)
 	v.CleanRoutes(func(rt state.Route) bool {
@@ -199,6 +204,9 @@ func (r *Router) rebuildTables(index uint64, v view) {
 		fresh.setMember(*m, s, true)
 		return true
 	})
+	for _, d := range declared {
+		fresh.setDeclaration(d.Key, d)
+	}
 	v.AllRetained(func(m *message.Packed) bool {
 		fresh.setRetained(m.Mountpoint(), m.Topic(), m)
 		return true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -57,10 +58,11 @@ type List struct {
 
 	front         fifo.Queue[*Item]
 	frontBytes    int
-	unread        int    // number of items behind the front
-	position      uint64 // the unread items have higher sequence numbers
-	durable       uint64 // unread items up to this sequence number can be read
-	last          uint64 // the highest sequence number
+	unread        int          // number of items behind the front
+	position      uint64       // the unread items have higher sequence numbers
+	durable       uint64       // unread items up to this sequence number can be read
+	last          uint64       // the highest sequence number
+	skipped       ticket.Spans // were taken while they were unread; the store may still have them
 	count, stored int
 	bytes         int64
 	isOnDisk      bool // the store has a header for the list
@@ -162,26 +164,54 @@ func (l *List) SecureAll(tx *txn.Tx) {
 
 // Load reads another page into the front if there is room, and reports whether it has read any item.
 func (l *List) Load() (bool, error) {
-	if l.unread == 0 || l.isFull() || l.position >= l.durable {
+	if l.isFull() {
 		return false, nil
 	}
-	page, err := l.store.ReadQueue(l.Name, l.position+1, pageSize)
-	if err != nil {
-		return false, err
+	page, err := l.readUnread(l.position)
+	for _, it := range page {
+		l.push(it)
+		l.position = it.Seq
+		l.unread--
 	}
-	before := l.unread
-	for _, s := range page {
-		if s.Seq <= l.durable {
-			l.push(&Item{Stored: s, IsStored: true, size: s.Message.Size()})
-			l.position = s.Seq
-			l.unread--
-		}
-	}
-	return l.unread < before, nil
+	return len(page) > 0, err
 }
 
-// Take removes an item from the front. It stays on disk and in the counts until Delete.
+// Peek returns a page of the items that follow a sequence number. Those behind the front have to be durable.
+func (l *List) Peek(after uint64) ([]*Item, error) {
+	front := l.Front()
+	if i, _ := slices.BinarySearchFunc(front, after+1, func(it *Item, seq uint64) int { return cmp.Compare(it.Seq, seq) }); i < len(front) {
+		return slices.Clone(front[i:min(i+pageSize, len(front))]), nil
+	}
+	return l.readUnread(max(after, l.position))
+}
+
+func (l *List) readUnread(after uint64) (items []*Item, err error) {
+	for l.unread > 0 && len(items) == 0 && after < l.durable {
+		for _, span := range l.skipped {
+			if uint64(span.After) <= after {
+				after = max(after, uint64(span.Until))
+			}
+		}
+		page, err := l.store.ReadQueue(l.Name, after+1, pageSize)
+		if err != nil || len(page) == 0 {
+			return nil, err
+		}
+		for _, s := range page {
+			if after = s.Seq; s.Seq <= l.durable && !l.skipped.Has(ticket.Time(s.Seq)) {
+				items = append(items, &Item{Stored: s, IsStored: true, size: s.Message.Size()})
+			}
+		}
+	}
+	return items, nil
+}
+
+// Take removes an item that Front or Peek has returned in this transaction. It stays on disk and in the counts until Delete.
 func (l *List) Take(it *Item) {
+	if it.Seq > l.position {
+		l.unread--
+		l.skipped.Add(ticket.Span{After: ticket.Time(it.Seq - 1), Until: ticket.Time(it.Seq)})
+		return
+	}
 	front := l.Front()
 	copy(front[1:], front[:slices.Index(front, it)])
 	l.front.PopFront()

@@ -1,9 +1,11 @@
 package group
 
 import (
+	"cmp"
+
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -18,6 +20,10 @@ type Arrival struct {
 	Policy  lending.Policy
 	// MustStore: the publisher will not send the message again, because the transaction has its packet identifier.
 	MustStore bool
+	// MayRefuse: the publisher can be told that the group is full. WillRetry: that does not count as a refusal yet.
+	MayRefuse, WillRetry bool
+	// MayOverdraw lets a member exceed the limits by the jobs that it holds.
+	MayOverdraw bool
 	// Done is called when the job is on disk or with a member.
 	Done txn.Done
 }
@@ -25,7 +31,13 @@ type Arrival struct {
 // Check returns the reason why a message has to be refused, or nil.
 func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 	p := m.findPartition(a.Key)
-	if p.updateMembers(tx, a.Roster); p.pool.Durable > 0 || p.hasStoredJobs() {
+	if p.updateMembers(tx, a.Roster); a.MayRefuse && p.overflow() == groupinfo.Refuse && p.isFullFor(a) {
+		if !a.WillRetry {
+			p.count(tx).Refused++
+		}
+		return groupinfo.ErrFull
+	}
+	if p.declared != nil || p.pool.Durable > 0 || p.hasStoredJobs() {
 		return m.cfg.Txns.Admit()
 	}
 	return nil
@@ -35,20 +47,20 @@ func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	p := m.findPartition(a.Key)
 	p.count(tx).Accepted++
-	it := disklist.Item{Done: a.Done, IsStored: a.MustStore}
+	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
 	it.Message = a.Message
 	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: msgstore.Job{Since: tx.Time(), Policy: string(a.Policy)}}
-	if a.Policy == lending.LocalOnly && p.pool.Local == 0 || p.pool.Online == 0 && m.cfg.OnlineOnlyTopic != nil && m.cfg.OnlineOnlyTopic(a.Message.Topic) {
+	if p.declared == nil && p.lacksMember(a) {
 		p.drop(tx, &it, loss.NoMember)
 		return false
 	}
-	if waiting, _ := p.measure(); waiting == 0 && m.isRunning {
+	if waiting, _ := p.measure(); waiting == 0 && m.isRunning && !p.isPaused() {
 		if b := p.choose(tx, &it); b != nil {
 			p.lend(tx, b, &it)
 			return true
 		}
 	}
-	if p.makeRoom(tx) {
+	if p.makeRoom(a) {
 		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasStoredJobs()
 		p.add(tx, classNew, new(it))
 	} else {
@@ -57,29 +69,71 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	return true
 }
 
-// makeRoom reports whether the limits admit one more job. With queue_type = lifo it drops the oldest jobs for it.
-func (p *partition) makeRoom(tx *txn.Tx) bool {
-	limits := p.m.cfg.Limits()
-	for p.isFull(&limits) {
-		if !limits.LIFO || !p.dropOldest(tx) {
-			return false
-		}
-	}
-	return true
+func (p *partition) lacksMember(a *Arrival) bool {
+	onlineOnly := p.m.cfg.OnlineOnlyTopic
+	return a.Policy == lending.LocalOnly && p.pool.Local == 0 || p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
 }
 
-// isFull compares the waiting jobs with what the queues of all members could hold together.
-func (p *partition) isFull(o *queue.Options) bool {
-	count, bytes := p.measure()
-	c := p.pool.Census
-	offline := c.All - c.Online
-	hasByteLimit := c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0) && (offline == 0 || o.MaxOfflineBytes > 0)
-	if hasByteLimit && count > 0 && bytes >= int64(c.Online)*o.MaxOnlineBytes+int64(offline)*o.MaxOfflineBytes {
+func (p *partition) overflow() groupinfo.Overflow {
+	switch {
+	case p.declared != nil:
+		return p.declared.Overflow
+	case p.m.cfg.Settings().Refuses:
+		return groupinfo.Refuse
+	case p.m.cfg.Limits().LIFO:
+		return groupinfo.DropOld
+	}
+	return groupinfo.DropNew
+}
+
+// makeRoom reports whether the limits admit one more job. The oldest jobs may not be readable yet, so advance drops them.
+func (p *partition) makeRoom(a *Arrival) bool {
+	if !p.isFullFor(a) {
 		return true
 	}
-	limit := int64(c.Online)*int64(o.MaxOnline) + int64(offline)*int64(o.MaxOffline)
-	if c.Online > 0 && o.MaxOnline < 0 || offline > 0 && o.MaxOffline < 0 || count < limit {
+	overflow := p.overflow()
+	p.mustTrim = overflow == groupinfo.DropOld
+	return p.mustTrim || overflow == groupinfo.Refuse && a.MayRefuse // Check has admitted it
+}
+
+// findLimits returns the limits for the waiting jobs; -1 is no limit. Without a declaration, they are what the queues of all members
+// could hold together.
+func (p *partition) findLimits() (count, bytes int64) {
+	if d := p.declared; d != nil {
+		return cmp.Or(d.MaxMessages, -1), cmp.Or(d.MaxBytes, -1)
+	}
+	o, c := p.m.cfg.Limits(), p.pool.Census
+	offline := c.All - c.Online
+	count, bytes = -1, -1
+	if c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0) && (offline == 0 || o.MaxOfflineBytes > 0) {
+		bytes = int64(c.Online)*o.MaxOnlineBytes + int64(offline)*o.MaxOfflineBytes
+	}
+	if (c.Online == 0 || o.MaxOnline >= 0) && (offline == 0 || o.MaxOffline >= 0) {
+		count = int64(c.Online)*int64(o.MaxOnline) + int64(offline)*int64(o.MaxOffline)
+	}
+	return count, bytes
+}
+
+func (p *partition) isFullFor(a *Arrival) bool {
+	count, bytes := p.measure()
+	if a.MayOverdraw {
+		if own := p.m.accounts[message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: a.Message.Publisher}][p.key]; own != nil {
+			count, bytes = count-int64(own.Len()), bytes-own.Bytes()
+		}
+	}
+	return p.isFull(count, bytes)
+}
+
+// isFull reports whether some waiting jobs leave no room for another.
+func (p *partition) isFull(count, bytes int64) bool {
+	limit, maxBytes := p.findLimits()
+	switch {
+	case maxBytes >= 0 && count > 0 && bytes >= maxBytes:
+		return true
+	case limit < 0 || count < limit:
 		return false
+	case p.declared != nil:
+		return true
 	}
 	for b := range p.pool.Members() {
 		isUnknown := b.IsOnline && b.Run == 0 || b.Node != p.m.cfg.Self && !p.m.cfg.Cluster.CanLendTo(b.Node) && p.m.cfg.Outboxes.HasRoomFor(bytes)
@@ -90,17 +144,10 @@ func (p *partition) isFull(o *queue.Options) bool {
 	return true
 }
 
-func (p *partition) dropOldest(tx *txn.Tx) bool {
-	for _, l := range p.lanes {
-		if !l.isOwn() || l.isHeld {
-			continue
-		}
-		if l.refill(tx, 1); len(l.Front()) > 0 {
-			p.drop(tx, l.take(tx, 0), loss.QueueFull)
-			return true
-		}
-	}
-	return false
+// isSurplus reports whether the oldest job has to make room for newer ones.
+func (p *partition) isSurplus(oldest *disklist.Item) bool {
+	count, bytes := p.measure()
+	return p.isFull(count-1, bytes-int64(oldest.Message.Size()))
 }
 
 // drop counts the loss of a job that is in no lane.

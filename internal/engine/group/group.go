@@ -34,12 +34,15 @@ type Roster interface {
 	// Version changes with the members.
 	Version() uint64
 	Members() []lending.Member
+	// Declaration returns nil unless the group is declared.
+	Declaration() *groupinfo.Declaration
 }
 
 // Cluster describes the groups and reaches other nodes. It is called inside a transaction. Implemented by router.Router.
 type Cluster interface {
-	// FindRoster returns nil for a group without members.
+	// FindRoster returns nil for a group with neither members nor a declaration.
 	FindRoster(k Key) Roster
+	EachRoster(yield func(Key, Roster) bool)
 	// CanLendTo reports whether another node is reachable and not stopping.
 	CanLendTo(node message.NodeID) bool
 	// SendNotes has ReceiveNotes called on another node. Unless it returns false, another goroutine calls onLost if the notes
@@ -55,6 +58,14 @@ type Cluster interface {
 	IsSettledHere(id message.SessionID) bool
 }
 
+// Settings can change at any time.
+type Settings struct {
+	// Refuses: a full group that is not declared refuses publishers instead of dropping jobs.
+	Refuses bool
+	// MaxDeadLetters limits the dead letters of a partition.
+	MaxDeadLetters int
+}
+
 // Config has the dependencies and settings of a Manager.
 type Config struct {
 	Self     message.NodeID
@@ -65,6 +76,8 @@ type Config struct {
 	Cluster  Cluster
 	// Limits returns the default limits of a member's queue. A partition may hold the sum for all members.
 	Limits func() queue.Options
+	// Settings may be nil.
+	Settings func() Settings
 	// OnlineOnlyTopic is as in queue.Config.
 	OnlineOnlyTopic func(name string) bool
 	// OnLent lets tests record the path of each job. It may be nil.
@@ -101,10 +114,13 @@ type Manager struct {
 	isDeferred, hasMail bool
 }
 
-type meters struct{ noMember, returned, lost *metrics.Counter }
+type meters struct{ noMember, returned, lost, evicted, timeouts *metrics.Counter }
 
 // New returns a Manager with the partitions that a store has. Their jobs are held back until Release.
 func New(cfg Config) (*Manager, error) {
+	if cfg.Settings == nil {
+		cfg.Settings = func() Settings { return Settings{} }
+	}
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
@@ -122,6 +138,8 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.lost = r.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+
 		"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
 		"The failed node may have delivered the message before it went down.")
+	m.evicted = r.Counter("dead_letters_evicted", "Dead letters that were deleted because of max_dead_letters, or because their group had ended.")
+	m.timeouts = r.Counter("job_ack_timeouts", "Connections that were closed because a job was not acknowledged within the ack timeout of its group.")
 	r.Counter("router_shared_copies_full", "Always 0, because a message waits in its shared subscription until a subscriber has room.")
 }
 
@@ -150,7 +168,7 @@ func (m *Manager) Run(ctx context.Context) {
 		select {
 		case <-m.woken:
 			m.cfg.Queues.ReturnJobs()
-			n := m.visit((*partition).schedule)
+			n := m.visit((*partition).onGroupsChanged)
 			cadence.Pause(ctx, minRest+time.Duration(n)*restPerPartition)
 		case <-tick:
 			m.cfg.Queues.ReturnJobs()

@@ -25,6 +25,8 @@ type lane struct {
 	isIdle bool
 	// gone has the sequence numbers of the jobs that were lent from a replica.
 	gone ticket.Spans
+	// swept is the sequence number up to which those jobs have been removed.
+	swept uint64
 	// taken is set if the lane is in the replica of another node.
 	taken *takenJobs
 }
@@ -35,12 +37,17 @@ type class byte
 const (
 	classReturned class = '0'
 	classNew      class = '1'
+	classDead     class = '2'
 )
 
 func (l *lane) isOwn() bool { return l.taken == nil }
 
+// decodedBytes is about what message.Message.Size counts beyond the stored form, so that limits mean the same after a restart.
+const decodedBytes = 140
+
 func (p *partition) addLane(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *lane {
-	l := &lane{List: disklist.New(store, name, on, p.schedule), p: p}
+	on.Bytes += int64(on.Messages) * decodedBytes
+	l := &lane{List: disklist.New(store, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixLane)])}
 	// advance may be looping over the former slice.
 	p.lanes = slices.SortedFunc(slices.Values(append(slices.Clip(p.lanes), l)), func(a, b *lane) int {
 		return strings.Compare(a.Name.ClientID, b.Name.ClientID)
@@ -52,12 +59,16 @@ func (p *partition) addLane(store disklist.Store, name message.SessionID, on msg
 func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	e := &it.Entry
 	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: p.m.cfg.Cluster.ClusterID()}}
-	e.Job.Loan = ticket.ID{}
+	if e.Job.Loan = (ticket.ID{}); e.Job.Death != nil {
+		c = classDead
+	}
 	l := p.openLane(tx, c)
 	if l.isIdle = false; it.IsStored && l.CountStored() < l.Len() {
 		l.SecureAll(tx)
 	}
-	if l.Append(tx, it); it.IsStored {
+	if it.IsStored && l.Len() > 0 && (c == classDead || p.pool.Online == 0 || p.isPaused()) { // it will not be needed soon
+		l.Spill(tx, it)
+	} else if l.Append(tx, it); it.IsStored {
 		tx.Answer(it.TakeDone())
 	} else {
 		p.startTimer()
@@ -67,6 +78,10 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 
 // addStored appends a job that comes from a member or from another lane.
 func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
+	if IsTally(&job.Entry) {
+		p.receiveTally(tx, job)
+		return
+	}
 	p.add(tx, c, &disklist.Item{Stored: *job, IsStored: true})
 }
 
@@ -75,13 +90,12 @@ func (p *partition) openLane(tx *txn.Tx, c class) *lane {
 		return p.lanes[i]
 	}
 	l := p.addLane(p.m.cfg.Store, nameLane(p.key, c, tx.Issuer().NewID(tx.Time())), msgstore.QueueInfo{})
-	l.class, l.isOpen = c, true
+	l.isOpen = true
 	return l
 }
 
-// take removes a job of the front from the lane.
-func (l *lane) take(tx *txn.Tx, index int) *disklist.Item {
-	it := l.Front()[index]
+// take removes a job from the lane.
+func (l *lane) take(tx *txn.Tx, it *disklist.Item) *disklist.Item {
 	l.remove(tx, it)
 	if t := l.taken; t != nil {
 		t.seqs.Add(ticket.Span{After: ticket.Time(it.Seq - 1), Until: ticket.Time(it.Seq)})
@@ -98,32 +112,48 @@ func (l *lane) remove(tx *txn.Tx, it *disklist.Item) {
 	}
 }
 
-// readPage reports whether it has read jobs. They may all be gone.
-func (l *lane) readPage(tx *txn.Tx) bool {
+// readPage reports whether it has read jobs.
+func (l *lane) readPage() bool {
 	hasRead, err := l.Load()
-	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) {
-		l.p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", l.p.key.String(), "error", err)
-	}
-	if hasRead {
-		l.removeGone(tx)
-	}
+	l.logRead(err)
 	return hasRead
 }
 
-// refill reads up to n pages, until the front has a job.
-func (l *lane) refill(tx *txn.Tx, n int) {
-	for ; n > 0 && len(l.Front()) == 0 && l.readPage(tx); n-- {
+func (l *lane) logRead(err error) {
+	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) {
+		l.p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", l.p.key.String(), "error", err)
 	}
 }
 
-func (l *lane) removeGone(tx *txn.Tx) {
-	for i := 0; len(l.gone) > 0 && i < len(l.Front()); {
-		if it := l.Front()[i]; it.IsStored && l.gone.Has(ticket.Time(it.Seq)) {
-			l.remove(tx, it)
-		} else {
-			i++
+// findFirst returns the first job, or nil if there is none or it cannot be read yet.
+func (l *lane) findFirst() *disklist.Item {
+	if len(l.Front()) == 0 && !l.readPage() {
+		return nil
+	}
+	return l.Front()[0]
+}
+
+// sweepGone removes some of the jobs that were lent from a replica, and reports whether none is left. No job may be taken before.
+func (l *lane) sweepGone(tx *txn.Tx) bool {
+	for pages := 0; l.swept < uint64(l.gone.Latest()); pages++ {
+		page, err := l.Peek(l.swept)
+		switch {
+		case err != nil:
+			l.logRead(err)
+			return false
+		case pages == maxPages:
+			l.p.continueLater(tx)
+			return false
+		case len(page) == 0: // later jobs are looked at when they are durable
+			return true
+		}
+		for _, it := range page {
+			if l.swept = it.Seq; it.IsStored && l.gone.Has(ticket.Time(it.Seq)) {
+				l.remove(tx, it)
+			}
 		}
 	}
+	return true
 }
 
 // secureIfOverdue stores the jobs that are only in memory, if the first one has waited for memoryTime.

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -25,6 +25,13 @@ type account struct {
 	isRefusing bool
 	isDue      bool
 	place      queue.Place
+
+	declared  *groupinfo.Declaration // as of the last review; may be nil
+	completed uint64
+	lastAck   time.Time
+	// oldest has been the first job that the member has to finish at least since oldestSince.
+	oldest      queue.OldestJob
+	oldestSince time.Time
 }
 
 // stallTime is how long a job may stay unsent in the queue of a member while another member is online.
@@ -37,7 +44,7 @@ func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account 
 			m.accounts[id] = map[Key]*account{}
 			m.hasAccounts.Store(true)
 		}
-		a = &account{id: id, key: k}
+		a = &account{id: id, key: k, declared: m.findDeclaration(k)}
 		m.accounts[id][k] = a
 	}
 	m.scheduleAccount(tx, a)
@@ -52,11 +59,19 @@ func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 	}
 }
 
+func (a *account) limitsOf(c queue.Capacity) lending.Limits {
+	limits := lending.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing}
+	if a.declared != nil {
+		limits.Fixed = a.declared.Window
+	}
+	return limits
+}
+
 func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
 	a.isDue = false
 	c := m.cfg.Queues.Capacity(a.id, a.key.Name, a.key.Filter)
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
-	a.Divide(lending.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing}, tx.Time(), func(node message.NodeID, g lending.Grant) {
+	a.Divide(a.limitsOf(c), tx.Time(), func(node message.NodeID, g lending.Grant) {
 		m.sendGrant(tx, node, a, g)
 	})
 }
@@ -76,31 +91,27 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 // FinishJob implements queue.Groups.
 func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, o queue.Outcome) {
 	k, loan := keyOf(job), job.Entry.Job.Loan
-	m.findAccount(tx, member, k).Close(loan, o == queue.JobCompleted, tx.Time())
-	isKept := false
+	a := m.findAccount(tx, member, k)
+	a.Close(loan, o == queue.JobCompleted, tx.Time())
+	if o == queue.JobUnconfirmed && m.findDeclaration(k) == nil {
+		o = queue.JobCompleted // as MQTT sees it
+	}
 	switch p := m.findPartition(k); o {
 	case queue.JobCompleted:
 		p.count(tx).Completed++
+		a.completed, a.lastAck = a.completed+1, tx.Now()
 	case queue.JobForbidden:
 		job.Entry.Job.Refusers = append(slices.Clip(job.Entry.Job.Refusers), lending.Hash(member.ClientID))
 		fallthrough
 	case queue.JobReturned:
-		isKept = true
 		m.returned.Inc()
 		p.addStored(tx, classReturned, job)
-	case queue.JobRejected, queue.JobAbandoned:
-		p.bury(tx, member, job, o)
-	default:
+	case queue.JobDropped:
 		p.count(tx).Dropped++
+	default:
+		p.bury(tx, member.ClientID, job, o)
 	}
-	m.settle(tx, loan, isKept)
-}
-
-// bury gives up a job that no other member may get.
-func (p *partition) bury(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, o queue.Outcome) {
-	if p.count(tx).Dead++; o == queue.JobAbandoned {
-		p.m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: member, Topic: job.Message.Topic, Message: job.Message})
-	}
+	m.settle(tx, loan, o != queue.JobCompleted || a.declared != nil) // the counters of a declared group have to survive a crash
 }
 
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5].
@@ -111,7 +122,7 @@ func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool
 	p := m.findPartition(keyOf(job))
 	if mayHaveArrived && IsBound(job) {
 		m.lost.Inc()
-		p.bury(tx, message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: job.Entry.To.ClientID}, job, queue.JobAbandoned)
+		p.bury(tx, job.Entry.To.ClientID, job, queue.JobAbandoned)
 		return
 	}
 	m.returned.Inc()
@@ -155,9 +166,13 @@ func (m *Manager) OnCapacityChanged(member message.SessionID) {
 // reviewAccounts takes the unsent jobs from members that do not keep up, and deletes unused accounts.
 func (m *Manager) reviewAccounts() {
 	var stalled []message.SessionID
+	var overdue []queue.OldestJob
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for id, accounts := range m.accounts {
 			for k, a := range accounts {
+				if a.declared = m.findDeclaration(k); m.reviewOldest(tx, a) {
+					overdue = append(overdue, a.oldest)
+				}
 				if m.reviewAccount(tx, a) {
 					delete(accounts, k)
 				} else if a.isStalled {
@@ -171,9 +186,23 @@ func (m *Manager) reviewAccounts() {
 		m.hasMail = len(m.mail) > 0 // notes that could not be sent
 		m.deferWork(tx)
 	})
+	for _, job := range overdue {
+		m.timeouts.Inc()
+		job.TimeOut()
+	}
 	for _, id := range stalled {
 		m.cfg.Queues.ReturnUnsentJobs(id)
 	}
+}
+
+// reviewOldest reports whether a member has exceeded the ack timeout. The time of a job begins when the jobs before it are finished,
+// so it does not depend on the window.
+func (m *Manager) reviewOldest(tx *txn.Tx, a *account) (isOverdue bool) {
+	if oldest := m.cfg.Queues.FindOldestJob(a.id, a.key.Name, a.key.Filter); oldest != a.oldest || oldest == (queue.OldestJob{}) {
+		a.oldest, a.oldestSince = oldest, tx.Now()
+		return false
+	}
+	return a.declared != nil && a.declared.AckTimeout > 0 && tx.Now().Sub(a.oldestSince) >= a.declared.AckTimeout
 }
 
 func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {

@@ -23,12 +23,12 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 		m.visit(func(p *partition, tx *txn.Tx) {
 			p.updateMembers(tx, m.cfg.Cluster.FindRoster(p.key))
 			i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.Len() > 0 && isSelected(l) })
-			if isLeft = isLeft || i >= 0; i < 0 || p.lanes[i].isHeld {
+			if isLeft = isLeft || i >= 0; i < 0 || p.lanes[i].isHeld || !p.lanes[i].sweepGone(tx) {
 				return
 			}
 			l := p.lanes[i]
-			for l.refill(tx, maxPages); len(l.Front()) > 0; moved++ {
-				put(tx, l, l.take(tx, 0))
+			for l.findFirst(); len(l.Front()) > 0; moved++ {
+				put(tx, l, l.take(tx, l.Front()[0]))
 			}
 		})
 		if !isLeft {
@@ -43,23 +43,33 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 	}
 }
 
-// EmptyReplica moves all jobs from the adopted replica of a removed node into this node's store.
+// EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
 func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID) error {
+	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node) })
 	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
 		l.p.addStored(tx, classReturned, &it.Stored)
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
 }
 
 // PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.
-// With onlyWanted it skips the groups that have no online member on another node.
+// With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(l *lane) bool {
-		return l.isOwn() && (!onlyWanted || !l.isHeld && l.p.pool.Online > l.p.pool.OnlineLocal)
+		return l.isOwn() && (!onlyWanted || !l.isHeld && l.class != classDead && l.p.pool.Online > l.p.pool.OnlineLocal)
 	}
-	return m.moveJobs(ctx, isSelected, func(tx *txn.Tx, _ *lane, it *disklist.Item) {
+	send := func(tx *txn.Tx, _ *lane, it *disklist.Item) {
 		it.Entry.Job.Loan = tx.Issuer().NewID(tx.Time())
 		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
-	}, m.cfg.Outboxes.FlushAll)
+	}
+	if err := m.moveJobs(ctx, isSelected, send, m.cfg.Outboxes.FlushAll); err != nil || onlyWanted {
+		return err
+	}
+	m.visit(func(p *partition, tx *txn.Tx) {
+		if it := p.takeTally(tx); it != nil {
+			send(tx, nil, it)
+		}
+	})
+	return nil
 }
 
 // Stop ends lending.

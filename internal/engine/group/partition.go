@@ -25,8 +25,16 @@ type partition struct {
 	pool                 lending.Pool
 	roster               Roster // from which pool was filled
 	version, linkEdition uint64
+	declared             *groupinfo.Declaration // as of updateMembers; may be nil
+	// isDeleted: the group has ended by losing its declaration.
+	isDeleted bool
+	// endedAt is the time since which the group has had neither members nor a declaration, or zero.
+	endedAt  time.Time
+	mustTrim bool // see makeRoom
 
-	counters            groupinfo.Counters
+	counters groupinfo.Counters
+	// inherited has the counters of removed nodes, and adopted those in the replicas of nodes that are down.
+	inherited, adopted  tallies
 	isUnsaved, isStored bool // about the counters
 	isDue, hasTimer     bool
 }
@@ -63,13 +71,15 @@ func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
 
 func (p *partition) measure() (count, bytes int64) {
 	for _, l := range p.lanes {
-		count, bytes = count+int64(l.Len()), bytes+l.Bytes()
+		if l.class != classDead {
+			count, bytes = count+int64(l.Len()), bytes+l.Bytes()
+		}
 	}
 	return count, bytes
 }
 
 func (p *partition) hasStoredJobs() bool {
-	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.CountStored() > 0 })
+	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.class != classDead && l.CountStored() > 0 })
 }
 
 // schedule has advance called at the end of the transaction.
@@ -101,7 +111,9 @@ func (p *partition) startTimer() {
 func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 	var version uint64
 	if r != nil {
-		version = r.Version()
+		version, p.declared, p.isDeleted, p.endedAt = r.Version(), r.Declaration(), false, time.Time{}
+	} else if p.declared != nil {
+		p.declared, p.isDeleted = nil, true
 	}
 	edition := p.m.linkEdition.Load()
 	if r == p.roster && version == p.version && edition == p.linkEdition {
@@ -124,15 +136,19 @@ func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 // advance lends jobs while members have room, and drops those that nobody will get.
 func (p *partition) advance(tx *txn.Tx) {
 	defer func() { p.isDue = false }()
-	if waiting, _ := p.measure(); waiting == 0 || !p.m.isRunning {
+	if !p.m.isRunning || !slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.Len() > 0 }) {
 		return
 	}
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 	hasEnded := p.roster == nil && p.m.cfg.Cluster.KnowsAllMembers()
-	mayLend := true
+	mayLend := !p.isPaused()
 	for _, l := range p.lanes {
 		switch {
 		case l.Len() == 0:
+		case !l.sweepGone(tx):
+			mayLend = false
+		case l.class == classDead:
+			p.trimDeadLetters(tx, l)
 		case l.isHeld:
 			mayLend = mayLend && p.m.hold.isLong
 		default:
@@ -146,31 +162,30 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) boo
 	for i, pages := 0, 0; i < lookAhead; {
 		if i == len(l.Front()) {
 			if pages++; pages > maxPages {
-				tx.Sync()
-				tx.OnDurable(p.schedule)
+				p.continueLater(tx)
 				return false
 			}
-			if !l.readPage(tx) {
+			if !l.readPage() {
 				return mayLend && !l.HasUnread()
 			}
 			continue
 		}
 		it := l.Front()[i]
 		if why, ok := p.findDropReason(tx, it, hasEnded); ok {
-			p.drop(tx, l.take(tx, i), why)
+			p.discard(tx, l.take(tx, it), why)
 			continue
 		}
 		if !mayLend || !p.pool.HasRoom() {
 			return false
 		}
 		if b := p.choose(tx, it); b != nil {
-			p.lend(tx, b, l.take(tx, i))
+			p.lend(tx, b, l.take(tx, it))
 			continue
 		}
 		if !hasWaited(tx, it, localTime) {
 			p.startTimer()
 		}
-		if lending.Policy(it.Entry.Job.Policy) != lending.ByTopic && len(it.Entry.Job.Refusers) == 0 {
+		if p.policyOf(it) != lending.ByTopic && len(it.Entry.Job.Refusers) == 0 {
 			return false
 		}
 		i++
@@ -182,14 +197,23 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) boo
 const maxPages = 4
 
 func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
+	p.mustTrim = p.mustTrim && p.isSurplus(it)
 	switch refusers := it.Entry.Job.Refusers; {
-	case it.Message.Expired(tx.Now().UnixMilli()):
+	case it.Message.Expired(tx.Now().UnixMilli()) || p.isOverdue(tx, it):
 		return loss.Expired, true
+	case p.mustTrim:
+		return loss.QueueFull, true
 	case len(refusers) > 0 && p.pool.HaveAllRefused(refusers):
 		return loss.NotAuthorized, true
 	}
 	// After a wipe of the metadata, the members may still arrive with the nodes that have their sessions.
 	return loss.NoMember, hasEnded && it.Entry.To.Cluster == p.m.cfg.Cluster.ClusterID()
+}
+
+// continueLater divides long work among transactions.
+func (p *partition) continueLater(tx *txn.Tx) {
+	tx.Sync()
+	tx.OnDurable(p.schedule)
 }
 
 // hasWaited is true as well if the clock has been set back.
@@ -200,7 +224,7 @@ func hasWaited(tx *txn.Tx, it *disklist.Item, d time.Duration) bool {
 func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *lending.Borrower {
 	j := &it.Entry.Job
 	return p.pool.Choose(lending.Request{
-		Policy: lending.Policy(j.Policy), Topic: it.Message.Topic, Refusers: j.Refusers, HasWaited: hasWaited(tx, it, localTime),
+		Policy: p.policyOf(it), Topic: it.Message.Topic, Refusers: j.Refusers, HasWaited: hasWaited(tx, it, localTime),
 	})
 }
 
@@ -209,6 +233,9 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 	m, e := p.m, it.Entry
 	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
 	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
+	if e.Job.Window = 0; p.declared != nil {
+		e.Job.Window = uint16(p.declared.Window)
+	}
 	p.pool.RecordLoan(b, e.Job.Loan)
 	target := p.targetOf(b)
 	if m.cfg.Cluster.CountLoan(b.Node); m.cfg.OnLent != nil {
@@ -245,11 +272,8 @@ func (p *partition) targetOf(b *lending.Borrower) outbox.Target {
 func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 	p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return l.dropIfUnused(tx) })
-	if len(p.lanes) == 0 && p.roster == nil && p.m.cfg.Cluster.KnowsAllMembers() {
-		if delete(p.m.partitions, p.key); p.isStored {
-			tx.LazyBatch().DeleteSession(nameOf(prefixCounters, p.key))
-		}
-		p.isUnsaved = false
+	if p.forgetIfEnded(tx) && len(p.lanes) == 0 {
+		delete(p.m.partitions, p.key)
 		return
 	}
 	for b := range p.pool.Members() {

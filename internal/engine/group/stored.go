@@ -6,9 +6,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -59,19 +57,11 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 	if k, ok := parseName(prefixCounters, name); ok {
 		p := m.findPartition(k)
 		p.isStored = true
-		p.counters = groupinfo.Counters{Accepted: r.Number(), Completed: r.Number(), Dead: r.Number(), Dropped: r.Number(), Refused: r.Number()}
+		p.counters, p.inherited = readCounters(r), readTallies(r)
 	} else if name.ClientID == nameIntake {
 		all := ticket.ReadSet(r)
 		m.intake.settled = all[max(len(all)-keptRuns, 0):]
 	} else if name.ClientID, ok = strings.CutPrefix(name.ClientID, prefixTaken); ok {
 		m.taken[name] = &takenJobs{message.NodeID(r.Number()), ticket.ReadSpans(r)}
-	}
-}
-
-// save adds the counters to the transaction, if they have changed.
-func (p *partition) save(tx *txn.Tx) {
-	if c := &p.counters; p.isUnsaved {
-		p.isUnsaved, p.isStored = false, true
-		tx.LazyBatch().PutNote(nameOf(prefixCounters, p.key), 0, fields.AppendNumbers(nil, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused))
 	}
 }

@@ -43,11 +43,18 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown
 	}); err != nil {
 		return err
 	}
+	counters, err := readAllCounters(store)
+	if err != nil {
+		return err
+	}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		if !isDown() {
 			return
 		}
 		m.dropReplica(tx, node)
+		for k, c := range counters {
+			m.findPartition(k).adopted.set(node, c)
+		}
 		for name, on := range lanes {
 			k, _ := ParseLane(name)
 			l := m.findPartition(k).addLane(store, name, on)
@@ -67,6 +74,7 @@ func (m *Manager) DropReplica(node message.NodeID) {
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	for _, p := range m.partitions {
 		p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return !l.isOwn() && l.taken.node == node })
+		delete(p.adopted, node)
 		p.schedule(tx)
 	}
 }
@@ -161,7 +169,8 @@ func (m *Manager) DeleteTaken(taken Lanes) {
 			for _, span := range taken[l.Name] {
 				l.gone.Add(span)
 			}
-			l.removeGone(tx)
+			l.swept = 0
+			l.p.schedule(tx)
 		}
 	})
 }

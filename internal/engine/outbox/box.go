@@ -6,6 +6,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -30,6 +31,9 @@ type box struct {
 	answered                    uint64 // the highest sequence number that has been accepted or given up
 	failed                      []*disklist.Item
 	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
+
+	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
+	hasUnknownJobs bool                        // a previous process may have stored further ones
 
 	// The entries up to doubtSeq may have reached doubtNode, which is 0 if it is not known or there are several.
 	doubtSeq  uint64
@@ -82,6 +86,7 @@ func (b *box) restore() error {
 		b.m.cfg.Txns.Observe(s.Entry.Ticket.Time)
 	}
 	b.addBytes(bytes)
+	b.hasUnknownJobs = true
 	b.updateIndexes()
 	return errors.Join(err, failure)
 }
@@ -207,11 +212,15 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 func (b *box) remove(tx *txn.Tx, it *disklist.Item) {
 	b.addBytes(-b.bytes / int64(b.list.Len()))
 	b.list.Delete(tx, it)
+	delete(b.jobs, it.Entry.Ticket.ID)
 	tx.Answer(it.TakeDone())
 }
 
 func (b *box) offer(it *disklist.Item) {
 	b.list.Take(it)
+	if b.hasUnknownJobs {
+		b.recordJob(it)
+	}
 	e := Offered{Entry: it.Entry}
 	e.InDoubt = it.Seq <= b.doubtSeq && (b.target.Kind != ToSession || b.doubtNode != b.node)
 	if b.unanswered > 0 {

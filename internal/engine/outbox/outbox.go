@@ -132,6 +132,7 @@ func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 		m.timeAppend(tx)
 	}
 	b.isIdle = false
+	b.recordJob(it)
 	b.charge(tx, int64(it.Message.Size()/sharers+entryBytes))
 	b.schedule(tx)
 }

@@ -6,6 +6,11 @@ func (a *Attachment) Puback(pid uint16) error {
 	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobCompleted)
 }
 
+// Reject is Puback with a reason code of 0x80 or above.
+func (a *Attachment) Reject(pid uint16) error {
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobRejected)
+}
+
 // Pubcomp completes a QoS 2 message.
 func (a *Attachment) Pubcomp(pid uint16) error {
 	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, JobCompleted)

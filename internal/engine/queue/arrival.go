@@ -100,10 +100,11 @@ func (in *arrival) admitMessage() (bool, error) {
 		q.m.droppedMemory.Inc()
 		return false, nil
 	}
-	limit := q.opts.MaxOffline
-	if q.att != nil {
-		limit = q.opts.MaxOnline
+	if in.qos > 0 && q.isRefusing() && (q.stored || !q.isOverBudget()) {
+		in.admitBeyondLimits()
+		return true, nil
 	}
+	limit := q.messageLimit()
 	full := limit >= 0 && q.countUnblocked() >= limit
 	if full && !q.windowLoaded && q.backlog.onDisk > 0 { // messages in flight before a restart do not count, so load them
 		if err := q.loadHead(); err != nil {

@@ -1,16 +1,19 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/mqtt/message"
+import (
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
 
 // contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the
 // session nor the store. The contents take two thirds of a queue's memory, and are nearly empty while the session is offline.
 // The queue then keeps only their packed form. Guarded by Queue.mu.
 type contents struct {
-	backlog  backlog
-	inflight inflight
-	inbound  inbound
-	writes   writeLog
-	jobs     jobs
+	backlog   backlog
+	inflight  inflight
+	inbound   inbound
+	writes    writeLog
+	jobs      jobs
+	positions map[unstoredID]uint64 // see listUnstored
 
 	// oldSubscriptions are those of a session record that an older version has written. The next
 	// record is without them, so they are stored one by one with it.
@@ -84,8 +87,9 @@ func (c *contents) unloadWindow() {
 		return
 	}
 	for _, e := range c.inflight.byID.all() {
-		c.inflight.removeEntry(e)
-		c.backlog.addStored(e.seq)
+		if c.inflight.removeEntry(e); e.seq != 0 {
+			c.backlog.addStored(e.seq)
+		}
 	}
 	c.backlog.rewind()
 }
@@ -104,6 +108,9 @@ func (c *contents) trim() {
 	c.backlog.memory.Trim()
 	c.inbound.byID.trim()
 	c.inflight.trim()
+	if c.inflight.len()+c.backlog.len() == 0 {
+		c.positions = nil
+	}
 	c.writes.list.Trim()
 	c.spare.release()
 }

@@ -34,6 +34,8 @@ type DetachOptions struct {
 	Reason string
 	// IsObserver says that the client only watched messages, so those left at the end of its session are not losses.
 	IsObserver bool
+	// HasFailed says that the connection broke or timed out, which a job may have caused.
+	HasFailed bool
 }
 
 // Detach releases the queue of the connection. It returns false if the queue already
@@ -41,6 +43,9 @@ type DetachOptions struct {
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
 	defer q.reportCapacity()
+	if o.HasFailed {
+		a.chargeFailure()
+	}
 	q.lock()
 	switch {
 	case q.shared.Load() != nil:

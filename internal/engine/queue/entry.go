@@ -51,6 +51,7 @@ type entryOrigin struct {
 	ticket        ticket.Ticket
 	job           msgstore.Job
 	isInDoubt     bool
+	turn          turn // only for a job
 }
 
 func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }
@@ -62,7 +63,7 @@ var plainOrigin entryOrigin
 func (q *Queue) originFor(d *Delivery) *entryOrigin {
 	switch {
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
-		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt && q.move.isIncomplete}
+		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt && q.move.isIncomplete, turnNone}
 	case d.Group == "":
 		return &plainOrigin
 	}
@@ -100,7 +101,7 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.InDoubt}
+	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.InDoubt, turnNone}
 	return e
 }
 

@@ -32,6 +32,10 @@ type inflight struct {
 	sentHere    tally // of the messages that count against the receive maximum of this connection
 	preassigned tally // of the messages that count as waiting
 
+	turns turns
+	// retired counts the entries that only reserve an identifier, and retiredHere those of them that are in sentHere.
+	retired, retiredHere int
+
 	maxMessages    int   // Options.MaxInflight; 0 means no limit
 	maxPreassigned int   // bounds preassigned
 	maxBytes       int64 // from this size on, further messages wait; 0 means no limit
@@ -122,7 +126,7 @@ func (w *inflight) isUnused() bool {
 // may be sent.
 func (w *inflight) hasRoom() bool {
 	n := w.byID.len()
-	return n < idsPerHalf && (w.maxMessages == 0 || n < w.maxMessages) && !w.isHeavy()
+	return n < idsPerHalf && (w.maxMessages == 0 || n-w.retired+w.retiredHere < w.maxMessages) && !w.isHeavy()
 }
 
 // isHeavy reports whether the messages have reached the limit in bytes.
@@ -199,6 +203,7 @@ func (w *inflight) reserveID(pid uint16) {
 func (w *inflight) addEntry(e *entry) {
 	delete(w.reservedIDs, e.pid)
 	w.byID.set(e.pid, e)
+	w.countSpecial(e, 1)
 	wasHeavy := w.isHeavy()
 	w.addBytes(int(e.size))
 	if !wasHeavy && w.isHeavy() {
@@ -236,6 +241,7 @@ func (w *inflight) removeEntry(e *entry) {
 		return
 	}
 	w.byID.remove(e.pid)
+	w.countSpecial(e, -1)
 	w.addBytes(-int(e.size))
 	if e.sentHere {
 		w.sentHere.subtract(e)

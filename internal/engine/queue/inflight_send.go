@@ -9,6 +9,7 @@ import (
 
 // sendQueued adds the packets of toSend to p. They precede all QoS 1 and 2 messages of the backlog.
 func (w *inflight) sendQueued(p *pull) {
+	w.unpark()
 	for w.toSend.Len() > 0 && !p.isFull() {
 		next := w.toSend.Front()
 		if !next.isStale() {
@@ -64,6 +65,9 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 // sendPacket adds a packet to p and marks it as sent.
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
+	if e.pid != 0 && w.withhold(o) {
+		return
+	}
 	e.sentAt = p.instant
 	out := p.addPacket()
 	out.Pubrel, out.PacketID, out.QoS = o.pubrel, e.pid, e.qos
@@ -100,7 +104,14 @@ func (w *inflight) queuePacket(e *entry) {
 func (w *inflight) resendAll() {
 	w.toSend.Clear()
 	w.sentHere = tally{}
+	w.turns, w.retiredHere = turns{suspects: w.turns.suspects}, 0
 	for _, e := range w.entries() {
+		if e.isJob() {
+			e.turn = turnNone
+		}
+		if e.isRetired() && !w.carryRetired(e) {
+			continue
+		}
 		if e.sentHere = e.state == entryReceived; e.sentHere { // the client has seen its PUBLISH
 			w.sentHere.add(e)
 		}
@@ -124,7 +135,7 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 		}
 	}()
 	for _, e := range w.entries() {
-		if e.state >= entrySent && e.sentAt <= than && e.order < progress {
+		if e.state >= entrySent && e.sentAt <= than && e.order < progress && !e.isRetired() {
 			w.queuePacket(e)
 		}
 	}

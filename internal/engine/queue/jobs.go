@@ -40,12 +40,19 @@ const (
 	JobAbandoned
 	// JobDropped: the job was deleted, and its loss is reported.
 	JobDropped
+	// JobUnconfirmed: the session has ended between PUBREC and PUBCOMP. Some clients begin their work only at PUBREL.
+	JobUnconfirmed
+	// JobFailed: the job has reached the delivery limit of its group.
+	JobFailed
+	// JobGivenUp: an operator has removed the job.
+	JobGivenUp
 )
 
 // jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.
 type jobs struct {
 	stored   map[uint64]groupKey // by sequence number
 	isUnread bool                // a previous process may have stored further ones
+	isListed bool                // in Manager.borrowers
 	finished []finishedJob       // for the next transaction
 }
 
@@ -93,8 +100,8 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	n := q.readLengths()
 	c.Waiting, c.InFlight = c.Waiting+n.waiting, c.InFlight+n.inflight
 	if q.isReceiving() && !q.backlog.blocked.isGroupForbidden(group, filter) {
-		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf), q.inflight.maxBytes
-		c.Waiting -= q.backlog.blocked.len()
+		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
+		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
 	}
 }
 
@@ -112,6 +119,7 @@ func (in *arrival) acceptJob() bool {
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
 	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.InDoubt && q.move.isIncomplete && e.qos == 2 {
+		q.listAsBorrower()
 		if q.m.messagesIn.Inc(); outcome != jobOpen {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}
@@ -182,6 +190,7 @@ func (q *Queue) indexJobs() error {
 		return true
 	}))
 	q.jobs.isUnread = err != nil
+	q.listAsBorrower()
 	return err
 }
 
@@ -191,7 +200,7 @@ func (end ending) finishJobs() {
 	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
 		switch {
 		case e.state == entryReceived:
-			return JobCompleted
+			return JobUnconfirmed
 		case e.qos == 2 && e.state == entrySent || q.move.isDoubtful(e):
 			q.m.sharedLost.Inc()
 			return JobAbandoned
@@ -252,7 +261,7 @@ func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
 		return jobOpen
 	}
 	o := q.findObstacle(e.msg, e.group, e.filter)
-	if o == jobOpen && isStalled && e.pid == 0 && e.job.Policy != "by_topic" { // by_topic would choose this member again
+	if o == jobOpen && isStalled && (e.pid == 0 || e.turn == turnParked) && e.job.Policy != "by_topic" { // by_topic would choose this member again
 		return JobReturned
 	}
 	return o

@@ -66,7 +66,7 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
 	over := b.len() - b.blocked.len() - q.opts.MaxOnline
-	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || over <= 0 {
+	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || over <= 0 || q.isRefusing() {
 		return
 	}
 	if !q.stored {

@@ -56,6 +56,10 @@ type Config struct {
 	// OnlineOnlyTopic reports whether messages of a topic are not kept for sessions that are
 	// offline. It is asked for each message for such a session; nil means for none.
 	OnlineOnlyTopic func(name string) bool
+	// Refuses reports whether publishers are refused for a full queue, which then drops no QoS 1 or 2 message. It may be nil.
+	Refuses func() bool
+	// DeliveryLimit returns the number of failures after which a job is given up, or 0. It is called under any lock, and may be nil.
+	DeliveryLimit func(job *Stored) int
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Losses counts every message that a client does not get; may be nil.
@@ -84,7 +88,10 @@ type Manager struct {
 
 	waitingCache waitingCache
 
-	jobHolders sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
+	jobHolders   sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
+	borrowers    sync.Map // its keys are the queues that may have jobs; see CountJobs
+	full         fullQueues
+	lastPosition atomic.Uint64 // see listUnstored
 
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
 	lastOptions          atomic.Pointer[Options] // see shareOptions

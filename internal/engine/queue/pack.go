@@ -62,7 +62,7 @@ func (q *Queue) readLengths() lengths {
 	w := &q.inflight
 	return lengths{
 		waiting: q.countWaiting(), inbound: q.inbound.len(),
-		inflight: w.len() - w.preassigned.messages, inflightBytes: w.bytes - w.preassigned.bytes,
+		inflight: w.len() - w.preassigned.messages - w.retired, inflightBytes: w.bytes - w.preassigned.bytes,
 	}
 }
 

@@ -36,6 +36,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		}
 		isStopping := q.m.isStopping.Load()
 		if isStopping {
+			q.inflight.unpark()
 			q.inflight.sendPubrels(&p)
 		} else {
 			q.inflight.sendQueued(&p)

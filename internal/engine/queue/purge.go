@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,6 +107,9 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 		}
 		q.mu.Unlock()
 		err := m.cfg.Store.InspectQueue(id, from, how, func(s msgstore.Inspected) bool {
+			if isRelease(s.Message) {
+				return true
+			}
 			inFlight := s.Entry.State != msgstore.Queued
 			if state, ok := window[s.Seq]; ok {
 				inFlight = state != entryPreassigned
@@ -118,7 +122,11 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 		}
 	}
 	if more {
-		q.eachInMemory(from, fn)
+		for _, w := range q.listUnstored() {
+			if w.Position >= from && !fn(w) {
+				break
+			}
+		}
 	}
 	return nil
 }
@@ -127,28 +135,32 @@ func (m *Manager) Messages(id message.SessionID, from uint64, how msgstore.Inspe
 // others.
 const memoryBase = 1 << 62
 
-// eachInMemory is Messages for the messages that are only in memory.
-func (q *Queue) eachInMemory(from uint64, fn func(WaitingMessage) bool) {
-	var list []WaitingMessage
-	add := func(e *entry, inFlight bool) {
-		if e.seq == 0 {
-			e.owned = false // the list refers to the message
-			list = append(list, WaitingMessage{
-				Message: e.msg, PayloadSize: len(e.msg.Payload), Position: memoryBase + uint64(len(list)), QoS: e.qos, Retain: e.retain, InFlight: inFlight,
-			})
-		}
-	}
+// unstoredID identifies a message that is only in memory. Entries are used again.
+type unstoredID struct {
+	entry *entry
+	id    message.ID
+}
+
+// listUnstored returns the messages that are only in memory. A message gets its position when it is first listed, and keeps it, so
+// that a repeated GiveUp cannot remove the next one.
+func (q *Queue) listUnstored() (list []WaitingMessage) {
 	q.lock()
-	for _, e := range q.inflight.entries() {
-		add(e, true)
-	}
-	for _, e := range slices.Concat(q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
-		add(e, false)
-	}
-	q.mu.Unlock()
-	for _, w := range list {
-		if w.Position >= from && !fn(w) {
-			return
+	defer q.mu.Unlock()
+	former := q.positions
+	q.positions = map[unstoredID]uint64{}
+	for _, e := range slices.Concat(q.inflight.entries(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()) {
+		if e.seq != 0 || e.isRetired() {
+			continue
 		}
+		id := unstoredID{e, e.msg.ID}
+		if q.positions[id] = former[id]; former[id] == 0 {
+			q.positions[id] = memoryBase + q.m.lastPosition.Add(1) - 1
+		}
+		e.owned = false // the list refers to the message
+		list = append(list, WaitingMessage{
+			Message: e.msg, PayloadSize: len(e.msg.Payload), Position: q.positions[id], QoS: e.qos, Retain: e.retain, InFlight: e.pid != 0,
+		})
 	}
+	slices.SortFunc(list, func(a, b WaitingMessage) int { return cmp.Compare(a.Position, b.Position) })
+	return list
 }

@@ -12,7 +12,9 @@ import (
 // releaseExpiry marks the message of a release. It is in the past, so that a release is never sent as a PUBLISH.
 const releaseExpiry = 1
 
-func isRelease(m *message.Message) bool { return m.Expires == releaseExpiry }
+func isRelease(m *message.Message) bool {
+	return m.Expires == releaseExpiry || m.Expires == retiredExpiry
+}
 
 // addRelease adds the release for a message, if the client may hold its identifier.
 func (g *merger) addRelease(s Stored) {

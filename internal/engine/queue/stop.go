@@ -25,6 +25,7 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 	hasQoS2 := false
 	for _, e := range q.inflight.byID.all() {
 		switch {
+		case e.isRetired():
 		case e.state == entryReceived:
 			x.Outbound, hasQoS2 = x.Outbound+1, true
 		case e.sentHere:

@@ -41,7 +41,9 @@ func writeOf(e *entry, isNew bool) write {
 func (q *Queue) addStored(e *entry) {
 	q.writes.add(writeOf(e, true))
 	q.expiries.add(e.seq, e.msg)
-	q.jobs.addStored(e)
+	if q.jobs.addStored(e); e.isJob() {
+		q.listAsBorrower()
+	}
 }
 
 // insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.

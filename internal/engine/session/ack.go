@@ -32,7 +32,8 @@ type ackSlot struct {
 	reason   packet.Reason
 	text     string
 	id       message.ID
-	size     int // of the message; counted in Budget.Incoming during ackWaiting
+	size     int        // of the message; counted in Budget.Incoming during ackWaiting
+	full     *FullError // see PublishOptions.Full
 	state    atomic.Uint32
 	silent   bool // write no acknowledgement
 	repeated bool // the PUBLISH has the DUP flag
@@ -170,8 +171,12 @@ func (s *ackSlot) onRouted(res PublishResult) {
 	if s.kind == packet.TypePubrec {
 		s.queue.FinishRouting(s.pid, s.id, queue.RoutingResult{Err: res.Err, DeleteID: !silent || !res.IsAccepted})
 	}
+	isFull := res.Err != nil && errors.Is(res.Err, ErrFull)
+	if isFull && !c.closed.Load() {
+		c.m.count.overflowRefused.Inc()
+	}
 	s.setResult(reason, "", silent, res.Waker)
-	c.closeIfUnanswered(silent)
+	c.closeIfUnanswered(silent && !isFull) // publishHeld first lets the client acknowledge its own messages
 }
 
 // onFormerRouted completes the slot of a repeated PUBLISH whose message a former connection was
@@ -238,7 +243,7 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 		return packet.ImplementationSpecificError, false
 	case errors.Is(err, ErrNotReady):
 		return packet.UnspecifiedError, false
-	case errors.Is(err, ErrRetainTooLarge), errors.Is(err, ErrNoMemory):
+	case errors.Is(err, ErrRetainTooLarge), errors.Is(err, ErrNoMemory), errors.Is(err, ErrFull):
 		return packet.QuotaExceeded, false
 	}
 	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: c.client.ID})
@@ -253,7 +258,11 @@ func (c *conn) onAck(p *packet.Ack) bool {
 	var err error
 	switch p.Kind {
 	case packet.TypePuback:
-		err = att.Puback(p.PacketID)
+		if p.Reason.Failed() {
+			err = att.Reject(p.PacketID)
+		} else {
+			err = att.Puback(p.PacketID)
+		}
 	case packet.TypePubrec:
 		err = att.Pubrec(p.PacketID, p.Reason.Failed())
 	case packet.TypePubcomp:

@@ -77,6 +77,13 @@ type PublishOptions struct {
 	// MustRetain refuses a message that is too large to be retained with ErrRetainTooLarge. Without it
 	// the message is routed and not retained.
 	MustRetain bool
+	// IsFinal: nobody would repeat the message, so a full destination must not refuse it for all others.
+	IsFinal bool
+	// MayOverdraw lets the publisher exceed the limit of a group by the jobs that it holds.
+	MayOverdraw bool
+	// Full receives the error if a destination is full, before Publish returns. done is then not called, and the caller tries
+	// again. With nil, the message is refused.
+	Full **FullError
 	// Waker wakes the connections that the message reaches. It is used only until Publish returns.
 	Waker wake.Waker
 }

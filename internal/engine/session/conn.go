@@ -63,6 +63,7 @@ type conn struct {
 type protocol struct {
 	version         byte
 	bridge          bool
+	mayOverdraw     bool   // see PublishOptions.MayOverdraw
 	problemInfo     bool   // the client accepts reason strings and user properties in all packets
 	maxPacket       uint32 // largest packet that the client accepts; 0: any
 	keepAlive       time.Duration
@@ -99,6 +100,11 @@ type closeReason struct {
 
 // isTakeover reports whether another connection or node has the session, or its registration is gone.
 func (e *closeReason) isTakeover() bool { return e.notify && e.code == packet.SessionTakenOver }
+
+// isFailure reports whether the connection broke or timed out, or the client reported an error.
+func (e *closeReason) isFailure() bool {
+	return !e.notify && e.code.Failed() || e.code == packet.KeepAliveTimeout || e.text == ackTimeoutText
+}
 
 // isNormal reports whether the client has disconnected without requesting its will.
 func (e *closeReason) isNormal() bool { return !e.notify && e.code == packet.NormalDisconnection }

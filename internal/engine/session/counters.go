@@ -78,7 +78,7 @@ var (
 type counters struct {
 	socketOpen, socketClose, socketCloseTimeout, socketError, bytesReceived, bytesSent *metrics.Counter
 	tooLargeForClient, inboundInterrupted, inboundUnasked, authRounds                  *metrics.Counter
-	connectsShed, refusedForMemory, pausedForMemory                                    *metrics.Counter
+	connectsShed, refusedForMemory, pausedForMemory, overflowDelayed, overflowRefused  *metrics.Counter
 	userThrottled, slowed                                                              *metrics.Counter
 
 	connectReceived, publishReceived, subscribeReceived, unsubscribeReceived, pingreqReceived perVersion
@@ -165,6 +165,8 @@ func (c *counters) register(r *metrics.Registry) {
 		"of max_message_rate_per_user.")
 	c.connectsShed = r.Counter("mqtt_connect_shed", "Waiting CONNECT packets that were refused because of max_connect_wait, "+
 		"or whose clients closed the connection.")
+	c.overflowDelayed = r.Counter("overflow_delayed", "PUBLISH packets that had to wait because a shared group or a queue was full.")
+	c.overflowRefused = r.Counter("overflow_refused", "PUBLISH packets that were refused because a shared group or a queue stayed full for overflow_wait.")
 	c.refusedForMemory = r.Counter("memory_refusals", "CONNECT and PUBLISH packets that were refused because memory_budget was used up.")
 	c.pausedForMemory = r.Counter("memory_read_pauses", "Number of times that the broker paused reading from a publisher, because incoming "+
 		"messages had reached their share of memory_budget.")

@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -24,6 +26,11 @@ type deferredPackets struct {
 	done latch.Latch // closed when no packet is left, or the connection has ended
 	// hasOthers: not all packets have been SUBSCRIBE or UNSUBSCRIBE. Only the reader uses it.
 	hasOthers bool
+	// held is a PUBLISH that precedes data and waits for room, or nil.
+	held    atomic.Pointer[heldPublish]
+	hasHeld bool // held has ever been set; guarded by packetsLock
+	// fullSince is the time since which no held PUBLISH has found room. Only the goroutine uses it.
+	fullSince time.Time
 
 	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
 	closed      bool           // done is closed or will be at once
@@ -77,7 +84,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 // deferred ones: there was no room, or it is DISCONNECT, the last packet.
 func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 	if d := c.deferred; d != nil {
-		if _, isLast := p.(*packet.Disconnect); isLast || len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred {
+		if _, isLast := p.(*packet.Disconnect); isLast || len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred && !c.mustReadOn(d) {
 			c.round.Yield()
 			d.unlock()
 			c.awaitDeferred()
@@ -86,14 +93,18 @@ func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 			}
 		}
 	}
+	c.startDeferring().add(p, raw)
+	return true
+}
+
+func (c *conn) startDeferring() *deferredPackets {
 	if c.deferred == nil {
 		d, dec := &deferredPackets{packetsLock: make(chan struct{}, 1)}, c.dec.Clone()
 		d.lock() // until the reader's round ends
 		c.deferred = d
 		c.spawn(func() { c.handleDeferred(d, &dec) })
 	}
-	c.deferred.add(p, raw)
-	return true
+	return c.deferred
 }
 
 func (d *deferredPackets) add(p packet.Packet, raw []byte) {
@@ -126,10 +137,12 @@ func (c *conn) awaitDeferred() {
 func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 	defer d.done.Close()
 	for {
+		c.publishHeld(d)
 		changes, finished := c.handleReady(d, dec)
 		switch {
 		case finished:
 			return
+		case d.held.Load() != nil:
 		case len(changes) == 0:
 			c.m.awaitPublishHold(c.ctx, c.settings)
 		default:
@@ -157,7 +170,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 	defer c.releaseBatch()
 	defer c.round.Flush()
 	var share netio.Share
-	for handled := 0; len(d.data) > 0 && !c.closed.Load(); {
+	for handled := 0; len(d.data) > 0 && !c.closed.Load() && d.held.Load() == nil; {
 		p, n, err := dec.Decode(d.data)
 		if err != nil || p == nil { // impossible, since the reader could decode it
 			c.fail(packet.UnspecifiedError, "")
@@ -194,7 +207,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			handled = 0
 		}
 	}
-	return changes, len(changes) == 0 || c.closed.Load()
+	return changes, (len(changes) == 0 || c.closed.Load()) && d.held.Load() == nil
 }
 
 // publishHold delays the PUBLISHes of clients; they wait as deferredPackets.

@@ -15,9 +15,16 @@ import (
 // closeTimeout limits the time for writing the last packet.
 const closeTimeout = time.Second
 
-// Close ends the connection because another connection or node has the queue. It implements
-// queue.Consumer.
-func (c *conn) Close(reason packet.Reason) { c.terminate(closeReason{code: reason, notify: true}) }
+const ackTimeoutText = "a job was not acknowledged within the ack timeout of its group"
+
+// Close ends the connection for its queue. It implements queue.Consumer.
+func (c *conn) Close(reason packet.Reason) {
+	e := closeReason{code: reason, notify: true}
+	if reason == queue.AckTimeout {
+		e.text = ackTimeoutText
+	}
+	c.terminate(e)
+}
 
 // onDisconnect handles DISCONNECT from the client (MQTT 5.0 §3.14).
 func (c *conn) onDisconnect(p *packet.Disconnect) bool {
@@ -92,7 +99,7 @@ func (c *conn) detachSession(e *closeReason) {
 	}
 	if c.attachment != nil {
 		c.attachment.Detach(queue.DetachOptions{
-			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry,
+			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry, HasFailed: e.isFailure(),
 			Will: c.will, Reason: shorten(e.describe(c.keepAlive)), IsObserver: c.listener.Internal != nil && c.listener.Internal.IsObserver,
 		})
 	}

@@ -46,15 +46,16 @@ type Settings struct {
 	MaxConnectWait        time.Duration // max_connect_wait
 
 	// Packets from the client.
-	MaxMessageSize           int  // max_message_size, limit for the remaining length of all packets; 0: only the protocol's limit
-	MaxMessageRate           int  // max_message_rate, PUBLISHes per second; 0: no limit
-	MaxUserMessageRate       int  // max_message_rate_per_user, for all clients of a user together; 0: no limit
-	MaxPendingAcks           int  // max_incoming_inflight, waiting acknowledgements to an MQTT 3 client
-	ReceiveMaxBroker         int  // receive_max_broker, the same for MQTT 5
-	TopicAliasMaxBroker      int  // topic_alias_max_broker
-	TopicMaxDepth            int  // topic_max_depth
-	MaxSubscriptions         int  // max_subscriptions_per_client; 0: no limit
-	DisconnectUnauthorizedV3 bool // disconnect_on_unauthorized_publish_v3
+	MaxMessageSize           int           // max_message_size, limit for the remaining length of all packets; 0: only the protocol's limit
+	MaxMessageRate           int           // max_message_rate, PUBLISHes per second; 0: no limit
+	MaxUserMessageRate       int           // max_message_rate_per_user, for all clients of a user together; 0: no limit
+	OverflowWait             time.Duration // how long a PUBLISH waits for room
+	MaxPendingAcks           int           // max_incoming_inflight, waiting acknowledgements to an MQTT 3 client
+	ReceiveMaxBroker         int           // receive_max_broker, the same for MQTT 5
+	TopicAliasMaxBroker      int           // topic_alias_max_broker
+	TopicMaxDepth            int           // topic_max_depth
+	MaxSubscriptions         int           // max_subscriptions_per_client; 0: no limit
+	DisconnectUnauthorizedV3 bool          // disconnect_on_unauthorized_publish_v3
 
 	// Messages to the client.
 	queue.Options                         // for MQTT 3; conn.openQueue changes some of them for MQTT 5. Their Mode is not used
@@ -148,6 +149,7 @@ type Manager struct {
 	users        userRates
 	requestRates userRates // max_message_rate of clients without a connection
 
+	lines       lines
 	publishHold atomic.Pointer[publishHold] // nil while clients may publish, see HoldPublishes; mu serializes changes
 
 	// Observation by operators.
@@ -316,7 +318,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	if !isRepeated {
 		m.cfg.Notifier.WillPublished(id, &msg)
 	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, IsFinal: true}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
 }
 

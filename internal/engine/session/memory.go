@@ -44,10 +44,11 @@ func (m *Manager) checkMemory(msg *message.Message) error {
 }
 
 // chargeAck counts the message of an acknowledgement that waits for its result. While such messages take too much memory, it
-// pauses the reader until this client's own are answered. No answer depends on further packets of a client. c.out.mu is held.
+// pauses the reader until this client's own are answered. Only the answer of a held PUBLISH can depend on further packets of a client.
+// c.out.mu is held.
 func (c *conn) chargeAck(s *ackSlot) {
 	pool := &c.m.cfg.Budget.Incoming
-	if pool.Add(s.size); !pool.IsFull() {
+	if pool.Add(s.size); !pool.IsFull() || c.deferred != nil && c.deferred.held.Load() != nil {
 		return
 	}
 	c.m.count.pausedForMemory.Inc()

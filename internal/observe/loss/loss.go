@@ -45,13 +45,15 @@ const (
 	NotRetained
 	// BridgeDropped: a bridge dropped the message.
 	BridgeDropped
+	// DeadLetter: a shared group gave up a job.
+	DeadLetter
 
 	reasons = iota
 )
 
 var names = [reasons]string{
 	"queue_full", "expired", "offline", "session_ended", "purged", "too_large", "not_authorized", "no_member", "publish_denied", "publish_failed",
-	"node_unreachable", "spool_full", "not_retained", "bridge_dropped",
+	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter",
 }
 
 func (r Reason) String() string { return names[r] }

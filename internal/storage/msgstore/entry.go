@@ -16,6 +16,32 @@ type Job struct {
 	Loan ticket.ID
 	// Refusers are the hashes of the members that may not read the job's topic.
 	Refusers []uint64
+	// Failures is the number of connections that have failed while this was their oldest job.
+	Failures uint16
+	// Window is the number of the group's jobs that its member may be sent at a time, or 0.
+	Window uint16
+	// Death is set in a dead letter.
+	Death *Death
+}
+
+// Death says why a group has given up a job.
+type Death struct {
+	Reason, Member string
+	At             ticket.Time
+}
+
+func (j *Job) appendFate(b []byte) []byte {
+	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), fields.Flag(j.Death != nil))
+	if d := j.Death; d != nil {
+		b = fields.AppendNumbers(fields.AppendStrings(b, d.Reason, d.Member), uint64(d.At))
+	}
+	return b
+}
+
+func (j *Job) readFate(r *fields.Reader) {
+	if j.Failures, j.Window = uint16(r.Number()), uint16(r.Number()); r.Number() != 0 {
+		j.Death = &Death{r.Text(), r.Text(), ticket.Time(r.Number())}
+	}
 }
 
 // Address says for whom an entry waits in an outbox.
@@ -52,6 +78,7 @@ func (e *Entry) appendState(b []byte) []byte {
 		b[at] |= stateJob
 		b = j.Loan.AppendBinary(fields.AppendStrings(fields.AppendNumbers(b, uint64(j.Since)), j.Policy))
 		b = fields.AppendNumbers(fields.AppendNumbers(b, uint64(len(j.Refusers))), j.Refusers...)
+		b = j.appendFate(b)
 	}
 	if e.To != (Address{}) {
 		b[at] |= stateAddress
@@ -72,6 +99,7 @@ func (e *Entry) decodeState(d *decoder) {
 		for range r.Count() {
 			e.Job.Refusers = append(e.Job.Refusers, r.Number())
 		}
+		e.Job.readFate(&r)
 	}
 	if bits&stateAddress != 0 {
 		e.To = Address{r.Text(), r.Number(), message.ClusterID(r.Number())}

@@ -59,7 +59,7 @@ type MemberReport struct {
 
 // Job is a message in a partition.
 type Job struct {
-	// ID is unique in the cluster, and consists of letters, digits and hyphens. An older job has a lower ID, compared as text.
+	// ID is unique in the cluster, and consists of letters, digits and hyphens. It changes when the job moves to another node.
 	ID       string
 	Message  *message.Message
 	Accepted time.Time
@@ -70,7 +70,7 @@ type Job struct {
 // DeadLetter is a job that the group has given up.
 type DeadLetter struct {
 	Job
-	// Reason is one word: delivery_limit, rejected, session_ended or operator.
+	// Reason is one word: delivery_limit, rejected, session_ended, not_authorized or operator.
 	Reason string
 	// Member is the client id of the member that last held the job.
 	Member string

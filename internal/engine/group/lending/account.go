@@ -114,12 +114,17 @@ func (a *Account) Close(id ticket.ID, isCompleted bool, now ticket.Time) {
 // Len returns the number of jobs that the member holds.
 func (a *Account) Len() int { return len(a.loans) }
 
+// Bytes returns their size.
+func (a *Account) Bytes() int64 { return a.bytes }
+
 // Loans lists the jobs that the member holds. The caller may close them meanwhile.
 func (a *Account) Loans() iter.Seq2[ticket.ID, Loan] { return maps.All(a.loans) }
 
 // Limits are those of the client.
 type Limits struct {
 	Jobs int
+	// Fixed replaces the adapted window, unless it is 0.
+	Fixed int
 	// Bytes is 0 for no limit.
 	Bytes int64
 	// IsStalled: the member takes no further job at present.
@@ -127,7 +132,9 @@ type Limits struct {
 }
 
 // Window returns the number of jobs that the member may hold.
-func (a *Account) Window(limits Limits) int { return min(a.window.get(), limits.Jobs) }
+func (a *Account) Window(limits Limits) int {
+	return min(cmp.Or(limits.Fixed, a.window.get()), limits.Jobs)
+}
 
 // Divide calls send for each partition whose room has changed. Each partition that is lending gets an equal share of the window,
 // at least 1, as far as the window is free. The partitions may use the same free place at once; the surplus then waits in the

@@ -1,0 +1,133 @@
+package group
+
+import (
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Each node counts the events that happen on it, in the batch that changes the job. Only the sums over all nodes add up, so the
+// counters of a node have to outlive it.
+
+// tallies has the counters of other nodes.
+type tallies map[message.NodeID]groupinfo.Counters
+
+func (t *tallies) set(node message.NodeID, c groupinfo.Counters) {
+	if *t == nil {
+		*t = tallies{}
+	}
+	(*t)[node] = c
+}
+
+func (t tallies) addTo(sum groupinfo.Counters) groupinfo.Counters {
+	for _, c := range t {
+		sum = addCounters(sum, c)
+	}
+	return sum
+}
+
+func addCounters(a, b groupinfo.Counters) groupinfo.Counters {
+	return groupinfo.Counters{
+		Accepted: a.Accepted + b.Accepted, Completed: a.Completed + b.Completed, Dead: a.Dead + b.Dead,
+		Dropped: a.Dropped + b.Dropped, Refused: a.Refused + b.Refused,
+	}
+}
+
+func appendCounters(b []byte, c groupinfo.Counters) []byte {
+	return fields.AppendNumbers(b, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused)
+}
+
+func readCounters(r *fields.Reader) groupinfo.Counters {
+	return groupinfo.Counters{Accepted: r.Number(), Completed: r.Number(), Dead: r.Number(), Dropped: r.Number(), Refused: r.Number()}
+}
+
+func readTallies(r *fields.Reader) (t tallies) {
+	for len(r.Rest) > 0 {
+		t.set(message.NodeID(r.Number()), readCounters(r))
+	}
+	return t
+}
+
+// readAllCounters returns the counters in the store of another node.
+func readAllCounters(store disklist.Store) (all map[Key]groupinfo.Counters, failure error) {
+	all = map[Key]groupinfo.Counters{}
+	err := store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
+		if k, ok := parseName(prefixCounters, name); ok {
+			failure = store.Notes(name, func(_ uint64, r *fields.Reader) {
+				own := readCounters(r)
+				all[k] = readTallies(r).addTo(own)
+			})
+		}
+		return failure == nil
+	})
+	return all, errors.Join(err, failure)
+}
+
+// save adds the counters to the transaction, if they have changed.
+func (p *partition) save(tx *txn.Tx) {
+	if !p.isUnsaved {
+		return
+	}
+	p.isUnsaved, p.isStored = false, true
+	b := appendCounters(make([]byte, 0, 32), p.counters)
+	for node, c := range p.inherited {
+		b = appendCounters(fields.AppendNumbers(b, uint64(node)), c)
+	}
+	tx.LazyBatch().PutNote(nameOf(prefixCounters, p.key), 0, b)
+}
+
+func (p *partition) clearCounters(tx *txn.Tx) {
+	if p.isStored {
+		tx.LazyBatch().DeleteSession(nameOf(prefixCounters, p.key))
+	}
+	p.counters, p.inherited, p.isUnsaved, p.isStored = groupinfo.Counters{}, nil, false, false
+}
+
+// sumCounters includes the nodes for which this one answers.
+func (p *partition) sumCounters() groupinfo.Counters {
+	sum := p.inherited.addTo(p.counters)
+	for node, c := range p.adopted {
+		if _, ok := p.inherited[node]; !ok {
+			sum = addCounters(sum, c)
+		}
+	}
+	return sum
+}
+
+// inheritCounters stores the adopted counters of a removed node. Repeating it changes nothing.
+func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID) {
+	if c, ok := p.adopted[node]; ok {
+		p.inherited.set(node, c)
+		p.isUnsaved = true
+		p.save(tx)
+	}
+}
+
+// reasonTally marks the counters of a leaving node. They travel as the payload of a dead letter, and so arrive exactly once.
+const reasonTally = "tally"
+
+// IsTally reports whether an entry of an outbox carries counters instead of a message.
+func IsTally(e *msgstore.Entry) bool { return e.Job.Death != nil && e.Job.Death.Reason == reasonTally }
+
+// takeTally moves the counters into an item. It returns nil if they are all 0.
+func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {
+	sum := p.inherited.addTo(p.counters)
+	if sum == (groupinfo.Counters{}) {
+		return nil
+	}
+	p.clearCounters(tx)
+	return &disklist.Item{Stored: msgstore.Stored{
+		Message: &message.Message{Mountpoint: p.key.Mountpoint, Topic: reasonTally, QoS: 1, Payload: appendCounters(nil, sum)},
+		Entry:   msgstore.Entry{Group: p.key.Name, Filter: p.key.Filter, Job: msgstore.Job{Since: tx.Time(), Death: &msgstore.Death{Reason: reasonTally}}},
+	}}
+}
+
+func (p *partition) receiveTally(tx *txn.Tx, tally *msgstore.Stored) {
+	*p.count(tx) = addCounters(p.counters, readCounters(&fields.Reader{Rest: tally.Message.Payload}))
+	p.save(tx)
+}

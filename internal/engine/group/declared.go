@@ -1,0 +1,75 @@
+package group
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// findDeclaration returns nil unless the group is declared. It needs no transaction.
+func (m *Manager) findDeclaration(k Key) *groupinfo.Declaration {
+	if r := m.cfg.Cluster.FindRoster(k); r != nil {
+		return r.Declaration()
+	}
+	return nil
+}
+
+// FindDeliveryLimit is queue.Config.DeliveryLimit.
+func (m *Manager) FindDeliveryLimit(job *msgstore.Stored) int {
+	if d := m.findDeclaration(keyOf(job)); d != nil {
+		return d.DeliveryLimit
+	}
+	return 0
+}
+
+func (p *partition) isPaused() bool { return p.declared != nil && p.declared.Paused }
+
+func (p *partition) policyOf(it *disklist.Item) lending.Policy {
+	if p.declared != nil && p.declared.Policy != "" {
+		return lending.Policy(p.declared.Policy)
+	}
+	return lending.Policy(it.Entry.Job.Policy)
+}
+
+// isOverdue applies the message expiry of the group. A job may come from a node whose clock is ahead.
+func (p *partition) isOverdue(tx *txn.Tx, it *disklist.Item) bool {
+	return p.declared != nil && p.declared.MessageExpiry > 0 && tx.Time() > it.Entry.Job.Since && hasWaited(tx, it, p.declared.MessageExpiry)
+}
+
+// onGroupsChanged forgets a deleted group at once, because it may be declared again before the next tick.
+func (p *partition) onGroupsChanged(tx *txn.Tx) {
+	if p.declared != nil && p.m.cfg.Cluster.FindRoster(p.key) == nil {
+		p.updateMembers(tx, nil)
+		p.forgetIfEnded(tx) // sets endedAt, which advance needs
+		p.advance(tx)
+		p.forgetIfEnded(tx)
+	}
+	p.schedule(tx)
+}
+
+// afterlife is how long the counters and dead letters of an undeclared group outlive its last member. If members return, either all
+// nodes or none must have reset their counters.
+const afterlife = 10 * time.Minute
+
+func (p *partition) isForgettable(tx *txn.Tx) bool {
+	return !p.endedAt.IsZero() && (p.isDeleted || tx.Now().Sub(p.endedAt) >= afterlife || p.sumCounters() == groupinfo.Counters{})
+}
+
+// forgetIfEnded deletes the counters of a group that has ended, and reports whether it did.
+func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
+	if p.roster != nil || !p.m.cfg.Cluster.KnowsAllMembers() {
+		return false
+	}
+	if p.endedAt.IsZero() {
+		p.endedAt = tx.Now()
+	}
+	if waiting, _ := p.measure(); waiting > 0 || !p.isForgettable(tx) {
+		return false
+	}
+	p.clearCounters(tx)
+	return true
+}

@@ -1,0 +1,136 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// survey collects the reports of a node. Its cost depends on the groups, the members and their windows, but not on the backlog.
+type survey struct {
+	m       *Manager
+	reports map[Key]*groupinfo.Report
+	held    map[membership]int
+}
+
+type membership struct {
+	key      Key
+	clientID string
+}
+
+func (s *survey) findReport(k Key) *groupinfo.Report {
+	if s.reports[k] == nil {
+		s.reports[k] = &groupinfo.Report{Key: k}
+	}
+	return s.reports[k]
+}
+
+// Reports implements groupinfo.Reader. The counters, the waiting jobs and the queues are read in one transaction, so that they add up.
+func (m *Manager) Reports() []groupinfo.Report {
+	s := survey{m, map[Key]*groupinfo.Report{}, map[membership]int{}}
+	members := s.listMembers()
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		m.cfg.Outboxes.CountJobs(tx, func(id message.SessionID) bool { return members[id] }, func(k Key) { s.findReport(k).InFlight++ })
+		m.cfg.Queues.CountJobs(func(id message.SessionID, name, filter string) {
+			k := Key{Mountpoint: id.Mountpoint, Name: name, Filter: filter}
+			s.findReport(k).InFlight++
+			s.held[membership{k, id.ClientID}]++
+		})
+		for _, p := range m.partitions {
+			s.addPartition(tx, p)
+		}
+	})
+	list := make([]groupinfo.Report, 0, len(s.reports))
+	for k, r := range s.reports {
+		for part := range slices.Chunk(r.Members, partitionsPerTx) {
+			m.cfg.Txns.Do(func(*txn.Tx) {
+				for i := range part {
+					s.describeMember(k, &part[i])
+				}
+			})
+		}
+		list = append(list, *r)
+	}
+	return list
+}
+
+// listMembers adds the members on this node to the reports, and returns the durable members on all nodes.
+func (s *survey) listMembers() map[message.SessionID]bool {
+	durable := map[message.SessionID]bool{}
+	for k, roster := range s.m.cfg.Cluster.EachRoster {
+		for _, member := range roster.Members() {
+			if member.IsDurable {
+				durable[message.SessionID{Mountpoint: k.Mountpoint, ClientID: member.ClientID}] = true
+			}
+			if member.Node == s.m.cfg.Self {
+				r := s.findReport(k)
+				r.Members = append(r.Members, groupinfo.MemberReport{ClientID: member.ClientID, Online: member.IsOnline})
+			}
+		}
+	}
+	return durable
+}
+
+func (s *survey) addPartition(tx *txn.Tx, p *partition) {
+	p.updateMembers(tx, s.m.cfg.Cluster.FindRoster(p.key))
+	waiting, bytes := p.measure()
+	dead, _ := p.countDeadLetters()
+	if p.roster == nil && waiting == 0 && dead == 0 && s.reports[p.key] == nil && (p.isDeleted || s.m.cfg.Cluster.KnowsAllMembers()) {
+		return
+	}
+	r := s.findReport(p.key)
+	r.Counters, r.Waiting, r.WaitingBytes, r.DeadLetters = p.sumCounters(), waiting, bytes, int64(dead)
+	maxMessages, maxBytes := p.findLimits()
+	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
+	for _, l := range p.lanes {
+		if l.class != classDead && l.findFirst() != nil {
+			r.Oldest = earlier(r.Oldest, timeOf(l.Front()[0].Entry.Job.Since))
+		}
+	}
+}
+
+// earlier ignores a if it is zero.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
+	id := message.SessionID{Mountpoint: k.Mountpoint, ClientID: r.ClientID}
+	a := s.m.accounts[id][k]
+	if a == nil {
+		a = &account{declared: s.m.findDeclaration(k)}
+	}
+	r.Window, r.InFlight = a.Window(a.limitsOf(s.m.cfg.Queues.Capacity(id, k.Name, k.Filter))), s.held[membership{k, r.ClientID}]
+	if r.Completed, r.LastAck = a.completed, a.lastAck; r.InFlight == 0 {
+		return
+	}
+	if r.InFlight > a.Len() { // the jobs came with the session, or before a restart
+		r.OldestLoan = a.oldestSince
+	}
+	for _, loan := range a.Loans() {
+		r.OldestLoan = earlier(r.OldestLoan, timeOf(loan.Since))
+	}
+}
+
+// OldestJobs implements groupinfo.Reader.
+func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for _, c := range m.selectLanes(k, false, "") {
+			for goal := len(jobs) + limit; err == nil && len(jobs) < goal && c.after < c.last; {
+				err = c.visitPage(func(it *disklist.Item) error {
+					jobs = append(jobs, c.lane.describe(it))
+					return nil
+				})
+			}
+		}
+	})
+	slices.SortStableFunc(jobs, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
+	return jobs[:min(limit, len(jobs))], err
+}

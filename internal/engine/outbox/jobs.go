@@ -1,0 +1,49 @@
+package outbox
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// recordJob reports whether an entry is a job, and if so includes it in CountJobs.
+func (b *box) recordJob(it *disklist.Item) bool {
+	e := &it.Entry
+	if e.Job.Since == 0 || e.Job.Death != nil {
+		return false
+	}
+	if b.jobs == nil {
+		b.jobs = map[ticket.ID]groupinfo.Key{}
+	}
+	b.jobs[e.Ticket.ID] = groupinfo.Key{Mountpoint: it.Message.Mountpoint, Name: e.Group, Filter: e.Filter}
+	return true
+}
+
+// findStoredJobs stops at the first page without a job. Jobs are lent only while an outbox is flowing, so they are near its front.
+func (b *box) findStoredJobs() {
+	for after, hasJobs := uint64(0), true; hasJobs; {
+		page, err := b.list.Peek(after)
+		b.m.logRead(err)
+		hasJobs, b.hasUnknownJobs = false, err != nil
+		for _, it := range page {
+			after, hasJobs = it.Seq, b.recordJob(it) || hasJobs
+		}
+	}
+}
+
+// CountJobs calls count for each job that its receiver has not accepted yet. isMember selects the sessions for which a previous
+// process may have stored jobs.
+func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, count func(groupinfo.Key)) {
+	for b := range m.busy {
+		if b.hasUnknownJobs && (b.target.Kind == ToGroups || isMember(b.target.Session)) {
+			b.findStoredJobs()
+		}
+		for id, k := range b.jobs {
+			if !b.loans[id].isAnswered {
+				count(k)
+			}
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package queue
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// With Config.Refuses, the limits of a queue apply before a message is accepted. The queue then keeps every message that arrives.
+
+// fullQueues are the queues that may have reached a limit.
+type fullQueues struct {
+	queues sync.Map
+	added  atomic.Pointer[func()]
+}
+
+// messageLimit returns the limit for the waiting messages. q.mu is held.
+func (q *Queue) messageLimit() int {
+	if q.att != nil {
+		return q.opts.MaxOnline
+	}
+	return q.opts.MaxOffline
+}
+
+// isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. q.mu is held.
+func (q *Queue) isRefusing() bool {
+	return q.m.cfg.Refuses != nil && q.m.cfg.Refuses() && !q.opts.IsObserver && q.messageLimit() != 0
+}
+
+// isAtLimit reports whether the queue would be full with some more messages.
+func (in *arrival) isAtLimit(more int) bool {
+	switch q := in.q; {
+	case q.messageLimit() >= 0 && q.countUnblocked()+more >= q.messageLimit():
+		return true
+	case !q.stored:
+		return q.isMemoryFull()
+	default:
+		return q.att == nil && q.opts.MaxOfflineBytes > 0 && in.checkDiskLimit()
+	}
+}
+
+func (in *arrival) admitBeyondLimits() {
+	q := in.q
+	if in.isAtLimit(1) {
+		q.m.full.queues.Store(q, nil)
+		if notify := q.m.full.added.Load(); notify != nil {
+			(*notify)()
+		}
+	}
+	if q.att == nil && q.opts.MaxOfflineBytes > 0 {
+		q.backlog.diskBytes += int64(in.d.Message.Size())
+	}
+}
+
+func (q *Queue) isFull() bool {
+	q.lock()
+	defer q.mu.Unlock()
+	return !q.closed && !q.isBeingDrained() && q.isRefusing() && (&arrival{q: q}).isAtLimit(0)
+}
+
+// IsFull reports whether a publisher has to be refused because of a session.
+func (m *Manager) IsFull(id message.SessionID) bool {
+	q := m.Get(id)
+	return q != nil && slices.ContainsFunc(q.queues(), (*Queue).isFull)
+}
+
+// WatchFull has notify called, under any lock, when ListFull may return a further session.
+func (m *Manager) WatchFull(notify func()) { m.full.added.Store(&notify) }
+
+// ListFull returns the sessions whose queues a message has filled, and that are still full.
+func (m *Manager) ListFull() (list []message.SessionID) {
+	for key := range m.full.queues.Range {
+		if q, ok := key.(*Queue); ok && q.isFull() {
+			list = append(list, q.sessionID())
+		} else {
+			m.full.queues.Delete(key) // if it has filled again meanwhile, the next message adds it
+		}
+	}
+	return list
+}

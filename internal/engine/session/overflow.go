@@ -1,0 +1,163 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// This file slows a publisher down while a destination is full. Its PUBLISH is held before it is accepted, and its later ones are
+// deferred. Acknowledgements and PINGREQ are still handled, because the client may be the one that has to make room.
+
+// ErrFull is the reason for refusing a message because of the limit of a shared group or a queue.
+var ErrFull = errors.New("a shared group or a queue is full")
+
+// FullError is ErrFull with the name of the destination.
+type FullError struct{ Destination string }
+
+// Error implements error.
+func (e *FullError) Error() string { return e.Destination + " is full; try again later" }
+
+// Unwrap returns ErrFull.
+func (*FullError) Unwrap() error { return ErrFull }
+
+const (
+	// The pauses between two attempts of the first publisher in a line.
+	firstRoomPoll = time.Millisecond
+	maxRoomPoll   = 32 * time.Millisecond
+	// maxDeferredForConsumer replaces maxDeferred; see mustReadOn.
+	maxDeferredForConsumer = 8 << 20
+)
+
+type heldPublish struct {
+	msg     *message.Message
+	options PublishOptions
+	slot    *ackSlot
+	full    *FullError
+}
+
+// publishOrHold routes a QoS 1 or 2 message, at once if there is room.
+func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot) {
+	slot.full, o.Full, o.MayOverdraw = nil, &slot.full, c.mayOverdraw
+	if c.m.cfg.Router.Publish(m, o, slot.routedFn); slot.full == nil {
+		return
+	}
+	c.m.count.overflowDelayed.Inc()
+	o.Waker = wake.Waker{}
+	d := c.startDeferring()
+	d.hasOthers, d.hasHeld = true, true
+	d.held.Store(&heldPublish{m, o, slot, slot.full})
+}
+
+// mustReadOn reports whether acknowledgements that would make room may be behind the packets of a held publisher.
+func (c *conn) mustReadOn(d *deferredPackets) bool {
+	return d.hasHeld && c.sent.Load() > 0 && len(d.data) < maxDeferredForConsumer && c.m.cfg.Budget.Pressure() == budget.Normal
+}
+
+// publishHeld routes or refuses the held PUBLISH, if there is one. The packets that have waited with a refused one do not wait again.
+func (c *conn) publishHeld(d *deferredPackets) {
+	h := d.held.Load()
+	if h == nil {
+		return
+	}
+	defer d.held.Store(nil)
+	if d.fullSince.IsZero() {
+		d.fullSince = time.Now()
+	}
+	if c.awaitRoom(h, d.fullSince.Add(c.m.cfg.Settings().OverflowWait)) {
+		d.fullSince = time.Time{}
+		return
+	}
+	if c.closed.Load() || c.m.shuttingDown.Load() {
+		c.intake.Store(intakeIgnoring)
+		h.slot.routedFn(PublishResult{Err: h.full})
+		return
+	}
+	// A worker may acknowledge its job only after it has published the next one. With MQTT 3 it cannot be told to give up.
+	if c.version != packet.V5 {
+		if c.mayOverdraw, h.options.MayOverdraw = true, true; c.retryPublish(h) {
+			d.fullSince = time.Time{}
+			return
+		}
+		c.intake.Store(intakeIgnoring) // no later message may overtake this one
+		time.AfterFunc(refusalGrace, func() { c.fail(packet.ServerBusy, h.full.Error()) })
+	}
+	h.options.Full = nil
+	c.m.cfg.Router.Publish(h.msg, h.options, h.slot.routedFn)
+}
+
+// awaitRoom reports whether the router has taken the message before the deadline.
+func (c *conn) awaitRoom(h *heldPublish, deadline time.Time) bool {
+	ctx, cancel := context.WithDeadline(c.ctx, deadline)
+	defer cancel()
+	for ctx.Err() == nil && !c.m.shuttingDown.Load() {
+		name := h.full.Destination
+		leave := c.m.lines.awaitTurn(ctx, name)
+		for pause := firstRoomPoll; ctx.Err() == nil && !c.m.shuttingDown.Load(); pause = min(2*pause, maxRoomPoll) {
+			if c.retryPublish(h) {
+				leave()
+				return true
+			}
+			if cadence.Pause(ctx, pause); h.full.Destination != name {
+				break
+			}
+		}
+		leave()
+	}
+	return false
+}
+
+func (c *conn) retryPublish(h *heldPublish) bool {
+	if c.m.awaitPublishHold(c.ctx, c.settings); c.closed.Load() {
+		return false
+	}
+	h.full, h.options.Full = nil, &h.full
+	c.m.cfg.Router.Publish(h.msg, h.options, h.slot.routedFn)
+	return h.full == nil
+}
+
+// lines lets the publishers that wait for one destination take turns, so that only one of them polls it.
+type lines struct {
+	mu     sync.Mutex
+	byName map[string]*line
+}
+
+type line struct {
+	turn    chan struct{}
+	waiters int
+}
+
+// awaitTurn returns when the caller is the first in a line, or ctx has ended.
+func (ls *lines) awaitTurn(ctx context.Context, name string) (leave func()) {
+	l := ls.addWaiters(name, 1)
+	select {
+	case l.turn <- struct{}{}:
+		return func() { <-ls.addWaiters(name, -1).turn }
+	case <-ctx.Done():
+		return func() { ls.addWaiters(name, -1) }
+	}
+}
+
+func (ls *lines) addWaiters(name string, n int) *line {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.byName == nil {
+		ls.byName = map[string]*line{}
+	}
+	l := ls.byName[name]
+	if l == nil {
+		l = &line{turn: make(chan struct{}, 1)}
+		ls.byName[name] = l
+	}
+	if l.waiters += n; l.waiters == 0 {
+		delete(ls.byName, name)
+	}
+	return l
+}
