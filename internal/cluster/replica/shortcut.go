@@ -18,8 +18,8 @@ import (
 // and the replica skips it if it has it already.
 
 const (
-	// maxShortcutBytes fits into the buffer of an idle socket, so sending does not wait for the holder.
-	maxShortcutBytes = 16 << 10
+	// maxShortcutBytes limits the time for which sending delays the local sync.
+	maxShortcutBytes = 256 << 10
 	shortcutHeader   = 4
 )
 

@@ -84,6 +84,7 @@ func (in *instance) checkRoom() error {
 // buildHeaders writes the headers that changed.
 func (in *instance) buildHeaders() {
 	for _, h := range in.touched {
+		in.writeNote(h)
 		in.catchUp(h)
 		if in.key = appendSessionKey(in.key[:0], keyHeader, h.sid); h.exists {
 			in.val = h.appendBinary(in.val[:0])

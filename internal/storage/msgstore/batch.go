@@ -52,7 +52,6 @@ const opCost = 512
 // copied: messages, entries and byte slices must not change afterwards.
 type Batch struct {
 	ops   []op
-	one   [2]op // most batches are this small
 	bytes int64
 	grows bool // adds data: refused while the disk is nearly full
 	// isLazy: see SetLazy.
@@ -66,22 +65,24 @@ type Batch struct {
 var unusedBatches = sync.Pool{New: func() any { return new(Batch) }}
 
 // NewBatch returns an empty batch.
-func (s *Store) NewBatch() *Batch {
-	b := unusedBatches.Get().(*Batch)
-	b.ops = b.one[:0]
-	return b
-}
+func (s *Store) NewBatch() *Batch { return unusedBatches.Get().(*Batch) }
+
+// maxKeptOps limits the memory that an unused batch keeps.
+const maxKeptOps = 16
 
 // free lets NewBatch return the batch again.
 func (b *Batch) free() {
-	*b = Batch{}
-	unusedBatches.Put(b)
+	if cap(b.ops) <= maxKeptOps {
+		clear(b.ops)
+		*b = Batch{ops: b.ops[:0]}
+		unusedBatches.Put(b)
+	}
 }
 
 // Grow reserves memory for n more operations.
 func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }
 
-// SetLazy lets the batch wait a few milliseconds for another one, so that it needs no fsync of its own. It is for
+// SetLazy lets the batch wait up to lazyDelay for another one, so that it needs no fsync of its own. It is for
 // changes that nobody waits for.
 func (b *Batch) SetLazy() { b.isLazy = true }
 

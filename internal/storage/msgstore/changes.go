@@ -75,11 +75,11 @@ func (c Changes) copied() Position { return c.number(2) }
 // ErrNoCopy is the error of a batch that adds messages while no second disk can store them.
 var ErrNoCopy = fmt.Errorf("%w: no other node can keep a second copy (message_store.without_copy = refuse)", ErrUnavailable)
 
-// Log carries the changes of a store to its replica. Only the committer calls it, in this order for each group.
+// Log carries the changes of a store to its replica. The committer calls it in this order for each group. Admit calls Begin too.
 type Log interface {
 	// Begin returns the last position that the replica has, and whether batches that add messages are refused.
 	Begin() (copied Position, refuses bool)
-	// Append receives the changes before they are on the local disk. It must not wait for another node.
+	// Append receives the changes before they are on the local disk. It must not wait for an answer of another node.
 	Append(c Changes)
 	// Await returns when the group, which is on the local disk now, may be answered. ErrNoCopy fails the batches
 	// that add messages, and any other error fails all. Await calls onStalled if it has to wait for more than the replica.

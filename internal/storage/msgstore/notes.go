@@ -20,12 +20,30 @@ func (in *instance) putNote(o *op) error {
 	if err != nil || h == nil {
 		return err
 	}
-	if in.key = binary.BigEndian.AppendUint64(appendQueueRange(in.key[:0], keyNote, h.queue), o.seq); o.data == nil {
+	if h.note.queue != h.queue || h.note.key != o.seq {
+		in.writeNote(h)
+	}
+	h.note = pendingNote{h.queue, o.seq, o.data}
+	in.touch(h)
+	return nil
+}
+
+// pendingNote is written with the header, because each batch of a write usually replaces the same note. Queue 0 means none.
+type pendingNote struct {
+	queue, key uint64
+	data       []byte
+}
+
+func (in *instance) writeNote(h *cachedHeader) {
+	n := h.note
+	if h.note = (pendingNote{}); n.queue == 0 {
+		return
+	}
+	if in.key = binary.BigEndian.AppendUint64(appendQueueRange(in.key[:0], keyNote, n.queue), n.key); n.data == nil {
 		in.records.Delete(in.key)
 	} else {
-		in.records.Set(in.key, o.data)
+		in.records.Set(in.key, n.data)
 	}
-	return nil
 }
 
 // Notes calls fn with each note of a queue, in the order of the keys. It fails if fn reads past the end of a note.

@@ -177,12 +177,18 @@ func (in *instance) inbound(o *op) error {
 	}
 	in.key = appendInboundKey(in.key[:0], h.queue, uint16(o.seq))
 	if !put {
+		delete(h.openIDs.known, uint16(o.seq))
 		in.records.Delete(in.key)
 		return nil
 	}
 	in.val = appendInbound(in.val[:0], o.flags, o.id, o.sum)
-	in.records.Set(in.key, in.val)
-	return nil
+	isNew, err := in.addOpenID(h, uint16(o.seq))
+	if isNew {
+		in.records.Insert(in.key, in.val)
+	} else {
+		in.records.Set(in.key, in.val)
+	}
+	return err
 }
 
 // subscriptions writes or deletes the record of each subscription in o.

@@ -52,6 +52,8 @@ type cachedHeader struct {
 	touched bool
 	stray   int // dequeues since then that did not move head
 	probe   int // how many of them make the committer look
+	note    pendingNote
+	openIDs openIDs
 }
 
 // sharedMessage counts the references to a shared message; 0: known to be

@@ -16,8 +16,10 @@ import (
 // A buffer is flushed when it exceeds one of these limits. They bound its memory, the work of Recover, and the disk
 // space that deleted records keep.
 const (
-	maxBytes   = 1 << 20
+	maxBytes   = 4 << 20
 	maxRecords = 8192
+	// maxRedoBytes limits one commit. A larger one would probably be written twice.
+	maxRedoBytes = 1 << 20
 )
 
 // Buffer collects the writes to a database. It belongs to one goroutine, except for Committed.
@@ -167,7 +169,7 @@ func (b *Buffer) Discard() {
 func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	size := b.redo.Len()
 	switch {
-	case len(b.work.deleted) > 0 || b.work.bytes+size > maxBytes || b.work.records.Len() > maxRecords:
+	case len(b.work.deleted) > 0 || size > maxRedoBytes || b.work.bytes+size > maxBytes || b.work.records.Len() > maxRecords:
 		return b.flush(write, true)
 	case b.redo.Empty():
 		return nil

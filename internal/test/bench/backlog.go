@@ -8,31 +8,30 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// runBacklog publishes jobs while the only subscriber is offline, and then lets it receive them. The brokers must be new, because
+// runBacklog publishes jobs while the subscribers are offline, and then lets them receive them. The brokers must be new, because
 // the result has their whole CPU time, and the sum of their peaks of memory.
 func runBacklog(ctx context.Context, s Spec, jobs int64) (r Result, err error) {
-	s.Publishers, s.Subscribers, s.Window = 1, 1, 1000
-	f := &flow{Spec: s, base: time.Now(), failed: make(chan error, 2)}
+	s.Publishers, s.Window = 1, 1000
+	f := &flow{Spec: s, base: time.Now(), failed: make(chan error, s.Subscribers+1), mayReorder: true}
 	defer f.close()
 	if err := f.open(ctx); err != nil {
 		return r, err
 	}
-	// Waiting for the broker to close the connection keeps the first jobs from being sent to it.
-	if _, err := f.subs[0].c.Write(packet.Append(nil, s.Version, &packet.Disconnect{})); err != nil {
-		return r, err
+	for _, sub := range f.subs {
+		sub.c.disconnect()
 	}
-	_ = f.subs[0].c.fill()
-	f.subs[0].c.abort()
 	f.wg.Go(func() { f.note(f.pubs[0].acks()) })
 	if err := f.pubs[0].sendBacklog(ctx, jobs); err != nil {
 		return r, err
 	}
-	c, err := dial(ctx, login{address: s.Address, version: s.Version, id: subscriberID(0), persistent: true, buffer: f.readBuffer()})
-	if err != nil {
-		return r, err
+	for i, sub := range f.subs {
+		c, err := dial(ctx, login{address: s.Address, version: s.Version, id: subscriberID(i), persistent: true, buffer: f.readBuffer()})
+		if err != nil {
+			return r, err
+		}
+		sub.c = c
+		f.wg.Go(func() { f.note(sub.run()) })
 	}
-	f.subs[0].c = c
-	f.wg.Go(func() { f.note(f.subs[0].run()) })
 	if err := f.complete(ctx); err != nil {
 		return r, err
 	}
@@ -46,6 +45,14 @@ func runBacklog(ctx context.Context, s Spec, jobs int64) (r Result, err error) {
 	}
 	r.CPU, err = s.cpu()
 	return r, err
+}
+
+// disconnect returns when the broker has closed the connection.
+func (c *connection) disconnect() {
+	if _, err := c.Write(packet.Append(nil, c.version, &packet.Disconnect{})); err == nil {
+		_ = c.fill()
+	}
+	c.abort()
 }
 
 // sendBacklog returns when the broker has acknowledged all jobs. It does not wait for deliveries.

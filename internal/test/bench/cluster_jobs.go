@@ -146,7 +146,7 @@ func (c *Cluster) measureMembers(ctx context.Context) error {
 func (c *Cluster) measureBacklog(ctx context.Context) error {
 	var got [2]Result
 	for i, jobs := range []int{c.Sizes.Backlog / 10, c.Sizes.Backlog} {
-		r := c.newJobRun(Flow, 1)
+		r := c.newJobRun(Flow, fewMembers)
 		stop, err := c.startPair(ctx, &r)
 		if err != nil {
 			return err

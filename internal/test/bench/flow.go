@@ -28,6 +28,7 @@ type flow struct {
 	wg        sync.WaitGroup
 
 	syncsBefore int64 // the first message
+	mayReorder  bool  // members come and go, so jobs may pass from one to another
 }
 
 func runFlow(ctx context.Context, s Spec) (Result, error) {

@@ -78,7 +78,7 @@ func (s *subscriber) take(f frame, now uint64) error {
 		return fmt.Errorf("%w: a message that nobody sent", errBehaviour)
 	}
 	src := &s.sources[from-s.first]
-	if seq <= src.last || s.f.Shape != Shared && seq != src.last+1 {
+	if seq <= src.last && !s.f.mayReorder || s.f.Shape != Shared && seq != src.last+1 {
 		return fmt.Errorf("%w: message %d of publisher %d came after %d", errBehaviour, seq, from, src.last)
 	}
 	src.last = seq
