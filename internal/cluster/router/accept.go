@@ -30,7 +30,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	}
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
-	a := acceptance{r: r, m: m, o: o, p: p}
+	a := acceptance{r: r, m: m, o: *o, p: p}
 	a.scratch, _ = r.findDestinations(recent, m, forAll)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
@@ -66,7 +66,7 @@ type acceptance struct {
 	*scratch
 	r *Router
 	m *message.Message
-	o *session.PublishOptions
+	o session.PublishOptions // a pointer would move the options of every message to the heap
 	p *pending
 	// These say which destinations get the message in the transaction: durable sessions, groups, and the clean sessions of other nodes.
 	isQueued, spoolsClean bool

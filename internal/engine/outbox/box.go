@@ -137,7 +137,7 @@ func (b *box) updateIndexes() {
 
 // advance offers as many entries as it may, and gives up those whose receiver has ended.
 func (b *box) advance(tx *txn.Tx) {
-	if b.list.Len() == 0 {
+	if b.list.Len() == 0 || b.unanswered > 0 && len(b.list.Front()) == 0 && !b.list.HasUnread() {
 		return
 	}
 	isReachable := b.locate() && b.m.isRunning

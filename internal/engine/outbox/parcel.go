@@ -16,6 +16,9 @@ type parcel struct {
 	senders []sender
 	// isShared: further entries for the same message may join.
 	isShared bool
+	// Most parcels have one entry, which then needs no allocation of its own.
+	oneEntry  [1]Offered
+	oneSender [1]sender
 }
 
 type sender struct {
@@ -39,6 +42,7 @@ func (m *Manager) addToParcel(b *box, it *disklist.Item, e Offered) {
 	}
 	if p == nil || !isShared || !p.isShared || p.Message != it.Message || len(p.Entries) == maxParcelEntries {
 		p = &parcel{Offer: Offer{Kind: b.target.Kind, Message: it.Message}, node: b.node, isShared: isShared}
+		p.Entries, p.senders = p.oneEntry[:0], p.oneSender[:0]
 		m.parcels = append(m.parcels, p)
 	}
 	p.Entries, p.senders = append(p.Entries, e), append(p.senders, sender{b, it})
