@@ -300,8 +300,8 @@ func (m *Manager) Publish(msg *message.Message, always bool, done func(error)) {
 	m.publishFor(message.SessionID{Mountpoint: msg.Mountpoint, ClientID: msg.Publisher}, &own, o, done)
 }
 
-// PublishWill routes a will that is still allowed. After an error the caller may call it again: the message keeps its id, so that no
-// session gets it twice at QoS 2.
+// PublishWill routes a will that is still allowed. After an error the caller may call it again. A message that was accepted keeps
+// its id, and is not routed a second time.
 func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(error)) {
 	isRepeated := !w.Message.ID.IsZero()
 	if !isRepeated {
@@ -315,11 +315,15 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	if w.HasExpiry {
 		msg.Expires = expiryTime(w.Expiry)
 	}
-	if !isRepeated {
-		m.cfg.Notifier.WillPublished(id, &msg)
-	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, IsFinal: true}
-	m.cfg.Router.Publish(&msg, o, func(r PublishResult) { done(r.Err) })
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, IsRepeat: isRepeated, IsFinal: true}
+	m.cfg.Router.Publish(&msg, o, func(r PublishResult) {
+		if r.Err != nil && !r.IsAccepted {
+			w.Message.ID = message.ID{}
+		} else if !isRepeated {
+			m.cfg.Notifier.WillPublished(id, &msg)
+		}
+		done(r.Err)
+	})
 }
 
 // publishFor gives a message an id and routes it. No client repeats the message, so the loss is
