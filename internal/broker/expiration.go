@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -44,7 +45,8 @@ func sweepExpired(ctx context.Context, b *Broker) {
 			continue
 		}
 		sweeps++
-		if err := b.queues.DropExpired(ctx); err != nil && ctx.Err() == nil {
+		b.outboxes.DropExpired(ctx)
+		if err := errors.Join(b.queues.DropExpired(ctx), b.groups.DropExpired(ctx)); err != nil && ctx.Err() == nil {
 			b.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
 		}
 

@@ -100,10 +100,18 @@ func (c *Cluster) takeOverJobs(m *state.Member, o *outage) {
 	if r.Holder != c.cfg.Self || c.cfg.Port.IsUp(m.ID) || c.IsCatchingUp() {
 		return
 	}
-	isCertain := !r.MayGoAlone || c.hasEnded(m.ID) || time.Since(o.since) >= c.cfg.ReassignAfter()
-	if c.isSurvivor() && c.cfg.RegistersAlone() || c.cfg.Meta.Status().Quorum && isCertain {
+	// A node whose replica was used has to reopen itself, which a short cut is not worth unless workers wait.
+	isDue := c.hasEnded(m.ID) || time.Since(o.since) >= c.cfg.ReassignAfter() || !r.MayGoAlone && c.hasGroupMembers()
+	if c.isSurvivor() && c.cfg.RegistersAlone() || c.cfg.Meta.Status().Quorum && isDue {
 		c.cfg.StandIns.TakeOver(m.ID)
 	}
+}
+
+func (c *Cluster) hasGroupMembers() bool {
+	for range c.cfg.Meta.View().SharedMembers {
+		return true
+	}
+	return false
 }
 
 // HoldJobs stops lending the stored jobs until the holder of this node's replica has reported which of them it has lent.

@@ -66,6 +66,7 @@ type List struct {
 	count, stored int
 	bytes         int64
 	isOnDisk      bool // the store has a header for the list
+	sweep         sweep
 }
 
 // New returns the list that on describes. onDurable is called when further items have become ready or readable.
@@ -74,6 +75,7 @@ func New(store Store, name message.SessionID, on msgstore.QueueInfo, onDurable f
 	return &List{
 		Name: name, store: store, onDurable: onDurable,
 		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last, isOnDisk: on.Next > 0,
+		sweep: sweep{earliest: int64(min(on.Messages, 1))}, // the expiries on disk are not known
 	}
 }
 
@@ -140,6 +142,7 @@ func (l *List) write(tx *txn.Tx, it *Item) {
 	tx.Batch().Enqueue(l.Name, it.Seq, it.Message, it.Entry)
 	tx.OnDurable(func(tx *txn.Tx) {
 		it.isUnsynced, l.durable = false, max(l.durable, it.Seq)
+		l.sweep.addExpiry(it.Message.Expires)
 		l.onDurable(tx)
 	})
 }

@@ -23,7 +23,7 @@ type box struct {
 	node   message.NodeID // the owner, as last located
 	bytes  int64          // its share of the limit for node
 	// head describes the first unread entry, so that an outbox for an unreachable node needs no entries in memory.
-	head *head
+	head *msgstore.Address
 
 	offeredTo                   message.NodeID
 	unanswered, unansweredBytes int
@@ -41,11 +41,6 @@ type box struct {
 
 	pause                                      time.Duration // after the last failure; 0 after a success
 	isPaused, isDue, isIdle, isBusy, hasUnsent bool
-}
-
-type head struct {
-	to      msgstore.Address
-	expires int64
 }
 
 type loan struct {
@@ -156,7 +151,7 @@ func (b *box) advance(tx *txn.Tx) {
 	if !b.m.isRunning || b.isPaused {
 		return
 	}
-	if len(b.list.Front()) == 0 && b.list.HasUnread() && (isReachable || b.isHeadObsolete(tx)) {
+	if len(b.list.Front()) == 0 && b.list.HasUnread() && (isReachable || b.isHeadObsolete()) {
 		b.head = nil
 		_, err := b.list.Load()
 		b.m.logRead(err)
@@ -171,9 +166,7 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 	case !it.IsReady():
 		return false
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		b.giveUp(tx, it, loss.SessionEnded)
-	case !isReachable && it.Entry.Job.Since == 0 && it.Message.Expired(tx.Now().UnixMilli()):
-		b.giveUp(tx, it, loss.Expired)
+		b.giveUp(tx, it)
 	case !isReachable || b.unanswered >= maxUnanswered || b.unansweredBytes >= maxUnansweredBytes || b.pause > 0 && b.unanswered > 0:
 		return false
 	default:
@@ -183,23 +176,24 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 }
 
 // isHeadObsolete reports whether the first unread entry has to be given up.
-func (b *box) isHeadObsolete(tx *txn.Tx) bool {
+func (b *box) isHeadObsolete() bool {
 	if b.head == nil {
 		s, err := b.list.PeekUnread()
 		if b.m.logRead(err); s == nil {
 			return false
 		}
-		b.head = &head{s.Entry.To, s.Message.Expires}
+		b.head = new(s.Entry.To)
 	}
-	return b.m.cfg.Network.HasEnded(b.target, b.head.to) || b.head.expires != 0 && b.head.expires <= tx.Now().UnixMilli()
+	return b.m.cfg.Network.HasEnded(b.target, *b.head)
 }
 
-func (b *box) giveUp(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
+func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 	b.list.Take(it)
 	b.answered = max(b.answered, it.Seq)
 	if it.Entry.Job.Since != 0 {
 		b.m.cfg.OnJobUndelivered(tx, &it.Stored, it.Seq <= b.doubtSeq)
-	} else if b.m.recordLoss(why, b.target, it.Message); why == loss.SessionEnded {
+	} else {
+		b.m.recordLoss(loss.SessionEnded, b.target, it.Message)
 		b.m.ended.Inc()
 	}
 	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {

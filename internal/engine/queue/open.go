@@ -113,7 +113,9 @@ func (q *Queue) reopen(r OpenRequest) error {
 	if w != nil {
 		q.m.wills.delete(q.id, w)
 	}
-	q.saveRecord()
+	if q.saveRecord(); r.IsReturning { // a node that cannot write could not merge the later stays
+		return q.flush(context.Background())
+	}
 	return nil
 }
 

@@ -155,6 +155,7 @@ func (r *damageRun) collect(n *simulation.Node) (missing, repeated int) {
 				r.c.T.Fatalf("%s has received a payload that was never sent: %q", topic, m.Payload)
 			}
 		}
+		r.c.T.Logf("%s has %d of %d messages; losses: %v", topic, len(got), len(r.sent[topic]), r.c.Losses())
 		missing, repeated = missing+len(r.sent[topic])-len(got), repeated+len(sub.Got())-len(got)
 	}
 	return missing, repeated

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,12 @@ func TestDefaultExpiryFreesQueuesWithoutAReader(t *testing.T) {
 						startNode(c, c.Nodes[0])
 					}
 					c.AwaitSettled()
-					awaitStored(c, owner, 1, 1)
+					c.Await("one message is left", func() error {
+						if n := metric(c, "queue_message_waiting"); n != 1 {
+							return fmt.Errorf("%d are waiting", n)
+						}
+						return nil
+					})
 					expect(c, connect(c, "sub", 4, true, n), "own expiry")
 				})
 			})

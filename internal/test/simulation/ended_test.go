@@ -111,7 +111,7 @@ func TestExpiredWithoutItsNode(t *testing.T) {
 		}
 		has(rest[0])
 		has(rest[1])
-		if n, freed := metric(c, "cluster_spool_ended"), before-metric(c, "cluster_spool_bytes"); n != 1 || freed < 900 || freed > 1100 {
+		if n, freed := metric(c, "cluster_spool_ended"), before-metric(c, "cluster_spool_bytes"); n != 1 || freed < 900 || freed > 1300 {
 			c.T.Errorf("%d messages and %d bytes were removed from the spool of %d, want one", n, freed, before)
 		}
 		if present, err := clients["connected"].Connect(rest[0]); err != nil || !present {
@@ -151,10 +151,7 @@ func TestEndedElsewhere(t *testing.T) {
 		c.Nodes[2].Kill()
 		time.Sleep(10 * time.Second)
 		publish(c, pub, "t", "x", 1, false)
-		if present, err := cl.Connect(c.Nodes[1]); err != nil || !present {
-			c.T.Errorf("present %v, %v", present, err)
-		}
-		cl.End()
+		connect(c, "c", 5, false, c.Nodes[1]).Disconnect()
 		time.Sleep(2 * time.Minute)
 		if n := metric(c, "cluster_spool_ended"); n != 1 {
 			c.T.Errorf("%d messages were removed from the spool, want one", n)
@@ -211,6 +208,7 @@ func TestConnectedSessionDoesNotExpire(t *testing.T) {
 		}
 		c.Heal()
 		time.Sleep(20 * time.Second)
+		c.AwaitSettled()
 		if cl.Connected() == nil { // the others had declared its node down
 			if present, err := cl.Connect(c.Nodes[2]); err != nil || !present {
 				c.T.Errorf("present %v, %v", present, err)

@@ -167,7 +167,7 @@ func TestSurvivorOfTwoServesAllQueues(t *testing.T) {
 		f.home.Kill()
 		f.publish(5)
 		f.reconnect(c.Nodes[1])
-		if n := metric(c, "cluster_messages_from_copy_uncertain"); n != 10 {
+		if n := metric(c, "cluster_messages_from_copy_uncertain"); n != 5 { // the others were in the survivor's outbox
 			c.T.Errorf("%d messages count as uncertain", n)
 		}
 		time.Sleep(time.Minute)
@@ -337,11 +337,11 @@ func TestRefuseWithoutCopy(t *testing.T) {
 		holder, _ := holderOf(c, c.Nodes[0])
 		f := newFailover(c, c.Nodes[0])
 		holder.Kill()
-		for range 2 { // the first one has already been written when the node gives up its holder
-			s := f.pub.Publish("t", "refused", 2, false)
-			if <-s.Done(); s.Kept {
-				c.T.Fatal("a message was acknowledged without a second copy")
-			}
+		written := f.pub.Publish("t", "written", 2, false) // before the node gives up its holder, so it cannot be refused
+		<-f.pub.Gone()
+		refused := connect(c, "other", 5, false, f.home).Publish("t", "refused", 2, false)
+		if <-refused.Done(); refused.Kept || written.Kept {
+			c.T.Fatal("a message was acknowledged without a second copy")
 		}
 		if f.home.Parts().Replica.AcceptsMessages() {
 			c.T.Error("the node is ready although it refuses messages")
@@ -351,6 +351,7 @@ func TestRefuseWithoutCopy(t *testing.T) {
 		if !f.home.Parts().Replica.AcceptsMessages() {
 			c.T.Error("the node is not ready with a current copy")
 		}
+		f.sent, f.pub = append(f.sent, "written"), connect(c, "next", 5, false, f.home)
 		f.publish(2)
 		f.reconnect(f.home)
 	})
@@ -429,7 +430,8 @@ func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
 		subscribe(c, connect(c, "other", 5, true, failing), "t", 2)
 		failing.FailStore(0, 100)
 		sending := pub.Publish("t", "once", 2, false)
-		<-pub.Gone()
+		time.Sleep(100 * time.Millisecond) // the acknowledgement waits for the failing node
+		pub.Drop()
 		failing.FailStore(0, 0)
 		expect(c, sub, "once")
 		c.Split([]*simulation.Node{former}, []*simulation.Node{next})
@@ -457,7 +459,8 @@ func TestResentGroupMessageWhileItsNodeIsDown(t *testing.T) {
 				subscribe(c, connect(c, "other", 5, true, failing), "t", 2)
 				failing.FailStore(0, 100)
 				sending := pub.Publish("t", "once", 2, false)
-				<-pub.Gone()
+				time.Sleep(100 * time.Millisecond) // the acknowledgement waits for the failing node
+				pub.Drop()
 				failing.FailStore(0, 0)
 				expect(c, first, "once")
 				time.Sleep(storeBackoff)

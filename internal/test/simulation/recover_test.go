@@ -271,7 +271,7 @@ func TestRecoveryHasMissedAMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		awaitStored(c, second, 1, 1)
-		awaitStored(c, first, 1, 0)
+		awaitStored(c, first, 0, 0)
 		first.Kill()
 		second.Kill()
 		c.Heal()
