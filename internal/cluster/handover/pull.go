@@ -50,10 +50,12 @@ func listSources(s *state.Session, self message.NodeID) (nodes []message.NodeID)
 	return nodes
 }
 
-// hasLaterSource reports whether a node that is not merged yet may have fetched and delivered the messages of a source.
-func hasLaterSource(s *state.Session, node message.NodeID) bool {
+// findOtherSources reports whether a further source is not merged yet, and whether such a source has owned the session after node.
+// Only those can have delivered an entry that node has.
+func findOtherSources(s *state.Session, node message.NodeID) (hasOther, hasLater bool) {
+	isOther := func(src state.Source) bool { return src.Node != node && src.Node != s.Owner && !src.Copied }
 	first := slices.IndexFunc(s.Sources, func(src state.Source) bool { return src.Node == node })
-	return slices.ContainsFunc(s.Sources[first+1:], func(src state.Source) bool { return src.Node != node && src.Node != s.Owner && !src.Copied })
+	return slices.ContainsFunc(s.Sources, isOther), slices.ContainsFunc(s.Sources[first+1:], isOther)
 }
 
 func claimOf(s *state.Session) *clusterpb.Claim {
@@ -134,10 +136,11 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	if !ok || !now.HasEpoch(s.Epoch) {
 		return queue.ErrNotOwner
 	}
-	isForgotten, isInDoubt := now.HasForgotten(lastStay(s, source)), hasLaterSource(s, source)
+	isForgotten := now.HasForgotten(lastStay(s, source))
+	hasOther, hasLater := findOtherSources(s, source)
 	for i := range page.Entries {
 		e := &page.Entries[i].Entry
-		if e.InDoubt = e.InDoubt || isInDoubt; isForgotten {
+		if e.InDoubt = e.InDoubt && hasOther || hasLater; isForgotten {
 			*e = queue.ResetDelivery(*e)
 		}
 	}

@@ -75,7 +75,8 @@ func (cl *Client) beginExchange(p *packet.Publish) *incoming {
 	payload := string(p.Payload)
 	in := &incoming{
 		Receipt: record.Receipt{
-			Payload: payload, QoS: p.QoS, PacketID: p.PacketID, At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1, Completed: record.Never,
+			Payload: payload, QoS: p.QoS, PacketID: p.PacketID, Dup: p.Dup,
+			At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1, Completed: record.Never,
 		},
 		message: Received{Topic: p.Topic, Payload: payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: cl.number},
 	}

@@ -37,12 +37,15 @@ func listAllowances() rules {
 			{allowFork, (*checker).wasInFlightAtReset},
 			{allowFork, (*checker).wasAcceptedOnBothSides},
 			{allowFork, (*checker).wasDeliveredOnBothSides},
+			{allowFork, (*checker).wasLentOnBothSides},
+			{allowDestroyed, (*checker).wasProgressLost},
 		},
 		order: []rule[swap]{
 			{allowUnanswered, (*checker).wasUnansweredInFault},
 			{allowLimit, func(k *checker, s swap) bool { return k.wasDroppedAtLimit(s.delivery) }},
 			{allowUnreachable, (*checker).wasHeldOnOrigin},
 			{allowUnreachable, (*checker).wasHeldOnSource},
+			{allowUnreachable, (*checker).wasReleasedByMerge},
 		},
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
@@ -181,17 +184,40 @@ func (d duplicate) wasResent(match func(before, again record.Attempt) bool) bool
 	return false
 }
 
-// wasAlone reports whether a node ran without a current copy, or was cut off, because of a trouble during an interval.
+// wasAlone reports whether a node ran without a current copy, or was cut off, because of a trouble during an interval. The time
+// in which it catches up after its own crash does not count.
 func (k *checker) wasAlone(node string, from, to record.Time) bool {
 	return k.hasTrouble(from, to, func(t trouble) bool {
-		return t.Has(record.Cut) && t.touches(node) || k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, node, from, to)
+		until := min(to, t.To)
+		if t.Has(record.Down) && t.hits(node) && len(t.Nodes) == 1 {
+			until = min(to, t.From)
+		}
+		return t.Has(record.Cut) && t.touches(node) || k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, node, min(from, until), until)
+	})
+}
+
+// wasProgressLost reports whether a node was removed without a current copy, and only that node knew that the message had been
+// accepted, lent or delivered.
+func (k *checker) wasProgressLost(d duplicate) bool {
+	from, settled := d.First().At, findSettled(d.first)
+	return k.hasTrouble(from, d.second.At, func(t trouble) bool {
+		isLost := func(n string) bool {
+			return t.Has(record.Removed) && !t.Has(record.Wiped) && t.hits(n) && !slices.Contains(t.Copied, n) && from < t.From+transit &&
+				(k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled))
+		}
+		loans := k.listLoans(d.delivery, d.second.At)
+		isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
+		isRepeated := d.first.Connection != d.second.Connection && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
+		return isRepeated && isLost(d.first.Node) || len(loans) > 1 && isLost(loans[0].Lender) ||
+			d.wasResent(func(before, _ record.Attempt) bool { return isLost(before.Node) })
 	})
 }
 
 func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 	return d.wasResent(func(before, again record.Attempt) bool {
 		isApart := k.skipsSources() || k.areApart(before.Node, again.Node, again.At-transit, again.At) && k.wasAlone(before.Node, before.At, again.At)
-		return before.Node != again.Node && isApart
+		hasMoved := len(k.listHosts(&d.from.Client, before.At, again.At, again.Node)) > 1
+		return hasMoved && (isApart || k.hasOutage(record.NoDisk, before.Node, again.At-transit, again.At))
 	})
 }
 
@@ -221,7 +247,7 @@ func (k *checker) wasInTransitAtTrouble(d delivery) bool {
 }
 
 func (k *checker) wasDeliveredOnBothSides(d duplicate) bool {
-	return d.first.Node != d.second.Node && (k.servesAlone() || k.Nodes == 2) &&
+	return (d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1) && (k.servesAlone() || k.Nodes == 2) &&
 		k.wasFetchedFromCopy(d, func(node string) bool { return k.wasAlone(node, d.first.At, d.second.At) })
 }
 

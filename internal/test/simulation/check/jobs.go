@@ -59,8 +59,17 @@ func (k *checker) wasLentAcrossFault(d delay) bool {
 // wasSentToAbsentMember follows from MQTT-4.8.2-4: the job waits for the durable member whose connection broke while it was sent.
 func (k *checker) wasSentToAbsentMember(d delay) bool {
 	l, member := k.findLastLoan(d)
-	return member == d.copies[0].by && member != d.idle && member.Durable && d.isAtMostOnce() &&
+	return member == d.copies[0].by && member != d.idle && member.Durable && d.isAtMostOnce() && d.copies[0].Dup &&
 		slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
-			return c.Overlaps(l.At-transit, d.due) && c.To < d.copies[0].At && k.isBroken(c)
+			return (c.Node == l.Node || c.To > l.At) && c.From < d.due && c.To < d.copies[0].At && k.isBroken(c)
 		})
+}
+
+// wasLentOnBothSides reports whether two nodes have lent the job, and each was without the other.
+func (k *checker) wasLentOnBothSides(d duplicate) bool {
+	loans, from := k.listLoans(d.delivery, d.second.At), d.First().At
+	return (k.servesAlone() || k.Nodes == 2) && slices.ContainsFunc(loans, func(l record.Loan) bool {
+		first := loans[0].Lender
+		return l.Lender != first && k.wasAlone(first, from, l.At) && k.wasAlone(l.Lender, from, l.At)
+	})
 }

@@ -70,7 +70,9 @@ func (k *checker) wasHeldOnOrigin(s swap) bool {
 	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
 	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)
 	return k.wasQueuedLate(s) && (len(origins) > 1 || len(hosts) > 1) && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
-		return slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
+		isInOutbox := len(k.listEntries(s.delivery, to)) == 0
+		return isInOutbox && k.areApart(a.Node, s.later.copies[0].Node, to, to) ||
+			slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
 	})
 }
 
@@ -148,4 +150,40 @@ func (k *checker) wasInCopy(s swap, node string, later entry) bool {
 	wasCopied := func(p placement) bool { return slices.Contains(p.Copied, node) }
 	return k.hasPlacement(overtaken.by.ID, from, until, isCopied) && !k.hasPlacement(overtaken.by.ID, from, from, wasCopied) &&
 		!k.wasAlone(node, from, s.Acknowledged) && !k.hasOutage(record.NoCopy, node, from, s.Acknowledged)
+}
+
+// wasReleasedByMerge reports whether a former owner was missing when the message was overtaken, and the message arrived only
+// when that node had been merged or removed. The node had the message, or may have delivered it.
+func (k *checker) wasReleasedByMerge(s swap) bool {
+	overtaken, at := s.later.copies[0], s.copies[0].At
+	client, c := &overtaken.by.Client, overtaken.by.Connections[overtaken.Connection]
+	if at < overtaken.At { // the client delivers at PUBREL
+		at = s.copies[0].Completed
+	}
+	sent := max(overtaken.At-transit, c.Accepted-k.Delay, k.listPaths(s.later)[0].At) // at the earliest
+	hosts := k.listHosts(client, s.First().At-transit/4, overtaken.At, append(listOrigins(s.Message), c.Node)...)
+	return s.QoS > 0 && k.hasPlacement(client.ID, sent, overtaken.At, func(p placement) bool {
+		return p.SeenBy == c.Node && p.Owner == c.Node && slices.ContainsFunc(hosts, func(source string) bool {
+			if slices.Contains(p.Sources, source) && at > overtaken.At+transit/4 && k.hasSuffered(record.Removed, source, overtaken.At, at) {
+				return true
+			}
+			isMerged := func(q placement) bool { return q.SeenBy == q.Owner && q.At > p.At && !q.awaits(source) }
+			return p.awaits(source) && k.cannotFetch(c.Node, source, c.From, overtaken.At) && k.hasPlacement(client.ID, sent, at+transit, isMerged)
+		})
+	})
+}
+
+// cannotFetch reports whether a setting or a trouble kept an owner from reading a queue. A planned stop of the source does so only
+// together with a trouble, because the second copy answers instead.
+func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
+	isStopped := slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return len(f.Effects) == 0 && f.Overlaps(from, to) && slices.Contains(f.Nodes, source)
+	})
+	return k.skipsSources() || k.areApart(source, owner, from, to) || isStopped && k.hasTrouble(from, to, func(trouble) bool { return true }) ||
+		k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, owner, from, to)
+}
+
+// awaits reports whether the owner has merged neither a former owner nor its copy.
+func (p placement) awaits(node string) bool {
+	return node != p.Owner && slices.Contains(p.Sources, node) && !slices.Contains(p.Copied, node)
 }

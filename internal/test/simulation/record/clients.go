@@ -74,7 +74,8 @@ type Receipt struct {
 	Payload  string
 	QoS      byte
 	PacketID uint16
-	// At, Node and Connection are those of the first PUBLISH. Connection is an index into the client's Connections.
+	// Dup, At, Node and Connection are those of the first PUBLISH. Connection is an index into the client's Connections.
+	Dup        bool
 	At         Time
 	Node       string
 	Connection int
