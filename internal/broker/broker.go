@@ -329,7 +329,7 @@ func (b *Broker) openQueues() (err error) {
 			b.cluster.OnSessionExpired(id, epoch)
 		},
 		Txns:       b.txns,
-		OnAccepted: b.sys.OnQueued,
+		OnAccepted: b.sys.OnQueued, OnMerged: b.sys.OnMerged,
 		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
 			b.notifier.MessageDrop(id, m, qos, reason)
 			b.sessions.OnMessageDropped(id, reason)

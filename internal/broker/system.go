@@ -67,6 +67,8 @@ type System struct {
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
 	Observers []meta.Observer
+	// OnMerged is queue.Config.OnMerged.
+	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
 	// OnLent is group.Config.OnLent.
 	OnLent func(lending.Member, *message.Message)
 	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.

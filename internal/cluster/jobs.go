@@ -142,6 +142,9 @@ func (c *Cluster) collectTaken() bool {
 	if !isHeld {
 		return true
 	}
+	if c.isJoining(c.cfg.Self) { // it has no links to some members yet
+		return false
+	}
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
 	_, hasHolder := c.cfg.Meta.Member(r.Holder)
 	var hasFailed, hasHeardHolder atomic.Bool

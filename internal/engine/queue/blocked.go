@@ -178,6 +178,8 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 	}
 	if !h.move.isDoubtful(e) {
 		q.m.withheld.Inc()
+	} else if q.m.cfg.OnMerged != nil {
+		q.m.cfg.OnMerged(q.id, e.msg, true)
 	}
 	return true
 }

@@ -38,6 +38,8 @@ type Config struct {
 	// PublishWill publishes a will that is due. done is called once, when every destination
 	// has the message or it was refused.
 	PublishWill func(id message.SessionID, w Will, done func(error))
+	// OnMerged is like OnAccepted, for a message that a merge adds, or that has to wait for a merge.
+	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
 	// OnAccepted, if not nil, is called under a queue's lock for each message that is routed into it.
 	OnAccepted func(id message.SessionID, m *message.Message)
 	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full", "expired"), or an operator

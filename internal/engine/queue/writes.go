@@ -48,7 +48,9 @@ func (q *Queue) addStored(e *entry) {
 
 // insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.
 func (q *Queue) insertEntry(s Stored) {
-	s.Seq = q.ledger.add(s.Entry.Ticket)
+	if s.Seq = q.ledger.add(s.Entry.Ticket); q.m.cfg.OnMerged != nil {
+		q.m.cfg.OnMerged(q.id, s.Message, false)
+	}
 	if s.Entry.PacketID != 0 {
 		q.inflight.reserveID(s.Entry.PacketID)
 	}

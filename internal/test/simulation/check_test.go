@@ -144,6 +144,7 @@ func (in inspection) inspectLeftovers() {
 	})
 	for _, n := range in.w.nodes() {
 		in.inspectQueues(n)
+		in.addCounts(n)
 		if !in.w.plan.isSet("message_store.copies", "1") && !n.Parts().Replica.IsCurrent() {
 			in.report(record.KindLeftover, "", "%s has no current second copy", n.Name)
 		}
@@ -164,6 +165,16 @@ func (in inspection) inspectQueues(n *simulation.Node) {
 	}
 	if jobs := p.Groups.CountWaiting(); jobs > 0 {
 		in.report(record.KindLeftover, "", "%d jobs still wait on %s", jobs, n.Name)
+	}
+}
+
+func (in inspection) addCounts(n *simulation.Node) {
+	sum := &in.run.Counts
+	sum.IsDeclared = in.w.isDeclared
+	for _, r := range n.Parts().Groups.Reports() {
+		in.w.c.History.Add(n.Name, "group %s: %+v, %d waiting, %d in flight", r.Name, r.Counters, r.Waiting, r.InFlight)
+		sum.Accepted, sum.Waiting, sum.InFlight = sum.Accepted+int(r.Accepted), sum.Waiting+int(r.Waiting), sum.InFlight+int(r.InFlight)
+		sum.Completed, sum.Dead, sum.Dropped = sum.Completed+int(r.Completed), sum.Dead+int(r.Dead), sum.Dropped+int(r.Dropped)
 	}
 }
 

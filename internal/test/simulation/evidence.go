@@ -30,7 +30,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return record.Evidence{
-		Entries: slices.Clone(e.Entries), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
+		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages),
 	}
 }
@@ -97,6 +97,18 @@ func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)})
+}
+
+func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaiting bool) {
+	if w.host.dead.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	h.Add(id.ClientID, "queued %s on %s %s", m.Payload, w.n.Name, map[bool]string{false: "by a merge", true: "until a merge"}[isWaiting])
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	entry := record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)}
+	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
 func (w *witness) recordLoan(to lending.Member, m *message.Message) {

@@ -152,7 +152,8 @@ func (n *Node) startOnce() error {
 	n.c.History.Add(n.Name, "start")
 	system, w := n.system(n.host, n.disk), &witness{n: n, host: n.host, placed: map[string]string{}}
 	if n.c.o.CollectsEvidence {
-		system.Observers, system.OnQueued, system.OnLent = append(system.Observers, w), w.recordEntry, w.recordLoan
+		system.Observers = append(system.Observers, w)
+		system.OnQueued, system.OnMerged, system.OnLent = w.recordEntry, w.recordMerge, w.recordLoan
 	}
 	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system})
 	n.defects.suspended.Store(false)

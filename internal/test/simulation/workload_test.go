@@ -1,12 +1,14 @@
 package simulation_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -24,6 +26,8 @@ type workload struct {
 	pubs     []*publisher
 	subs     []*subscriber
 	devices  []*device
+	// isDeclared: the operator has declared the shared group.
+	isDeclared bool
 
 	mu       sync.Mutex       // guards findings
 	findings []record.Finding // failures of the cluster that end the run early
@@ -151,6 +155,11 @@ func (w *workload) addGroup(rng *rand.Rand) {
 		if i < 2 {
 			s.stays, s.node = true, w.c.Nodes[i]
 		}
+	}
+	// A wipe of all nodes would delete the declaration.
+	if w.isDeclared = rng.IntN(2) == 0 && w.plan.count(actionWipeOne, actionWipeAll) == 0; w.isDeclared {
+		d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t/+"})
+		w.repeat("declaring the group", func() error { return w.c.Nodes[0].Parts().Meta.PutGroup(context.Background(), nil, &d) })
 	}
 }
 

@@ -44,8 +44,9 @@ func listAllowances() rules {
 			{allowUnanswered, (*checker).wasUnansweredInFault},
 			{allowLimit, func(k *checker, s swap) bool { return k.wasDroppedAtLimit(s.delivery) }},
 			{allowUnreachable, (*checker).wasHeldOnOrigin},
-			{allowUnreachable, (*checker).wasHeldOnSource},
-			{allowUnreachable, (*checker).wasReleasedByMerge},
+			{allowUnreachable, func(k *checker, s swap) bool {
+				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s))
+			}},
 		},
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
@@ -62,6 +63,11 @@ func listAllowances() rules {
 				return v.value != nil && k.hasClockDecided(v.value.First().At, v.last.Acknowledged)
 			}},
 			{allowUnanswered, (*checker).wasRetainedLate},
+		},
+		counts: []rule[imbalance]{
+			{allowMemory, func(k *checker, b imbalance) bool { return b.isWithin(k.wasWithCleanMemberInFault) }},
+			{allowDestroyed, (*checker).hasLostCounts},
+			{allowFork, (*checker).hasForked},
 		},
 		will: []rule[willFault]{
 			{allowLimit, (*checker).wasWillDropped},

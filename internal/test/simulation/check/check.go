@@ -30,6 +30,7 @@ type rules struct {
 	unreleased []rule[arrival]
 	reset      []rule[reset]
 	retained   []rule[staleValue]
+	counts     []rule[imbalance]
 	will       []rule[willFault]
 }
 
@@ -75,6 +76,9 @@ func Run(r *record.Run) Result {
 		}
 		for _, flow := range k.listFlows(deliveries) {
 			k.checkOrder(flow)
+		}
+		if to.isGroup() {
+			k.checkCounts(deliveries)
 		}
 	}
 	for _, s := range r.Subscribers {

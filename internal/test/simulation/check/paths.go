@@ -187,3 +187,22 @@ func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
 func (p placement) awaits(node string) bool {
 	return node != p.Owner && slices.Contains(p.Sources, node) && !slices.Contains(p.Copied, node)
 }
+
+// haveParted reports whether the two messages did not wait side by side and in order in the queue that delivered them.
+func (k *checker) haveParted(s swap) bool {
+	arrived, overtaken := s.copies[0], s.later.copies[0]
+	if arrived.Connection != overtaken.Connection || k.wasQueuedLate(s) {
+		return true
+	}
+	from := k.listPaths(s.later)[0].At
+	listMerges := func(payload string) (list []record.Merge) {
+		for _, m := range k.Merges {
+			if m.Payload == payload && m.Client == arrived.by.ID && (m.At >= from || m.IsWaiting) && m.At <= arrived.Completed {
+				m.Payload = ""
+				list = append(list, m)
+			}
+		}
+		return list
+	}
+	return !slices.Equal(listMerges(s.Payload), listMerges(s.later.Payload))
+}

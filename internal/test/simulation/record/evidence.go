@@ -39,16 +39,29 @@ func (f Fault) Has(effects ...Effect) bool {
 // Evidence is observed in the brokers and on their disks. Each list is in the order of time.
 type Evidence struct {
 	Entries    []Entry
+	Merges     []Merge
 	Loans      []Loan
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
 }
 
-// Entry says that a message has entered the queue of a client, directly or from an outbox. A merge adds no entries.
+// Entry says that a message has entered the queue of a client, directly or from an outbox.
 type Entry struct {
 	At                    Time
 	Node, Client, Payload string
+}
+
+// Merge says that a message has come from another version of its queue. With IsWaiting, it is withheld until such a version arrives.
+type Merge struct {
+	Entry
+	IsWaiting bool
+}
+
+// Counts are the figures of the shared group at the end, summed over all nodes.
+type Counts struct {
+	IsDeclared                                            bool
+	Accepted, Waiting, InFlight, Completed, Dead, Dropped int
 }
 
 // Loan says that the partition on Lender has lent a job to a member on Node.

@@ -40,6 +40,7 @@ type Run struct {
 	Devices     []*Device
 	Faults      []Fault
 	Evidence
+	Counts Counts
 	// Retained has the retained payload of each topic at the end.
 	Retained map[string]string
 	// Findings were made by inspecting the running brokers.
@@ -74,6 +75,7 @@ const (
 	KindSession      Kind = "session"
 	KindOwner        Kind = "owner"
 	KindLeftover     Kind = "leftover"
+	KindCounts       Kind = "counts"
 	KindRetained     Kind = "retained"
 	KindWillLost     Kind = "will-lost"
 	KindWillLate     Kind = "will-late"
@@ -95,5 +97,5 @@ type Finding struct {
 
 // MayPass reports whether a finding can disappear by waiting.
 func (f Finding) MayPass() bool {
-	return slices.Contains([]Kind{KindLost, KindUnreleased, KindOwner, KindLeftover, KindRetained, KindWillLost}, f.Kind)
+	return slices.Contains([]Kind{KindLost, KindUnreleased, KindOwner, KindLeftover, KindCounts, KindRetained, KindWillLost}, f.Kind)
 }

@@ -1,0 +1,67 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// imbalance says by how many jobs the other counts of a group exceed Accepted. It can be negative.
+type imbalance struct {
+	surplus int
+	jobs    []delivery
+}
+
+// checkCounts checks that accepted = waiting + in flight + completed + dead + dropped.
+func (k *checker) checkCounts(jobs []delivery) {
+	c := k.Counts
+	if b := (imbalance{c.Waiting + c.InFlight + c.Completed + c.Dead + c.Dropped - c.Accepted, jobs}); b.surplus != 0 {
+		k.judge(findExcuse(k, b, k.allowed.counts), record.Finding{Kind: record.KindCounts, Text: fmt.Sprintf("%+v differ by %+d", c, b.surplus)})
+	}
+}
+
+// isWithin reports whether enough jobs match to explain the imbalance, with one count for each.
+func (b imbalance) isWithin(match func(delivery) bool) bool {
+	left := max(b.surplus, -b.surplus)
+	for _, d := range b.jobs {
+		if match(d) {
+			left--
+		}
+	}
+	return left <= 0
+}
+
+// wasWithCleanMemberInFault reports whether a trouble began before the lender had learned the outcome of a clean member's job.
+func (k *checker) wasWithCleanMemberInFault(d delivery) bool {
+	return slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
+		return slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
+			return s.ID == l.Client && !s.Durable && k.areApart(l.Lender, l.Node, l.At, k.addWork(s, l.At, countDelay))
+		})
+	})
+}
+
+// countDelay is the time after which an undeclared group has stored the counts of a job that was only in memory.
+const countDelay = 2 * transit
+
+// hasLostCounts reports whether counts were only on a disk that was lost, or only in the memory of a node that crashed.
+func (k *checker) hasLostCounts(b imbalance) bool {
+	return k.hasTrouble(0, record.Never, func(t trouble) bool { return slices.ContainsFunc(t.Nodes, t.losesDisk) }) ||
+		!k.Counts.IsDeclared && b.isWithin(func(d delivery) bool {
+			return k.wasWithCleanMemberInFault(d) || d.QoS == 1 && slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
+				return k.hasSuffered(record.Down, l.Lender, l.At, l.At+countDelay)
+			})
+		})
+}
+
+// hasForked reports whether the copy of a node was used for jobs or for a member, although the node had worked alone.
+func (k *checker) hasForked(b imbalance) bool {
+	return (k.servesAlone() || k.Nodes == 2) && slices.ContainsFunc(b.jobs, func(d delivery) bool {
+		return k.wasLentOnBothSides(duplicate{delivery: d, second: arrival{Receipt: record.Receipt{At: k.End}}}) ||
+			slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
+				return k.hasPlacement(l.Client, l.At, k.End, func(p placement) bool {
+					return slices.ContainsFunc(p.Copied, func(n string) bool { return k.wasAlone(n, p.At-transit, p.To) })
+				})
+			})
+	})
+}
