@@ -54,11 +54,11 @@ linters:
             - {pkg: log/slog, desc: the state machine returns errors}
             - {pkg: github.com/hashicorp/raft, desc: package meta replicates the state machine}
             - {pkg: github.com/mqadmin/mqadmin/internal/cluster/meta$, desc: package meta replicates the state machine}
-        transfer: # transitions return decisions and writes; package queue applies them
-          files: ['**/internal/engine/transfer/*.go', '!$test']
+        pure: # the tests search all states of these packages
+          files: ['**/internal/engine/ticket/*.go', '**/internal/engine/group/lending/*.go', '!$test']
           deny:
-            - {pkg: time$, desc: the time is in Env}
-            - {pkg: sync, desc: package queue holds the lock}
+            - {pkg: time$, desc: the caller passes the time}
+            - {pkg: sync, desc: the caller holds the lock}
             - {pkg: context$, desc: transitions do not wait}
             - {pkg: os$, desc: transitions do no I/O}
         # A folder of internal/ imports only the folders below it: docs/project-layout.md.

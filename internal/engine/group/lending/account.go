@@ -26,23 +26,26 @@ const (
 // window adapts to the speed of a member, once for each full window of completed jobs.
 type window struct {
 	size, completed int
-	began, shortest ticket.Time
+	began           ticket.Time
+	// roundTrip is the time of the latest job that had no backlog before it. The time of the others grows with the window itself.
+	roundTrip ticket.Time
 }
 
 func (w *window) get() int { return cmp.Or(w.size, firstWindow) }
 
-func (w *window) recordCompletion(lent, now ticket.Time) {
-	took := now - min(lent, now)
-	if w.completed == 0 {
-		w.began, w.shortest = max(w.began, lent), took
+func (w *window) recordCompletion(loan Loan, now ticket.Time) {
+	if loan.ahead < minWindow {
+		w.roundTrip = now - min(loan.Since, now)
 	}
-	w.completed, w.shortest = w.completed+1, min(w.shortest, took)
-	if w.completed < w.get() {
+	if w.completed == 0 {
+		w.began = max(w.began, loan.Since)
+	}
+	if w.completed++; w.completed < w.get() {
 		return
 	}
 	elapsed := max(now-min(w.began, now), 1)
-	wanted := (ticket.Time(w.completed)*(2*w.shortest+reserve) + elapsed - 1) / elapsed
-	*w = window{size: max(int(min(wanted, ticket.Time(2*w.get()), maxWindow)), minWindow), began: now}
+	wanted := (ticket.Time(w.completed)*(2*w.roundTrip+reserve) + elapsed - 1) / elapsed
+	w.size, w.completed, w.began = max(int(min(wanted, ticket.Time(2*w.get()), maxWindow)), minWindow), 0, now
 }
 
 // Loan is a job that a member holds.
@@ -50,6 +53,7 @@ type Loan struct {
 	Lender message.NodeID
 	Since  ticket.Time
 	Bytes  int
+	ahead  int // the jobs that the member held when this one arrived
 }
 
 // Account divides the window of a member among the partitions.
@@ -93,6 +97,7 @@ func (a *Account) Open(id ticket.ID, loan Loan) bool {
 	}
 	l := a.findLender(loan.Lender)
 	l.held, l.room, l.last, l.lastAt = l.held+1, l.room-1, id, loan.Since
+	loan.ahead = len(a.loans)
 	a.loans[id] = loan
 	a.bytes += int64(loan.Bytes)
 	return true
@@ -107,7 +112,7 @@ func (a *Account) Close(id ticket.ID, isCompleted bool, now ticket.Time) {
 	delete(a.loans, id)
 	a.bytes -= int64(loan.Bytes)
 	if a.findLender(loan.Lender).held--; isCompleted {
-		a.window.recordCompletion(loan.Since, now)
+		a.window.recordCompletion(loan, now)
 	}
 }
 
