@@ -377,7 +377,7 @@ func (b *Broker) openEngine() (err error) {
 	b.openListeners()
 	b.cluster = cluster.New(cluster.Config{
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
-		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, HandoverQueues: b.queues, Records: b.store, Router: b.router,
+		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, Records: b.store, Router: b.router,
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
 		StandIns: b.mixed.WrapStandIns(b.standIns), NewTransferClient: b.mixed.NewTransferClient,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },

@@ -11,13 +11,14 @@
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
-//	             reassign.go, reroute.go    sessions and messages of a node that leaves
+//	             reassign.go                sessions of a node that leaves
 //	             failover.go                sessions and messages of a node that is down and has a replica
 //	             takeover.go                when its sessions move
+//	             jobs.go                    which node lends the jobs of shared groups
 //	restarts     stop.go, catchup.go        a planned stop, and the return of a node
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may be missing subscriptions
-//	calls        service.go                 gRPC calls from other nodes
+//	calls        service.go, transfer.go    gRPC calls from other nodes
 package cluster
 
 import (
@@ -73,28 +74,13 @@ type Sessions interface {
 	Connections() int
 }
 
-// Queues manages the queues of this node. Implemented by queue.Manager.
-type Queues interface {
-	Delete(id message.SessionID) bool
-	// DeleteIf deletes the queue if accepted returns true for its epoch.
-	DeleteIf(id message.SessionID, accepted func(message.Epoch) bool) bool
-	// DeleteMoved deletes the queue of a session that its client has begun anew on another node. isTheirs
-	// confirms that under the lock of the queue.
-	DeleteMoved(id message.SessionID, isTheirs func() bool) bool
-	Info(id message.SessionID) (queue.Info, bool)
-	// Each calls fn with every queue until it returns false.
-	Each(fn func(queue.Info) bool)
-	// OutdateSubscriptions makes each queue check its copy of the subscriptions at the next Open.
-	OutdateSubscriptions()
-}
-
 // Records reads the durable sessions on this node's disk. Implemented by msgstore.Store.
 type Records interface {
 	// Session returns nil without a record.
 	Session(id message.SessionID) (*message.SessionRecord, error)
 }
 
-// Router removes and announces routes, and delivers spooled messages. Implemented by router.Router.
+// Router removes and announces routes. Implemented by router.Router.
 type Router interface {
 	// RemoveClean removes the routes of a clean session that has ended.
 	RemoveClean(id message.SessionID)
@@ -119,8 +105,7 @@ type Config struct {
 	Meta                   *meta.Store
 	Port                   *peer.Port
 	Sessions               Sessions
-	Queues                 Queues
-	HandoverQueues         *queue.Manager // the same ones
+	Queues                 *queue.Manager
 	Records                Records
 	Router                 Router
 	Txns                   *txn.Manager
@@ -230,7 +215,7 @@ func New(cfg Config) *Cluster {
 
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
-		Self: c.cfg.Self, Queues: c.cfg.HandoverQueues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
+		Self: c.cfg.Self, Queues: c.cfg.Queues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
 		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf,
 		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },

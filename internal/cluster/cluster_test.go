@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -17,7 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -26,7 +24,7 @@ import (
 const cookie = "a cookie that is long enough"
 
 func durable(id string) session.RegisterRequest {
-	return session.RegisterRequest{ID: message.SessionID{ClientID: id}, Durable: true, Expiry: message.NeverExpires}
+	return session.RegisterRequest{ID: message.SessionID{ClientID: id}, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}
 }
 
 func (n *node) register(t *testing.T, r session.RegisterRequest) session.Registration {
@@ -134,6 +132,7 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 	}
 	defer conn.Close()
 	calls, metadata := clusterpb.NewClusterServiceClient(conn), metapb.NewMetaClient(conn)
+	transfers := clusterpb.NewTransferServiceClient(conn)
 	id := &clusterpb.SessionID{ClientId: "c"}
 	for what, call := range map[string]func() error{
 		"remove": func() error {
@@ -166,8 +165,14 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 			_, err := calls.Withdraw(ctx, &clusterpb.WithdrawRequest{Node: uint64(b.cfg.Self)})
 			return err
 		},
-		"pull":  func() error { _, err := calls.Pull(ctx, &clusterpb.PullRequest{Session: id}); return err },
-		"adopt": func() error { _, err := calls.Adopt(ctx, &clusterpb.AdoptRequest{Session: id}); return err },
+		"read queue": func() error { _, err := transfers.ReadQueue(ctx, &clusterpb.ReadQueueRequest{}); return err },
+		"read replica": func() error {
+			_, err := transfers.ReadQueue(ctx, &clusterpb.ReadQueueRequest{ReplicaOf: 1})
+			return err
+		},
+		"delete queue": func() error { _, err := transfers.DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{}); return err },
+		"report taken": func() error { _, err := transfers.ReportTaken(ctx, &clusterpb.ReportTakenRequest{}); return err },
+		"adopt":        func() error { _, err := calls.Adopt(ctx, &clusterpb.AdoptRequest{Session: id}); return err },
 		"leave": func() error {
 			st, err := calls.Leave(ctx, &clusterpb.LeaveRequest{KillSessions: true})
 			if err == nil {
@@ -243,41 +248,17 @@ func TestSessionMovesWithItsQueue(t *testing.T) {
 	})
 }
 
-// A part may exceed the default message size of gRPC.
+// A page may exceed the default message size of gRPC.
 func TestLongMessagesMove(t *testing.T) {
 	a, b := startTwo(t)
 	r := durable("mover")
 	a.register(t, r)
 	const n = 12
-	a.queues.add(r.ID, n)
-	for i := range n {
-		a.queues.entries[r.ID][i].Message.Payload = make([]byte, 600<<10)
-	}
-	a.queues.entries[r.ID][5].Message.Payload = make([]byte, 6<<20)
+	a.queues.addOfSize(r.ID, n-1, 600<<10)
+	a.queues.addOfSize(r.ID, 1, 6<<20)
 	b.register(t, r)
 	if got := b.queues.len(r.ID); got != n {
 		t.Errorf("%d of %d messages moved", got, n)
-	}
-}
-
-// The source keeps the queue until the new owner has stored the inbound packet identifiers.
-func TestInboundIdentifiersAreConfirmed(t *testing.T) {
-	a, b := startTwo(t)
-	r := durable("mover")
-	a.register(t, r)
-	a.queues.add(r.ID, 0)
-	a.queues.inbound = map[uint16]msgstore.Inbound{7: {ID: message.ID{Origin: 1, Sequence: 2}, Routed: true}, 8: {ID: message.ID{Origin: 1, Sequence: 3}}}
-	b.queues.onImport = func() {
-		if _, there := a.queues.Info(r.ID); !there {
-			t.Error("the source has deleted what is not imported yet")
-		}
-	}
-	b.register(t, r)
-	if diff := cmp.Diff(a.queues.inbound, b.queues.inbound); diff != "" {
-		t.Error(diff)
-	}
-	if _, there := a.queues.Info(r.ID); there {
-		t.Error("the source still has the queue")
 	}
 }
 
@@ -384,8 +365,7 @@ func TestLeaveWaitsForQueuesThatMove(t *testing.T) {
 	r := durable("mover")
 	b.register(t, r)
 	b.queues.add(r.ID, 250)
-	slow := make(chan struct{})
-	a.queues.onImport = func() { <-slow }
+	a.queues.replica.Refuses.Store(true)
 	a.timeout.Store(int64(50 * time.Millisecond))
 	a.register(t, r)
 	left := make(chan error, 1)
@@ -398,7 +378,8 @@ func TestLeaveWaitsForQueuesThatMove(t *testing.T) {
 		left <- err
 	case <-time.After(time.Second):
 	}
-	close(slow)
+	a.queues.replica.Refuses.Store(false)
+	a.receiver.Retry()
 	if err := <-left; err != nil {
 		t.Fatal(err)
 	}
@@ -410,7 +391,6 @@ func TestLeaveWaitsForQueuesThatMove(t *testing.T) {
 // A leave ends when its node is stopped.
 func TestStoppedDuringALeave(t *testing.T) {
 	a := start(t, "a@127.0.0.1", cookie)
-	a.queues.left = 1
 	a.stop()
 	if err := a.awaitEmpty(t.Context(), time.Hour); apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE {
 		t.Error(err)
@@ -479,11 +459,6 @@ func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
 		}
 		return nil
 	})
-	spooled := make(chan error, 1)
-	a.port.Send(c.cfg.Self, &peer.Publish{Message: &message.Message{Topic: "t", QoS: 1}}, func(_ peer.Code, err error) { spooled <- err })
-	if err := <-spooled; err != nil || a.spool.len(c.cfg.Self) != 1 {
-		t.Fatalf("spooling a message for the dead node: %v", err)
-	}
 	outcome, err := b.Leave(context.Background(), leaveRequest(c, false, time.Second), func(*pb.LeaveProgress) {})
 	if outcome != pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN || err != nil {
 		t.Fatalf("%v %v", outcome, err)
@@ -493,12 +468,6 @@ func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
 		t.Errorf("the dead node's durable session is %+v", s)
 	}
 	await(t, "two members", size(a, 2))
-	await(t, "the spool of the forgotten node is empty", func() error {
-		if n := a.spool.len(c.cfg.Self); n != 0 {
-			return fmt.Errorf("%d messages", n)
-		}
-		return nil
-	})
 }
 
 // A failed leader can be removed at once: the call waits for the next leader.
@@ -565,17 +534,17 @@ func TestTwoNodesCannotForgetEachOther(t *testing.T) {
 func TestReconcile(t *testing.T) {
 	a := start(t, "a@127.0.0.1", cookie)
 	own, _ := a.meta.View().Cluster()
+	since := time.Now().Add(-time.Minute).UnixMilli()
 	wiped, ended := message.SessionID{ClientID: "wiped"}, message.SessionID{ClientID: "ended"}
 	for id, cluster := range map[message.SessionID]message.ClusterID{wiped: own + 1, ended: own} {
-		a.queues.add(id, 2)
-		a.queues.records[id] = &message.SessionRecord{
-			ID: id, Epoch: message.Epoch{Cluster: cluster, Index: 7}, Expiry: 600, OfflineSince: 1000,
+		a.queues.put(&message.SessionRecord{
+			ID: id, Epoch: message.Epoch{Cluster: cluster, Index: 7}, Expiry: 600, OfflineSince: since,
 			Subscriptions: []message.Subscription{{Filter: "t", QoS: 1}},
-		}
+		}, 2)
 	}
 	a.reconcile()
 	s, ok := a.meta.Session(wiped)
-	if !ok || s.Owner != a.cfg.Self || s.IsConnected() || s.Expiry != 600 || s.OfflineSince != 1000 || len(a.meta.Subscriptions(wiped)) != 1 {
+	if !ok || s.Owner != a.cfg.Self || s.IsConnected() || s.Expiry != 600 || s.OfflineSince != since || len(a.meta.Subscriptions(wiped)) != 1 {
 		t.Errorf("%+v", s)
 	}
 	if a.queues.len(wiped) != 2 {
@@ -591,20 +560,15 @@ func TestReconcileAfterReadError(t *testing.T) {
 	a := start(t, "a@127.0.0.1", cookie)
 	own, _ := a.meta.View().Cluster()
 	id := message.SessionID{ClientID: "wiped"}
-	setStore := func(err error) {
-		a.queues.mu.Lock()
-		defer a.queues.mu.Unlock()
-		a.queues.records[id], a.queues.readError = &message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: own + 1, Index: 7}, Expiry: 600}, err
-	}
-	setStore(errors.New("the store is being reopened"))
-	a.queues.add(id, 2)
+	a.queues.isUnreadable.Store(true)
+	a.queues.put(&message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: own + 1, Index: 7}, Expiry: 600}, 2)
 	if a.reconcile(); a.queues.len(id) != 2 {
 		t.Fatal("a read error deleted the queue")
 	}
 	if _, err := a.Join(t.Context(), "b@127.0.0.1:1", nil); err == nil || !strings.Contains(err.Error(), "read all sessions") {
 		t.Errorf("joining without the session: %v", err)
 	}
-	setStore(nil)
+	a.queues.isUnreadable.Store(false)
 	await(t, "the session is registered again", func() error {
 		if _, ok := a.meta.Session(id); !ok {
 			return errors.New("it is not")
@@ -626,11 +590,8 @@ func TestStoredSessionBecomesASource(t *testing.T) {
 	if err := b.meta.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	b.queues.mu.Lock()
-	b.queues.records[id] = &message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: a.meta.Cluster() + 1, Index: 7}, Expiry: 600}
-	b.queues.mu.Unlock()
-	a.queues.add(id, 0)
-	b.queues.add(id, 2)
+	a.receiver.FetchAll()
+	b.queues.put(&message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: a.meta.Cluster() + 1, Index: 7}, Expiry: 600}, 2)
 	b.reconcile()
 	await(t, "the owner has fetched the messages", func() error {
 		if n := a.queues.len(id); n != 2 {
@@ -648,8 +609,7 @@ func TestReconcileBesideItself(t *testing.T) {
 	const n = 50
 	for i := range n {
 		id := message.SessionID{ClientID: fmt.Sprint("wiped", i)}
-		a.queues.add(id, 2)
-		a.queues.records[id] = &message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: own + 1, Index: 7}, Expiry: 600}
+		a.queues.put(&message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: own + 1, Index: 7}, Expiry: 600}, 2)
 	}
 	var wg sync.WaitGroup
 	for range 4 {
@@ -671,8 +631,7 @@ func TestForgottenDiskHandsItsMessagesOver(t *testing.T) {
 	r := durable("kept")
 	a.register(t, r)
 	a.queues.add(r.ID, 1)
-	b.queues.add(r.ID, 5)
-	b.queues.records[r.ID] = &message.SessionRecord{ID: r.ID, Epoch: message.Epoch{Cluster: own, Index: 3}, Expiry: r.Expiry}
+	b.queues.put(&message.SessionRecord{ID: r.ID, Epoch: message.Epoch{Cluster: own, Index: 3}, Expiry: r.Expiry}, 5)
 	b.reconcile() // as after its start: the session is of another cluster than its own
 	if s, ok := b.meta.Session(r.ID); !ok || s.Owner != b.cfg.Self {
 		t.Fatalf("%+v", s)
@@ -699,11 +658,12 @@ func TestForgottenDiskHandsItsMessagesOver(t *testing.T) {
 // has got no CONNACK, would find a session at its next CONNECT.
 func TestNewSessionWithoutQueue(t *testing.T) {
 	n := start(t, "a@127.0.0.1", cookie)
-	n.queues.refuseOpen.Store(true)
+	n.queues.replica.Fails.Store(true)
 	r := durable("c")
-	if _, err := n.Register(t.Context(), r); !errors.Is(err, errDisk) {
+	if _, err := n.Register(t.Context(), r); !errors.Is(err, msgstore.ErrUnavailable) {
 		t.Fatalf("error %v", err)
 	}
+	n.queues.replica.Fails.Store(false)
 	if reg := n.register(t, r); reg.Present {
 		t.Error("the session is present")
 	}

@@ -3,12 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -25,26 +22,29 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // node is a Cluster over real metadata and a real cluster port on loopback;
-// sessions, queues and routing are fakes.
+// connections and routing are fakes.
 type node struct {
 	*Cluster
 	name      string
 	meta      *meta.Store
 	port      *peer.Port
 	sessions  *fakeSessions
-	queues    *fakeQueues
-	spool     *memorySpool
+	queues    *storedQueues
 	left      chan struct{}
 	stop      func()
 	timeout   atomic.Int64 // remote_enqueue_timeout
@@ -53,7 +53,7 @@ type node struct {
 
 type fakeSessions struct {
 	stay   atomic.Int64 // connections that do not end
-	queues *fakeQueues
+	queues *storedQueues
 	mu     sync.Mutex
 	closed map[message.SessionID]packet.Reason
 	infos  []session.Info
@@ -67,11 +67,7 @@ func (f *fakeSessions) Disconnect(id message.SessionID, o session.DisconnectOpti
 }
 
 func (f *fakeSessions) SetEpoch(id message.SessionID, e message.Epoch) {
-	f.queues.mu.Lock()
-	defer f.queues.mu.Unlock()
-	if r := f.queues.records[id]; r != nil {
-		r.Epoch = e
-	}
+	f.queues.SetEpoch(id, e)
 }
 
 func (f *fakeSessions) reason(id message.SessionID) packet.Reason {
@@ -91,318 +87,87 @@ func (f *fakeSessions) CloseAll(context.Context, packet.Reason, string) error { 
 func (f *fakeSessions) HoldPublishes(bool, bool)                              {}
 func (f *fakeSessions) Connections() int                                      { return int(f.stay.Load()) }
 
-// fakeQueues keeps queues in memory and hands them over by HandOverPart and Import.
-type fakeQueues struct {
-	readError  error          // of Session
-	opened     *queue.Manager // the queues that Open returns, which stay empty
-	mu         sync.Mutex
-	entries    map[message.SessionID][]queue.Stored
-	records    map[message.SessionID]*message.SessionRecord
-	released   map[message.SessionID]int
-	marks      map[queue.ImportPart]bool
-	expected   map[message.SessionID]bool
-	inbound    map[uint16]msgstore.Inbound // of every session
-	onImport   func()
-	asked      atomic.Int32 // how often DeliverWithheld was called
-	refuse     atomic.Bool  // lets the next DeliverWithheld fail
-	refuseOpen atomic.Bool  // lets the next Open fail
-	left       int
+// storedQueues are real queues in a store in memory. They implement Records.
+type storedQueues struct {
+	*queue.Manager
+	t            *testing.T
+	store        *msgstore.Store
+	replica      *storetest.Replica
+	txns         *txn.Manager
+	isUnreadable atomic.Bool
 }
 
-var errDisk = errors.New("the disk is full")
-
-func newFakeQueues() *fakeQueues {
-	opened, err := queue.New(queue.Config{Metrics: metrics.New()})
-	if err != nil { // there is no store
-		panic(err)
+func newStoredQueues(t *testing.T) *storedQueues {
+	store, replica := storetest.Open(t)
+	q := &storedQueues{t: t, store: store, replica: replica, txns: txn.New(store)}
+	var err error
+	if q.Manager, err = queue.New(queue.Config{Store: store, Txns: q.txns}); err != nil {
+		t.Fatal(err)
 	}
-	return &fakeQueues{
-		opened: opened, entries: map[message.SessionID][]queue.Stored{}, records: map[message.SessionID]*message.SessionRecord{},
-		released: map[message.SessionID]int{}, marks: map[queue.ImportPart]bool{}, expected: map[message.SessionID]bool{},
+	t.Cleanup(q.Close)
+	return q
+}
+
+func unlimited() queue.Options { return queue.Options{MaxOnline: -1, MaxOffline: -1} }
+
+func (q *storedQueues) Session(id message.SessionID) (*message.SessionRecord, error) {
+	if q.isUnreadable.Load() {
+		return nil, msgstore.ErrUnavailable
 	}
+	return q.store.Session(id)
 }
 
-func (f *fakeQueues) Open(r queue.OpenRequest) (*queue.Queue, error) {
-	if f.refuseOpen.Swap(false) {
-		return nil, errDisk
+// put stores a session with n messages, without registering it.
+func (q *storedQueues) put(r *message.SessionRecord, n int) {
+	opened, err := q.Open(queue.OpenRequest{
+		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, Options: unlimited(),
+		Subscriptions: func() []message.Subscription { return r.Subscriptions },
+	})
+	if err != nil {
+		q.t.Fatal(err)
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.expected, r.ID)
-	if _, ok := f.entries[r.ID]; !ok {
-		f.entries[r.ID] = nil
+	if r.OfflineSince != 0 {
+		opened.SetOfflineSince(time.UnixMilli(r.OfflineSince))
 	}
-	f.records[r.ID] = &message.SessionRecord{ID: r.ID, Epoch: r.Epoch, Expiry: r.Expiry}
-	return f.opened.Open(queue.OpenRequest{ID: r.ID, Expiry: message.NeverExpires})
+	q.add(r.ID, n)
 }
 
-func (f *fakeQueues) Delete(id message.SessionID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	_, ok := f.entries[id]
-	delete(f.entries, id)
-	delete(f.records, id)
-	return ok
-}
+func (q *storedQueues) add(id message.SessionID, n int) { q.addOfSize(id, n, 0) }
 
-func (f *fakeQueues) DeleteIf(id message.SessionID, _ func(message.Epoch) bool) bool {
-	return f.Delete(id)
-}
-
-func (*fakeQueues) DeleteCopied(context.Context, message.SessionID, msgstore.Position, func() bool) error {
-	return nil
-}
-
-func (f *fakeQueues) DeleteDrained(id message.SessionID, theirs func() bool) bool {
-	return f.DeleteMoved(id, theirs) || true
-}
-
-func (f *fakeQueues) DeleteMoved(id message.SessionID, theirs func() bool) bool {
-	return theirs() && f.Delete(id)
-}
-
-func (f *fakeQueues) Info(id message.SessionID) (queue.Info, bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	e, ok := f.entries[id]
-	return queue.Info{ID: id, Durable: true, Pending: len(e)}, ok
-}
-
-func (f *fakeQueues) RedispatchOffline()      {}
-func (f *fakeQueues) CountRedispatching() int { return f.left }
-func (f *fakeQueues) OutdateSubscriptions()   {}
-
-func (f *fakeQueues) Each(fn func(queue.Info) bool) {
-	f.mu.Lock()
-	ids := slices.Collect(maps.Keys(f.entries))
-	f.mu.Unlock()
-	for _, id := range ids {
-		fn(queue.Info{ID: id, Durable: true})
-	}
-}
-
-func (f *fakeQueues) Session(id message.SessionID) (*message.SessionRecord, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.records[id], f.readError
-}
-
-func (f *fakeQueues) HandOverPart(_ context.Context, id message.SessionID, from uint64, limit int, theirs func() bool) (queue.Part, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	all, ok := f.entries[id]
-	if !ok {
-		return queue.Part{}, queue.ErrNoSession
-	}
-	if !theirs() {
-		return queue.Part{}, queue.ErrNotOwner
-	}
-	h := queue.Part{Next: from}
-	if from == 0 {
-		h.Inbound = f.inbound
-	}
-	all = slices.DeleteFunc(all, func(e queue.Stored) bool { return e.Seq < from })
-	f.entries[id] = all
-	for _, e := range all {
-		if len(h.Entries) == limit {
-			h.More = true
-			break
+func (q *storedQueues) addOfSize(id message.SessionID, n, size int) {
+	q.t.Helper()
+	if err := q.txns.DoAndWait(q.t.Context(), func(tx *txn.Tx) (err error) {
+		for range n {
+			unique := tx.Issuer().NewID(0)
+			m := &message.Message{ID: message.ID{Origin: message.NodeID(unique.Run), Sequence: uint64(unique.Time)}, Topic: "t", QoS: 1, Payload: make([]byte, size)}
+			err = errors.Join(err, q.Enqueue(tx, new(queue.Place), id, &queue.Delivery{Message: m, QoS: 1}))
 		}
-		h.Entries = append(h.Entries, e)
-		h.Next = e.Seq + 1
-	}
-	return h, nil
-}
-
-func (f *fakeQueues) Import(_ context.Context, id message.SessionID, h queue.Part, mark queue.ImportPart) error {
-	if f.onImport != nil {
-		f.onImport()
-	}
-	f.mu.Lock()
-	if h.Inbound != nil {
-		f.inbound = h.Inbound
-	}
-	defer f.mu.Unlock()
-	if f.marks[mark] {
-		return nil
-	}
-	f.marks[mark] = true
-	f.entries[id] = append(f.entries[id], h.Entries...)
-	return nil
-}
-
-func (f *fakeQueues) ImportProgress(message.SessionID, queue.ImportPart) (uint64, error) {
-	return 0, nil
-}
-func (f *fakeQueues) DeleteImportProgress(message.SessionID, queue.ImportPart) {}
-func (f *fakeQueues) DeliverWithheld(message.SessionID, func(message.NodeID, message.Epoch) bool) error {
-	f.asked.Add(1)
-	if f.refuse.Swap(false) {
-		return errDisk
-	}
-	return nil
-}
-
-func (f *fakeQueues) MergeHistory(message.SessionID, queue.History) {}
-
-func (f *fakeQueues) EndImport(id message.SessionID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.released[id]++
-}
-
-func (f *fakeQueues) add(id message.SessionID, n int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.entries[id] = slices.Clip(f.entries[id])
-	for i := range n {
-		seq := uint64(len(f.entries[id]) + 1)
-		f.entries[id] = append(f.entries[id], queue.Stored{Seq: seq, Message: &message.Message{Topic: fmt.Sprint("t", i), QoS: 1}})
-	}
-}
-
-func (f *fakeQueues) len(id message.SessionID) int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.entries[id])
-}
-
-func (f *fakeQueues) Expect(id message.SessionID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.expected[id] = true
-}
-
-func (f *fakeQueues) CancelExpect(id message.SessionID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.expected, id)
-}
-
-func (f *fakeQueues) IsExpected(id message.SessionID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.expected[id]
-}
-
-func (f *fakeQueues) ListExpected() []message.SessionID {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Collect(maps.Keys(f.expected))
-}
-
-func (f *fakeQueues) HasQueue(id message.SessionID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	_, ok := f.entries[id]
-	return ok
-}
-
-// fakeRouter records the requested and the received marks, and has no routes.
-type fakeRouter struct {
-	n      *node
-	mu     sync.Mutex
-	passed map[message.NodeID]uint64
-}
-
-func (s *fakeRouter) AwaitSent(ctx context.Context, index uint64) error {
-	return s.n.meta.WaitApplied(ctx, index)
-}
-
-func (s *fakeRouter) SendMark(ctx context.Context, to message.NodeID, index uint64) error {
-	if err := s.AwaitSent(ctx, index); err != nil {
 		return err
+	}); err != nil {
+		q.t.Fatal(err)
 	}
-	sent := make(chan error, 1)
-	s.n.port.Send(to, &peer.Mark{Index: index}, func(_ peer.Code, err error) { sent <- err })
-	return <-sent
 }
 
-func (s *fakeRouter) LastMark(n message.NodeID) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.passed[n]
+func (q *storedQueues) len(id message.SessionID) int {
+	i, _ := q.Info(id)
+	return i.Pending + i.Inflight
 }
 
-func (s *fakeRouter) AwaitMark(ctx context.Context, n message.NodeID, index uint64) error {
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for s.LastMark(n) < index {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
+// fakeRouter has no routes. Package simulation tests the cluster with outboxes and groups that are not empty.
+type fakeRouter struct{}
 
-// Receive implements peer.Receiver.
-func (s *fakeRouter) Receive(_ context.Context, from peer.Identity, f peer.Frame, done func(peer.Code)) {
-	if mark, ok := f.(*peer.Mark); ok {
-		s.mu.Lock()
-		s.passed[from.Node] = max(s.passed[from.Node], mark.Index)
-		s.mu.Unlock()
-	}
+func (fakeRouter) Receive(_ context.Context, _ peer.Identity, _ peer.Frame, done func(peer.Code)) {
 	done(peer.CodeAccepted)
 }
 
-func (s *fakeRouter) RemoveClean(message.SessionID) {}
-func (s *fakeRouter) AwaitRetained(context.Context) {}
-func (s *fakeRouter) AnnounceAgain()                {}
+func (fakeRouter) RemoveClean(message.SessionID) {}
+func (fakeRouter) AwaitRetained(context.Context) {}
+func (fakeRouter) AnnounceAgain()                {}
 
-func (s *fakeRouter) DiscardSpooled(message.NodeID, uint64) int       { return 0 }
-func (*fakeRouter) ForwardSpooled(context.Context, *state.Member) int { return 0 }
+type noStandIns struct{ StandIns }
 
-func (s *fakeRouter) Reroute(_ message.NodeID, _ peer.Frame, _ bool, done func(peer.Frame)) {
-	done(nil)
-}
-
-// memorySpool is a spool in memory.
-type memorySpool struct {
-	mu      sync.Mutex
-	records map[message.NodeID][]peer.Spooled
-}
-
-func (s *memorySpool) Append(n message.NodeID, seq uint64, frame []byte, done func(error)) {
-	s.mu.Lock()
-	s.records[n] = append(s.records[n], peer.Spooled{Seq: seq, Frame: frame})
-	s.mu.Unlock()
-	done(nil)
-}
-
-func (s *memorySpool) Nodes() ([]message.NodeID, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.records)), nil
-}
-
-func (s *memorySpool) Replace(_ message.NodeID, _ uint64, _ []byte, done func(error)) { done(nil) }
-
-func (s *memorySpool) Read(n message.NodeID, from uint64, limit int) ([]peer.Spooled, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var out []peer.Spooled
-	for _, r := range s.records[n] {
-		if r.Seq >= from && len(out) < limit {
-			out = append(out, r)
-		}
-	}
-	return out, nil
-}
-
-func (s *memorySpool) Truncate(n message.NodeID, upTo uint64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.records[n] = slices.DeleteFunc(s.records[n], func(r peer.Spooled) bool { return r.Seq <= upTo })
-	return nil
-}
-
-func (s *memorySpool) len(n message.NodeID) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.records[n])
-}
+func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
+func (noStandIns) Fence(message.NodeID) bool                      { return false }
 
 type fakeListeners struct{}
 
@@ -476,7 +241,7 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 	address := announced(ln.Addr().String())
 	id := message.NodeID(uint64(ln.Addr().(*net.TCPAddr).Port)<<20 | 1)
 	n := &node{
-		name: name, left: make(chan struct{}), queues: newFakeQueues(), spool: &memorySpool{records: map[message.NodeID][]peer.Spooled{}},
+		name: name, left: make(chan struct{}), queues: newStoredQueues(t),
 		sessions: &fakeSessions{closed: map[message.SessionID]packet.Reason{}},
 	}
 	n.sessions.queues = n.queues
@@ -493,13 +258,12 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 				c.OnLink(node, up)
 			}
 		},
-		Spool: n.spool, Logger: log, Metrics: reg,
+		Logger: log, Metrics: reg,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams := &fakeRouter{n: n, passed: map[message.NodeID]uint64{}}
-	n.port.SetReceiver(streams)
+	n.port.SetReceiver(fakeRouter{})
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.port.StreamLayer(), MaxPool: 2, Timeout: 5 * time.Second, Logger: hclog.NewNullLogger(),
 	})
@@ -521,10 +285,19 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 	if err != nil {
 		t.Fatal(err)
 	}
+	outboxes, err := outbox.New(outbox.Config{Txns: n.queues.txns, Store: n.queues.store, Metrics: reg})
+	if err != nil {
+		t.Fatal(err)
+	}
+	groups, err := group.New(group.Config{Self: id, Txns: n.queues.txns, Store: n.queues.store, Queues: n.queues.Manager, Outboxes: outboxes, Metrics: reg})
+	if err != nil {
+		t.Fatal(err)
+	}
 	n.Cluster = New(Config{
 		Self: id, Name: name, Address: address, Version: "test", Meta: n.meta, Port: n.port, Sessions: n.sessions,
-		Queues: n.queues, HandoverQueues: n.queues, Records: n.queues, Router: streams, Spool: n.spool, Listeners: fakeListeners{}, EnqueueTimeout: func() time.Duration { return time.Duration(n.timeout.Load()) }, JoinTimeout: 20 * time.Second,
-		QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
+		Queues: n.queues.Manager, Txns: n.queues.txns, Outboxes: outboxes, Groups: groups, StandIns: noStandIns{},
+		Records: n.queues, Router: fakeRouter{}, Listeners: fakeListeners{}, EnqueueTimeout: func() time.Duration { return time.Duration(n.timeout.Load()) }, JoinTimeout: 20 * time.Second,
+		QueueOptions: unlimited, DownAfter: time.Second,
 		OnLeft: sync.OnceFunc(func() { close(n.left) }), Stop: func() { n.isStopped.Store(true) }, Metrics: reg, Logger: log,
 		RemoveExpired: func(context.Context, time.Time) error { return nil },
 		Replicas:      noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
@@ -602,5 +375,3 @@ func (noReplica) Wake()                                   {}
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }
-
-func (*fakeRouter) HasOnlineMember(message.SessionID, string, string) bool { return false }

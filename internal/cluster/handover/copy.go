@@ -23,7 +23,7 @@ type StandIns interface {
 	FlushOutbox(ctx context.Context, id message.SessionID)
 }
 
-// maxCopyPulls is the number of sessions that are fetched from replicas at the same time. Each holds a part in memory.
+// maxCopyPulls is the number of sessions that are fetched from replicas at the same time. Each holds a page in memory.
 const maxCopyPulls = 128
 
 // FindReplica returns the replica from which the messages of an unreachable node can be fetched, or could be if its holder were reachable.
@@ -75,16 +75,6 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 		return fmt.Errorf("could not record in the metadata that a queue was fetched from its second copy: %w", err)
 	}
 	return nil
-}
-
-// isCopiedExactly reports whether the owner of a session has everything that its client had exchanged with a source.
-func (r *Receiver) isCopiedExactly(id message.SessionID, node message.NodeID) bool {
-	s, ok := r.cfg.Metadata.Session(id)
-	if !ok {
-		return false
-	}
-	q, _ := s.CopiedFrom(node)
-	return q.Exact && !s.AwaitsNode(node)
 }
 
 func (r *Receiver) hasReplica(node message.NodeID) bool {

@@ -3,8 +3,7 @@
 //
 // A session has one owner at a time. The nodes that owned it before, and may still have messages
 // for it, are its sources. The owner runs a Receiver, which fetches the messages; each source runs a
-// Sender, which deletes a message only after the owner has stored it. DESIGN.md has state diagrams for
-// both sides.
+// Sender, which deletes its queue only after the owner has stored all of it.
 //
 // Package cluster decides which node owns a session, and records that in the metadata.
 package handover

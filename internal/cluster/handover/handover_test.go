@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -120,17 +123,6 @@ func TestSessionEndedOnItsFormerNode(t *testing.T) {
 	}
 }
 
-// A member that is down may have spooled messages, so its mark is missing. If the source were removed
-// nevertheless, these messages would be lost.
-func TestMarkOfAnAbsentMember(t *testing.T) {
-	w := newWorld(t)
-	w.setDown(w.nodes[3], true)
-	result, absent := w.nodes[1].sender.cfg.awaitMarks(t.Context(), 5)
-	if diff := cmp.Diff([]string{"n3"}, absent); diff != "" || result != spooled {
-		t.Errorf("state %d, absent (-want +got):\n%s", result, diff)
-	}
-}
-
 // The metadata may give this node a session whose client has given up. A client that connects while the
 // queue is being opened waits for that, and keeps its connection.
 func TestClientConnectsWhileItsQueueIsOpened(t *testing.T) {
@@ -154,37 +146,6 @@ func TestClientConnectsWhileItsQueueIsOpened(t *testing.T) {
 		b.await(complete)
 		if c.closed.Load() {
 			t.Error("the client has lost its queue")
-		}
-	})
-}
-
-// A session moves on before its queue is open. The node must store the waiting messages like any source: if it forwarded
-// them, later messages could reach the new owner first.
-func TestSessionMovesOnBeforeItsQueueIsOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
-		a.connect()
-		a.deliver("1")
-		endRegistration := b.receiver.BeginRegistration(sid)
-		w.register(b)
-		b.receiver.Expect(sid)
-		b.queues.Deliver(sid, queue.Delivery{Message: &message.Message{Topic: "t", Payload: []byte("2"), QoS: 2}, QoS: 2}, func(err error) {
-			if err != nil {
-				t.Errorf("the waiting message was not stored: %v", err)
-			}
-		})
-		c.onOpen.Store(new(func() {
-			b.receiver.Cancel(sid)
-			time.AfterFunc(time.Second, endRegistration)
-		}))
-		_, att, client := c.connect()
-		c.deliver("3")
-		if diff := cmp.Diff([]string{"1", "2", "3"}, client.receive(t, att, 3)); diff != "" {
-			t.Error(diff)
-		}
-		if c.await(complete); b.queues.HasQueue(sid) || b.queues.IsExpected(sid) {
-			t.Error("the former owner has kept the session")
 		}
 	})
 }
@@ -219,15 +180,18 @@ func TestSessionHasReturned(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]
 	a.connect()
-	w.register(b)
-	gone, _ := w.Session(sid)
+	claim := claimOf(new(w.register(b).Session))
+	isTheirs, err := a.sender.CheckClaim(t.Context(), b.id, claim)
+	if err != nil {
+		t.Fatal(err)
+	}
 	w.register(a)
 	a.deliver("1", "2")
-	for _, confirmed := range []uint64{0, 1 << 40} {
-		req := &clusterpb.PullRequest{Session: &clusterpb.SessionID{ClientId: sid.ClientID}, Confirmed: confirmed, Limit: 10}
-		if _, err := a.sender.nextAnswer(t.Context(), req, 0, a.sender.isCurrent(gone)); !errors.Is(err, queue.ErrNotOwner) {
-			t.Errorf("confirmed %d: %v", confirmed, err)
-		}
+	if _, err := a.sender.ReadQueue(t.Context(), &clusterpb.ReadQueueRequest{Claim: claim, Limit: 10}, isTheirs); !errors.Is(err, queue.ErrNotOwner) {
+		t.Error(err)
+	}
+	if _, err := a.sender.CheckClaim(t.Context(), b.id, claim); status.Code(err) != codes.FailedPrecondition {
+		t.Error(err)
 	}
 	if info, _ := a.queues.Info(sid); info.Pending+info.Inflight != 2 {
 		t.Errorf("%d of 2 messages are left", info.Pending+info.Inflight)
@@ -251,31 +215,6 @@ func TestReplacedTransferHasFetchedNothing(t *testing.T) {
 	}
 }
 
-// Withheld messages are delivered once no other node can fetch them from their source.
-func TestWithheldUntilNoSource(t *testing.T) {
-	r := newWorld(t).nodes[2].receiver
-	epoch := message.Epoch{Index: 5}
-	s := &state.Session{Sources: []state.Source{{Node: 1, Epoch: epoch}}}
-	for name, c := range map[string]struct {
-		node    message.NodeID
-		epoch   message.Epoch
-		leaving bool
-		want    bool
-	}{
-		"a source":               {1, epoch, false, false},
-		"any":                    {0, message.Epoch{}, false, false},
-		"no source any more":     {1, message.Epoch{}, false, true},
-		"removed":                {99, epoch, false, true},
-		"this node has to leave": {1, epoch, true, true},
-	} {
-		r.SetLeaving(c.leaving)
-		if got := r.isSourceRemoved(s)(c.node, c.epoch); got != c.want {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
-}
-
-// A transfer stops once the session has left, but not for the end of an earlier registration.
 // TestLateStartKeepsTheTransfer: a task that has waited behind others starts a transfer for an earlier registration.
 func TestLateStartKeepsTheTransfer(t *testing.T) {
 	w := newWorld(t)
@@ -291,6 +230,7 @@ func TestLateStartKeepsTheTransfer(t *testing.T) {
 	}
 }
 
+// A transfer stops once the session has left, but not for the end of an earlier registration.
 func TestCancel(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]
@@ -319,5 +259,72 @@ func TestQueueOfAFormerStayIsNotOpen(t *testing.T) {
 	}
 	if err := a.receiver.openOffline(&returned); err != nil || !a.receiver.isOpen(&returned) {
 		t.Errorf("the queue is not open after it was opened again: %v", err)
+	}
+}
+
+func TestSessionMovesOnBeforeItsQueueIsOpen(t *testing.T) {
+	w := newWorld(t)
+	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+	a.connect()
+	a.deliver("1")
+	endRegistration := b.receiver.BeginRegistration(sid)
+	w.register(b)
+	_, att, client := c.connect()
+	endRegistration()
+	c.deliver("2")
+	if diff := cmp.Diff([]string{"1", "2"}, client.receive(t, att, 2)); diff != "" {
+		t.Error(diff)
+	}
+	if c.await(complete); a.queues.HasQueue(sid) || b.queues.HasQueue(sid) {
+		t.Error("a former owner has kept the session")
+	}
+}
+
+// The source serves the session without a majority between two pages, and accepts a message that belongs to the first one.
+func TestSourceChangesBetweenPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1", "2", "3")
+		serveAlone := func() {
+			_, _ = a.queues.Open(openRequest())
+			m := &message.Message{ID: message.ID{Origin: 8, Sequence: 1}, Topic: "t", Payload: []byte("0"), QoS: 1}
+			a.queues.Deliver(sid, queue.Delivery{Message: m, QoS: 1, Ticket: ticket.Ticket{ID: ticket.ID{Run: 8, Time: 1}}}, func(error) {})
+		}
+		a.onHandOver.Store(new(func() { a.onHandOver.Store(&serveAlone) }))
+		_, att, c := b.connect()
+		b.await(complete)
+		if diff := cmp.Diff([]string{"0", "1", "2", "3"}, slices.Sorted(slices.Values(c.receive(t, att, 4)))); diff != "" {
+			t.Error(diff)
+		}
+	})
+}
+
+// Node 1 still has a message that the client has completed on node 2, which is down.
+func TestMessageOfAMissingOwnerIsNotRepeated(t *testing.T) {
+	for _, next := range []message.NodeID{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			a, b, owner := w.nodes[1], w.nodes[2], w.nodes[next]
+			a.connect()
+			a.deliver("1", "2")
+			a.missesDeletion.Store(true)
+			_, att, c := b.connect()
+			c.receive(t, att, 1)
+			if err := errors.Join(att.Pubrec(c.lastID, false), att.Pubcomp(c.lastID)); err != nil {
+				t.Fatal(err)
+			}
+			a.missesDeletion.Store(false)
+			w.setDown(b, true)
+			_, att, c = owner.connect()
+			owner.deliver("3")
+			got := c.receive(t, att, 1)
+			w.setDown(b, false)
+			owner.await(complete)
+			if diff := cmp.Diff([]string{"3", "2"}, append(got, c.receive(t, att, 1)...)); diff != "" {
+				t.Errorf("on node %d: %s", next, diff)
+			}
+		})
 	}
 }

@@ -17,7 +17,9 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -41,7 +43,7 @@ type world struct {
 	down    map[message.NodeID]bool
 }
 
-// node is a node of a world. It implements Streams.
+// node is a node of a world. It implements Metadata.
 type node struct {
 	*world
 	id       message.NodeID
@@ -50,21 +52,10 @@ type node struct {
 	sender   *Sender
 	timeout  time.Duration
 	metrics  *metrics.Registry
-	// onOpen is called once, before the next queue is opened, onHandOver before the next part is handed over.
+	// missesDeletion makes DeleteQueue fail.
+	missesDeletion atomic.Bool
+	// onOpen is called once, before the next queue is opened, onHandOver before the next page is handed over.
 	onOpen, onHandOver atomic.Pointer[func()]
-}
-
-// hookedQueues calls onOpen.
-type hookedQueues struct {
-	*queue.Manager
-	n *node
-}
-
-func (q hookedQueues) Open(r queue.OpenRequest) (*queue.Queue, error) {
-	if fn := q.n.onOpen.Swap(nil); fn != nil {
-		(*fn)()
-	}
-	return q.Manager.Open(r)
 }
 
 func newWorld(t *testing.T) *world {
@@ -80,14 +71,21 @@ func newWorld(t *testing.T) *world {
 			t.Fatal(err)
 		}
 		n.metrics = metrics.New()
-		if n.queues, err = queue.New(queue.Config{Store: store, Metrics: n.metrics}); err != nil {
+		txns := txn.New(store)
+		outboxes, err := outbox.New(outbox.Config{Txns: txns, Store: store, Metrics: n.metrics})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n.queues, err = queue.New(queue.Config{Store: store, Txns: txns, Metrics: n.metrics}); err != nil {
 			t.Fatal(err)
 		}
 		n.queues.Start()
 		cfg := Config{
-			Self: n.id, Queues: hookedQueues{n.queues, n}, Metadata: w, IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client, Streams: n, Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
+			Self: n.id, Queues: n.queues, Txns: txns, Outboxes: outboxes, StandIns: noStandIns{}, Metadata: n,
+			IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client,
+			Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
 			AwaitSteady: func(context.Context, message.NodeID) Situation { return Situation{} },
-			Timeout:     func() time.Duration { return n.timeout }, PartSize: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
 		t.Cleanup(func() {
@@ -149,8 +147,6 @@ func (w *world) Sessions(fn func(*state.Session) bool) {
 	}
 }
 
-func (w *world) Subscriptions(message.SessionID) []message.Subscription { return nil }
-
 func (w *world) Member(id message.NodeID) (*state.Member, bool) {
 	for _, m := range w.Members() {
 		if m.ID == id {
@@ -191,35 +187,54 @@ func (n *node) IsUp(to message.NodeID) bool {
 
 // calls are those of one node to another.
 type calls struct {
-	clusterpb.ClusterServiceClient
+	clusterpb.TransferServiceClient
 	from, to *node
 }
 
-func (n *node) client(to message.NodeID) clusterpb.ClusterServiceClient {
+func (n *node) client(to message.NodeID) clusterpb.TransferServiceClient {
 	return calls{from: n, to: n.nodes[to]}
 }
 
-func (c calls) Pull(ctx context.Context, req *clusterpb.PullRequest, _ ...grpc.CallOption) (*clusterpb.PullResponse, error) {
+// Subscriptions is called while a new queue is being opened.
+func (n *node) Subscriptions(message.SessionID) []message.Subscription {
+	if fn := n.onOpen.Swap(nil); fn != nil {
+		(*fn)()
+	}
+	return nil
+}
+
+func (c calls) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest, _ ...grpc.CallOption) (*clusterpb.ReadQueueResponse, error) {
 	if !c.from.IsUp(c.to.id) {
 		return nil, errDown
 	}
 	if fn := c.to.onHandOver.Swap(nil); fn != nil {
 		(*fn)()
 	}
-	return c.to.sender.HandOver(ctx, c.from.id, req)
+	isTheirs, err := c.to.sender.CheckClaim(ctx, c.from.id, req.GetClaim())
+	if err != nil {
+		return nil, err
+	}
+	return c.to.sender.ReadQueue(ctx, req, isTheirs)
 }
 
-func (c calls) Mark(ctx context.Context, req *clusterpb.MarkRequest, _ ...grpc.CallOption) (*clusterpb.MarkResponse, error) {
-	if !c.from.IsUp(c.to.id) {
+func (c calls) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest, _ ...grpc.CallOption) (*clusterpb.DeleteQueueResponse, error) {
+	if c.to.missesDeletion.Load() {
 		return nil, errDown
 	}
-	return &clusterpb.MarkResponse{}, c.to.SendMark(ctx, c.from.id, req.GetIndex())
+	isTheirs, err := c.to.sender.CheckClaim(ctx, c.from.id, req.GetClaim())
+	if err != nil {
+		return nil, err
+	}
+	return nil, c.to.sender.DeleteQueue(ctx, req, isTheirs)
 }
 
-func (n *node) AwaitSent(context.Context, uint64) error                 { return nil }
-func (n *node) SendMark(context.Context, message.NodeID, uint64) error  { return nil }
-func (n *node) LastMark(message.NodeID) uint64                          { return 0 }
-func (n *node) AwaitMark(context.Context, message.NodeID, uint64) error { return nil }
+func (c calls) FlushOutbox(context.Context, *clusterpb.FlushOutboxRequest, ...grpc.CallOption) (*clusterpb.FlushOutboxResponse, error) {
+	return &clusterpb.FlushOutboxResponse{Clock: uint64(c.to.sender.cfg.Txns.Observe(0))}, nil
+}
+
+type noStandIns struct{ StandIns }
+
+func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
 
 func openRequest() queue.OpenRequest {
 	return queue.OpenRequest{ID: sid, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}

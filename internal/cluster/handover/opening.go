@@ -204,7 +204,7 @@ func (r *Receiver) openOffline(s *state.Session) error {
 // openQueue opens the queue of a registered session. The caller sets ID, Durable, Expiry and Options of o.
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
 	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present
-	o.HasSources, o.IsReturning, o.Stamp = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time
+	o.HasSources, o.IsReturning, o.Stamp, o.Since = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time, reg.Since
 	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	q, err := r.cfg.Queues.Open(o)

@@ -17,10 +17,9 @@ import (
 type transferState int
 
 const (
-	// fetching: the sources are being asked for the first time. New messages wait behind theirs, and so does a client that
-	// connects, for at most Config.Timeout.
+	// fetching: the sources are being asked for the first time. A client that connects waits for at most Config.Timeout.
 	fetching transferState = iota
-	// incomplete: a source did not answer, or may still get messages. It is asked again after a pause, or
+	// incomplete: a source did not answer. It is asked again after a pause, or
 	// when a node is reachable again. The client is served.
 	incomplete
 	// awaitingReturn is like incomplete, but all sources that are left were fetched from their replicas.
@@ -41,8 +40,7 @@ type transfer struct {
 
 	state    transferState
 	requests []request // to the sources while fetching, in the order of time
-	// drained are the sources that have handed over all their messages, though further ones may still
-	// reach them.
+	// drained are the sources that have handed over all their messages.
 	drained  []message.NodeID
 	hasAsked bool // every source was asked once
 	// isOutdated: the metadata or a source has changed while the sources were being asked, so they are asked again.

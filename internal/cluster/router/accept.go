@@ -31,7 +31,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	a := acceptance{r: r, m: m, o: *o, p: p}
-	a.scratch, _ = r.findDestinations(recent, m, forAll)
+	a.scratch = r.findDestinations(recent, m, forAll)
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
 		return err

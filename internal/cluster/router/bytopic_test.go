@@ -8,14 +8,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // newByTopic returns a world in which a group for device/+ has members a, b, …, in turn on another
 // node and here, or with swapped here and on another node.
 func newByTopic(t *testing.T, members int, swapped bool) *world {
-	w := newWorld(t, func(cfg *testConfig) { cfg.Policy = ByTopic })
+	w := newWorld(t, func(cfg *testConfig) { cfg.Policy = lending.ByTopic })
 	for i := range members {
 		node := other
 		if i%2 == 1 != swapped {
@@ -31,10 +31,10 @@ func (w *world) findReceivers(t *testing.T, n int) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	for i := range n {
-		w.queues.got, w.links.sent = map[string][]queue.Delivery{}, nil
+		w.forget()
 		topic := fmt.Sprint("device/", i)
-		w.publish(t, &message.Message{ID: message.ID{Sequence: uint64(i)}, Topic: topic, QoS: 1})
-		got := slices.Collect(maps.Keys(w.queues.got))
+		w.publish(t, &message.Message{ID: message.ID{Sequence: uint64(i)}, Topic: topic})
+		got := slices.Collect(maps.Keys(w.received()))
 		for _, f := range w.links.sent {
 			got = append(got, f.Session.ClientID)
 		}
@@ -98,49 +98,24 @@ func TestByTopicMovesFewTopics(t *testing.T) {
 	}
 }
 
-// While all members are offline, the messages of a topic wait in one queue.
-func TestByTopicWithoutOnlineMember(t *testing.T) {
-	w := newByTopic(t, 0, false)
-	w.joinFilter("device/+", self, false, "a", "b")
-	w.joinFilter("device/+", other, false, "c")
-	first := w.findReceivers(t, 50)
-	if d := cmp.Diff(first, w.findReceivers(t, 50)); d != "" {
-		t.Error(d)
-	}
-}
-
 // What a member with a full queue refuses goes to one other member for each topic, however many
 // refuse. The next message is the member's again.
 func TestByTopicWithFullQueues(t *testing.T) {
 	for _, n := range []int{1, 10} {
 		w := newByTopic(t, 13, false)
-		var full []string
-		w.queues.deliver = func(id message.SessionID, _ queue.Delivery) error {
-			if slices.Contains(full, id.ClientID) {
-				return queue.ErrFull
-			}
-			return nil
-		}
 		before := w.findReceivers(t, 50)
 		for i := range n {
-			full = append(full, string(rune('a'+i)))
+			w.setRoom(string(rune('a'+i)), 0)
 		}
 		first := w.findReceivers(t, 50)
 		if d := cmp.Diff(first, w.findReceivers(t, 50)); d != "" {
 			t.Errorf("while %d are full, the second messages go elsewhere:\n%s", n, d)
 		}
-		full = nil
+		for i := range n {
+			w.setRoom(string(rune('a'+i)), -1)
+		}
 		if d := cmp.Diff(before, w.findReceivers(t, 50)); d != "" {
 			t.Errorf("%d have room again:\n%s", n, d)
-		}
-	}
-}
-
-// The nodes of a cluster may have different versions, so no version may change the weights.
-func TestWeightsStay(t *testing.T) {
-	for topic, want := range map[string]uint64{"": 0xa3528894b6a76eb2, "device/1": 0xcc36129fe013edfc, "plant/7/temperature": 0x4c291af3af00cd16} {
-		if got := weight(hashText("client"), hashText(topic)); got != want {
-			t.Errorf("%q: %#x, want %#x", topic, got, want)
 		}
 	}
 }

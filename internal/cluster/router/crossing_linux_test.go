@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -39,30 +41,39 @@ const (
 )
 
 // reader is a subscriber with the credit of its publisher.
-type reader struct{ credit chan struct{} }
+type reader struct{ credit, woken chan struct{} }
 
-func (r *reader) Wake() { <-r.credit }
+func (r *reader) Wake()             { latch.Signal(r.woken) }
+func (*reader) Close(packet.Reason) {}
 
-// readers deliver to subscribers named "0" to "9".
-type readers struct {
-	Queues
-	all [crossingClients]reader
-}
-
-func (q *readers) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
-	d.Waker.Wake(&q.all[id.ClientID[0]-'0'])
-	done(nil)
+func startReader(b *testing.B, queues *queue.Manager, id message.SessionID) *reader {
+	r := &reader{make(chan struct{}, 2*crossingRound), make(chan struct{}, 1)}
+	a, ctx := attach(b, queues, queue.OpenRequest{ID: id, Options: unlimited()}, r), b.Context()
+	go func() {
+		for out := []queue.Out{}; ctx.Err() == nil; {
+			select {
+			case <-r.woken:
+			case <-ctx.Done():
+			}
+			out = a.Pull(out[:0], cap(r.credit))
+			for _, p := range out {
+				if p.Release(); p.QoS > 0 {
+					_ = a.Puback(p.PacketID)
+				}
+				<-r.credit
+			}
+		}
+	}()
+	return r
 }
 
 func benchmarkCrossing(b *testing.B, to message.NodeID, qos byte) {
-	queues := &readers{}
-	for i := range queues.all {
-		queues.all[i].credit = make(chan struct{}, 2*crossingRound)
-	}
-	routers := newLinkedRouters(b, queues)
+	var readers [crossingClients]*reader
+	routers := newLinkedRouters(b)
 	var events []state.Event
 	for i := range crossingClients {
 		id := clientID(fmt.Sprint(i))
+		readers[i] = startReader(b, routers[to].cfg.Queues, id)
 		res, err := routers[to].Subscribe(b.Context(), session.Subject{ID: id}, []message.Subscription{{Filter: fmt.Sprintf("bench/%d", i), QoS: qos}})
 		if err != nil || res[0].Err != nil {
 			b.Fatal(err, res)
@@ -75,7 +86,7 @@ func benchmarkCrossing(b *testing.B, to message.NodeID, qos byte) {
 	began := processTime(b)
 	var wg sync.WaitGroup
 	for i := range crossingClients {
-		wg.Go(func() { publishRounds(routers[self], i, qos, queues.all[i].credit, b.N/crossingClients/crossingRound) })
+		wg.Go(func() { publishRounds(routers[self], i, qos, readers[i].credit, b.N/crossingClients/crossingRound) })
 	}
 	wg.Wait()
 	b.ReportMetric(float64(processTime(b)-began)/float64(b.N), "cpu-ns/msg")
@@ -103,7 +114,7 @@ func publishRounds(r *Router, client int, qos byte, credit chan struct{}, rounds
 }
 
 // newLinkedRouters returns two routers with a link between them.
-func newLinkedRouters(b *testing.B, queues Queues) map[message.NodeID]*Router {
+func newLinkedRouters(b *testing.B) map[message.NodeID]*Router {
 	routers, ports := map[message.NodeID]*Router{}, map[message.NodeID]*peer.Port{}
 	var members []peer.Member
 	up := make(chan struct{}, 2)
@@ -130,14 +141,12 @@ func newLinkedRouters(b *testing.B, queues Queues) map[message.NodeID]*Router {
 		if err != nil {
 			b.Fatal(err)
 		}
-		store := &fakeMeta{sessions: map[message.SessionID]*state.Session{}, subs: map[message.SessionID][]message.Subscription{}}
+		w := newWorld(b, func(c *testConfig) { c.Self, c.Links = id, p })
 		for i := range crossingClients {
 			client := clientID(fmt.Sprint(i))
-			store.sessions[client] = &state.Session{ID: client, Owner: id}
+			w.meta.sessions[client] = &state.Session{ID: client, Owner: id}
 		}
-		r := New(Config{Self: id, Queues: queues, Links: p, Metadata: store, Subscriptions: store, Routes: store, Retained: store, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler), Settings: func() *Settings { return &Settings{} }})
-		store.observer = r
-		r.Quorum(true)
+		r := w.Router
 		p.SetReceiver(r)
 		ran := make(chan error, 1)
 		go func() { ran <- p.Run(context.Background(), ln) }()

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -19,15 +19,14 @@ func (w *world) joinMany(prefix string, n int, node message.NodeID, online bool)
 }
 
 // countWork publishes a message and returns how often the state of a link was read, and the number
-// of members that were tried.
-func (w *world) countWork(t *testing.T, qos byte) (links, tried int) {
+// of members that refused.
+func (w *world) countWork(t *testing.T) (links, refusals int) {
 	t.Helper()
-	w.queues.got, w.links.sent = map[string][]queue.Delivery{}, nil
+	w.forget()
 	w.links.asked = 0
-	tries := 0
-	w.queues.tried = func() { tries++ }
-	w.publish(t, &message.Message{Topic: "t", QoS: qos})
-	return w.links.asked, tries + len(w.links.sent)
+	before := w.metric("router_shared_redispatched")
+	w.publish(t, &message.Message{Topic: "t"})
+	return w.links.asked, w.metric("router_shared_redispatched") - before
 }
 
 // The work for a message does not grow with the members of the group, wherever they are and whether
@@ -40,18 +39,18 @@ func TestWorkForAGroupDoesNotGrow(t *testing.T) {
 		"none online":        func(w *world, n int) { w.joinMany("h", n, self, false); w.joinMany("t", n, other, false) },
 		"node not reachable": func(w *world, n int) { w.joinMany("t", n, other, true); w.links.down[other] = true },
 	} {
-		for _, policy := range []Policy{PreferLocal, Random, PreferOnlineBeforeLocal, ByTopic} {
-			var links, tried, allocations [2]float64
-			for i, n := range []int{10, 1000} {
+		for _, policy := range []lending.Policy{lending.PreferLocal, lending.Random, lending.ByTopic} {
+			var links, refusals, allocations [2]float64
+			for i, n := range []int{10, 300} {
 				w := newWorld(t, func(cfg *testConfig) { cfg.Policy = policy })
 				join(w, n)
-				l, tr := w.countWork(t, 1)
-				links[i], tried[i] = float64(l), float64(tr)
-				m := &message.Message{Topic: "t", QoS: 1}
+				l, tr := w.countWork(t)
+				links[i], refusals[i] = float64(l), float64(tr)
+				m := &message.Message{Topic: "t"}
 				allocations[i] = testing.AllocsPerRun(20, func() { w.publish(t, m) })
 			}
-			if links[0] != links[1] || tried != [2]float64{1, 1} || allocations[1] > allocations[0]+2 {
-				t.Errorf("%s, %s: with 10 and 1,000 members the state of links was read %v times, %v members were tried, %v allocations", name, policy, links, tried, allocations)
+			if links[0] != links[1] || refusals != [2]float64{} || allocations[1] > allocations[0]+2 {
+				t.Errorf("%s, %s: with 10 and 300 members the state of links was read %v times, %v members refused, %v allocations", name, policy, links, refusals, allocations)
 			}
 		}
 	}
@@ -64,20 +63,19 @@ func TestMemberThatRefusedComesLast(t *testing.T) {
 		w := newWorld(t, nil)
 		w.joinMany("full", 100, self, true)
 		w.joinGroup(self, true, "ok")
-		full := true
-		w.queues.deliver = func(id message.SessionID, _ queue.Delivery) error {
-			if full && id.ClientID != "ok" {
-				return queue.ErrFull
+		setRoom := func(n int) {
+			for i := range 100 {
+				w.setRoom(fmt.Sprint("full", i), n)
 			}
-			return nil
 		}
-		w.countWork(t, 1)
+		setRoom(0)
+		w.countWork(t)
 		for i := range 10 {
-			if _, tried := w.countWork(t, 1); len(w.queues.got["ok"]) != 1 || i > 0 && tried != 1 {
-				t.Fatalf("message %d: %d tries, %v", i, tried, w.queues.names())
+			if _, refusals := w.countWork(t); len(w.received()["ok"]) != 1 || i > 0 && refusals != 0 {
+				t.Fatalf("message %d: %d refusals, %v", i, refusals, w.names())
 			}
 		}
-		full = false
+		setRoom(-1)
 		time.Sleep(refusalPause)
 		got := w.countReceivers(t, 101)
 		if len(got) != 101 {
@@ -92,6 +90,8 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 	w := newWorld(t, nil)
 	const groups = 5 * maxRankedAtOnce
 	id := clientID("worker")
+	w.connect(id, false)
+	w.settings.Policy = lending.PreferLocal
 	offline := &state.Session{ID: id, Owner: self, Durable: true, OfflineSince: 1}
 	for i := range groups {
 		for _, s := range []*state.Session{offline, {ID: clientID("always"), Owner: other, Durable: true}} {
@@ -102,13 +102,15 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 		}
 	}
 	for i, is := range []bool{true, false, true} {
-		if cameOnline := w.setOnline(id, self, is); is != (len(cameOnline) == groups) {
-			t.Fatalf("online %v: came online in %d groups", is, len(cameOnline))
+		now := *offline
+		if is {
+			now.OfflineSince = 0
 		}
+		w.Apply(2, []state.Event{state.SessionChanged{Old: offline, New: &now}})
 		for ; i < groups; i += 100 {
-			w.queues.got, w.links.sent = map[string][]queue.Delivery{}, nil
-			w.publish(t, &message.Message{Topic: fmt.Sprint("t/", i), QoS: 1})
-			if here, there := len(w.queues.got["worker"]), len(w.links.sent); is && (here != 1 || there != 0) || !is && (here != 0 || there != 1) {
+			w.forget()
+			w.publish(t, &message.Message{Topic: fmt.Sprint("t/", i)})
+			if here, there := len(w.received()["worker"]), len(w.links.sent); is && (here != 1 || there != 0) || !is && (here != 0 || there != 1) {
 				t.Fatalf("online %v, group %d: %d here, %d there", is, i, here, there)
 			}
 		}
@@ -116,28 +118,5 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 		if n := w.tables.outdatedRanks.Load(); n != 0 {
 			t.Errorf("%d updates of ranks have not ended", n)
 		}
-	}
-}
-
-// A clean member whose node cannot be reached gets a message through the spool, but only after all
-// durable members have refused it.
-func TestSpoolIsTheLastChoice(t *testing.T) {
-	w := newWorld(t, nil)
-	w.joinGroup(self, false, "durable")
-	(&neighbours{one: w}).addMember("clean", other)
-	w.links.down[other] = true
-	w.publish(t, &message.Message{Topic: "t", QoS: 1})
-	if len(w.queues.got["durable"]) != 1 || len(w.links.sent) != 0 {
-		t.Errorf("got %v, sent %v", w.queues.names(), w.links.sent)
-	}
-	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrFull }
-	w.publish(t, &message.Message{Topic: "t", QoS: 1})
-	if len(w.links.sent) != 1 || w.links.sent[0].RefuseIfOffline {
-		t.Errorf("sent %+v", w.links.sent)
-	}
-	w.links.sent = nil
-	w.publish(t, &message.Message{Topic: "t", QoS: 0})
-	if len(w.links.sent) != 0 || w.counters.sharedNoMember.Value() != 1 {
-		t.Errorf("a message of QoS 0 was sent: %+v", w.links.sent)
 	}
 }

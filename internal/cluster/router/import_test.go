@@ -32,7 +32,7 @@ func TestImportRetained(t *testing.T) {
 			t.Errorf("%+v: %d, %v", step, got, err)
 		}
 	}
-	if names := w.queues.names(); len(names) > 0 {
+	if names := w.names(); len(names) > 0 {
 		t.Errorf("subscribers got it: %v", names)
 	}
 	w.publish(t, retain("t", "client's", 1))

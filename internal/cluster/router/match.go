@@ -28,12 +28,12 @@ type matchInput struct {
 	edition                      uint64
 }
 
-// findDestinations matches m in the memory of recent, and returns the result and the index of the tables.
+// findDestinations matches m in the memory of recent.
 // Publishers repeat their topics, so recent keeps the result for as long as the tables do not change.
-func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key matchKey) (s *scratch, index uint64) {
+func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key matchKey) (s *scratch) {
 	edition := r.version.edition()
 	if s = recent.last; s != nil && s.isResultOf(m, key, edition) {
-		return s, s.index
+		return s
 	}
 	s = recent.find(m.Topic, edition)
 	recent.last = s
@@ -41,7 +41,7 @@ func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key
 		s.index = r.version.readTables(func() { r.match(s, m, key) })
 		recent.limitMemory(s)
 	}
-	return s, s.index
+	return s
 }
 
 // match collects the destinations of m in s.

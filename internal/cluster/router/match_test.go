@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -17,7 +16,7 @@ func TestFramesAlike(t *testing.T) {
 	w := newWorld(t, nil)
 	frame := func(topic, publisher string) string {
 		t.Helper()
-		w.queues.got = map[string][]queue.Delivery{}
+		w.forget()
 		f := &peer.Publish{Applied: w.meta.Applied(), Message: &message.Message{Topic: topic, Publisher: publisher}}
 		w.Receive(context.Background(), peer.Identity{Node: other}, f, func(c peer.Code) {
 			if c != peer.CodeAccepted {
@@ -25,7 +24,7 @@ func TestFramesAlike(t *testing.T) {
 			}
 		})
 		names := ""
-		for _, n := range w.queues.names() {
+		for _, n := range w.names() {
 			names += n
 		}
 		return names
@@ -86,7 +85,7 @@ func TestMemoryOfLargeMatches(t *testing.T) {
 		t.Error("a small result replaces a large one")
 	}
 	second := match(other, 2*largeMatch)
-	if cap(first.hits) > 0 || first.isResultOf(&message.Message{Topic: "a"}, matchKey{}, 0) || len(second.hits) != 2*largeMatch {
+	if cap(first.hits) > 0 || first.isResultOf(&message.Message{Topic: "a"}, forAll, 0) || len(second.hits) != 2*largeMatch {
 		t.Errorf("%d sessions are kept of the first result, %d of the second", cap(first.hits), len(second.hits))
 	}
 	if m.find("c", 1); len(second.hits) > 0 {

@@ -50,7 +50,7 @@ func (p *presence) listMembers() (list []*member) {
 
 // rankKey returns the key of the rank that m belongs to.
 func (m *member) rankKey() rankKey {
-	return rankKey{node: m.owner(), online: m.online.Load(), durable: m.durable}
+	return rankKey{node: m.owner(), online: m.online.Load()}
 }
 
 // deleteIfEmpty deletes a group without members, unless another has taken its place. The caller holds

@@ -30,7 +30,7 @@ func (r *Router) checkRoom(m *message.Message, o *session.PublishOptions) error 
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	a := acceptance{r: r, m: m, o: *o, p: &pending{}}
-	a.scratch, _ = r.findDestinations(recent, m, forAll)
+	a.scratch = r.findDestinations(recent, m, forAll)
 	if err := a.checkQueues(); err != nil || len(a.groups) == 0 {
 		return err
 	}

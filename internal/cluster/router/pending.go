@@ -45,7 +45,6 @@ func (p *pending) init() {
 	if p.waiting.Load() != 1 { // Store takes longer than Load
 		p.waiting.Store(1)
 	}
-
 }
 
 func (p *pending) addDestination() { p.waiting.Add(1) }

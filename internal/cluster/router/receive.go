@@ -36,7 +36,7 @@ func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame
 func (r *Router) receivePublish(from string, f *peer.Publish, done func(peer.Code)) {
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
-	s, _ := r.findDestinations(recent, f.Message, forThisNode)
+	s := r.findDestinations(recent, f.Message, forThisNode)
 	hits := s.hits
 	if f.Spooled {
 		hits = slices.DeleteFunc(slices.Clone(hits), func(h hit) bool { return r.hasBegunSince(h.id, f.Applied) })
@@ -45,21 +45,23 @@ func (r *Router) receivePublish(from string, f *peer.Publish, done func(peer.Cod
 	p.reply, p.from = done, from
 	recent.delivery.Waker, recent.delivery.Owned = f.Waker, s.isOwned(f.Message, f.Waker)
 	r.deliverToSessions(hits, &recent.delivery, f.Message, p)
+	found := 0
 	for i := 0; len(f.Recipients) > 0 && i < len(s.durable); i++ {
 		if _, isNamed := slices.BinarySearchFunc(f.Recipients, s.durable[i].id.ClientID, func(to peer.Recipient, id string) int {
 			return strings.Compare(to.ClientID, id)
 		}); isNamed {
+			found++
 			r.deliverToSessions(s.durable[i:i+1], &recent.delivery, f.Message, p)
 		}
 	}
-	r.countMoved(f, len(s.durable))
+	r.countMoved(f, found)
 	recent.delivery = queue.Delivery{}
 	p.finishDestination(nil)
 }
 
 // countMoved counts a QoS 0 message as lost for the recipients that have left this node since it was sent.
 func (r *Router) countMoved(f *peer.Publish, found int) {
-	if found >= len(f.Recipients) {
+	if found == len(f.Recipients) && !r.cfg.SeparateOverlapping {
 		return
 	}
 	for _, to := range f.Recipients {
@@ -96,7 +98,6 @@ func codeOf(err error) peer.Code {
 		return peer.CodeAccepted
 	case errors.Is(err, queue.ErrNoSession):
 		return peer.CodeNoSession
-
 	case errors.Is(err, queue.ErrFull):
 		return peer.CodeFull
 	}

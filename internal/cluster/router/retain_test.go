@@ -60,8 +60,8 @@ func TestTooLargeToBeRetained(t *testing.T) {
 	for _, strict := range []bool{true, false} {
 		done := make(chan session.PublishResult, 1)
 		w.Publish(retain("t", "12345", 1), session.PublishOptions{MustRetain: strict}, func(r session.PublishResult) { done <- r })
-		if r := <-done; errors.Is(r.Err, session.ErrRetainTooLarge) != strict || (len(w.queues.got["c"]) == 0) != strict {
-			t.Errorf("strict %v: %+v, %d delivered", strict, r, len(w.queues.got["c"]))
+		if r := <-done; errors.Is(r.Err, session.ErrRetainTooLarge) != strict || (len(w.received()["c"]) == 0) != strict {
+			t.Errorf("strict %v: %+v, %d delivered", strict, r, len(w.received()["c"]))
 		}
 	}
 	if n := w.counters.retainTooLarge.Value(); n != 2 {
@@ -75,8 +75,8 @@ func TestTooLargeForTheMetadata(t *testing.T) {
 	w.subscribe(t, "c", message.Subscription{Filter: "#"})
 	m := retain("t", "x", 1)
 	m.Properties = &message.Properties{CorrelationData: make([]byte, meta.MaxRetainedSize)}
-	if r := w.publish(t, m); r.Err != nil || len(w.queues.got["c"]) != 1 {
-		t.Errorf("%+v, %d delivered", r, len(w.queues.got["c"]))
+	if r := w.publish(t, m); r.Err != nil || len(w.received()["c"]) != 1 {
+		t.Errorf("%+v, %d delivered", r, len(w.received()["c"]))
 	}
 	if n := w.counters.retainTooLarge.Value(); n != 1 || slices.Contains(w.meta.proposals, "retain t") {
 		t.Errorf("%d counted, proposed %v", n, w.meta.proposals)

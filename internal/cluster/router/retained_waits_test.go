@@ -54,8 +54,8 @@ func TestSubscribeWhileRetaining(t *testing.T) {
 			}
 			close(from.meta.blockRoutes)
 			synctest.Wait()
-			if !slices.Equal(got, []string{"last"}) || len(w.queues.got["second"]) != 0 {
-				t.Errorf("elsewhere %v: %v, and %d live", elsewhere, got, len(w.queues.got["second"]))
+			if !slices.Equal(got, []string{"last"}) || len(w.received()["second"]) != 0 {
+				t.Errorf("elsewhere %v: %v, and %d live", elsewhere, got, len(w.received()["second"]))
 			}
 		})
 	}

@@ -22,7 +22,7 @@ type roster struct {
 	declaration atomic.Pointer[groupinfo.Declaration]
 
 	mu    sync.Mutex // guards the fields below; taken after tables.sessionsMu and Queue.mu
-	ranks []*rank    // those with members; at most eight for each node
+	ranks []*rank    // those with members; at most four for each node
 	turn  int        // number of dispatches; rotates the members of equal tier
 	// refusedSince is the time of the first refusal since forgetRefusals; zero without one.
 	refusedSince time.Time
@@ -30,8 +30,8 @@ type roster struct {
 
 // rankKey has all that distinguishes the members of a group in the choice of one.
 type rankKey struct {
-	node            message.NodeID
-	online, durable bool
+	node   message.NodeID
+	online bool
 	// refusedRecently: the member has refused a message, for example because its queue was full.
 	refusedRecently bool
 }

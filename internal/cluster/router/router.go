@@ -1,5 +1,5 @@
 // Package router sends an accepted PUBLISH to all its destinations: the queues of this node, every
-// other node with a matching subscription, one member of each matching shared group, and the
+// other node with a matching subscription, each matching shared group, and the
 // retained message of its topic. No other package knows both the subscriptions and the owners of the
 // sessions.
 //
@@ -41,10 +41,6 @@ type Links interface {
 
 // Metadata has the index and the sessions of the replicated metadata store.
 type Metadata interface {
-	Applied() uint64
-	WaitApplied(ctx context.Context, index uint64) error
-	// Sync returns when this node has applied every command that was committed before the call.
-	Sync(ctx context.Context) error
 	WaitVisible(ctx context.Context, index uint64) error
 	// HasGivenUpView reports whether the metadata is from before a forced recovery that removed this node.
 	HasGivenUpView() bool
@@ -208,9 +204,9 @@ func (r *Router) IsReady() bool { return r.ready.Load() }
 // Publish routes m. done is called exactly once, possibly before Publish returns, when every
 // destination has stored m or has dropped it because of a configured limit.
 func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func(session.PublishResult)) {
-	if !o.AllowNetsplit && !r.quorum.Load() {
+	if !o.AllowNetsplit && !r.quorum.Load() && !o.IsRepeat { // after a refusal the client would publish an accepted message again
 		r.recordRefused(m, o)
-		done(session.PublishResult{Err: session.ErrNotReady, IsAccepted: o.IsRepeat})
+		done(session.PublishResult{Err: session.ErrNotReady})
 		return
 	}
 	if o.MustRetain && m.Retain && r.isTooLarge(m) {

@@ -16,10 +16,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -31,76 +34,6 @@ const (
 
 func clientID(id string) message.SessionID { return message.SessionID{ClientID: id} }
 
-// fakeQueues records deliveries and answers them with the result of deliver.
-type fakeQueues struct {
-	readErr          error // of HasReceived and the Confirm methods
-	deliver          func(id message.SessionID, d queue.Delivery) error
-	tried            func() // not nil: called by Deliver
-	groupHas         func(id message.ID, group, filter string, handed bool) bool
-	has              map[message.ID]bool
-	mu               sync.Mutex
-	got              map[string][]queue.Delivery
-	redispatchedFrom [][]message.SessionID // arguments of RedispatchSessions
-}
-
-func (f *fakeQueues) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
-	f.Deliver(id, *d, done)
-}
-
-func (f *fakeQueues) Deliver(id message.SessionID, d queue.Delivery, done func(error)) {
-	var err error
-	if f.tried != nil {
-		f.tried()
-	}
-	if f.deliver != nil {
-		err = f.deliver(id, d)
-	}
-	if err == nil {
-		f.mu.Lock()
-		f.got[id.ClientID] = append(f.got[id.ClientID], d)
-		f.mu.Unlock()
-	}
-	done(err)
-}
-
-func (f *fakeQueues) HasReceived(_ message.SessionID, id message.ID) (bool, error) {
-	return f.has[id], f.readErr
-}
-
-func (f *fakeQueues) ConfirmReceived(_ message.SessionID, id message.ID, done func(error)) bool {
-	return f.confirm(f.has[id], done)
-}
-
-func (f *fakeQueues) ConfirmGroupReceived(id message.ID, group, filter string, _ []message.SessionID, handed bool, done func(error)) bool {
-	return f.confirm(f.groupHas != nil && f.groupHas(id, group, filter, handed), done)
-}
-
-func (f *fakeQueues) confirm(has bool, done func(error)) bool {
-	if !has && f.readErr == nil {
-		return false
-	}
-	done(f.readErr)
-	return true
-}
-
-func (f *fakeQueues) RedispatchSessions(ids []message.SessionID, done func()) {
-	f.mu.Lock()
-	f.redispatchedFrom = append(f.redispatchedFrom, ids)
-	f.mu.Unlock()
-	done()
-}
-
-func (f *fakeQueues) names() []string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	var out []string
-	for id := range f.got {
-		out = append(out, id)
-	}
-	slices.Sort(out)
-	return out
-}
-
 type fakeLinks struct {
 	answer func(to message.NodeID, f sentFrame) (peer.Code, error)
 	down   map[message.NodeID]bool
@@ -108,10 +41,8 @@ type fakeLinks struct {
 	linked []message.NodeID
 	mu     sync.Mutex
 	sent   []sentFrame
-	// spooled are the frames for OfferSpooled, recalled those that were accepted.
-	spooled  []peer.Frame
-	written  bool // the node may have them
-	recalled []int
+	// envelopes carries offers and notes to the other node; see withPair.
+	envelopes chan envelope
 }
 
 // sentFrame is a frame of any type. Most tests look at frames for one session, whose fields it has.
@@ -121,7 +52,6 @@ type sentFrame struct {
 }
 
 func (f sentFrame) isNotes() bool { _, ok := f.frame.(*peer.Notes); return ok }
-func (f sentFrame) isQuery() bool { _, ok := f.frame.(*peer.GroupQuery); return ok }
 
 func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Code, error)) {
 	fr := sentFrame{frame: frame}
@@ -151,16 +81,6 @@ func (f *fakeLinks) IsUp(n message.NodeID) bool {
 
 func (f *fakeLinks) Linked() []message.NodeID { return f.linked }
 
-func (f *fakeLinks) OfferSpooled(_ context.Context, _ message.NodeID, offer func(peer.Frame, bool, func(bool))) {
-	for i, fr := range f.spooled {
-		offer(fr, f.written, func(taken bool) {
-			if taken {
-				f.recalled = append(f.recalled, i)
-			}
-		})
-	}
-}
-
 // fakeMeta is metadata in memory that applies each command at once, like a cluster of one node.
 type fakeMeta struct {
 	mu             sync.Mutex
@@ -173,8 +93,6 @@ type fakeMeta struct {
 	fail           error
 	blockRoutes    chan struct{} // not nil: SetRoutes blocks until it is closed
 	blocked        int           // number of blocked calls
-	wait           func() error  // not nil: result of WaitApplied
-	isCurrent      bool          // Sync succeeds
 	settled        bool          // result of HasCommittedRetainedAt
 	visible        func()        // not nil: called by WaitVisible
 	awaited        uint64        // last index given to WaitVisible
@@ -183,24 +101,7 @@ type fakeMeta struct {
 
 func (f *fakeMeta) Applied() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.index }
 
-func (f *fakeMeta) WaitApplied(ctx context.Context, index uint64) error {
-	if f.wait != nil {
-		return f.wait()
-	}
-	<-ctx.Done()
-	return ctx.Err()
-}
-
 func (*fakeMeta) HasGivenUpView() bool { return false }
-
-func (f *fakeMeta) Sync(context.Context) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.isCurrent {
-		return nil
-	}
-	return meta.ErrNoQuorum
-}
 
 func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }
 
@@ -214,9 +115,13 @@ func (f *fakeMeta) WaitVisible(_ context.Context, index uint64) error {
 	return nil
 }
 
-// Session returns a session connected to this node for each id that the test has not set.
 func (f *fakeMeta) Cluster() message.ClusterID { return 0 }
 
+func (*fakeMeta) Member(id message.NodeID) (*state.Member, bool) {
+	return &state.Member{ID: id, Up: true}, true
+}
+
+// Session returns a session connected to this node for each id that the test has not set.
 func (f *fakeMeta) Session(id message.SessionID) (*state.Session, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -333,32 +238,35 @@ type testConfig struct {
 	Settings
 }
 
-// world is a router among fakes. Its other verbs are joinGroup and countReceivers (shared_test.go).
+// world is a router with the real engine, and fake metadata and links.
 type world struct {
 	*Router
 	settings *Settings
-	queues   *fakeQueues
+	t        testing.TB
+	replica  *storetest.Replica
+	clients  map[message.SessionID]*queue.Attachment
+	got      map[string][]queue.Out
 	links    *fakeLinks
 	meta     *fakeMeta
 }
 
-func newWorld(t *testing.T, change func(*testConfig)) *world {
+func newWorld(t testing.TB, change func(*testConfig)) *world {
 	t.Helper()
 	w := &world{
-		queues: &fakeQueues{got: map[string][]queue.Delivery{}},
-		links:  &fakeLinks{down: map[message.NodeID]bool{}},
-		meta:   &fakeMeta{sessions: map[message.SessionID]*state.Session{}, subs: map[message.SessionID][]message.Subscription{}},
+		t: t, clients: map[message.SessionID]*queue.Attachment{}, got: map[string][]queue.Out{},
+		links: &fakeLinks{down: map[message.NodeID]bool{}},
+		meta:  &fakeMeta{sessions: map[message.SessionID]*state.Session{}, subs: map[message.SessionID][]message.Subscription{}},
 	}
 	cfg := &testConfig{
-		Config:   Config{Self: self, Queues: w.queues, Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
-		Settings: Settings{Policy: Random},
+		Config:   Config{Self: self, Cluster: fakeCluster{w.links}, Losses: loss.New(1), Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
+		Settings: Settings{Policy: lending.Random},
 	}
 	if change != nil {
 		change(cfg)
 	}
 	w.settings = &cfg.Settings
 	cfg.Config.Settings = func() *Settings { return w.settings }
-	w.Router = New(cfg.Config)
+	w.openEngine(cfg.Config)
 	w.meta.observer = w.Router
 	w.Quorum(true)
 	t.Cleanup(w.Close)
@@ -381,6 +289,7 @@ func (w *world) publish(t *testing.T, m *message.Message) session.PublishResult 
 
 func (w *world) subscribe(t *testing.T, id string, subs ...message.Subscription) {
 	t.Helper()
+	w.connect(clientID(id), false)
 	res, err := w.Subscribe(context.Background(), session.Subject{ID: clientID(id)}, subs)
 	if err != nil {
 		t.Fatal(err)
@@ -396,65 +305,16 @@ func TestOverlappingSubscriptionsMakeOneCopy(t *testing.T) {
 	w := newWorld(t, nil)
 	w.subscribe(t, "c", message.Subscription{Filter: "a/+", QoS: 0, Identifier: 1},
 		message.Subscription{Filter: "a/#", QoS: 2, Identifier: 2, RetainAsPublished: true}, message.Subscription{Filter: "x", QoS: 1})
-	if r := w.publish(t, &message.Message{Topic: "a/b", QoS: 1}); r.Matched != 1 || r.Err != nil {
+	if r := w.publish(t, &message.Message{Topic: "a/b", QoS: 2}); r.Matched != 1 || r.Err != nil {
 		t.Errorf("%+v", r)
 	}
-	got := w.queues.got["c"]
+	got := w.received()["c"]
 	if len(got) != 1 {
 		t.Fatalf("%d copies", len(got))
 	}
 	slices.Sort(got[0].SubscriptionIDs)
 	if got[0].QoS != 2 || !slices.Equal(got[0].SubscriptionIDs, []uint32{1, 2}) {
 		t.Errorf("QoS %d, identifiers %v", got[0].QoS, got[0].SubscriptionIDs)
-	}
-}
-
-// TestOverlappingSubscriptionsSeparate: each subscription gets its own copy, with its own QoS,
-// identifier and retain flag, of local messages and of those from other nodes.
-func TestOverlappingSubscriptionsSeparate(t *testing.T) {
-	w := newWorld(t, func(c *testConfig) { c.SeparateOverlapping = true })
-	w.subscribe(t, "c", message.Subscription{Filter: "a/+", QoS: 0, Identifier: 1},
-		message.Subscription{Filter: "a/#", QoS: 2, Identifier: 2, RetainAsPublished: true}, message.Subscription{Filter: "x", QoS: 1},
-		message.Subscription{Filter: "#", NoLocal: true})
-	durable := clientID("d")
-	w.meta.sessions[durable] = &state.Session{ID: durable, Owner: self, Durable: true}
-	if _, err := w.Subscribe(context.Background(), session.Subject{ID: durable, Durable: true}, []message.Subscription{{Filter: "a/b", QoS: 1}, {Filter: "a/+", QoS: 2}}); err != nil {
-		t.Fatal(err)
-	}
-	m := &message.Message{Topic: "a/b", QoS: 1, Retain: true, Publisher: "c"}
-	for name, send := range map[string]func(){
-		"publish": func() {
-			if r := w.publish(t, m); r.Matched != 4 || r.Err != nil {
-				t.Errorf("%+v", r)
-			}
-		},
-		"frame": func() {
-			codes := make(chan peer.Code, 1)
-			w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: m}, func(c peer.Code) { codes <- c })
-			if c := <-codes; c != peer.CodeAccepted {
-				t.Error(c)
-			}
-		},
-	} {
-		w.queues.got = map[string][]queue.Delivery{}
-		send()
-		byQoS := func(a, b queue.Delivery) int { return int(a.QoS) - int(b.QoS) }
-		for id, want := range map[string][]queue.Delivery{
-			"c": {{QoS: 0, SubscriptionIDs: []uint32{1}, Clean: true}, {QoS: 2, SubscriptionIDs: []uint32{2}, Retain: true, Clean: true}},
-			"d": {{QoS: 1}, {QoS: 2}},
-		} {
-			got := w.queues.got[id]
-			slices.SortFunc(got, byQoS)
-			for i := range got {
-				if got[i].Message != m {
-					t.Errorf("%s: %s has another message", name, id)
-				}
-				got[i].Message = nil
-			}
-			if d := cmp.Diff(want, got); d != "" {
-				t.Errorf("%s: %s: %s", name, id, d)
-			}
-		}
 	}
 }
 
@@ -465,10 +325,10 @@ func TestManySubscribersGetOneCopyEach(t *testing.T) {
 		id := string(rune('A' + i))
 		w.subscribe(t, id, message.Subscription{Filter: "t"}, message.Subscription{Filter: "+", QoS: 1})
 	}
-	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != n {
+	if r := w.publish(t, &message.Message{Topic: "t", QoS: 1}); r.Matched != n {
 		t.Errorf("matched %d", r.Matched)
 	}
-	for id, d := range w.queues.got {
+	for id, d := range w.received() {
 		if len(d) != 1 || d[0].QoS != 1 {
 			t.Errorf("%s: %v", id, d)
 		}
@@ -480,7 +340,7 @@ func TestNoLocalKeepsAMessageFromItsPublisherOnly(t *testing.T) {
 	w.subscribe(t, "p", message.Subscription{Filter: "t", NoLocal: true})
 	w.subscribe(t, "q", message.Subscription{Filter: "t", NoLocal: true})
 	w.publish(t, &message.Message{Topic: "t", Publisher: "p"})
-	if got := w.queues.names(); !slices.Equal(got, []string{"q"}) {
+	if got := w.names(); !slices.Equal(got, []string{"q"}) {
 		t.Errorf("delivered to %v", got)
 	}
 }
@@ -492,7 +352,7 @@ func TestNoLocalIsOfOneSubscription(t *testing.T) {
 	w.subscribe(t, "p", message.Subscription{Filter: "t/+", NoLocal: true, QoS: 2, Identifier: 1}, message.Subscription{Filter: "t/#", QoS: 1, Identifier: 2})
 	w.publish(t, &message.Message{Topic: "t/1", Publisher: "p", QoS: 2})
 	w.publish(t, &message.Message{Topic: "t/2", Publisher: "q", QoS: 2})
-	got := w.queues.got["p"]
+	got := w.received()["p"]
 	for _, d := range got {
 		slices.Sort(d.SubscriptionIDs)
 	}
@@ -551,8 +411,8 @@ func TestDurableSubscriptionsFollowTheRegistry(t *testing.T) {
 	old := w.meta.sessions[id]
 	w.meta.sessions[id] = &state.Session{ID: id, Owner: other, Durable: true}
 	w.Apply(9, []state.Event{state.SessionChanged{Old: old, New: w.meta.sessions[id]}})
-	w.queues.got = map[string][]queue.Delivery{}
-	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 || !r.Remote || len(w.queues.got) > 0 {
+	w.forget()
+	if r := w.publish(t, &message.Message{Topic: "t"}); r.Matched != 1 || len(w.links.sent) != 1 || len(w.received()) > 0 {
 		t.Errorf("a session that moved away does not get its messages on its new node: %+v", r)
 	}
 	w.Apply(10, []state.Event{state.SessionChanged{Old: w.meta.sessions[id], New: old}})
@@ -592,9 +452,11 @@ func TestWithoutQuorumOnlyWhoMayPublishes(t *testing.T) {
 		t.Errorf("%v", r.Err)
 	}
 	done := make(chan session.PublishResult, 1)
-	w.Publish(&message.Message{Topic: "t"}, session.PublishOptions{AllowNetsplit: true}, func(r session.PublishResult) { done <- r })
-	if r := <-done; r.Err != nil {
-		t.Errorf("%v", r.Err)
+	for _, o := range []session.PublishOptions{{AllowNetsplit: true}, {IsRepeat: true}} {
+		w.Publish(&message.Message{Topic: "t"}, o, func(r session.PublishResult) { done <- r })
+		if r := <-done; r.Err != nil {
+			t.Errorf("%v", r.Err)
+		}
 	}
 }
 
@@ -636,8 +498,8 @@ func TestMaxRetainedMessageSize(t *testing.T) {
 		var got []string
 		w.Retained("", "#", func(m *message.Packed) { got = append(got, m.Topic()) })
 		slices.Sort(got)
-		if !slices.Equal(got, want) || len(w.queues.got["c"]) != 2 { // a message that is not retained is still delivered
-			t.Errorf("%d: retained %v, %d delivered", limit, got, len(w.queues.got["c"]))
+		if !slices.Equal(got, want) || len(w.received()["c"]) != 2 { // a message that is not retained is still delivered
+			t.Errorf("%d: retained %v, %d delivered", limit, got, len(w.received()["c"]))
 		}
 		for _, s := range r.Samples() {
 			if s.Name == "retain_message_too_large" && s.Value != refused {
@@ -645,43 +507,6 @@ func TestMaxRetainedMessageSize(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestReceiveMatchesAgainAmongOwnSessions(t *testing.T) {
-	w := newWorld(t, nil)
-	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
-	codes := make(chan peer.Code, 1)
-	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
-	if c := <-codes; c != peer.CodeAccepted || len(w.queues.got["c"]) != 1 {
-		t.Errorf("%v, %v", c, w.queues.got)
-	}
-	for want, err := range map[peer.Code]error{peer.CodeFull: queue.ErrFull, peer.CodeNoSession: queue.ErrNoSession, peer.CodeOffline: queue.ErrOffline, peer.CodeError: errors.New("disk")} {
-		w.queues.deliver = func(message.SessionID, queue.Delivery) error { return err }
-		w.Receive(context.Background(), peer.Identity{}, &peer.Direct{Session: clientID("c"), Message: &message.Message{Topic: "t"}}, func(c peer.Code) { codes <- c })
-		if c := <-codes; c != want {
-			t.Errorf("%v: %v, want %v", err, c, want)
-		}
-	}
-}
-
-// TestReceiveWhileStopping: a node with closed queues does not answer, so that the sender keeps the
-// frame.
-func TestReceiveWhileStopping(t *testing.T) {
-	w := newWorld(t, nil)
-	w.subscribe(t, "c", message.Subscription{Filter: "t", QoS: 1})
-	w.queues.deliver = func(message.SessionID, queue.Delivery) error { return queue.ErrClosed }
-	m := &message.Message{Topic: "t", QoS: 1}
-	for _, f := range []peer.Frame{&peer.Publish{Message: m}, &peer.Direct{Session: clientID("c"), Message: m}} {
-		w.Receive(t.Context(), peer.Identity{}, f, func(c peer.Code) { t.Errorf("%T: answered %v", f, c) })
-	}
-}
-
-// TestReceiveWhileStoppingBehind: a node that stops before it has applied the index of a frame does
-// not answer, because it may own a session that needs the frame.
-func TestReceiveWhileStoppingBehind(t *testing.T) {
-	w := newWorld(t, nil)
-	w.meta.wait = func() error { return context.Canceled }
-	w.Receive(context.Background(), peer.Identity{}, &peer.Publish{Applied: 99, Message: &message.Message{Topic: "t", QoS: 1}}, func(c peer.Code) { t.Errorf("answered %v", c) })
 }
 
 func TestForgetAndReassert(t *testing.T) {

@@ -11,8 +11,7 @@ import (
 )
 
 // version is the metadata index of the routing tables. readTables returns the exact index at which
-// a message was matched. By that index the former and the present owner of a session decide which
-// of them delivers the message.
+// a message was matched. Clean sessions that began later do not get a repetition of the message.
 type version struct {
 	mu       sync.Mutex    // serialises changes
 	sequence atomic.Uint64 // odd while the tables change

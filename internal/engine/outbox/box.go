@@ -28,16 +28,15 @@ type box struct {
 	offeredTo                   message.NodeID
 	unanswered, unansweredBytes int
 	lastOffered                 ticket.ID
-	answered                    uint64 // the highest sequence number that has been accepted or given up
+	answered                    uint64 // the entries up to this sequence number have been accepted or given up
 	failed                      []*disklist.Item
 	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
 
 	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
 	hasUnknownJobs bool                        // a previous process may have stored further ones
 
-	// The entries up to doubtSeq may have reached doubtNode, which is 0 if it is not known or there are several.
-	doubtSeq  uint64
-	doubtNode message.NodeID
+	// The entries up to doubtSeq may have arrived. That matters even on the same node, which the session may have left meanwhile.
+	doubtSeq uint64
 
 	pause                                      time.Duration // after the last failure; 0 after a success
 	isPaused, isDue, isIdle, isBusy, hasUnsent bool
@@ -164,6 +163,9 @@ func (b *box) advance(tx *txn.Tx) {
 func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 	switch {
 	case !it.IsReady():
+		if tx.HasFailedBatch() { // the publishers get the error instead of waiting for the disk
+			b.list.SecureAll(tx)
+		}
 		return false
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
 		b.giveUp(tx, it)
@@ -216,7 +218,7 @@ func (b *box) offer(it *disklist.Item) {
 		b.recordJob(it)
 	}
 	e := Offered{Entry: it.Entry}
-	e.InDoubt = it.Seq <= b.doubtSeq && (b.target.Kind != ToSession || b.doubtNode != b.node)
+	e.InDoubt = it.Seq <= b.doubtSeq
 	if b.unanswered > 0 {
 		e.Follows = b.lastOffered
 	}
@@ -242,7 +244,7 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	case a != Accepted && !isSettled:
 		delete(b.loans, id)
 		if b.failed = append(b.failed, it); a == Unknown {
-			b.recordDoubt(it)
+			b.doubtSeq = max(b.doubtSeq, it.Seq)
 		}
 		return
 	case isLent:
@@ -251,16 +253,9 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	case !isSettled:
 		b.remove(tx, it)
 	}
-	b.pause, b.answered = 0, max(b.answered, it.Seq)
-}
-
-func (b *box) recordDoubt(it *disklist.Item) {
-	if b.doubtSeq <= b.answered {
-		b.doubtNode = b.offeredTo
-	} else if b.doubtNode != b.offeredTo {
-		b.doubtNode = 0
+	if b.pause = 0; len(b.failed) == 0 {
+		b.answered = max(b.answered, it.Seq)
 	}
-	b.doubtSeq = max(b.doubtSeq, it.Seq)
 }
 
 // restart returns the failed entries to the front, and offers them again after a pause.
@@ -284,7 +279,7 @@ func (b *box) recallLoans() {
 	for id, l := range b.loans {
 		if l.isAnswered {
 			delete(b.loans, id)
-			b.recordDoubt(l.item)
+			b.doubtSeq = max(b.doubtSeq, l.item.Seq)
 			list = append(list, l.item)
 		}
 	}

@@ -15,7 +15,7 @@ type Offer struct {
 	Entries []Offered
 }
 
-// Offered is the entry for one queue. InDoubt says that an earlier offer may have arrived; for a session, on another node.
+// Offered is the entry for one queue. InDoubt says that an earlier offer may have arrived.
 type Offered struct {
 	msgstore.Entry
 	// Follows is the previous entry of the outbox, if that has no answer yet.

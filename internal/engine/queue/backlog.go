@@ -93,6 +93,15 @@ func (b *backlog) insertStored(seq uint64) {
 	b.addStored(seq)
 }
 
+// removeStored removes a waiting message. One that exceeded the limit takes its place.
+func (b *backlog) removeStored(seq uint64) {
+	if b.unloadMemory(); !b.blocked.remove(seq) && b.surplus.count > 0 && seq < b.surplus.end {
+		b.surplus.count--
+	} else {
+		b.uncountStored()
+	}
+}
+
 // rewind makes readers begin again. They skip the messages that are in flight.
 func (b *backlog) rewind() { b.position = 0 }
 

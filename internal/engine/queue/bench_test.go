@@ -3,15 +3,38 @@ package queue
 import (
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // instantStore confirms batches without writing them, so that a benchmark measures the queue
 // and not the disk.
-type instantStore struct{ Store }
+type instantStore struct {
+	Store
+	answers []func(error)
+}
 
-func (instantStore) Commit(_ *msgstore.Batch, done func(error)) { done(nil) }
+func (s *instantStore) Submit(_ *msgstore.Batch, done func(error)) bool {
+	s.answers = append(s.answers, done)
+	return true
+}
+
+func (s *instantStore) confirm() {
+	for _, done := range s.answers {
+		done(nil)
+	}
+	s.answers = s.answers[:0]
+}
+
+// skipDisk sends all further batches to an instantStore.
+func (r *rig) skipDisk() *instantStore {
+	s := &instantStore{Store: r.store}
+	if r.store != nil {
+		r.m.cfg.Txns = txn.New(s)
+	}
+	return s
+}
 
 // BenchmarkDelivery measures a message from Deliver to its last acknowledgement, for an online
 // client.
@@ -31,12 +54,10 @@ func BenchmarkDelivery(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			r := newRig(b, c.disk)
 			defer r.stop()
-			if c.disk {
-				r.m.cfg.Store = instantStore{r.store}
-			}
 			o := unlimited()
 			o.MaxInflight, o.LIFO = 20, c.lifo
 			a, _ := r.attach(o)
+			s := r.skipDisk()
 			r.seq = 1
 			d := Delivery{Message: r.message(c.qos), QoS: c.qos}
 			var out []Out
@@ -44,12 +65,15 @@ func BenchmarkDelivery(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				r.m.Deliver(sid, d, ignore)
+				s.confirm()
 				out = a.Pull(out[:0], 10)
 				switch c.qos {
 				case 1:
 					r.must(a.Puback(out[0].PacketID))
 				case 2:
 					r.must(a.Pubrec(out[0].PacketID, false))
+					out = a.Pull(out[:0], 10)
+					s.confirm()
 					out = a.Pull(out[:0], 10)
 					r.must(a.Pubcomp(out[0].PacketID))
 				}
@@ -66,10 +90,10 @@ func BenchmarkBacklog(b *testing.B) {
 			r.disk()
 			r.start()
 			defer r.stop()
-			r.m.cfg.Store = instantStore{r.store}
 			o := unlimited()
 			o.MaxInflight, o.LIFO = 20, lifo
 			a, _ := r.attach(o)
+			s := r.skipDisk()
 			r.seq = 1
 			d := Delivery{Message: r.message(1), QoS: 1}
 			var out []Out
@@ -78,6 +102,7 @@ func BenchmarkBacklog(b *testing.B) {
 			for b.Loop() {
 				for range 1000 {
 					r.m.Deliver(sid, d, ignore)
+					s.confirm()
 				}
 				for acked := 0; acked < 1000; {
 					out = a.Pull(out[:0], 100)
@@ -95,16 +120,17 @@ func BenchmarkBacklog(b *testing.B) {
 func BenchmarkInbound(b *testing.B) {
 	r := newRig(b, true)
 	defer r.stop()
-	r.m.cfg.Store = instantStore{r.store}
 	a, _ := r.attach(unlimited())
+	s := r.skipDisk()
 	q := r.m.Get(sid)
 	newID := func() message.ID { return message.ID{Origin: 1, Sequence: 1} }
 	ignore := func(error) {}
 	b.ReportAllocs()
 	for b.Loop() {
 		id, _ := a.ReceivePublish(Incoming{PacketID: 1}, newID, ignore)
-		q.StoreInbound(1, id, ignore)
+		r.m.cfg.Txns.Do(func(tx *txn.Tx) { _ = q.StoreInbound(tx, 1, id) })
 		q.FinishRouting(1, id, RoutingResult{})
 		a.Pubrel(1, func(bool, error) {})
+		s.confirm()
 	}
 }

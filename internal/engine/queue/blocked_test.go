@@ -18,7 +18,6 @@ type allBut string
 func (p allBut) AllowsTopic(name string) bool     { return name != string(p) }
 func (p allBut) AllowsGroup(group, _ string) bool { return group != string(p) }
 func (allBut) Denies(_, _ string) bool            { return false }
-func (allBut) HasDenyRules() bool                 { return false }
 
 func (r *rig) deliverOn(topic string, d Delivery) error {
 	r.seq++

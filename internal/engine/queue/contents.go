@@ -73,8 +73,7 @@ func (c *contents) removeStored(seq uint64, window map[uint64]*entry) {
 	if e := window[seq]; e != nil {
 		c.inflight.removeEntry(e)
 	} else {
-		c.backlog.unloadMemory()
-		c.backlog.uncountStored()
+		c.backlog.removeStored(seq)
 	}
 	c.backlog.diskBytes = 0
 	c.deleteStored(seq)

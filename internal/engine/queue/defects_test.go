@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"sync"
 	"testing"
 
@@ -86,38 +87,6 @@ func TestRepeatedPubrecIsAnsweredOnce(t *testing.T) {
 	}
 }
 
-// Parts imported before a restart stay when the import continues after it.
-func TestImportGoesOnAfterRestart(t *testing.T) {
-	src := newRig(t, true)
-	defer src.stop()
-	o := Options{MaxOnline: -1, MaxOffline: -1}
-	src.open(o, false)
-	for range 6 {
-		_, err := src.deliver(1)
-		src.must(err)
-	}
-	dst := newRig(t, true)
-	defer func() { dst.stop() }()
-	dst.open(o, true)
-	from := uint64(0)
-	for part := range 2 {
-		h, err := src.m.HandOverPart(t.Context(), sid, from, 3, alwaysTheirs)
-		src.must(err)
-		dst.must(dst.m.Import(t.Context(), sid, h, ImportPart{Source: 2, From: from, Next: h.Next}))
-		from = h.Next
-		if part == 0 {
-			dst.stop()
-			dst.start()
-			dst.open(o, true)
-		}
-	}
-	dst.m.EndImport(sid)
-	a, c := dst.attach(o)
-	if diff := cmp.Diff(numberRange(1, 6), dst.drain(a, c, 6)); diff != "" {
-		t.Error(diff)
-	}
-}
-
 // A timer that has fired must not end a session that was resumed meanwhile.
 func TestExpiryLosesAgainstAConnection(t *testing.T) {
 	r := newRig(t, false)
@@ -172,15 +141,20 @@ func TestUpgradeBeginsDuringADelivery(t *testing.T) {
 	r.stop()
 }
 
-// A client may publish while its session ends: the destination list of that message ends
-// too.
-func TestPublishToAnEndedSession(t *testing.T) {
+// TestClosedManagerHasItsSessions: a node that shuts down does not answer ErrNoSession for a
+// durable session, as its message would count as delivered.
+func TestClosedManagerHasItsSessions(t *testing.T) {
 	r := newRig(t, true)
 	defer r.stop()
-	a, _ := r.attach(unlimited())
-	r.m.Delete(sid)
-	inboundState(a, 7)
-	if n := r.m.destinations.openCount.Load(); n != 0 {
-		t.Errorf("the destinations of %d messages are remembered", n)
+	q := r.open(unlimited(), false)
+	r.m.Close()
+	for what, deliver := range map[string]func(Delivery, func(error)){
+		"manager": func(d Delivery, done func(error)) { r.m.Deliver(sid, d, done) }, "queue": q.Deliver,
+	} {
+		var got error
+		deliver(Delivery{Message: &message.Message{Topic: "t", QoS: 1}, QoS: 1}, func(err error) { got = err })
+		if !errors.Is(got, ErrClosed) {
+			t.Errorf("%s: %v", what, got)
+		}
 	}
 }

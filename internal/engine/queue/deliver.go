@@ -85,8 +85,12 @@ func (m *Manager) refuseDelivery(id message.SessionID, d *Delivery) error {
 	if m.closed.Load() {
 		return ErrClosed
 	}
-	if d.Clean && d.Group == "" {
+	switch {
+	case d.Group != "":
+	case d.Clean:
 		m.cfg.Losses.Add(loss.Loss{Reason: loss.SessionEnded, Client: id, Topic: d.Message.Topic, Message: d.Message})
+	case d.Message.QoS == 0: // the session is moving, and no outbox keeps the message
+		m.cfg.Losses.Add(loss.Loss{Reason: loss.Offline, Client: id, Topic: d.Message.Topic, Message: d.Message})
 	}
 	return ErrNoSession
 }

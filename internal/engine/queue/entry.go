@@ -59,18 +59,18 @@ func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }
 // plainOrigin is that of all messages without identifiers and shared subscription. It never changes.
 var plainOrigin entryOrigin
 
-// originFor returns the origin of a delivery. Consecutive QoS 0 messages of a shared group use the same one. q.mu is held.
-func (q *Queue) originFor(d *Delivery) *entryOrigin {
+// originFor returns the origin of a delivery. Consecutive QoS 0 messages of a shared group use the same one.
+func (c *contents) originFor(d *Delivery) *entryOrigin {
 	switch {
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
-		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt && q.move.isIncomplete, turnNone}
+		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt, turnNone}
 	case d.Group == "":
 		return &plainOrigin
 	}
-	if o := q.groupOrigin; o == nil || o.group != d.Group || o.filter != d.Filter {
-		q.groupOrigin = &entryOrigin{group: d.Group, filter: d.Filter}
+	if o := c.groupOrigin; o == nil || o.group != d.Group || o.filter != d.Filter {
+		c.groupOrigin = &entryOrigin{group: d.Group, filter: d.Filter}
 	}
-	return q.groupOrigin
+	return c.groupOrigin
 }
 
 func (e *entry) asStored() Stored { return Stored{Seq: e.seq, Entry: e.record(), Message: e.msg} }

@@ -29,10 +29,7 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 	o := unlimited()
 	o.LIFO = lifo
 	a, c := r.attach(o)
-	stored := make(chan error, 1)
-	id, _ := a.ReceivePublish(Incoming{PacketID: 7}, func() message.ID { return message.ID{Origin: 1, Sequence: 100} }, nil)
-	a.q.StoreInbound(7, id, func(err error) { stored <- err })
-	r.must(<-stored)
+	r.receive(a, 7)
 	for range 2 {
 		_, err := r.deliver(2)
 		r.must(err)
@@ -45,45 +42,40 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 	r.must(err)
 
 	if elsewhere {
-		r.m.Expect(sid)
+		source := r
+		r = newRig(t, true)
+		defer r.stop()
+		r.open(o, true)
+		r.mergeFrom(source)
 	}
-	q := r.open(o, true)
-	r.must(r.m.Get(sid).ResetInFlight())
-	sent := storedMessage(8, "of another node")
-	sent.Entry = msgstore.Entry{QoS: 2, PacketID: 9, State: msgstore.Released, Order: 1}
-	r.must(r.m.Import(t.Context(), sid, Part{Entries: []Stored{sent}, Inbound: map[uint16]msgstore.Inbound{8: {ID: id}}, Next: 9},
-		ImportPart{Source: 2, Next: 9, Inbound: true, SendAsNew: true}))
-	err = r.m.DeliverWithheld(sid, func(message.NodeID, message.Epoch) bool { return true })
-	r.must(err)
-	r.m.EndImport(sid)
+	q := r.open(o, false)
+	r.must(q.ResetInFlight())
 	c = newConsumer()
 	a, err = q.Attach(c)
 	r.must(err)
 	var got []string
-	for range 4 {
+	for range 3 {
 		o := pullNext(a, c)
 		if o.Pubrel || o.Dup {
 			t.Fatalf("a packet of before: %+v", o)
 		}
 		got = append(got, string(o.Message.Payload))
 	}
-	want := []string{"of another node", "1", "2", "3"}
+	want := []string{"1", "2", "3"}
 	if lifo {
 		slices.Reverse(want)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("messages (-want +got):\n%s", diff)
 	}
-	for _, pid := range []uint16{7, 8} {
-		if s := inboundState(a, pid); s != InboundNew {
-			t.Errorf("the client's message %d is not new: %v", pid, s)
-		}
+	if s := inboundState(a, 7); s != InboundNew {
+		t.Errorf("the message of the client is not new: %v", s)
 	}
 }
 
 func TestResetIsStoredUntilItsClientConfirmsIt(t *testing.T) {
 	r, _ := newCopiedRig(t)
-	q := r.open(noLimits, false)
+	q := r.open(unlimited(), false)
 	isPending := func() bool {
 		r.must(q.flush(t.Context()))
 		record, err := r.store.Session(sid)
@@ -101,17 +93,42 @@ func TestResetIsStoredUntilItsClientConfirmsIt(t *testing.T) {
 	}
 }
 
-// stoppedReplica fails every batch, also one that adds no message.
-type stoppedReplica struct{ slowReplica }
-
-func (*stoppedReplica) Await(msgstore.Position, func()) error { return msgstore.ErrUnavailable }
-
 func TestResetFailsIfItCannotBeStored(t *testing.T) {
-	r, _ := newCopiedRig(t)
-	q := r.open(noLimits, false)
+	r, replica := newCopiedRig(t)
+	q := r.open(unlimited(), false)
 	r.must(q.flush(t.Context()))
-	r.store.SetLog(&stoppedReplica{})
+	replica.Fails.Store(true)
 	if err := q.BeginReset(); !errors.Is(err, msgstore.ErrUnavailable) {
 		t.Errorf("got %v, want %v", err, msgstore.ErrUnavailable)
+	}
+}
+
+// TestIdentifiersBeginApart: a session that alternates between unreachable nodes uses the
+// same half of the identifiers again. With the same start, the client would take a new
+// message for one in flight.
+func TestIdentifiersBeginApart(t *testing.T) {
+	var ids []uint16
+	for range 2 {
+		r := newRig(t, true)
+		r.index = uint64(40 + 7*len(ids))
+		for _, upper := range []bool{false, true} {
+			r.open(unlimited(), true)
+			r.m.Get(sid).SetUpperHalf(upper)
+			c := newConsumer()
+			a, err := r.m.Get(sid).Attach(c)
+			r.must(err)
+			_, err = r.deliver(2)
+			r.must(err)
+			o := pullNext(a, c)
+			if (o.PacketID > idsPerHalf) != upper {
+				t.Errorf("upper half %v: identifier %d", upper, o.PacketID)
+			}
+			ids = append(ids, o.PacketID)
+			r.must(a.Pubrec(o.PacketID, true))
+		}
+		r.stop()
+	}
+	if ids[0] == ids[2] || ids[1] == ids[3] {
+		t.Errorf("identifiers %v", ids)
 	}
 }

@@ -72,7 +72,7 @@ func TestHistoryMovesWithTheSession(t *testing.T) {
 	for range 5 {
 		_, _ = from.deliver(1)
 	}
-	h, err := from.m.HandOverPart(t.Context(), sid, 0, PartSize, alwaysTheirs)
+	h, err := from.m.Export(t.Context(), sid, 0, PageEntries, alwaysTheirs)
 	if err != nil || h.History.Dropped != 4 {
 		t.Fatalf("%+v, %v", h.History, err)
 	}
@@ -92,7 +92,6 @@ func TestHistoryMovesWithTheSession(t *testing.T) {
 	if got := to.historyOf(); got.Dropped != 9 {
 		t.Errorf("%+v", got)
 	}
-	to.m.Expect(sid)
 	to.open(o, true) // it returns before the other node has asked for the history
 	if got := to.historyOf(); got.Dropped != 9 {
 		t.Errorf("back at once: %+v", got)

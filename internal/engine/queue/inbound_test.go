@@ -1,6 +1,13 @@
 package queue
 
-import "testing"
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
 
 func TestDoubtfulIdentifier(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -15,14 +22,14 @@ func TestDoubtfulIdentifier(t *testing.T) {
 	} {
 		var in inbound
 		in.byID.set(7, &tc.record)
-		if _, isReused := in.removeIfReused(Incoming{PacketID: 7, Dup: tc.dup}, 1); isReused != tc.isReused || isReused != (in.len() == 0) {
-			t.Errorf("%s: reused is %v, and %d records are left", name, isReused, in.len())
+		if in.removeIfReused(Incoming{PacketID: 7, Dup: tc.dup}, 1); tc.isReused != (in.len() == 0) {
+			t.Errorf("%s: %d records are left", name, in.len())
 		}
 	}
 }
 
 func TestPubrelFailsUntilItIsStored(t *testing.T) {
-	r, _ := newCopiedRig(t)
+	r, replica := newCopiedRig(t)
 	a, _ := r.attach(unlimited())
 	r.receive(a, 7)
 	release := func() error {
@@ -30,13 +37,59 @@ func TestPubrelFailsUntilItIsStored(t *testing.T) {
 		a.Pubrel(7, func(_ bool, err error) { done <- err })
 		return <-done
 	}
-	r.store.SetLog(&stoppedReplica{})
+	replica.Fails.Store(true)
 	if first, second := release(), release(); first == nil || second == nil {
 		t.Errorf("without a store, PUBREL ends with %v, and its repetition with %v", first, second)
 	}
-	r.store.SetLog(nil)
+	replica.Fails.Store(false)
 	r.must(release())
 	if _, state := r.receive(a, 7); state != InboundNew {
 		t.Errorf("the next message with the identifier has the state %v", state)
+	}
+}
+
+// inboundState returns the state with which ReceivePublish answers a PUBLISH with that identifier.
+func inboundState(a *Attachment, pid uint16) InboundState {
+	_, s := a.ReceivePublish(Incoming{PacketID: pid}, func() message.ID { return message.ID{Origin: 8, Sequence: uint64(pid)} }, nil)
+	return s
+}
+
+// receive accepts a QoS 2 PUBLISH of the client.
+func (r *rig) receive(a *Attachment, pid uint16) (message.ID, InboundState) {
+	id, state := a.ReceivePublish(Incoming{PacketID: pid}, func() message.ID { return message.ID{Origin: 7, Sequence: uint64(pid)} }, nil)
+	r.must(r.storeInbound(a, pid, id))
+	a.q.FinishRouting(pid, id, RoutingResult{})
+	return id, state
+}
+
+func (r *rig) storeInbound(a *Attachment, pid uint16, id message.ID) error {
+	return r.m.cfg.Txns.DoAndWait(context.Background(), func(tx *txn.Tx) error { return a.q.StoreInbound(tx, pid, id) })
+}
+
+func TestOnlyAnAcceptedPublishIsRemembered(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	a, _ := r.attach(unlimited())
+	r.receive(a, 7)
+	id, _ := r.receive(a, 8)
+	a.q.FinishRouting(8, id, RoutingResult{Err: ErrFull, DeleteID: true})
+	r.restart()
+	a, _ = r.attach(unlimited())
+	if accepted, refused := inboundState(a, 7), inboundState(a, 8); accepted != InboundResumed || refused != InboundNew {
+		t.Errorf("accepted: %v, refused: %v", accepted, refused)
+	}
+}
+
+// The next owner would not know of the change.
+func TestInboundIsFixedOnceTheSessionHasLeft(t *testing.T) {
+	for name, leave := range map[string]func(*rig){"ended": func(r *rig) { r.m.Delete(sid) }, "exported": func(r *rig) { r.export(9) }} {
+		r, _ := newCopiedRig(t)
+		a, _ := r.attach(unlimited())
+		id, _ := r.receive(a, 7)
+		leave(r)
+		released := make(chan error, 1)
+		a.Pubrel(7, func(_ bool, err error) { released <- err })
+		if publish, pubrel := r.storeInbound(a, 7, id), <-released; !errors.Is(publish, ErrDetached) || !errors.Is(pubrel, ErrDetached) {
+			t.Errorf("%s: PUBLISH: %v, PUBREL: %v", name, publish, pubrel)
+		}
 	}
 }

@@ -251,9 +251,9 @@ func (s unreadStore) ReadQueue(message.SessionID, uint64, int) ([]msgstore.Store
 	return nil, nil
 }
 
-func (s unreadStore) Bounds(message.SessionID) (first, next uint64, n int, err error) {
+func (s unreadStore) Queue(message.SessionID) (msgstore.QueueInfo, error) {
 	s.t.Error("a queue was opened")
-	return 0, 0, 0, nil
+	return msgstore.QueueInfo{}, nil
 }
 
 // TestCountingReadsNoQueues: the number of waiting messages is available without reading

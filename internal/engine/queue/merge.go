@@ -14,8 +14,8 @@ import (
 type move struct {
 	stamp uint64 // see OpenRequest.Stamp
 	token uint64 // see Page.Token; 0 unless the queue is being exported
-	// formerEnd is above the sequence numbers from an earlier stay on this node.
-	formerEnd uint64
+	// formerEnd is above the sequence numbers from the stays on this node before since (OpenRequest.Since).
+	formerEnd, since uint64
 	// isIncomplete: a former owner has not been merged yet.
 	isIncomplete bool
 }
@@ -32,8 +32,9 @@ func (q *Queue) recordReturn(r OpenRequest) error {
 		return nil
 	}
 	err := q.loadExtent()
-	if err == nil && (q.move.formerEnd == 0 || q.isBeingDrained()) {
-		q.move.formerEnd = q.ledger.endSeq()
+	if err == nil && (q.move.formerEnd == 0 || q.move.since != r.Since || q.isBeingDrained()) {
+		q.move.formerEnd, q.move.since = q.ledger.endSeq(), r.Since
+		q.subs.edition = 0 // the client may have changed them
 	}
 	return err
 }
@@ -53,10 +54,14 @@ func (q *Queue) holdDoubtful() {
 // SetComplete releases the doubtful messages of a session if isComplete, which is called under the queue's lock, confirms that
 // no former owner is missing.
 func (m *Manager) SetComplete(id message.SessionID, isComplete func() bool) {
-	q := m.Get(id)
-	if q == nil {
-		return
+	if own := m.Get(id); own != nil {
+		for _, q := range own.queues() {
+			q.releaseDoubtful(isComplete)
+		}
 	}
+}
+
+func (q *Queue) releaseDoubtful(isComplete func() bool) {
 	q.lock()
 	if q.move.isIncomplete && isComplete() {
 		q.move.isIncomplete, q.move.formerEnd = false, 0

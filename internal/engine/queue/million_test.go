@@ -47,9 +47,9 @@ func (s *countingStore) ReadQueue(id message.SessionID, from uint64, limit int) 
 	return list, err
 }
 
-func (s *countingStore) Bounds(id message.SessionID) (first, next uint64, n int, err error) {
+func (s *countingStore) Queue(id message.SessionID) (msgstore.QueueInfo, error) {
 	s.reads.Add(1)
-	return s.Store.Bounds(id)
+	return s.Store.Queue(id)
 }
 
 // longQueueRig is a manager on a real disk.
@@ -280,8 +280,8 @@ func TestBurstToSlowSubscriber(t *testing.T) {
 			if want := *messageCount - c.kept; full != want || l.metric("queue_message_drop") != int64(want) {
 				t.Errorf("%d were refused and %d counted, want %d", full, l.metric("queue_message_drop"), want)
 			}
-			if _, _, k, err := l.store.Bounds(q.ID()); err != nil || k != c.disk {
-				t.Errorf("%d are on disk (%v), want %d", k, err, c.disk)
+			if on, err := l.store.Queue(q.ID()); err != nil || on.Messages != c.disk {
+				t.Errorf("%d are on disk (%v), want %d", on.Messages, err, c.disk)
 			}
 		})
 	}

@@ -9,14 +9,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// copyContents returns the contents of the rig's queue. It unpacks them.
-func (r *rig) copyContents() contents {
-	q := r.m.Get(sid)
-	q.lock()
-	defer q.mu.Unlock()
-	return *q.contents
-}
-
 func (r *rig) isPacked() bool {
 	r.must(r.store.CommitAndWait(context.Background(), r.store.NewBatch()))
 	q := r.m.Get(sid)
@@ -83,11 +75,9 @@ func TestQueueWithAMessageInFlightIsNotPacked(t *testing.T) {
 
 func TestUnpackReversesPack(t *testing.T) {
 	q := (&Manager{}).newQueue(OpenRequest{UpperHalf: true, Options: Options{MaxInflight: 5, MaxInflightBytes: 6, LIFO: true}})
-	q.transfer.RestoreSequence(1<<40, 0, 0)
-	q.transfer.Restart()
-	q.backlog.onDisk, q.backlog.position, q.backlog.unorderedEnd, q.backlog.diskBytes = 1, 2, 3, 4
+	q.backlog.onDisk, q.backlog.position, q.backlog.diskBytes = 1, 2, 3
 	q.inflight.lastID, q.inflight.idOffset = 7, 8
-	q.groups.unread, q.groups.received = true, true
+	q.jobs.isUnread = true
 	before := *q.contents
 	if q.packIfIdle(); q.contents != nil {
 		t.Fatal("the queue is not packed")
@@ -101,8 +91,8 @@ func TestUnpackReversesPack(t *testing.T) {
 func TestPackKnowsAllFields(t *testing.T) {
 	var c contents
 	for part, known := range map[reflect.Type]int{
-		reflect.TypeOf(c): 9, reflect.TypeOf(c.backlog): 12, reflect.TypeOf(c.inflight): 15, reflect.TypeOf(c.inbound): 1,
-		reflect.TypeOf(c.transfer): 9, reflect.TypeOf(c.pending): 3, reflect.TypeOf(c.groups): 4,
+		reflect.TypeOf(c): 9, reflect.TypeOf(c.backlog): 8, reflect.TypeOf(c.inflight): 19, reflect.TypeOf(c.inbound): 1,
+		reflect.TypeOf(c.writes): 2, reflect.TypeOf(c.jobs): 4,
 	} {
 		if part.NumField() != known {
 			t.Errorf("%v has %d fields instead of %d: update packIfIdle and this test", part, part.NumField(), known)

@@ -155,6 +155,8 @@ type OpenRequest struct {
 	HasSources bool
 	// IsReturning: this node is one of these sources.
 	IsReturning bool
+	// Since identifies the stay on this node, which may have several registrations.
+	Since uint64
 	// Stamp orders the registrations of the session on all nodes.
 	Stamp   uint64
 	Options Options

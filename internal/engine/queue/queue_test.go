@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
@@ -15,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -45,25 +45,20 @@ func (c *consumer) Close(r packet.Reason) {
 
 // rig is a manager with its store.
 type rig struct {
-	hasMoved  atomic.Bool // another node owns the session
-	t         fataler
-	fs        vfs.FS
-	store     *msgstore.Store
-	late      *lateStore // before store; may be nil
-	m         *Manager
-	registry  *metrics.Registry
-	seq       uint64
-	index     uint64
-	headPage  int
-	mode      DeliverMode
-	memory    DedupLimits
-	dedupTime time.Duration
-	defaults  func() Options
-	dropped   func(id message.SessionID, m *message.Message, qos byte, reason string)
-	// redispatch may be nil.
-	redispatch func(ended message.SessionID, d Delivery, stored bool, done func(error))
-	// online is HasOnlineMember; may be nil.
-	online func(but message.SessionID, group, filter string) bool
+	hasMoved atomic.Bool // another node owns the session
+	t        fataler
+	fs       vfs.FS
+	store    *msgstore.Store
+	wrap     func(Store) Store // may be nil
+	m        *Manager
+	registry *metrics.Registry
+	seq      uint64
+	index    uint64
+	headPage int
+	mode     DeliverMode
+	defaults func() Options
+	dropped  func(id message.SessionID, m *message.Message, qos byte, reason string)
+	groups   Groups
 	// publishWill may be nil.
 	publishWill func(id message.SessionID, w Will, done func(error))
 }
@@ -85,6 +80,27 @@ func newRig(t fataler, disk bool) *rig {
 	return r
 }
 
+// newWrappedRig returns a rig whose queues reach the store through wrap.
+func newWrappedRig(t fataler, wrap func(Store) Store) *rig {
+	r := &rig{t: t, headPage: 8, wrap: wrap}
+	r.disk()
+	r.start()
+	return r
+}
+
+func newCopiedRig(t *testing.T) (*rig, *storetest.Replica) {
+	r := newRig(t, true)
+	t.Cleanup(r.stop)
+	return r, storetest.Attach(r.store)
+}
+
+func unlimited() Options { return Options{MaxOnline: -1, MaxOffline: -1} }
+
+func (r *rig) restart() {
+	r.stop()
+	r.start()
+}
+
 // disk gives the rig a store.
 func (r *rig) disk() { r.fs = vfs.NewMem() }
 
@@ -93,8 +109,7 @@ func (r *rig) start() {
 		r.registry = metrics.New()
 	}
 	cfg := Config{
-		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Redispatch: r.redispatch, HasOnlineMember: r.online,
-		NewID: func() message.ID { return message.ID{Origin: 99, Sequence: renewedIDs.Add(1)} }, Dedup: r.memory, PublishWill: r.publishWill,
+		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Groups: r.groups, PublishWill: r.publishWill,
 		HasMoved: func(message.SessionID) bool { return r.hasMoved.Load() },
 	}
 	if r.fs != nil {
@@ -103,8 +118,8 @@ func (r *rig) start() {
 			r.t.Fatal(err)
 		}
 		r.store, cfg.Store = s, s
-		if r.late != nil {
-			r.late.Store, cfg.Store = s, r.late
+		if r.wrap != nil {
+			cfg.Store = r.wrap(s)
 		}
 	}
 	m, err := New(cfg)
@@ -113,9 +128,6 @@ func (r *rig) start() {
 	}
 	if r.headPage > 0 {
 		m.pageSize = r.headPage
-	}
-	if r.dedupTime != 0 {
-		m.dedupTime = r.dedupTime
 	}
 	r.m = m
 	m.Start()
@@ -130,12 +142,12 @@ func (r *rig) stop() {
 	}
 }
 
-func (r *rig) open(o Options, held bool) *Queue {
+func (r *rig) open(o Options, hasSources bool) *Queue {
 	r.t.Helper()
 	r.index++
 	o.Mode = r.mode
 	q, err := r.m.Open(OpenRequest{
-		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: r.index}, Durable: true, Expiry: message.NeverExpires, Options: o, Importing: held,
+		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: r.index}, Durable: true, Expiry: message.NeverExpires, Options: o, HasSources: hasSources,
 	})
 	if err != nil {
 		r.t.Fatal(err)
@@ -327,68 +339,6 @@ func TestOnlineOnlyTopic(t *testing.T) {
 	}
 }
 
-func TestMove(t *testing.T) {
-	src, dst := newRig(t, true), newRig(t, true)
-	defer src.stop()
-	defer dst.stop()
-	o := Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 2}
-	a, k := src.attach(o)
-	for range 25 {
-		_, err := src.deliver(2)
-		src.must(err)
-	}
-	first := pullNext(a, k)
-	src.must(a.Pubrec(first.PacketID, false))
-	if rel := pullNext(a, k); rel.Pubrel {
-		src.t.Helper()
-	}
-	dst.open(o, true)
-	dst.seq = 25
-	_, err := dst.deliver(2) // delivered at the new owner before the import
-	dst.must(err)
-	mark := ImportPart{Source: 7, Epoch: message.Epoch{Cluster: 1, Index: 1}}
-	from := uint64(0)
-	for more := true; more; {
-		h, err := src.m.HandOverPart(t.Context(), sid, from, 4, alwaysTheirs)
-		src.must(err)
-		mark.From, mark.Next = from, h.Next
-		for range 2 { // the second is a repetition
-			dst.must(dst.m.Import(t.Context(), sid, h, mark))
-		}
-		from, more = h.Next, h.More
-	}
-	_, err = src.m.HandOverPart(t.Context(), sid, from, 4, alwaysTheirs) // deletes the last part
-	src.must(err)
-	dst.certain()
-	if i, _ := src.m.Info(sid); i.Pending != 0 || i.State != Drain {
-		t.Fatalf("source: %+v", i)
-	}
-	src.m.DeleteMoved(sid, alwaysTheirs)
-	dst.m.EndImport(sid)
-	c := newConsumer()
-	b, err := dst.m.Get(sid).Attach(c)
-	dst.must(err)
-	got := map[string]bool{}
-	var order []string
-	for len(order) < 25 {
-		p := pullNext(b, c)
-		if p.Pubrel {
-			dst.must(b.Pubcomp(p.PacketID))
-			continue
-		}
-		if got[string(p.Message.Payload)] {
-			t.Fatalf("%s twice", p.Message.Payload)
-		}
-		got[string(p.Message.Payload)] = true
-		order = append(order, string(p.Message.Payload))
-		dst.must(b.Pubrec(p.PacketID, false))
-	}
-	// The client has sent PUBREC for the first message: only its PUBREL was left.
-	if d := cmp.Diff(numberRange(2, 26), order); d != "" {
-		t.Fatal(d)
-	}
-}
-
 func TestWillFormat(t *testing.T) {
 	w := Will{
 		Message: &message.Message{Topic: "w", Payload: []byte("x"), QoS: 1},
@@ -408,6 +358,3 @@ func TestWillFormat(t *testing.T) {
 		}
 	}
 }
-
-// renewedIDs counts the ids that queues have given to redispatched messages.
-var renewedIDs atomic.Uint64

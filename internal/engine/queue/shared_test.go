@@ -202,7 +202,7 @@ func TestShareMoves(t *testing.T) {
 		_, ka := r.attach(wide)
 		_, kb := r.attach(wide)
 		r.send(6)
-		h, err := r.m.HandOverPart(t.Context(), sid, 0, 100, alwaysTheirs)
+		h, err := r.m.Export(t.Context(), sid, 0, 100, alwaysTheirs)
 		r.must(err)
 		var got []string
 		for _, s := range h.Entries {
@@ -250,11 +250,7 @@ func TestShareForgetsInbound(t *testing.T) {
 		r := sharedRig(t, Fanout)
 		a, _ := r.attach(wide)
 		id := func() message.ID { r.seq++; return message.ID{Origin: 1, Sequence: r.seq} }
-		first, _ := a.ReceivePublish(Incoming{PacketID: 5}, id, nil)
-		done := make(chan error, 1)
-		a.q.StoreInbound(5, first, func(err error) { done <- err })
-		r.must(<-done)
-		a.q.FinishRouting(5, first, RoutingResult{})
+		first, _ := r.receive(a, 5)
 		if crash {
 			r.stop()
 			r.start()

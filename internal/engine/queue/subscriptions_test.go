@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -19,10 +21,10 @@ type batchCounter struct {
 	bytes      int64
 }
 
-func (s *batchCounter) Commit(b *msgstore.Batch, done func(error)) {
+func (s *batchCounter) Submit(b *msgstore.Batch, done func(error)) bool {
 	s.operations += b.Len()
 	s.bytes += b.Bytes()
-	s.Store.Commit(b, done)
+	return s.Store.Submit(b, done)
 }
 
 // subscriber is a session with subscriptions in the metadata.
@@ -45,7 +47,7 @@ func (s *subscriber) connect(returning bool) *Queue {
 	s.index++
 	q, err := s.m.Open(OpenRequest{
 		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: s.index}, Durable: true, Expiry: message.NeverExpires, Options: unlimited(),
-		Subscriptions: s.list, Returning: returning,
+		Subscriptions: s.list, IsReturning: returning,
 	})
 	s.must(err)
 	return q
@@ -157,15 +159,30 @@ func TestWritesOfLargeSession(t *testing.T) {
 		s.m.OutdateSubscriptions()
 		s.connect(false)
 		cost[i].Store = s.store
-		s.m.cfg.Store = &cost[i]
+		s.must(s.m.cfg.Txns.Flush(t.Context()))
+		s.m.cfg.Txns = txn.New(&cost[i])
 		s.subscribe("one")
 		a, err := s.connect(false).Attach(newConsumer())
 		s.must(err)
-		detachOffline(a)
+		detachDurable(a)
 		s.check(t, "at the end")
 		s.stop()
 	}
 	if cost[0].bytes == 0 || cost[0].bytes != cost[1].bytes || cost[0].operations != cost[1].operations {
 		t.Errorf("%d bytes in %d operations with 10 subscriptions, %d in %d with 5,000", cost[0].bytes, cost[0].operations, cost[1].bytes, cost[1].operations)
 	}
+}
+
+func TestSubscriptionsAreStoredWithTheRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		defer replica.Delay()()
+		go func() {
+			_, _ = r.m.Open(OpenRequest{ID: sid, Durable: true, Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "t"}} }})
+		}()
+		synctest.Wait()
+		if record, err := r.store.Session(sid); err != nil || record == nil || len(record.Subscriptions) != 1 {
+			t.Errorf("a crash at this moment would leave %+v: %v", record, err)
+		}
+	})
 }

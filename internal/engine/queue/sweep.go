@@ -190,14 +190,5 @@ func (w sweep) selectExpired(s Stored) bool {
 		w.q.expiries.add(s.Seq, s.Message)
 		return false
 	}
-	b := &w.q.backlog
-	isBlocked := b.blocked != nil && (b.blocked.stored.has(s.Seq) || b.blocked.unchecked.has(s.Seq))
-	if b.surplus.count > 0 && s.Seq < b.surplus.end && !isBlocked { // a message that exceeded the limit takes its place
-		b.surplus.count--
-		b.onDisk++
-		if b.order.place(s.Seq) <= b.position { // it has been read, and so has used up its place
-			b.surplus.keep++
-		}
-	}
 	return true
 }

@@ -25,6 +25,7 @@ func (r *rig) deliverExpiring(n int, lifetime time.Duration) {
 }
 
 func TestDropExpiredFindsMessagesAnywhere(t *testing.T) {
+	const many = 100
 	for _, c := range []struct{ disk, lifo bool }{{false, false}, {true, false}, {true, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -33,16 +34,17 @@ func TestDropExpiredFindsMessagesAnywhere(t *testing.T) {
 				o := Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 1, LIFO: c.lifo}
 				q := r.open(o, false)
 				r.deliverExpiring(2, time.Hour)
-				r.deliverExpiring(sweepSpan, time.Minute)
+				time.Sleep(2 * time.Minute) // the next span of the index
+				r.deliverExpiring(many, time.Minute)
 				r.must(r.m.DropExpired(t.Context()))
 				r.deliverExpiring(10, time.Second) // after the index was built
 				for _, step := range []struct {
 					pause   time.Duration
 					waiting int
-				}{{0, sweepSpan + 12}, {time.Second, sweepSpan + 2}, {time.Minute, 2}} {
+				}{{0, many + 12}, {time.Second, many + 2}, {time.Minute, 2}} {
 					time.Sleep(step.pause)
 					r.must(r.m.DropExpired(t.Context()))
-					if n, expired := q.Waiting(), int(r.metric("queue_message_expired")); n != step.waiting || n+expired != sweepSpan+12 {
+					if n, expired := q.Waiting(), int(r.metric("queue_message_expired")); n != step.waiting || n+expired != many+12 {
 						t.Fatalf("%+v: %d wait, %d expired", step, n, expired)
 					}
 				}

@@ -51,12 +51,16 @@ func (q *Queue) insertEntry(s Stored) {
 	if s.Seq = q.ledger.add(s.Entry.Ticket); q.m.cfg.OnMerged != nil {
 		q.m.cfg.OnMerged(q.id, s.Message, false)
 	}
-	if s.Entry.PacketID != 0 {
-		q.inflight.reserveID(s.Entry.PacketID)
-	}
-	q.addStored(entryOf(s))
-	q.backlog.insertStored(s.Seq)
+	e := entryOf(s)
+	q.addStored(e)
 	q.backlog.diskBytes = 0
+	if e.pid != 0 && q.windowLoaded && q.att == nil && q.inflight.byID.find(e.pid) == nil && !isRelease(e.msg) {
+		q.inflight.addEntry(e) // the next connection may acknowledge it at once
+		return
+	}
+	if q.backlog.insertStored(s.Seq); e.pid != 0 {
+		q.inflight.reserveID(e.pid)
+	}
 }
 
 // hasPendingChanges reports whether save has work to do. A packed queue has none. q.mu is held.

@@ -183,7 +183,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 // already routing.
 func (s *ackSlot) onFormerRouted(err error) {
 	c := s.c
-	reason, silent := c.chooseAckReason(PublishResult{Err: err, Matched: 1}, s.kind)
+	reason, silent := c.chooseAckReason(PublishResult{Err: err, Matched: 1, IsAccepted: true}, s.kind) // it may be
 	s.setResult(reason, "", silent, wake.Waker{})
 	c.closeIfUnanswered(silent)
 }

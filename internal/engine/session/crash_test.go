@@ -32,10 +32,10 @@ type tapStore struct {
 	tap *crash
 }
 
-func (s tapStore) Commit(b *msgstore.Batch, done func(error)) {
+func (s tapStore) Submit(b *msgstore.Batch, done func(error)) bool {
 	n := int(s.tap.batches.Add(1))
 	s.tap.at(n, false)
-	s.Store.Commit(b, func(err error) {
+	return s.Store.Submit(b, func(err error) {
 		s.tap.at(n, true)
 		done(err)
 	})
@@ -329,13 +329,6 @@ func finish(t *testing.T, n *node, s *sender, rs ...*receiver) {
 		}
 		return nil
 	})
-	err := n.store.Destinations(func(id message.ID, destination string) bool {
-		t.Errorf("it is still noted that %q has %v", destination, id)
-		return true
-	})
-	if err != nil {
-		t.Error(err)
-	}
 }
 
 // await polls until ok returns nil.
@@ -363,11 +356,10 @@ func TestCrashAtWritePoints(t *testing.T) {
 		// wire names the packet that must not be sent before the batch is on disk.
 		wire string
 	}{
-		{"1 inbound record before the message leaves", 1, "routed"},
-		{"2 all destinations before PUBREC", 2, "PUBREC"},
-		{"3 outbound record before PUBLISH", 3, "PUBLISH"},
-		{"4 PUBREC before PUBREL", 4, "PUBREL"},
-		{"5 inbound record deleted before PUBCOMP", 5, "PUBCOMP"},
+		{"inbound record and all destinations before PUBREC", 1, "PUBREC"},
+		{"outbound record before PUBLISH", 1, "PUBLISH"},
+		{"PUBREC before PUBREL", 3, "PUBREL"},
+		{"inbound record deleted before PUBCOMP", 4, "PUBCOMP"},
 	}
 	for _, p := range points {
 		for _, after := range []bool{false, true} {
@@ -381,8 +373,8 @@ func TestCrashAtWritePoints(t *testing.T) {
 }
 
 // crashAtPoint drives one message through a full window, so that each write is
-// a batch of its own: 1 inbound record, 2 and 3 the message in the queue with its
-// packet identifier, 4 PUBREC, 5 the inbound record deleted.
+// a batch of its own: 1 the inbound record and the message with its packet identifier,
+// 2 the previous message deleted, 3 PUBREC, 4 the inbound record deleted.
 func crashAtPoint(t *testing.T, batch int, after bool, wire string, version byte) {
 	n, c := newCrash(t)
 	n.set.MaxInflight, n.set.ReceiveMaxClient = 1, 1
@@ -411,14 +403,7 @@ func crashAtPoint(t *testing.T, batch int, after bool, wire string, version byte
 	// PUBCOMP of the first is a batch too, and makes it the turn of the second.
 	settled := int(c.batches.Load())
 	var seen sync.Map
-	n.router.far = func(_ *message.Message, done func(error)) {
-		if !c.cut.Load() {
-			seen.Store("routed", true)
-		}
-		done(nil)
-	}
-	at := map[int]int{1: 1, 2: 2, 3: 2, 4: 4, 5: 5}[batch]
-	c.set(func(b int, done bool) bool { return b == settled+at && done == after })
+	c.set(func(b int, done bool) bool { return b == settled+batch && done == after })
 	step := func(what string, do func()) bool {
 		select {
 		case <-c.done:
@@ -444,7 +429,7 @@ func crashAtPoint(t *testing.T, batch int, after bool, wire string, version byte
 	}
 	_ = step("PUBREC", func() {
 		publish(2)
-		if p, ok := got(pub).(*packet.Ack); ok { // PUBREC; PUBREL waits for step 5
+		if p, ok := got(pub).(*packet.Ack); ok { // PUBREC; PUBREL waits for the last step
 			s.open[0].received = p.Kind == packet.TypePubrec
 		}
 	}) && step("PUBLISH", func() {
@@ -466,7 +451,7 @@ func crashAtPoint(t *testing.T, batch int, after bool, wire string, version byte
 	<-c.done
 	next := c.restart(n)
 	if _, ok := seen.Load(wire); ok {
-		t.Errorf("%s came before batch %d was on disk", wire, at)
+		t.Errorf("%s came before batch %d was on disk", wire, batch)
 	}
 	finish(t, next, s, r)
 }

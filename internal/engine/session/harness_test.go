@@ -16,8 +16,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -49,12 +51,17 @@ type fakeRouter struct {
 	retained map[string]*message.Message
 	// retainedReads counts the calls of Retained.
 	retainedReads int
+	txns          *txn.Manager
 	payloads      message.PayloadStore
 }
 
 func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(PublishResult)) {
 	if r.publish != nil {
 		r.publish(m, o, done)
+		return
+	}
+	if o.IsRepeat {
+		done(PublishResult{Matched: 1, IsAccepted: true})
 		return
 	}
 	type hit struct {
@@ -84,24 +91,43 @@ func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(Pub
 			failed.Store(err)
 		}
 		if atomic.AddInt32(&left, -1) == 0 {
-			res := PublishResult{Matched: len(hits), Remote: r.far != nil}
+			res := PublishResult{Matched: len(hits), IsAccepted: true}
 			if e := failed.Load(); e != nil {
 				res.Err = e.(error)
 			}
 			done(res)
 		}
 	}
+	deliver := r.queues.Deliver
+	var tx *txn.Tx
+	if o.Inbound != nil {
+		tx = r.txns.Begin(o.Waker)
+		if err := o.Inbound.StoreInbound(tx); err != nil {
+			tx.Commit()
+			done(PublishResult{Err: err})
+			return
+		}
+		left++
+		tx.Answer(func(err error, _ wake.Waker) { end(err) })
+		deliver = func(id message.SessionID, d queue.Delivery, done func(error)) {
+			d.Clean = true // clean sessions too
+			done(r.queues.Enqueue(tx, new(queue.Place), id, &d))
+		}
+	}
 	for _, h := range hits {
-		d := queue.Delivery{Message: m, QoS: h.sub.QoS, Retain: m.Retain && h.sub.RetainAsPublished, MayRepeat: o.Resumed, Waker: o.Waker}
+		d := queue.Delivery{Message: m, QoS: h.sub.QoS, Retain: m.Retain && h.sub.RetainAsPublished, Waker: o.Waker}
 		if h.sub.Identifier != 0 {
 			d.SubscriptionIDs = []uint32{h.sub.Identifier}
 		}
-		r.queues.Deliver(h.id, d, func(err error) {
+		deliver(h.id, d, func(err error) {
 			if errors.Is(err, queue.ErrFull) || errors.Is(err, queue.ErrNoSession) {
 				err = nil
 			}
 			end(err)
 		})
+	}
+	if tx != nil {
+		tx.Commit()
 	}
 	if r.far != nil {
 		r.far(m, end)
@@ -374,6 +400,7 @@ func (n *node) start() {
 			cfg.Store = n.tap(n.store)
 		}
 	}
+	cfg.Txns = txn.New(cfg.Store)
 	var err error
 	if n.queues, err = queue.New(cfg); err != nil {
 		n.t.Fatal(err)
@@ -382,7 +409,7 @@ func (n *node) start() {
 		n.router = &fakeRouter{subs: map[message.SessionID]map[string]message.Subscription{}, retained: map[string]*message.Message{}}
 		n.registrar = &fakeRegistrar{router: n.router, known: map[message.SessionID]bool{}, users: map[message.SessionID]*message.User{}, narrowed: map[message.SessionID]bool{}}
 	}
-	n.router.queues = n.queues
+	n.router.queues, n.router.txns = n.queues, cfg.Txns
 	var seq atomic.Uint64
 	n.incarnation++
 	incarnation := n.incarnation

@@ -241,7 +241,7 @@ func TestAcksInOrder(t *testing.T) {
 }
 
 // TestStoppedNodeKnowsWhatWasPublished: a message whose routing fails during shutdown is not
-// refused. The client repeats it, and it keeps its id, so that destinations recognize it.
+// refused. The client repeats it, and it must not be routed again.
 func TestStoppedNodeKnowsWhatWasPublished(t *testing.T) {
 	n := newNode(t)
 	routed := make(chan func(PublishResult), 1)
@@ -252,7 +252,7 @@ func TestStoppedNodeKnowsWhatWasPublished(t *testing.T) {
 	if err := n.m.Shutdown(t.Context(), packet.ServerShuttingDown, ""); err != nil {
 		t.Fatal(err)
 	}
-	done(PublishResult{Err: queue.ErrClosed})
+	done(PublishResult{Err: queue.ErrClosed, IsAccepted: true})
 	if i, _ := n.queues.Info(message.SessionID{ClientID: "c"}); i.Inbound != 1 {
 		t.Errorf("%d messages of the client are known", i.Inbound)
 	}

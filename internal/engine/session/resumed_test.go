@@ -4,48 +4,49 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// The router sends a resumed message through the former owners of its recipients, so a new message could overtake it.
-func TestNewMessageWaitsForResumedOne(t *testing.T) {
-	for name, isAnswered := range map[string]bool{"answered": true, "connection closed": false} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n := newNode(t, durable)
-				resumed, isLaterRouted := make(chan func(PublishResult), 1), make(chan bool, 1)
-				n.router.publish = func(m *message.Message, o PublishOptions, done func(PublishResult)) {
-					switch {
-					case o.Resumed:
-						resumed <- done
-					case m.Topic == "first":
-						done(PublishResult{Err: errors.New("the link is down")})
-					default:
-						isLaterRouted <- true
-						done(PublishResult{})
-					}
-				}
+// A PUBLISH that has failed is routed again only if the router had not accepted it.
+func TestFailedPublishIsRepeated(t *testing.T) {
+	for _, isAccepted := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, durable)
+			routed := make(chan PublishOptions, 2)
+			n.router.publish = func(_ *message.Message, o PublishOptions, done func(PublishResult)) {
+				routed <- o
+				done(PublishResult{Err: errors.New("the disk has failed"), IsAccepted: isAccepted})
+			}
+			for _, dup := range []bool{false, true} {
 				c := n.join(packet.V311, &packet.Connect{ClientID: "a"})
-				c.send(&packet.Publish{Topic: "first", QoS: 2, PacketID: 1})
+				c.send(&packet.Publish{Topic: "t", QoS: 2, PacketID: 1, Dup: dup})
 				c.closed()
-
-				c = n.join(packet.V311, &packet.Connect{ClientID: "a"})
-				c.send(&packet.Publish{Topic: "first", QoS: 2, PacketID: 1, Dup: true}, &packet.Publish{Topic: "later", QoS: 2, PacketID: 2})
-				finish := <-resumed
-				time.Sleep(time.Second)
-				if len(isLaterRouted) > 0 {
-					t.Fatal("the later message was routed before the resumed one had arrived")
+				if o := <-routed; o.IsRepeat != (dup && isAccepted) || o.IsRepeat == (o.Inbound != nil) {
+					t.Errorf("accepted %v, DUP %v: %+v", isAccepted, dup, o)
 				}
-				if isAnswered {
-					finish(PublishResult{})
-				} else {
-					c.nc.Close()
-				}
-				<-isLaterRouted
-			})
+			}
 		})
 	}
+}
+
+// An error code would tell the client that the message was not published.
+func TestRepetitionOfAnUncertainPublishGetsNoErrorCode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, durable)
+		routed := make(chan func(PublishResult), 1)
+		n.router.publish = func(_ *message.Message, _ PublishOptions, done func(PublishResult)) { routed <- done }
+		var c *client
+		for _, dup := range []bool{false, true} {
+			c = n.join(packet.V5, &packet.Connect{ClientID: "a", SessionExpiry: 60, HasSessionExpiry: true})
+			c.send(&packet.Publish{Topic: "t", QoS: 2, PacketID: 1, Dup: dup})
+			synctest.Wait()
+		}
+		(<-routed)(PublishResult{Err: msgstore.ErrNoCopy, IsAccepted: true})
+		if a, ok := c.recv().(*packet.Ack); ok {
+			t.Errorf("got %+v", a)
+		}
+	})
 }

@@ -96,6 +96,9 @@ func (tx *Tx) Confirm() {
 // HasWrites reports whether the transaction has a batch so far.
 func (tx *Tx) HasWrites() bool { return tx.batch != nil }
 
+// HasFailedBatch reports whether OnDurable functions wait for a batch that has failed.
+func (tx *Tx) HasFailedBatch() bool { return len(tx.m.overdue) > 0 }
+
 // Defer calls f before the batch is submitted. f may call Defer again.
 func (tx *Tx) Defer(f Finisher) { tx.finishers = append(tx.finishers, f) }
 

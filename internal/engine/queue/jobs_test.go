@@ -1,0 +1,101 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// fakeGroups records the jobs that have left the queue.
+type fakeGroups struct {
+	Groups
+	hasOtherMember bool
+	finished       map[Outcome][]string
+}
+
+func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, o Outcome) {
+	g.finished[o] = append(g.finished[o], string(job.Message.Payload))
+}
+
+func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string) bool {
+	return g.hasOtherMember
+}
+func (*fakeGroups) OnCapacityChanged(message.SessionID) {}
+func (*fakeGroups) CountWaiting() int64                 { return 0 }
+
+// The member holds "1" in flight with QoS 1, "2" in flight with QoS 2, and "3" unsent. "4" is not a job.
+func TestJobsLeaveTheirMember(t *testing.T) {
+	type outcomes = map[Outcome][]string
+	ended := outcomes{JobReturned: {"1", "3"}, JobAbandoned: {"2"}}
+	for name, c := range map[string]struct {
+		event        func(*rig, *Attachment, *fakeGroups)
+		want         outcomes
+		isStoredOnly bool
+	}{
+		"acknowledged": {func(r *rig, a *Attachment, _ *fakeGroups) {
+			r.must(errors.Join(a.Puback(1), a.Pubrec(2, true)))
+			r.expect(a, "3", "4")
+		}, outcomes{JobCompleted: {"1", "3"}, JobRejected: {"2"}}, false},
+		"session ends":                 {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.Delete(sid) }, ended, false},
+		"clean start elsewhere":        {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.DeleteMoved(sid, alwaysTheirs) }, ended, false},
+		"session ends after a restart": {func(r *rig, _ *Attachment, _ *fakeGroups) { r.restart(); r.m.Delete(sid) }, ended, true},
+		"stalled":                      {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.ReturnUnsentJobs(sid) }, outcomes{JobReturned: {"3"}}, false},
+		"permission lost":              {func(_ *rig, a *Attachment, _ *fakeGroups) { a.Restrict(allBut("g")) }, outcomes{JobReturned: {"3"}}, false},
+		"offline": {func(r *rig, a *Attachment, _ *fakeGroups) {
+			detachDurable(a)
+			r.restart()
+			r.m.ReturnJobs()
+			r.expect(r.connect(OpenRequest{}), "2", "4")
+		}, outcomes{JobReturned: {"1", "3"}, JobCompleted: {"2"}}, true},
+		"offline without another member": {func(_ *rig, a *Attachment, g *fakeGroups) { g.hasOtherMember = false; detachDurable(a) }, outcomes{}, true},
+		"another member comes later": {func(r *rig, a *Attachment, g *fakeGroups) {
+			g.hasOtherMember = false
+			detachDurable(a)
+			r.restart()
+			r.m.ReturnJobs()
+			g.hasOtherMember = true
+			r.m.ReturnJobs()
+		}, outcomes{JobReturned: {"1", "3"}}, true},
+		"moved": {func(r *rig, _ *Attachment, _ *fakeGroups) {
+			token := r.export(9)[0].Token
+			r.m.ReturnUnsentJobs(sid)
+			r.must(r.m.DeleteExported(sid, token, alwaysTheirs))
+		}, outcomes{}, true},
+	} {
+		for _, disk := range []bool{true, false} {
+			if c.isStoredOnly && !disk {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s, disk %v", name, disk), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					r, g := newRig(t, disk), &fakeGroups{hasOtherMember: true, finished: outcomes{}}
+					defer r.stop()
+					r.groups = g
+					r.m.SetGroups(g)
+					c.event(r, r.lendJobs(), g)
+					if d := cmp.Diff(c.want, g.finished); d != "" {
+						t.Error(d)
+					}
+				})
+			})
+		}
+	}
+}
+
+func (r *rig) lendJobs() *Attachment {
+	a := r.connect(OpenRequest{Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "$share/g/t"}} }})
+	for i, qos := range []byte{1, 2, 2} {
+		d := offerOf(i + 1)
+		d.QoS, d.Group, d.Filter, d.Job.Since = qos, "g", "t", 1
+		r.must(r.enqueue(d))
+	}
+	r.offer(4)
+	r.same([]string{"1", "2"}, payloadsOf(pullAll(a)))
+	return a
+}

@@ -1,0 +1,467 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// export returns all pages of the queue.
+func (r *rig) export(limit int) (pages []Page) {
+	for p := (Page{}); !p.IsLast; {
+		var err error
+		p, err = r.m.Export(context.Background(), sid, p.Span.Until, limit, alwaysTheirs)
+		r.must(err)
+		pages = append(pages, p)
+	}
+	return pages
+}
+
+func (r *rig) merge(pages ...Page) {
+	for _, p := range pages {
+		r.must(r.m.Merge(context.Background(), sid, p))
+	}
+}
+
+func (r *rig) mergeFrom(source *rig) { r.merge(source.export(3)...) }
+
+// offerOf returns the nth QoS 2 entry of another node.
+func offerOf(n int) Delivery {
+	at := ticket.Time(10 * n)
+	return Delivery{
+		Message: &message.Message{ID: message.ID{Origin: 2, Sequence: uint64(n)}, Topic: "t", Payload: []byte(strconv.Itoa(n)), QoS: 2},
+		QoS:     2, Ticket: ticket.Ticket{ID: ticket.ID{Run: 2, Time: at}, Previous: at - 10},
+	}
+}
+
+func (r *rig) enqueue(d Delivery) error {
+	return r.m.cfg.Txns.DoAndWait(context.Background(), func(tx *txn.Tx) error { return r.m.Enqueue(tx, new(Place), sid, &d) })
+}
+
+func (r *rig) offer(numbers ...int) {
+	r.t.Helper()
+	for _, n := range numbers {
+		r.must(r.enqueue(offerOf(n)))
+	}
+}
+
+// connect opens the session with a window of two messages, and attaches a client.
+func (r *rig) connect(o OpenRequest) *Attachment {
+	a, err := r.reopen(o).Attach(newConsumer())
+	r.must(err)
+	return a
+}
+
+func (r *rig) reopen(o OpenRequest) *Queue {
+	o.ID, o.Durable, o.Expiry, o.Options = sid, true, message.NeverExpires, Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: 2, Mode: r.mode}
+	q, err := r.m.Open(o)
+	r.must(err)
+	return q
+}
+
+// pullSettled returns the next packet, unless there is none even after the disk has answered. It needs a bubble.
+func pullSettled(a *Attachment) []Out {
+	if out := a.Pull(nil, 1); len(out) > 0 {
+		return out
+	}
+	synctest.Wait()
+	return a.Pull(nil, 1)
+}
+
+// receiver is a client that keeps the packet identifiers of QoS 2 messages until PUBREL, and ignores repetitions.
+type receiver struct {
+	ids []uint16
+	got []string
+}
+
+// take handles up to n packets. It does not answer the last one.
+func (c *receiver) take(r *rig, a *Attachment, n int) {
+	for ; n > 0; n-- {
+		out := pullSettled(a)
+		if len(out) == 0 {
+			return
+		}
+		p := out[0]
+		if p.Pubrel {
+			c.ids = slices.DeleteFunc(c.ids, func(id uint16) bool { return id == p.PacketID })
+		} else if !slices.Contains(c.ids, p.PacketID) {
+			c.ids, c.got = append(c.ids, p.PacketID), append(c.got, string(p.Message.Payload))
+		}
+		switch {
+		case n == 1:
+		case p.Pubrel:
+			r.must(a.Pubcomp(p.PacketID))
+		default:
+			r.must(a.Pubrec(p.PacketID, false))
+		}
+	}
+}
+
+// expect completes all exchanges, and compares the payloads.
+func (r *rig) expect(a *Attachment, want ...string) {
+	r.t.Helper()
+	var c receiver
+	c.take(r, a, math.MaxInt)
+	r.same(want, c.got)
+}
+
+// withTwoNodes runs a test in a bubble.
+func withTwoNodes(t *testing.T, test func(t *testing.T, one, two *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		one, _ := newCopiedRig(t)
+		two, _ := newCopiedRig(t)
+		test(t, one, two)
+	})
+}
+
+func TestOfferIsAcceptedOnceAndInOrder(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		a := one.connect(OpenRequest{})
+		second := offerOf(2)
+		second.Follows = offerOf(1).Ticket.ID
+		if err := one.enqueue(second); !errors.Is(err, ErrEarly) {
+			t.Errorf("before its predecessor: %v", err)
+		}
+		one.offer(1)
+		one.must(one.enqueue(second))
+		repeat := func(r *rig, when string) {
+			if err := r.enqueue(second); !errors.Is(err, ErrRepeated) {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+		repeat(one, "while it waits")
+		one.expect(a, "1", "2")
+		repeat(one, "after its delivery")
+		one.restart()
+		repeat(one, "after a restart")
+		two.reopen(OpenRequest{})
+		two.mergeFrom(one)
+		repeat(two, "after a move")
+	})
+}
+
+func TestPagesMergeInAnyOrder(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
+		var c receiver
+		a := one.connect(OpenRequest{})
+		one.offer(1, 2, 3, 4, 5, 6, 7, 8, 9)
+		c.take(one, a, 4)
+		two.reopen(OpenRequest{})
+		two.offer(10, 9, 1)
+		pages := one.export(2)
+		two.merge(pages[2], pages[1])
+		two.restart()
+		two.merge(pages...)
+		a = two.connect(OpenRequest{})
+		c.take(two, a, 99)
+		two.merge(pages...)
+		two.expect(a)
+		two.same(numberRange(1, 10), c.got)
+	})
+}
+
+func TestPageKeepsEqualTimesTogether(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
+		one.reopen(OpenRequest{})
+		twin := offerOf(2)
+		twin.Ticket = ticket.Ticket{ID: ticket.ID{Run: 3, Time: offerOf(1).Ticket.Time}}
+		one.offer(1, 3)
+		one.must(one.enqueue(twin))
+		two.reopen(OpenRequest{})
+		two.merge(one.export(1)...)
+		two.expect(two.connect(OpenRequest{}), "1", "2", "3")
+	})
+}
+
+// One empty page says that a long queue was delivered elsewhere.
+func TestPageDeletesMoreEntriesThanOneTransaction(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, _ *rig) {
+		const n = PageEntries + 10
+		one.m.pageSize = defaultPageSize
+		one.reopen(OpenRequest{})
+		one.m.cfg.Txns.Do(func(tx *txn.Tx) {
+			for i := range n {
+				one.must(one.m.Enqueue(tx, new(Place), sid, new(offerOf(i+1))))
+			}
+		})
+		done := ticket.Span{Until: offerOf(n - 1).Ticket.Time}
+		one.merge(Page{Span: done, Seen: ticket.Set{{Run: 2, Spans: ticket.Spans{done}}}})
+		one.expect(one.connect(OpenRequest{}), strconv.Itoa(n))
+	})
+}
+
+func TestExportedQueueIsDeletedOnlyUnchanged(t *testing.T) {
+	r, _ := newCopiedRig(t)
+	_, k := r.attach(unlimited())
+	r.offer(1)
+	never := func() bool { return false }
+	if _, err := r.m.Export(t.Context(), sid, 0, 9, never); !errors.Is(err, ErrNotOwner) || len(k.closed) > 0 {
+		t.Errorf("a former owner asks: %v", err)
+	}
+	page := r.export(9)[0]
+	if offer, merge := r.enqueue(offerOf(2)), r.m.Merge(t.Context(), sid, page); offer == nil || merge == nil || len(k.closed) == 0 {
+		t.Errorf("after the first page: offer %v, merge %v, %d connections closed", offer, merge, len(k.closed))
+	}
+	for name, thaw := range map[string]func(){"restart": r.restart, "return": func() { r.reopen(OpenRequest{}) }} {
+		old := r.export(9)[0].Token
+		thaw()
+		without := r.m.DeleteExported(sid, 0, alwaysTheirs)
+		page = r.export(9)[0]
+		if err := r.m.DeleteExported(sid, old, alwaysTheirs); !errors.Is(err, ErrChanged) || !errors.Is(without, ErrChanged) {
+			t.Fatalf("after a %s: %v with the old token, %v without one", name, err, without)
+		}
+	}
+	if r.m.DeleteExported(sid, page.Token, never) == nil || r.m.DeleteMoved(sid, never) {
+		t.Error("a former owner has deleted the queue")
+	}
+	r.must(r.m.DeleteExported(sid, page.Token, alwaysTheirs))
+	if r.restart(); r.m.HasQueue(sid) || r.metric("queue_message_unhandled") != 0 {
+		t.Error("the queue is left, or its message counts as lost")
+	}
+}
+
+func TestExportAndMergeFailUntilTheyAreDurable(t *testing.T) {
+	one, source := newCopiedRig(t)
+	two, owner := newCopiedRig(t)
+	one.reopen(OpenRequest{})
+	two.reopen(OpenRequest{})
+	one.offer(1)
+	page := one.export(9)[0]
+	source.Fails.Store(true)
+	owner.Fails.Store(true)
+	_, err := one.m.Export(t.Context(), sid, 0, 9, alwaysTheirs)
+	if first, second := two.m.Merge(t.Context(), sid, page), two.m.Merge(t.Context(), sid, page); err == nil || first == nil || second == nil {
+		t.Errorf("export: %v, merge: %v, its repetition: %v", err, first, second)
+	}
+	owner.Fails.Store(false)
+	if two.merge(page); two.m.Waiting() != 1 {
+		t.Errorf("%d messages wait", two.m.Waiting())
+	}
+}
+
+func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
+	offerInDoubt := func(r *rig) {
+		for n := range 2 {
+			d := offerOf(n + 1)
+			d.InDoubt = true
+			r.must(r.enqueue(d))
+		}
+	}
+	for name, c := range map[string]struct {
+		prepare     func(*rig)
+		isReturning bool
+	}{
+		"offered to a former owner": {offerInDoubt, false},
+		"offered after a restart":   {func(r *rig) { r.restart(); offerInDoubt(r) }, false},
+		"offered before a restart":  {func(r *rig) { offerInDoubt(r); r.restart() }, false},
+		"left from an earlier stay": {func(r *rig) { r.offer(1, 2) }, true},
+		"left from two earlier stays": {func(r *rig) {
+			r.offer(1)
+			r.reopen(OpenRequest{HasSources: true, IsReturning: true, Since: 1})
+			r.offer(2)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoNodes(t, func(_ *testing.T, missing, owner *rig) {
+				a := missing.connect(OpenRequest{})
+				missing.offer(1)
+				missing.expect(a, "1")
+				owner.reopen(OpenRequest{HasSources: true})
+				c.prepare(owner)
+				stay := OpenRequest{HasSources: true, IsReturning: c.isReturning, Since: 2}
+				owner.reopen(stay)
+				owner.offer(3)
+				a = owner.connect(stay)
+				owner.expect(a, "3")
+				owner.mergeFrom(missing)
+				owner.m.SetComplete(sid, alwaysTheirs)
+				owner.expect(a, "2")
+			})
+		})
+	}
+}
+
+func TestFurtherConnectionGetsDoubtfulEntriesInTheEnd(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
+		r.mode = Fanout
+		a, b := r.connect(OpenRequest{HasSources: true}), r.connect(OpenRequest{HasSources: true})
+		d := offerOf(1)
+		d.InDoubt = true
+		r.must(r.enqueue(d))
+		r.m.SetComplete(sid, alwaysTheirs)
+		r.expect(a, "1")
+		r.expect(b, "1")
+	})
+}
+
+func TestInboundIdentifiersOfTheLatestConnectionWin(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
+		two.receive(two.connect(OpenRequest{Stamp: 20}), 8)
+		older, newer := one.export(9), two.export(9)
+		for r, pages := range map[*rig][]Page{one: newer, two: older} {
+			r.reopen(OpenRequest{Stamp: 30})
+			r.merge(pages...)
+			r.restart()
+			if ids, err := r.m.Get(sid).InboundIDs(); !slices.Equal(ids, []uint16{8}) {
+				t.Errorf("identifiers %v, %v", ids, err)
+			}
+		}
+	})
+}
+
+// The client would ignore the next message with an identifier that it still holds.
+func TestForkReleasesTheIdentifierOfTheLoser(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		var c receiver
+		a, b := one.connect(OpenRequest{}), two.connect(OpenRequest{UpperHalf: true})
+		one.offer(1)
+		two.offer(1)
+		c.take(one, a, 1)
+		c.take(two, b, 99)
+		page := one.export(9)[0]
+		page.IsForked = true
+		two.merge(page, page)
+		if c.take(two, b, 99); len(c.ids) > 0 || len(c.got) != 2 || b.q.Waiting() > 0 {
+			t.Errorf("the client has %+v, and %d entries wait", c, b.q.Waiting())
+		}
+	})
+}
+
+func TestLateMergeIntoALIFOQueue(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
+		one.reopen(OpenRequest{})
+		one.offer(1, 3, 5)
+		a, _ := two.attach(Options{MaxOnline: -1, MaxInflight: 1, LIFO: true})
+		two.offer(2, 4)
+		two.mergeFrom(one)
+		two.expect(a, "5", "4", "3", "2", "1")
+	})
+}
+
+// A client may acknowledge a packet of its former connection before the broker has repeated it.
+func TestReturningSessionKnowsItsMessagesInFlight(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
+		one.connect(OpenRequest{})
+		b := two.connect(OpenRequest{})
+		two.offer(1)
+		sent := pullSettled(b)[0]
+		q := one.reopen(OpenRequest{IsReturning: true})
+		one.mergeFrom(two)
+		a, err := q.Attach(newConsumer())
+		one.must(err)
+		one.must(a.Pubrec(sent.PacketID, false))
+		one.expect(a)
+	})
+}
+
+func TestReaderSeesChangesThatAreNotWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, replica := newCopiedRig(t)
+		a, k := r.attach(Options{MaxOnline: -1, MaxInflight: 1})
+		defer replica.Stall()()
+		for range 30 {
+			r.seq++
+			r.m.Deliver(sid, Delivery{Message: r.message(1), QoS: 1}, func(error) {})
+		}
+		r.same(numberRange(1, 30), r.drain(a, k, 30))
+	})
+}
+
+func TestLedgerForgetsOnlyRunsWithoutEntries(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, r, _ *rig) {
+		r.reopen(OpenRequest{})
+		const runs = keptRuns + 5
+		for n := 1; n <= runs; n++ {
+			d := offerOf(n)
+			d.Ticket.Run = ticket.Run(n)
+			r.must(r.enqueue(d))
+		}
+		for _, want := range []int{runs, keptRuns} {
+			r.restart()
+			if got := len(r.export(runs)[0].Seen); got != want {
+				t.Errorf("%d runs are known, want %d", got, want)
+			}
+			new(receiver).take(r, r.connect(OpenRequest{}), math.MaxInt)
+		}
+	})
+}
+
+// A session moves between three real queues, while nodes lose their power, sources miss their deletion, and offers are repeated.
+func TestJourney(t *testing.T) {
+	for seed := range uint64(10) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runJourney(t, seed) }) })
+	}
+}
+
+func runJourney(t *testing.T, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	var nodes [3]*rig
+	for i := range nodes {
+		nodes[i] = &rig{t: t, headPage: 1 + random.IntN(4), fs: vfs.NewCrashableMem()}
+		nodes[i].start()
+		defer nodes[i].stop()
+	}
+	var c receiver
+	offered := 0
+	for step := 25; step >= 0; step-- {
+		owner := nodes[random.IntN(3)]
+		q := owner.reopen(OpenRequest{HasSources: true, IsReturning: true})
+		offer := func(n int) {
+			if err := owner.enqueue(offerOf(n)); !errors.Is(err, ErrRepeated) {
+				owner.must(err)
+			}
+		}
+		offered++
+		offer(1 + random.IntN(offered))
+		offer(offered)
+		for _, source := range nodes {
+			if source == owner {
+				continue
+			}
+			pages := source.export(1 + random.IntN(3))
+			random.Shuffle(len(pages), func(i, k int) { pages[i], pages[k] = pages[k], pages[i] })
+			if owner.merge(pages...); random.IntN(3) == 0 {
+				source.must(source.m.DeleteExported(sid, pages[0].Token, alwaysTheirs))
+			}
+		}
+		owner.m.SetComplete(sid, alwaysTheirs)
+		a, err := q.Attach(newConsumer())
+		owner.must(err)
+		for range random.IntN(2) {
+			offered++
+			offer(offered)
+		}
+		if step == 0 {
+			c.take(owner, a, math.MaxInt)
+			if i := q.Info(); i.Pending+i.Inflight+len(c.ids) > 0 {
+				t.Errorf("left: %+v, and %v on the client", i, c.ids)
+			}
+		}
+		if c.take(owner, a, random.IntN(8)); random.IntN(4) == 0 {
+			nodes[random.IntN(3)].crash()
+		}
+	}
+	nodes[0].same(numberRange(1, offered), c.got)
+}
+
+// crash restarts the node with the data that it has synced.
+func (r *rig) crash() {
+	synctest.Wait()
+	left := r.fs.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})
+	r.stop()
+	r.fs = left
+	r.start()
+}
