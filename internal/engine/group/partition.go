@@ -241,7 +241,7 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 	if m.cfg.Cluster.CountLoan(b.Node); m.cfg.OnLent != nil {
 		m.cfg.OnLent(b.Member, it.Message)
 	}
-	if b.Node == m.cfg.Self && (b.IsDurable && !m.cfg.Outboxes.Has(tx, target) || !b.IsDurable && !it.IsStored) {
+	if b.Node == m.cfg.Self && (b.IsDurable && !m.cfg.Outboxes.Has(tx, target) || !b.IsDurable && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
 		d := queue.DeliveryOf(it.Message, &e)
 		if d.Clean = !b.IsDurable; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
 			tx.Answer(it.TakeDone())
