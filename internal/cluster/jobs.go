@@ -33,9 +33,10 @@ func (c *Cluster) HasCurrentView() bool {
 }
 
 // KnowsAllMembers implements router.Cluster. Clean members that have lost their sessions with a node get ReassignAfter to return.
+// A restore may load the jobs of a group before its members.
 func (c *Cluster) KnowsAllMembers() bool {
 	at := c.membersLostAt.Load()
-	return (at == 0 || monotonic.Now().Sub(at) >= c.cfg.ReassignAfter()) && c.HasCurrentView()
+	return c.cfg.Meta.UnfinishedRestore() == 0 && (at == 0 || monotonic.Now().Sub(at) >= c.cfg.ReassignAfter()) && c.HasCurrentView()
 }
 
 func (c *Cluster) keepJobs() { c.membersLostAt.Store(monotonic.Now()) }

@@ -20,17 +20,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-// Router finds the sessions of spooled messages. Implemented by router.Router.
-type Router interface {
-	ListSpooled(v *state.View, node message.NodeID, f peer.Frame) map[message.SessionID]queue.Delivery
-}
 
 // Config has the parts of the node that a Service uses.
 type Config struct {
@@ -40,12 +35,14 @@ type Config struct {
 	Port    *peer.Port
 	Store   *msgstore.Store
 	Queues  *queue.Manager
-	Router  Router
+	Groups  *group.Manager
 	Copies  Copies
 	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
 	Upgrade func(*msgstore.Store, message.NodeID) error
 	// QueueOptions returns the options for the queue of a session without a connection.
 	QueueOptions func() queue.Options
+	// Policy returns the shared_subscription_policy for the jobs in the file of an older version.
+	Policy func() string
 	// Reconciled is closed when the metadata has the sessions that are on this node's disk.
 	Reconciled <-chan struct{}
 	// FS and Dir are where an uploaded file is kept during a restore. The upload leaves MinFreeBytes of the disk free.

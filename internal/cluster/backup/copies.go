@@ -85,13 +85,3 @@ func (c *snapshotClient) wasFetched(s *state.Session) bool {
 func (c *snapshotClient) hasEndedQueue(s *state.Session) bool {
 	return c.replica != nil && s.Owner != c.id && !s.HasSource(c.id)
 }
-
-// wasFrameFetched is wasFetched for a frame in a spool of sender.
-func (c *cut) wasFrameFetched(id message.SessionID, sender message.NodeID, f *clusterpb.SpooledFrame) bool {
-	s, ok := c.view.Session(id)
-	if !ok || f.Sequence == nil {
-		return false
-	}
-	copied, _ := s.CopiedFrom(message.NodeID(f.GetNode()))
-	return copied.Covers(sender, f.GetSequence())
-}

@@ -165,10 +165,13 @@ func (s *Service) prepareNode(ctx context.Context, m *state.Member, first *clust
 	var resp *clusterpb.SnapshotResponse
 	stream, err := client.Snapshot(ctx)
 	if err == nil {
+		first.HasTickets = true
 		_ = stream.Send(first) // Recv reports a failure
 		resp, err = stream.Recv()
 	}
 	switch {
+	case err == nil && !resp.GetHasTickets():
+		err = fmt.Errorf("the node runs version %s, which stores messages in an older format; upgrade the node first", m.Version)
 	case err == nil:
 		return &snapshotClient{id: m.ID, name: m.Name, stream: stream, cancel: cancel}, resp.GetCurrent(), nil
 	case status.Code(err) == codes.Unimplemented:

@@ -15,7 +15,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file reads the uploaded file on the coordinator. It proposes the metadata, and sends each session to its new owner.
@@ -82,9 +84,10 @@ type distributor struct {
 	members []*state.Member
 	clients map[message.NodeID]*loadClient
 	seed    maphash.Seed
+	groups  map[group.Key]bool // those with a restored member
 }
 
-func (s *Service) distributeUpload(ctx context.Context, restore uint64) error {
+func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadRequest) error {
 	upload, err := s.cfg.FS.Open(s.uploadPath())
 	if err != nil {
 		return err
@@ -93,9 +96,13 @@ func (s *Service) distributeUpload(ctx context.Context, restore uint64) error {
 	ctx, cancel := context.WithCancel(ctx) // ends the calls after an error
 	defer cancel()
 	view := s.cfg.Meta.View()
-	d := &distributor{s: s, restore: restore, view: view, members: view.Members(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed()}
+	d := &distributor{
+		s: s, restore: first.GetRestore(), view: view, members: view.Members(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed(),
+		groups: map[group.Key]bool{},
+	}
+	first.Index = view.Index()
 	for _, m := range d.members {
-		if d.clients[m.ID], err = s.beginLoad(ctx, m, &clusterpb.LoadRequest{Restore: restore, Index: view.Index()}); err != nil {
+		if d.clients[m.ID], err = s.beginLoad(ctx, m, first); err != nil {
 			return err
 		}
 	}
@@ -138,21 +145,39 @@ func (d *distributor) readUpload(ctx context.Context, upload io.Reader) error {
 			})
 			return nil
 		},
-		OnSession: func(s backupfile.Session) error {
-			if c := d.findOwner(s.ID); c != nil {
-				return c.file.AddSession(s)
-			}
-			return nil
-		},
-		OnQueued: func(q backupfile.Queued) error {
-			if c := d.findOwner(q.Session); c != nil {
-				q.Message = d.renewID(q.Message)
-				return c.file.AddQueued(q)
-			}
-			return nil
-		},
+		OnSession: d.sendSession,
+		OnQueued:  d.sendQueued,
 	})
 	return cmp.Or(retained.Wait(), err)
+}
+
+func (d *distributor) sendSession(s backupfile.Session) error {
+	c := d.findOwner(s.ID)
+	if c == nil {
+		return nil
+	}
+	for _, sub := range s.Subscriptions {
+		if name, filter, isShared := topic.SplitShare(sub.Filter); isShared && !s.ID.IsBridge() {
+			d.groups[group.Key{Mountpoint: s.ID.Mountpoint, Name: name, Filter: filter}] = true
+		}
+	}
+	return c.file.AddSession(s)
+}
+
+// sendQueued returns a job to its group, whichever member had it. All jobs of a group go to one node, which keeps their order.
+func (d *distributor) sendQueued(q backupfile.Queued) error {
+	c := d.findOwner(q.Session)
+	if k := groupOf(q); q.WithoutSession || d.groups[k] {
+		m := d.members[maphash.Comparable(d.seed, k)%uint64(len(d.members))]
+		if c, q.WithoutSession = d.clients[m.ID], true; m.Level < state.LevelSeals { // it has no partitions
+			c = d.clients[d.s.cfg.Self]
+		}
+	}
+	if c == nil {
+		return nil
+	}
+	q.Message = d.renewID(q.Message)
+	return c.file.AddQueued(q)
 }
 
 // findOwner returns the call to the node that gets a session, or nil if the session is skipped.

@@ -20,5 +20,6 @@ func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"the backup has declared groups, deny rules, client id patterns or reserve_sessions, which a node of this cluster would ignore; upgrade all nodes first")
+		"the backup has declared groups, dead letters, deny rules, client id patterns or reserve_sessions, "+
+			"which a node of this cluster would ignore; upgrade all nodes first")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -45,6 +46,9 @@ func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
 		s: n.s, restore: first.GetRestore(), began: time.Now(), fail: fail,
 		queues: map[message.SessionID]restoredQueue{}, room: semaphore.NewWeighted(pendingBytes),
 	}
+	if l.jobs, err = n.s.cfg.Groups.BeginRestore(ctx, first.GetFile(), first.GetFollowsInterrupted()); err != nil {
+		return err
+	}
 	l.creating.SetLimit(commandsAtOnce)
 	file := backupfile.JoinParts(func() ([]byte, error) {
 		req, err := stream.Recv()
@@ -68,13 +72,14 @@ type loader struct {
 	s       *Service
 	restore uint64
 	began   time.Time
+	jobs    *group.Restorer
 	fail    context.CancelCauseFunc // ends the call with an error from another goroutine
 
 	creating errgroup.Group
 	mu       sync.Mutex // guards queues while sessions are created
 	queues   map[message.SessionID]restoredQueue
 
-	page      []queue.Stored // the next messages for the session pageOf
+	page      []queue.Stored // the next messages for the session pageOf, or jobs if that is zero
 	pageOf    message.SessionID
 	pageBytes int
 	room      *semaphore.Weighted // for the bytes of pages that are being written
@@ -132,6 +137,9 @@ func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
 		}
 	}
 	e := msgstore.Entry{QoS: q.Entry.QoS, Retain: q.Entry.Retain, SubscriptionIDs: q.Entry.SubscriptionIDs, Group: q.Entry.Group, Filter: q.Entry.Filter}
+	if q.WithoutSession {
+		e.Job = l.decodeJob(q.Entry.Job)
+	}
 	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: e}), q.Session
 	l.pageBytes += q.Message.Size() + recordCost
 	return nil
@@ -145,9 +153,13 @@ func (l *loader) writePage(ctx context.Context) error {
 	if len(page) == 0 || ctx.Err() != nil || l.room.Acquire(ctx, size) != nil {
 		return context.Cause(ctx)
 	}
-	l.queues[id].Restore(page, func(err error) {
+	restore, receiver := l.jobs.Restore, "a shared group"
+	if page[0].Entry.Job.Since == 0 {
+		restore, receiver = l.queues[id].Restore, "session "+id.String()
+	}
+	restore(page, func(err error) {
 		if err != nil {
-			l.fail(fmt.Errorf("could not store the messages of session %s: %w", id, err))
+			l.fail(fmt.Errorf("could not store the messages of %s: %w", receiver, err))
 		}
 		l.room.Release(size)
 	})

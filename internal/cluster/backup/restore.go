@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -64,7 +66,11 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	if err := checkNoSessions(view); err != nil {
 		return nil, err
 	}
-	resp.DeletedSessions, err = s.runRestore(ctx, hash.Sum(nil), s.distributeUpload)
+	resp.DeletedSessions, err = s.runRestore(ctx, hash.Sum(nil), func(ctx context.Context, id uint64) error {
+		return s.distributeUpload(ctx, &clusterpb.LoadRequest{
+			Restore: id, File: binary.BigEndian.Uint64(hash.Sum(nil)), FollowsInterrupted: view.UnfinishedRestore() != 0,
+		})
+	})
 	return resp, err
 }
 

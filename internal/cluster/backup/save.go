@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -40,7 +41,7 @@ func (s *Service) Create(ctx context.Context, req *pb.CreateBackupRequest, send 
 	for _, n := range c.nodes {
 		n.bytesPerSecond = perSecond
 	}
-	w := &saver{s: s, cut: c, pacer: newPacer(perSecond), inTransit: map[deliveryKey]bool{}}
+	w := &saver{s: s, cut: c, pacer: newPacer(perSecond)}
 	w.out.send = func(data []byte) error {
 		w.lastSent = time.Now()
 		return send(&pb.CreateBackupResponse{Data: data, MessagesDone: w.done, MessagesTotal: w.total})
@@ -63,19 +64,21 @@ type saver struct {
 	done, total uint64
 	lastSent    time.Time
 
-	// inTransit has the messages at the heads of spools and redispatch queues. The value is true once the file has the message.
-	inTransit map[deliveryKey]bool
+	jobs group.Summary // of all nodes
 	// groups has the durable members of the shared groups. It is nil until it is needed.
-	groups map[groupKey]*groupMembers
+	groups map[group.Key]*groupMembers
 }
 
 func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err error) {
 	header := &backupfile.Header{
 		Created: w.cut.at.UnixMilli(), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
-		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum, HasAccessLimits: hasAccessLimits(w.cut.view),
+		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum,
 	}
 	for _, n := range w.cut.nodes {
 		resp, err := n.ask(clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT)
+		if err == nil {
+			err = w.jobs.Merge(resp.GetJobs())
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -83,10 +86,11 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 			header.Nodes = append(header.Nodes, n.name)
 		}
 	}
+	header.HasAccessLimits = hasAccessLimits(w.cut.view) || w.jobs.HasDeadLetters
 	if w.file, err = backupfile.NewWriter(&w.out, header); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context) error{w.saveProvision, w.saveRetained, w.saveSessions, w.findInTransit, w.saveQueues, w.saveInTransit} {
+	for _, step := range []func(context.Context) error{w.saveProvision, w.saveRetained, w.saveSessions, w.saveQueues, w.saveJobs} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

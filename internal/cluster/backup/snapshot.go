@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -19,13 +18,6 @@ import (
 
 // maxPause limits how long a message store stops writing, even if the coordinator fails.
 const maxPause = time.Second
-
-// A message that is in two places at once is at the front of a spool or redispatch queue, because these are emptied in
-// order. The head is that front part.
-const (
-	headMessages = 20_000
-	headBytes    = 32 << 20
-)
 
 // Snapshot performs the steps that the coordinator asks for.
 func (n nodeService) Snapshot(stream clusterpb.BackupService_SnapshotServer) error {
@@ -62,6 +54,8 @@ type snapshotSender struct {
 	snapshot *msgstore.Snapshot
 	next     *clusterpb.SnapshotResponse // the response that is being filled
 	pacer    pacer
+	// hasTickets: the coordinator can read the records.
+	hasTickets bool
 }
 
 func (d *snapshotSender) closeSnapshot() {
@@ -72,7 +66,11 @@ func (d *snapshotSender) closeSnapshot() {
 }
 
 func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.SnapshotRequest) error {
+	d.hasTickets = d.hasTickets || req.GetHasTickets()
+	d.next.HasTickets = true
 	switch step := req.GetStep(); {
+	case !d.hasTickets:
+		return status.Error(codes.FailedPrecondition, "the node stores messages in a newer format; upgrade all nodes first")
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY:
 		return d.openCopy(message.NodeID(req.GetCopyOf()))
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE:
@@ -92,18 +90,11 @@ func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.Snapsho
 	case d.snapshot == nil:
 		return status.Error(codes.FailedPrecondition, "no snapshot has been taken")
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_COUNT:
-		return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
-			d.next.Messages += uint64(q.Messages)
-			return ctx.Err()
-		})
+		return d.summarize(ctx)
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_QUEUES:
-		return d.sendQueues(false, false)
-	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT_HEADS, step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT:
-		onlyHeads := step == clusterpb.SnapshotStep_SNAPSHOT_STEP_TRANSIT_HEADS
-		if err := d.sendQueues(true, onlyHeads); err != nil {
-			return err
-		}
-		return d.sendSpools(onlyHeads)
+		return d.sendSessions()
+	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_JOBS:
+		return d.sendJobs()
 	}
 	return status.Errorf(codes.Unimplemented, "unknown step %d", req.GetStep())
 }
@@ -119,48 +110,10 @@ func (s *Service) isCurrent() bool {
 	}
 }
 
-// head counts the messages that were sent from the front of a spool or queue.
-type head struct{ messages, bytes int }
-
-// add counts a message, and reports whether the next one still belongs to the head.
-func (h *head) add(size int) bool {
-	h.messages, h.bytes = h.messages+1, h.bytes+size
-	return h.messages < headMessages && h.bytes < headBytes
-}
-
-// sendQueues sends either the redispatch queues or all others.
-func (d *snapshotSender) sendQueues(redispatch, onlyHeads bool) error {
-	return d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
-		if isRedispatch := queue.SessionOfStored(q.ID).ClientID == ""; isRedispatch != redispatch {
-			return nil
-		}
-		var page *clusterpb.QueuePage
-		var sent head
-		return d.snapshot.ReadQueue(q, func(s msgstore.Stored) (bool, error) {
-			if page == nil || len(d.next.GetQueues()) == 0 {
-				page = &clusterpb.QueuePage{
-					Queue: encodeID(q.ID), EpochCluster: uint64(q.Epoch.Cluster), EpochGeneration: q.Epoch.Generation, EpochIndex: q.Epoch.Index,
-				}
-				d.next.Queues = append(d.next.Queues, page)
-			}
-			e := s.Entry
-			page.Entries = append(page.Entries, &clusterpb.Entry{
-				Sequence: s.Seq, Message: s.Message.AppendBinary(make([]byte, 0, s.Message.Size())), State: uint32(e.State),
-				Qos: uint32(e.QoS), Retain: e.Retain, SubscriptionIds: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter,
-			})
-			return !onlyHeads || sent.add(s.Message.Size()), d.throttle(s.Message.Size())
-		})
-	})
-}
-
-func (d *snapshotSender) sendSpools(onlyHeads bool) error {
-	return nil
-}
-
-// throttle is called for each message that was added to the response. It sends the response before each pause.
+// throttle is called for each record that was added to the response. It sends the response before each pause.
 func (d *snapshotSender) throttle(size int) error {
 	return d.pacer.addRecord(d.stream.Context(), size, func() error {
-		if len(d.next.GetQueues())+len(d.next.GetFrames()) == 0 { // a large message takes several pauses
+		if len(d.next.GetRecords()) == 0 { // a large message takes several pauses
 			return nil
 		}
 		return d.flush()

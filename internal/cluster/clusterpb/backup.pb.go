@@ -35,14 +35,12 @@ const (
 	SnapshotStep_SNAPSHOT_STEP_PAUSE SnapshotStep = 2
 	// Continue writing.
 	SnapshotStep_SNAPSHOT_STEP_RESUME SnapshotStep = 3
-	// Count the queued messages.
+	// Count the queued messages, and report the jobs that have left other nodes.
 	SnapshotStep_SNAPSHOT_STEP_COUNT SnapshotStep = 4
-	// Send the oldest messages of each spool and redispatch queue.
-	SnapshotStep_SNAPSHOT_STEP_TRANSIT_HEADS SnapshotStep = 5
-	// Send the queues of sessions, ordered by session.
+	// Send the queues and outboxes of sessions, ordered by session and then by ticket.
 	SnapshotStep_SNAPSHOT_STEP_QUEUES SnapshotStep = 6
-	// Send all spools and redispatch queues.
-	SnapshotStep_SNAPSHOT_STEP_TRANSIT SnapshotStep = 7
+	// Send the loans and the lanes of shared groups.
+	SnapshotStep_SNAPSHOT_STEP_JOBS SnapshotStep = 9
 	// Instead of PREPARE: open the second copy of another node, to which all later steps then apply.
 	SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY SnapshotStep = 8
 )
@@ -55,21 +53,19 @@ var (
 		2: "SNAPSHOT_STEP_PAUSE",
 		3: "SNAPSHOT_STEP_RESUME",
 		4: "SNAPSHOT_STEP_COUNT",
-		5: "SNAPSHOT_STEP_TRANSIT_HEADS",
 		6: "SNAPSHOT_STEP_QUEUES",
-		7: "SNAPSHOT_STEP_TRANSIT",
+		9: "SNAPSHOT_STEP_JOBS",
 		8: "SNAPSHOT_STEP_PREPARE_COPY",
 	}
 	SnapshotStep_value = map[string]int32{
-		"SNAPSHOT_STEP_UNSPECIFIED":   0,
-		"SNAPSHOT_STEP_PREPARE":       1,
-		"SNAPSHOT_STEP_PAUSE":         2,
-		"SNAPSHOT_STEP_RESUME":        3,
-		"SNAPSHOT_STEP_COUNT":         4,
-		"SNAPSHOT_STEP_TRANSIT_HEADS": 5,
-		"SNAPSHOT_STEP_QUEUES":        6,
-		"SNAPSHOT_STEP_TRANSIT":       7,
-		"SNAPSHOT_STEP_PREPARE_COPY":  8,
+		"SNAPSHOT_STEP_UNSPECIFIED":  0,
+		"SNAPSHOT_STEP_PREPARE":      1,
+		"SNAPSHOT_STEP_PAUSE":        2,
+		"SNAPSHOT_STEP_RESUME":       3,
+		"SNAPSHOT_STEP_COUNT":        4,
+		"SNAPSHOT_STEP_QUEUES":       6,
+		"SNAPSHOT_STEP_JOBS":         9,
+		"SNAPSHOT_STEP_PREPARE_COPY": 8,
 	}
 )
 
@@ -106,7 +102,9 @@ type SnapshotRequest struct {
 	// The rate at which the node reads messages in this step. 0 means no limit.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// PREPARE_COPY: the node whose copy is read.
-	CopyOf        uint64 `protobuf:"fixed64,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	CopyOf uint64 `protobuf:"fixed64,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	// PREPARE and PREPARE_COPY: the caller reads SnapshotRecord. Older versions do not.
+	HasTickets    bool `protobuf:"varint,4,opt,name=has_tickets,json=hasTickets,proto3" json:"has_tickets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +160,13 @@ func (x *SnapshotRequest) GetCopyOf() uint64 {
 	return 0
 }
 
+func (x *SnapshotRequest) GetHasTickets() bool {
+	if x != nil {
+		return x.HasTickets
+	}
+	return false
+}
+
 type SnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// This is the last response to the step.
@@ -171,9 +176,12 @@ type SnapshotResponse struct {
 	// PAUSE and RESUME: the pause could not begin in time, or has ended by itself.
 	TimedOut bool `protobuf:"varint,3,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	// COUNT.
-	Messages      uint64          `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
-	Queues        []*QueuePage    `protobuf:"bytes,5,rep,name=queues,proto3" json:"queues,omitempty"`
-	Frames        []*SpooledFrame `protobuf:"bytes,6,rep,name=frames,proto3" json:"frames,omitempty"`
+	Messages uint64 `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
+	// PREPARE and PREPARE_COPY: the node sends SnapshotRecord. Older versions do not.
+	HasTickets bool `protobuf:"varint,7,opt,name=has_tickets,json=hasTickets,proto3" json:"has_tickets,omitempty"`
+	// COUNT: an encoded group.Summary.
+	Jobs          []byte            `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Records       []*SnapshotRecord `protobuf:"bytes,9,rep,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,48 +244,59 @@ func (x *SnapshotResponse) GetMessages() uint64 {
 	return 0
 }
 
-func (x *SnapshotResponse) GetQueues() []*QueuePage {
+func (x *SnapshotResponse) GetHasTickets() bool {
 	if x != nil {
-		return x.Queues
+		return x.HasTickets
+	}
+	return false
+}
+
+func (x *SnapshotResponse) GetJobs() []byte {
+	if x != nil {
+		return x.Jobs
 	}
 	return nil
 }
 
-func (x *SnapshotResponse) GetFrames() []*SpooledFrame {
+func (x *SnapshotResponse) GetRecords() []*SnapshotRecord {
 	if x != nil {
-		return x.Frames
+		return x.Records
 	}
 	return nil
 }
 
-// QueuePage has consecutive messages of a stored queue.
-type QueuePage struct {
+// SnapshotRecord is either the beginning of a queue or one of its entries.
+type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the queue in the message store.
+	// The session, or the name of a lane or outbox in the message store. It is absent in an entry.
 	Queue *SessionID `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// The epoch in the record of the session.
-	EpochCluster    uint64   `protobuf:"fixed64,2,opt,name=epoch_cluster,json=epochCluster,proto3" json:"epoch_cluster,omitempty"`
-	EpochGeneration uint32   `protobuf:"varint,3,opt,name=epoch_generation,json=epochGeneration,proto3" json:"epoch_generation,omitempty"`
-	EpochIndex      uint64   `protobuf:"varint,4,opt,name=epoch_index,json=epochIndex,proto3" json:"epoch_index,omitempty"`
-	Entries         []*Entry `protobuf:"bytes,5,rep,name=entries,proto3" json:"entries,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	EpochCluster    uint64 `protobuf:"fixed64,2,opt,name=epoch_cluster,json=epochCluster,proto3" json:"epoch_cluster,omitempty"`
+	EpochGeneration uint32 `protobuf:"varint,3,opt,name=epoch_generation,json=epochGeneration,proto3" json:"epoch_generation,omitempty"`
+	EpochIndex      uint64 `protobuf:"varint,4,opt,name=epoch_index,json=epochIndex,proto3" json:"epoch_index,omitempty"`
+	// An encoded ticket.Set.
+	Seen     []byte `protobuf:"bytes,5,opt,name=seen,proto3" json:"seen,omitempty"`
+	Sequence uint64 `protobuf:"varint,6,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// The result of msgstore.AppendEntry, followed by the encoded message.
+	Entry         []byte `protobuf:"bytes,7,opt,name=entry,proto3" json:"entry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
-func (x *QueuePage) Reset() {
-	*x = QueuePage{}
+func (x *SnapshotRecord) Reset() {
+	*x = SnapshotRecord{}
 	mi := &file_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *QueuePage) String() string {
+func (x *SnapshotRecord) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*QueuePage) ProtoMessage() {}
+func (*SnapshotRecord) ProtoMessage() {}
 
-func (x *QueuePage) ProtoReflect() protoreflect.Message {
+func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 	mi := &file_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -289,106 +308,58 @@ func (x *QueuePage) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use QueuePage.ProtoReflect.Descriptor instead.
-func (*QueuePage) Descriptor() ([]byte, []int) {
+// Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
+func (*SnapshotRecord) Descriptor() ([]byte, []int) {
 	return file_backup_proto_rawDescGZIP(), []int{2}
 }
 
-func (x *QueuePage) GetQueue() *SessionID {
+func (x *SnapshotRecord) GetQueue() *SessionID {
 	if x != nil {
 		return x.Queue
 	}
 	return nil
 }
 
-func (x *QueuePage) GetEpochCluster() uint64 {
+func (x *SnapshotRecord) GetEpochCluster() uint64 {
 	if x != nil {
 		return x.EpochCluster
 	}
 	return 0
 }
 
-func (x *QueuePage) GetEpochGeneration() uint32 {
+func (x *SnapshotRecord) GetEpochGeneration() uint32 {
 	if x != nil {
 		return x.EpochGeneration
 	}
 	return 0
 }
 
-func (x *QueuePage) GetEpochIndex() uint64 {
+func (x *SnapshotRecord) GetEpochIndex() uint64 {
 	if x != nil {
 		return x.EpochIndex
 	}
 	return 0
 }
 
-func (x *QueuePage) GetEntries() []*Entry {
+func (x *SnapshotRecord) GetSeen() []byte {
 	if x != nil {
-		return x.Entries
+		return x.Seen
 	}
 	return nil
 }
 
-type SpooledFrame struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node that the frame is for.
-	Node  uint64 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
-	Frame []byte `protobuf:"bytes,2,opt,name=frame,proto3" json:"frame,omitempty"`
-	// The position of the frame in its spool. Older nodes do not send it.
-	Sequence      *uint64 `protobuf:"varint,3,opt,name=sequence,proto3,oneof" json:"sequence,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *SpooledFrame) Reset() {
-	*x = SpooledFrame{}
-	mi := &file_backup_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SpooledFrame) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SpooledFrame) ProtoMessage() {}
-
-func (x *SpooledFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[3]
+func (x *SnapshotRecord) GetSequence() uint64 {
 	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SpooledFrame.ProtoReflect.Descriptor instead.
-func (*SpooledFrame) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *SpooledFrame) GetNode() uint64 {
-	if x != nil {
-		return x.Node
+		return x.Sequence
 	}
 	return 0
 }
 
-func (x *SpooledFrame) GetFrame() []byte {
+func (x *SnapshotRecord) GetEntry() []byte {
 	if x != nil {
-		return x.Frame
+		return x.Entry
 	}
 	return nil
-}
-
-func (x *SpooledFrame) GetSequence() uint64 {
-	if x != nil && x.Sequence != nil {
-		return *x.Sequence
-	}
-	return 0
 }
 
 type LoadRequest struct {
@@ -397,14 +368,17 @@ type LoadRequest struct {
 	Restore uint64 `protobuf:"fixed64,1,opt,name=restore,proto3" json:"restore,omitempty"`
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// The next bytes of a backup file that has only the sessions for the called node.
-	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Data []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	// First request only: the beginning of the hash of the file, and whether the previous restore was interrupted.
+	File               uint64 `protobuf:"fixed64,4,opt,name=file,proto3" json:"file,omitempty"`
+	FollowsInterrupted bool   `protobuf:"varint,5,opt,name=follows_interrupted,json=followsInterrupted,proto3" json:"follows_interrupted,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +390,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +403,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{4}
+	return file_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *LoadRequest) GetRestore() uint64 {
@@ -453,6 +427,20 @@ func (x *LoadRequest) GetData() []byte {
 	return nil
 }
 
+func (x *LoadRequest) GetFile() uint64 {
+	if x != nil {
+		return x.File
+	}
+	return 0
+}
+
+func (x *LoadRequest) GetFollowsInterrupted() bool {
+	if x != nil {
+		return x.FollowsInterrupted
+	}
+	return false
+}
+
 type LoadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -461,7 +449,7 @@ type LoadResponse struct {
 
 func (x *LoadResponse) Reset() {
 	*x = LoadResponse{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +461,7 @@ func (x *LoadResponse) String() string {
 func (*LoadResponse) ProtoMessage() {}
 
 func (x *LoadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +474,7 @@ func (x *LoadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadResponse.ProtoReflect.Descriptor instead.
 func (*LoadResponse) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{4}
 }
 
 // BackupRecord is one record of a backup file. The kinds come in the order of their
@@ -509,7 +497,7 @@ type BackupRecord struct {
 
 func (x *BackupRecord) Reset() {
 	*x = BackupRecord{}
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +509,7 @@ func (x *BackupRecord) String() string {
 func (*BackupRecord) ProtoMessage() {}
 
 func (x *BackupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +522,7 @@ func (x *BackupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRecord.ProtoReflect.Descriptor instead.
 func (*BackupRecord) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{6}
+	return file_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BackupRecord) GetValue() isBackupRecord_Value {
@@ -667,7 +655,8 @@ type BackupHeader struct {
 	MissingNodes  []string `protobuf:"bytes,5,rep,name=missing_nodes,json=missingNodes,proto3" json:"missing_nodes,omitempty"`
 	WithoutQuorum bool     `protobuf:"varint,6,opt,name=without_quorum,json=withoutQuorum,proto3" json:"without_quorum,omitempty"`
 	CopiedNodes   []string `protobuf:"bytes,7,rep,name=copied_nodes,json=copiedNodes,proto3" json:"copied_nodes,omitempty"`
-	// The cluster has deny rules, client id patterns or reserved sessions. The file then has format 2.
+	// The cluster has deny rules, client id patterns, reserved sessions, declared groups or dead letters.
+	// The file then has format 2.
 	HasAccessLimits bool `protobuf:"varint,12,opt,name=has_access_limits,json=hasAccessLimits,proto3" json:"has_access_limits,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -675,7 +664,7 @@ type BackupHeader struct {
 
 func (x *BackupHeader) Reset() {
 	*x = BackupHeader{}
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -687,7 +676,7 @@ func (x *BackupHeader) String() string {
 func (*BackupHeader) ProtoMessage() {}
 
 func (x *BackupHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -700,7 +689,7 @@ func (x *BackupHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupHeader.ProtoReflect.Descriptor instead.
 func (*BackupHeader) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{7}
+	return file_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupHeader) GetCreated() int64 {
@@ -780,7 +769,7 @@ type BackupSession struct {
 
 func (x *BackupSession) Reset() {
 	*x = BackupSession{}
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +781,7 @@ func (x *BackupSession) String() string {
 func (*BackupSession) ProtoMessage() {}
 
 func (x *BackupSession) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +794,7 @@ func (x *BackupSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSession.ProtoReflect.Descriptor instead.
 func (*BackupSession) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{8}
+	return file_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupSession) GetId() *SessionID {
@@ -875,15 +864,19 @@ type BackupMessage struct {
 	Retain          bool                 `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
 	SubscriptionIds []uint32             `protobuf:"varint,5,rep,packed,name=subscription_ids,json=subscriptionIds,proto3" json:"subscription_ids,omitempty"`
 	// The shared subscription that chose the session; empty otherwise.
-	Group         string `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
-	Filter        string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Group  string `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
+	Filter string `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
+	// Set for a job of a shared group, except in the files of older versions.
+	Job *BackupJob `protobuf:"bytes,8,opt,name=job,proto3" json:"job,omitempty"`
+	// The message belongs only to its group, and not to the session that was named last. It needs format 2.
+	WithoutSession bool `protobuf:"varint,9,opt,name=without_session,json=withoutSession,proto3" json:"without_session,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *BackupMessage) Reset() {
 	*x = BackupMessage{}
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +888,7 @@ func (x *BackupMessage) String() string {
 func (*BackupMessage) ProtoMessage() {}
 
 func (x *BackupMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +901,7 @@ func (x *BackupMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupMessage.ProtoReflect.Descriptor instead.
 func (*BackupMessage) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{9}
+	return file_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupMessage) GetBody() isBackupMessage_Body {
@@ -971,6 +964,20 @@ func (x *BackupMessage) GetFilter() string {
 	return ""
 }
 
+func (x *BackupMessage) GetJob() *BackupJob {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *BackupMessage) GetWithoutSession() bool {
+	if x != nil {
+		return x.WithoutSession
+	}
+	return false
+}
+
 type isBackupMessage_Body interface {
 	isBackupMessage_Body()
 }
@@ -988,6 +995,92 @@ type BackupMessage_SameAs struct {
 func (*BackupMessage_Message) isBackupMessage_Body() {}
 
 func (*BackupMessage_SameAs) isBackupMessage_Body() {}
+
+// BackupJob mirrors msgstore.Job. Times are in Unix microseconds.
+type BackupJob struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Since    uint64                 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	Policy   string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	Failures uint32                 `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"`
+	// Set in a dead letter.
+	DeathReason   string `protobuf:"bytes,4,opt,name=death_reason,json=deathReason,proto3" json:"death_reason,omitempty"`
+	DeathMember   string `protobuf:"bytes,5,opt,name=death_member,json=deathMember,proto3" json:"death_member,omitempty"`
+	DeathTime     uint64 `protobuf:"varint,6,opt,name=death_time,json=deathTime,proto3" json:"death_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupJob) Reset() {
+	*x = BackupJob{}
+	mi := &file_backup_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupJob) ProtoMessage() {}
+
+func (x *BackupJob) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupJob.ProtoReflect.Descriptor instead.
+func (*BackupJob) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *BackupJob) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *BackupJob) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *BackupJob) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *BackupJob) GetDeathReason() string {
+	if x != nil {
+		return x.DeathReason
+	}
+	return ""
+}
+
+func (x *BackupJob) GetDeathMember() string {
+	if x != nil {
+		return x.DeathMember
+	}
+	return ""
+}
+
+func (x *BackupJob) GetDeathTime() uint64 {
+	if x != nil {
+		return x.DeathTime
+	}
+	return 0
+}
 
 type BackupTrailer struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1037,34 +1130,37 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\x8a\x01\n" +
+	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\xab\x01\n" +
 	"\x0fSnapshotRequest\x124\n" +
 	"\x04step\x18\x01 \x01(\x0e2 .mqadmin.cluster.v1.SnapshotStepR\x04step\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x17\n" +
-	"\acopy_of\x18\x03 \x01(\x06R\x06copyOf\"\xe8\x01\n" +
+	"\acopy_of\x18\x03 \x01(\x06R\x06copyOf\x12\x1f\n" +
+	"\vhas_tickets\x18\x04 \x01(\bR\n" +
+	"hasTickets\"\xf6\x01\n" +
 	"\x10SnapshotResponse\x12\x10\n" +
 	"\x03end\x18\x01 \x01(\bR\x03end\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x1b\n" +
 	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\x04R\bmessages\x125\n" +
-	"\x06queues\x18\x05 \x03(\v2\x1d.mqadmin.cluster.v1.QueuePageR\x06queues\x128\n" +
-	"\x06frames\x18\x06 \x03(\v2 .mqadmin.cluster.v1.SpooledFrameR\x06frames\"\xe6\x01\n" +
-	"\tQueuePage\x123\n" +
+	"\bmessages\x18\x04 \x01(\x04R\bmessages\x12\x1f\n" +
+	"\vhas_tickets\x18\a \x01(\bR\n" +
+	"hasTickets\x12\x12\n" +
+	"\x04jobs\x18\b \x01(\fR\x04jobs\x12<\n" +
+	"\arecords\x18\t \x03(\v2\".mqadmin.cluster.v1.SnapshotRecordR\arecordsJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"\xfc\x01\n" +
+	"\x0eSnapshotRecord\x123\n" +
 	"\x05queue\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x05queue\x12#\n" +
 	"\repoch_cluster\x18\x02 \x01(\x06R\fepochCluster\x12)\n" +
 	"\x10epoch_generation\x18\x03 \x01(\rR\x0fepochGeneration\x12\x1f\n" +
 	"\vepoch_index\x18\x04 \x01(\x04R\n" +
-	"epochIndex\x123\n" +
-	"\aentries\x18\x05 \x03(\v2\x19.mqadmin.cluster.v1.EntryR\aentries\"f\n" +
-	"\fSpooledFrame\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x14\n" +
-	"\x05frame\x18\x02 \x01(\fR\x05frame\x12\x1f\n" +
-	"\bsequence\x18\x03 \x01(\x04H\x00R\bsequence\x88\x01\x01B\v\n" +
-	"\t_sequence\"Q\n" +
+	"epochIndex\x12\x12\n" +
+	"\x04seen\x18\x05 \x01(\fR\x04seen\x12\x1a\n" +
+	"\bsequence\x18\x06 \x01(\x04R\bsequence\x12\x14\n" +
+	"\x05entry\x18\a \x01(\fR\x05entry\"\x96\x01\n" +
 	"\vLoadRequest\x12\x18\n" +
 	"\arestore\x18\x01 \x01(\x06R\arestore\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x0e\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x12\n" +
+	"\x04file\x18\x04 \x01(\x06R\x04file\x12/\n" +
+	"\x13follows_interrupted\x18\x05 \x01(\bR\x12followsInterrupted\"\x0e\n" +
 	"\fLoadResponse\"\x85\x03\n" +
 	"\fBackupRecord\x12:\n" +
 	"\x06header\x18\x01 \x01(\v2 .mqadmin.cluster.v1.BackupHeaderH\x00R\x06header\x12\x1e\n" +
@@ -1096,7 +1192,7 @@ const file_backup_proto_rawDesc = "" +
 	"\n" +
 	"last_login\x18\f \x01(\tH\x01R\tlastLogin\x88\x01\x01B\a\n" +
 	"\x05_userB\r\n" +
-	"\v_last_login\"\xd1\x01\n" +
+	"\v_last_login\"\xab\x02\n" +
 	"\rBackupMessage\x12\x1a\n" +
 	"\amessage\x18\x01 \x01(\fH\x00R\amessage\x12\x19\n" +
 	"\asame_as\x18\x02 \x01(\fH\x00R\x06sameAs\x12\x10\n" +
@@ -1104,20 +1200,29 @@ const file_backup_proto_rawDesc = "" +
 	"\x06retain\x18\x04 \x01(\bR\x06retain\x12)\n" +
 	"\x10subscription_ids\x18\x05 \x03(\rR\x0fsubscriptionIds\x12\x14\n" +
 	"\x05group\x18\x06 \x01(\tR\x05group\x12\x16\n" +
-	"\x06filter\x18\a \x01(\tR\x06filterB\x06\n" +
-	"\x04body\":\n" +
+	"\x06filter\x18\a \x01(\tR\x06filter\x12/\n" +
+	"\x03job\x18\b \x01(\v2\x1d.mqadmin.cluster.v1.BackupJobR\x03job\x12'\n" +
+	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSessionB\x06\n" +
+	"\x04body\"\xba\x01\n" +
+	"\tBackupJob\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +
+	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1a\n" +
+	"\bfailures\x18\x03 \x01(\rR\bfailures\x12!\n" +
+	"\fdeath_reason\x18\x04 \x01(\tR\vdeathReason\x12!\n" +
+	"\fdeath_member\x18\x05 \x01(\tR\vdeathMember\x12\x1d\n" +
+	"\n" +
+	"death_time\x18\x06 \x01(\x04R\tdeathTime\":\n" +
 	"\rBackupTrailer\x12)\n" +
-	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\x8a\x02\n" +
+	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xf2\x01\n" +
 	"\fSnapshotStep\x12\x1d\n" +
 	"\x19SNAPSHOT_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15SNAPSHOT_STEP_PREPARE\x10\x01\x12\x17\n" +
 	"\x13SNAPSHOT_STEP_PAUSE\x10\x02\x12\x18\n" +
 	"\x14SNAPSHOT_STEP_RESUME\x10\x03\x12\x17\n" +
-	"\x13SNAPSHOT_STEP_COUNT\x10\x04\x12\x1f\n" +
-	"\x1bSNAPSHOT_STEP_TRANSIT_HEADS\x10\x05\x12\x18\n" +
-	"\x14SNAPSHOT_STEP_QUEUES\x10\x06\x12\x19\n" +
-	"\x15SNAPSHOT_STEP_TRANSIT\x10\a\x12\x1e\n" +
-	"\x1aSNAPSHOT_STEP_PREPARE_COPY\x10\b2\xb7\x01\n" +
+	"\x13SNAPSHOT_STEP_COUNT\x10\x04\x12\x18\n" +
+	"\x14SNAPSHOT_STEP_QUEUES\x10\x06\x12\x16\n" +
+	"\x12SNAPSHOT_STEP_JOBS\x10\t\x12\x1e\n" +
+	"\x1aSNAPSHOT_STEP_PREPARE_COPY\x10\b\"\x04\b\x05\x10\x05\"\x04\b\a\x10\a2\xb7\x01\n" +
 	"\rBackupService\x12Y\n" +
 	"\bSnapshot\x12#.mqadmin.cluster.v1.SnapshotRequest\x1a$.mqadmin.cluster.v1.SnapshotResponse(\x010\x01\x12K\n" +
 	"\x04Load\x12\x1f.mqadmin.cluster.v1.LoadRequest\x1a .mqadmin.cluster.v1.LoadResponse(\x01BAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
@@ -1140,39 +1245,37 @@ var file_backup_proto_goTypes = []any{
 	(SnapshotStep)(0),        // 0: mqadmin.cluster.v1.SnapshotStep
 	(*SnapshotRequest)(nil),  // 1: mqadmin.cluster.v1.SnapshotRequest
 	(*SnapshotResponse)(nil), // 2: mqadmin.cluster.v1.SnapshotResponse
-	(*QueuePage)(nil),        // 3: mqadmin.cluster.v1.QueuePage
-	(*SpooledFrame)(nil),     // 4: mqadmin.cluster.v1.SpooledFrame
-	(*LoadRequest)(nil),      // 5: mqadmin.cluster.v1.LoadRequest
-	(*LoadResponse)(nil),     // 6: mqadmin.cluster.v1.LoadResponse
-	(*BackupRecord)(nil),     // 7: mqadmin.cluster.v1.BackupRecord
-	(*BackupHeader)(nil),     // 8: mqadmin.cluster.v1.BackupHeader
-	(*BackupSession)(nil),    // 9: mqadmin.cluster.v1.BackupSession
-	(*BackupMessage)(nil),    // 10: mqadmin.cluster.v1.BackupMessage
+	(*SnapshotRecord)(nil),   // 3: mqadmin.cluster.v1.SnapshotRecord
+	(*LoadRequest)(nil),      // 4: mqadmin.cluster.v1.LoadRequest
+	(*LoadResponse)(nil),     // 5: mqadmin.cluster.v1.LoadResponse
+	(*BackupRecord)(nil),     // 6: mqadmin.cluster.v1.BackupRecord
+	(*BackupHeader)(nil),     // 7: mqadmin.cluster.v1.BackupHeader
+	(*BackupSession)(nil),    // 8: mqadmin.cluster.v1.BackupSession
+	(*BackupMessage)(nil),    // 9: mqadmin.cluster.v1.BackupMessage
+	(*BackupJob)(nil),        // 10: mqadmin.cluster.v1.BackupJob
 	(*BackupTrailer)(nil),    // 11: mqadmin.cluster.v1.BackupTrailer
 	(*SessionID)(nil),        // 12: mqadmin.cluster.v1.SessionID
-	(*Entry)(nil),            // 13: mqadmin.cluster.v1.Entry
 }
 var file_backup_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.SnapshotRequest.step:type_name -> mqadmin.cluster.v1.SnapshotStep
-	3,  // 1: mqadmin.cluster.v1.SnapshotResponse.queues:type_name -> mqadmin.cluster.v1.QueuePage
-	4,  // 2: mqadmin.cluster.v1.SnapshotResponse.frames:type_name -> mqadmin.cluster.v1.SpooledFrame
-	12, // 3: mqadmin.cluster.v1.QueuePage.queue:type_name -> mqadmin.cluster.v1.SessionID
-	13, // 4: mqadmin.cluster.v1.QueuePage.entries:type_name -> mqadmin.cluster.v1.Entry
-	8,  // 5: mqadmin.cluster.v1.BackupRecord.header:type_name -> mqadmin.cluster.v1.BackupHeader
-	9,  // 6: mqadmin.cluster.v1.BackupRecord.session:type_name -> mqadmin.cluster.v1.BackupSession
-	12, // 7: mqadmin.cluster.v1.BackupRecord.queue:type_name -> mqadmin.cluster.v1.SessionID
-	10, // 8: mqadmin.cluster.v1.BackupRecord.message:type_name -> mqadmin.cluster.v1.BackupMessage
-	11, // 9: mqadmin.cluster.v1.BackupRecord.trailer:type_name -> mqadmin.cluster.v1.BackupTrailer
-	12, // 10: mqadmin.cluster.v1.BackupSession.id:type_name -> mqadmin.cluster.v1.SessionID
-	1,  // 11: mqadmin.cluster.v1.BackupService.Snapshot:input_type -> mqadmin.cluster.v1.SnapshotRequest
-	5,  // 12: mqadmin.cluster.v1.BackupService.Load:input_type -> mqadmin.cluster.v1.LoadRequest
-	2,  // 13: mqadmin.cluster.v1.BackupService.Snapshot:output_type -> mqadmin.cluster.v1.SnapshotResponse
-	6,  // 14: mqadmin.cluster.v1.BackupService.Load:output_type -> mqadmin.cluster.v1.LoadResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	3,  // 1: mqadmin.cluster.v1.SnapshotResponse.records:type_name -> mqadmin.cluster.v1.SnapshotRecord
+	12, // 2: mqadmin.cluster.v1.SnapshotRecord.queue:type_name -> mqadmin.cluster.v1.SessionID
+	7,  // 3: mqadmin.cluster.v1.BackupRecord.header:type_name -> mqadmin.cluster.v1.BackupHeader
+	8,  // 4: mqadmin.cluster.v1.BackupRecord.session:type_name -> mqadmin.cluster.v1.BackupSession
+	12, // 5: mqadmin.cluster.v1.BackupRecord.queue:type_name -> mqadmin.cluster.v1.SessionID
+	9,  // 6: mqadmin.cluster.v1.BackupRecord.message:type_name -> mqadmin.cluster.v1.BackupMessage
+	11, // 7: mqadmin.cluster.v1.BackupRecord.trailer:type_name -> mqadmin.cluster.v1.BackupTrailer
+	12, // 8: mqadmin.cluster.v1.BackupSession.id:type_name -> mqadmin.cluster.v1.SessionID
+	10, // 9: mqadmin.cluster.v1.BackupMessage.job:type_name -> mqadmin.cluster.v1.BackupJob
+	1,  // 10: mqadmin.cluster.v1.BackupService.Snapshot:input_type -> mqadmin.cluster.v1.SnapshotRequest
+	4,  // 11: mqadmin.cluster.v1.BackupService.Load:input_type -> mqadmin.cluster.v1.LoadRequest
+	2,  // 12: mqadmin.cluster.v1.BackupService.Snapshot:output_type -> mqadmin.cluster.v1.SnapshotResponse
+	5,  // 13: mqadmin.cluster.v1.BackupService.Load:output_type -> mqadmin.cluster.v1.LoadResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -1181,8 +1284,7 @@ func file_backup_proto_init() {
 		return
 	}
 	file_cluster_proto_init()
-	file_backup_proto_msgTypes[3].OneofWrappers = []any{}
-	file_backup_proto_msgTypes[6].OneofWrappers = []any{
+	file_backup_proto_msgTypes[5].OneofWrappers = []any{
 		(*BackupRecord_Header)(nil),
 		(*BackupRecord_Provision)(nil),
 		(*BackupRecord_Retained)(nil),
@@ -1191,8 +1293,8 @@ func file_backup_proto_init() {
 		(*BackupRecord_Message)(nil),
 		(*BackupRecord_Trailer)(nil),
 	}
-	file_backup_proto_msgTypes[8].OneofWrappers = []any{}
-	file_backup_proto_msgTypes[9].OneofWrappers = []any{
+	file_backup_proto_msgTypes[7].OneofWrappers = []any{}
+	file_backup_proto_msgTypes[8].OneofWrappers = []any{
 		(*BackupMessage_Message)(nil),
 		(*BackupMessage_SameAs)(nil),
 	}

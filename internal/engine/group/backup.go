@@ -1,9 +1,151 @@
 package group
 
 import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // NameLane returns the name of a lane with new jobs. Lanes with earlier ids are lent first.
 func NameLane(k Key, id ticket.ID) message.SessionID { return nameLane(k, classNew, id) }
+
+// CountStored adds accepted jobs to the counters in a store that no Manager has open. It may be called once for each group and batch.
+func CountStored(store disklist.Store, b *msgstore.Batch, k Key, accepted uint64) error {
+	var c groupinfo.Counters
+	var inherited []byte
+	err := store.Notes(nameOf(prefixCounters, k), func(_ uint64, r *fields.Reader) {
+		c = readCounters(r)
+		inherited = slices.Clone(r.Rest)
+	})
+	c.Accepted += accepted
+	b.PutNote(nameOf(prefixCounters, k), 0, append(appendCounters(nil, c), inherited...))
+	return err
+}
+
+// Summary is what a backup has to know about the snapshots of all nodes before it reads the jobs of one.
+type Summary struct {
+	HasDeadLetters bool
+	taken          Lanes
+	settled        ticket.Set
+}
+
+func (s *Summary) addTaken(lane message.SessionID, seqs ticket.Spans) {
+	if s.taken == nil {
+		s.taken = Lanes{}
+	}
+	for _, span := range s.taken[lane] {
+		seqs.Add(span)
+	}
+	s.taken[lane] = seqs
+}
+
+// AddQueue has to be called with each queue of a snapshot.
+func (s *Summary) AddQueue(sn *msgstore.Snapshot, q msgstore.SnapshotQueue) error {
+	switch t, _ := outbox.ParseName(q.ID); {
+	case q.ID.ClientID == nameIntake:
+		return sn.Notes(q.ID, func(_ uint64, r *fields.Reader) { s.settled = ticket.ReadSet(r) })
+	case strings.HasPrefix(q.ID.ClientID, prefixTaken):
+		return sn.Notes(q.ID, func(_ uint64, r *fields.Reader) {
+			r.Number() // the node
+			s.addTaken(message.SessionID{Mountpoint: q.ID.Mountpoint, ClientID: q.ID.ClientID[len(prefixTaken):]}, ticket.ReadSpans(r))
+		})
+	case t.Kind == outbox.ToGroups:
+		return sn.NewReader(q).Each(func(job msgstore.Stored) error {
+			s.HasDeadLetters = s.HasDeadLetters || job.Entry.Job.Death != nil
+			return nil
+		})
+	}
+	s.HasDeadLetters = s.HasDeadLetters || q.Messages > 0 && strings.HasPrefix(q.ID.ClientID, prefixLane+string(rune(classDead)))
+	return nil
+}
+
+// AppendBinary appends the encoding that Merge reads.
+func (s *Summary) AppendBinary(b []byte) []byte {
+	return s.taken.AppendBinary(s.settled.AppendBinary(fields.AppendNumbers(b, fields.Flag(s.HasDeadLetters))))
+}
+
+// Merge adds the encoded summary of another snapshot.
+func (s *Summary) Merge(encoded []byte) error {
+	r := &fields.Reader{Rest: encoded}
+	s.HasDeadLetters = r.Number() != 0 || s.HasDeadLetters
+	for _, run := range ticket.ReadSet(r) {
+		for _, span := range run.Spans {
+			s.settled.AddSpan(run.Run, span)
+		}
+	}
+	lanes, err := DecodeLanes(r.Rest)
+	for name, seqs := range lanes {
+		s.addTaken(name, seqs)
+	}
+	return cmp.Or(r.Err, err)
+}
+
+// IsLeft reports whether an entry of a lane, or of an outbox for groups, is a job that no other node has taken over.
+func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
+	return !IsTally(&job.Entry) && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
+}
+
+// Restorer adds the jobs of a backup file to lanes of their own. The run in their names stands for the file. Its last hexadecimal
+// digit is 0, unlike that of any other lane.
+type Restorer struct {
+	m  *Manager
+	id ticket.ID
+}
+
+// BeginRestore deletes the jobs that are left from an earlier restore of the same file, or with anyFile from all earlier restores.
+func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (*Restorer, error) {
+	r := &Restorer{m: m}
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		r.id = ticket.ID{Run: ticket.Run(file << 4), Time: tx.Issuer().NewID(tx.Time()).Time}
+	})
+	suffix := strconv.FormatUint(uint64(r.id.Run), 16)
+	if anyFile {
+		suffix = "0"
+	}
+	return r, m.moveJobs(ctx, func(l *lane) bool { return l.isOwn() && strings.HasSuffix(l.id(), suffix) }, func(tx *txn.Tx, l *lane, _ *disklist.Item) {
+		l.p.count(tx).Dropped += fields.Flag(l.class != classDead)
+	}, m.cfg.Txns.Flush)
+}
+
+// Restore appends jobs regardless of the limits. It calls done once, when they are on disk or have failed.
+func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
+	m := r.m
+	if err := m.cfg.Txns.Admit(); err != nil {
+		done(err)
+		return
+	}
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for _, job := range page {
+			p, c, e := m.findPartition(keyOf(&job)), classNew, job.Entry
+			if p.count(tx).Accepted++; e.Job.Death != nil {
+				p.count(tx).Dead++
+				c = classDead
+			}
+			job.Entry = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: m.cfg.Cluster.ClusterID()}}
+			p.findLane(nameLane(p.key, c, r.id)).Spill(tx, &disklist.Item{Stored: job})
+		}
+		tx.Answer(func(err error, _ wake.Waker) { done(err) })
+	})
+}
+
+func (p *partition) findLane(name message.SessionID) *lane {
+	for _, l := range p.lanes {
+		if l.Name == name {
+			l.isIdle = false
+			return l
+		}
+	}
+	return p.addLane(p.m.cfg.Store, name, msgstore.QueueInfo{})
+}

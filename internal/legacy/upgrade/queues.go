@@ -179,7 +179,7 @@ func (q *oldQueue) addTicket(s msgstore.Stored) {
 	e.Ticket = ticket.Ticket{ID: ticket.ID{Run: q.c.deriveRun(q.name.Key(), q.number), Time: at}, Previous: at - 1}
 	if e.Group != "" {
 		e.Ticket.Run = q.c.deriveRun(q.name.Key()+"\x00jobs", q.number)
-		e.Job = q.c.newJob()
+		e.Job = q.c.acceptJob(&s)
 		e.Job.Loan = e.Ticket.ID
 	} else {
 		if at-q.previous < maxGap {

@@ -87,7 +87,7 @@ func Convert(cfg Config) error {
 	if isNeeded, err := IsNeeded(cfg.Store); !isNeeded {
 		return err
 	}
-	c := &converter{Config: cfg, batch: cfg.Store.NewBatch(), began: time.Now(), unrouted: map[message.ID]bool{}}
+	c := &converter{Config: cfg, batch: cfg.Store.NewBatch(), began: time.Now(), unrouted: map[message.ID]bool{}, accepted: map[group.Key]uint64{}}
 	for _, step := range []func() error{c.convertQueues, c.convertSpools, c.indexReceipts, c.finish} {
 		err := step()
 		if err == nil {
@@ -109,10 +109,17 @@ type converter struct {
 	// unrouted has the QoS 2 messages that are routed again if their publishers repeat them.
 	unrouted map[message.ID]bool
 	siblings siblings
+	accepted map[group.Key]uint64 // the jobs in batch
 }
 
 func (c *converter) commit() error {
 	b := c.batch
+	for k, n := range c.accepted {
+		if err := group.CountStored(c.Store, b, k, n); err != nil {
+			return err
+		}
+	}
+	clear(c.accepted)
 	c.batch = c.Store.NewBatch()
 	return c.Store.CommitAndWait(context.Background(), b)
 }
@@ -142,15 +149,20 @@ func (c *converter) deriveRun(name string, number uint64) ticket.Run {
 	return ticket.Run(h.Sum64()<<2 | 2)
 }
 
-func (c *converter) newJob() msgstore.Job {
+func groupOf(s *msgstore.Stored) group.Key {
+	return group.Key{Mountpoint: s.Message.Mountpoint, Name: s.Entry.Group, Filter: s.Entry.Filter}
+}
+
+func (c *converter) acceptJob(s *msgstore.Stored) msgstore.Job {
+	c.accepted[groupOf(s)]++
 	return msgstore.Job{Since: ticket.Time(c.began.UnixMicro()), Policy: c.Policy}
 }
 
 // addJob puts a message into a lane of its group, and returns the name of the lane. The message keeps its sequence number, so
 // a job that is lent from the replica can be found in the store.
 func (c *converter) addJob(lane ticket.ID, s msgstore.Stored, cluster message.ClusterID) message.SessionID {
-	name := group.NameLane(group.Key{Mountpoint: s.Message.Mountpoint, Name: s.Entry.Group, Filter: s.Entry.Filter}, lane)
-	s.Entry = msgstore.Entry{Group: s.Entry.Group, Filter: s.Entry.Filter, Job: c.newJob(), To: msgstore.Address{Cluster: cluster}}
+	name := group.NameLane(groupOf(&s), lane)
+	s.Entry = msgstore.Entry{Group: s.Entry.Group, Filter: s.Entry.Filter, Job: c.acceptJob(&s), To: msgstore.Address{Cluster: cluster}}
 	c.batch.Reinsert(name, s)
 	return name
 }

@@ -103,35 +103,6 @@ func (sn *Snapshot) read(fn func() error) error {
 // snapshotPageBytes limits the records that a snapshot reads at a time, except for the last one.
 const snapshotPageBytes = 64 << 10
 
-// walk calls fn with the records from the key lower to the end of prefix, until it returns false. decode runs while the
-// database is held open, and returns the memory that its result takes. No lock is held during fn.
-func walk[T any](sn *Snapshot, lower, prefix []byte, decode func(key, value []byte) (T, int, error), fn func(T) (more bool, err error)) error {
-	for lower != nil {
-		var page []T
-		err := sn.read(func() error {
-			from, total := lower, 0
-			lower = nil
-			return each(sn.db, from, after(prefix), func(key, value []byte) (bool, error) {
-				item, size, err := decode(key, value)
-				page, total = append(page, item), total+size+len(key)
-				if total >= snapshotPageBytes {
-					lower = append(bytes.Clone(key), 0)
-				}
-				return lower == nil, err
-			})
-		})
-		if err != nil {
-			return err
-		}
-		for _, item := range page {
-			if more, err := fn(item); !more || err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // SnapshotQueue is a queue in a snapshot.
 type SnapshotQueue struct {
 	ID message.SessionID
@@ -141,22 +112,12 @@ type SnapshotQueue struct {
 	header   header
 }
 
-// Queues calls fn with each queue that has messages, in the order of SessionID.Key.
-func (sn *Snapshot) Queues(fn func(SnapshotQueue) error) error {
-	return walk(sn, []byte{keyHeader}, []byte{keyHeader}, sn.decodeQueue, func(q SnapshotQueue) (bool, error) {
-		if q.Messages == 0 {
-			return true, nil
-		}
-		return true, fn(q)
-	})
-}
-
 func (sn *Snapshot) decodeQueue(key, v []byte) (q SnapshotQueue, size int, err error) {
 	size = 128
 	if q.ID, err = parseSessionKey(key); err != nil {
 		return q, size, err
 	}
-	if q.header, err = decodeHeader(v); err != nil || q.header.count == 0 {
+	if q.header, err = decodeHeader(v); err != nil {
 		return q, size, err
 	}
 	q.Messages = int(q.header.count)
@@ -170,8 +131,69 @@ func (sn *Snapshot) decodeQueue(key, v []byte) (q SnapshotQueue, size int, err e
 	return q, size, err
 }
 
-// ReadQueue calls fn with the messages of a queue, oldest first, until it returns false.
-func (sn *Snapshot) ReadQueue(q SnapshotQueue, fn func(Stored) (more bool, err error)) error {
+// Notes is like Store.Notes.
+func (sn *Snapshot) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
+	return sn.read(func() error { return readNotes(sn.db, sid, fn) })
+}
+
+// pager reads the records with a prefix, one page at a time. No lock is held between its calls.
+type pager[T any] struct {
+	sn            *Snapshot
+	lower, prefix []byte // lower is nil after the last page
+	// decode runs while the database is held open, and returns the memory that its result takes.
+	decode func(key, value []byte) (T, int, error)
+	page   []T
+}
+
+// Peek returns the next item, or nil at the end and after an error.
+func (p *pager[T]) Peek() (next *T, err error) {
+	if len(p.page) == 0 && p.lower != nil {
+		err = p.sn.read(p.readPage)
+	}
+	if err == nil && len(p.page) > 0 {
+		next = &p.page[0]
+	}
+	return next, err
+}
+
+// Skip moves past the item that Peek has returned.
+func (p *pager[T]) Skip() { p.page = p.page[1:] }
+
+func (p *pager[T]) readPage() error {
+	from, total := p.lower, 0
+	p.lower, p.page = nil, nil
+	return each(p.sn.db, from, after(p.prefix), func(key, value []byte) (bool, error) {
+		item, size, err := p.decode(key, value)
+		if p.page, total = append(p.page, item), total+size+len(key); total >= snapshotPageBytes {
+			p.lower = append(bytes.Clone(key), 0)
+		}
+		return p.lower == nil, err
+	})
+}
+
+// Each calls fn with the remaining items, until it fails.
+func (p *pager[T]) Each(fn func(T) error) error {
+	for ; ; p.Skip() {
+		item, err := p.Peek()
+		if item == nil {
+			return err
+		}
+		if err := fn(*item); err != nil {
+			return err
+		}
+	}
+}
+
+// Queues calls fn with each queue, including the empty and the internal ones, in the order of SessionID.Key.
+func (sn *Snapshot) Queues(fn func(SnapshotQueue) error) error {
+	return (&pager[SnapshotQueue]{sn: sn, lower: []byte{keyHeader}, prefix: []byte{keyHeader}, decode: sn.decodeQueue}).Each(fn)
+}
+
+// SnapshotReader reads the messages of a queue, oldest first.
+type SnapshotReader = pager[Stored]
+
+// NewReader returns a reader at the beginning of a queue.
+func (sn *Snapshot) NewReader(q SnapshotQueue) *SnapshotReader {
 	decode := func(key, v []byte) (Stored, int, error) {
 		st, err := readStored(sn.db, key, v)
 		if err != nil {
@@ -179,10 +201,6 @@ func (sn *Snapshot) ReadQueue(q SnapshotQueue, fn func(Stored) (more bool, err e
 		}
 		return st, st.Message.Size(), nil
 	}
-	return walk(sn, appendQueueKey(nil, q.header.queue, q.header.head), appendQueueRange(nil, keyQueue, q.header.queue), decode, fn)
-}
-
-// Notes is like Store.Notes.
-func (sn *Snapshot) Notes(sid message.SessionID, fn func(key uint64, value *fields.Reader)) error {
-	return sn.read(func() error { return readNotes(sn.db, sid, fn) })
+	h := q.header
+	return &SnapshotReader{sn: sn, lower: appendQueueKey(nil, h.queue, h.head), prefix: appendQueueRange(nil, keyQueue, h.queue), decode: decode}
 }

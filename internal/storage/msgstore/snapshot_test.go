@@ -63,11 +63,11 @@ func TestSnapshotKeepsWhatIsDeletedLater(t *testing.T) {
 	waitPurged(t, s)
 	var last, records uint64
 	err := sn.Queues(func(q SnapshotQueue) error {
-		return sn.ReadQueue(q, func(m Stored) (bool, error) {
+		return sn.NewReader(q).Each(func(m Stored) error {
 			if last++; q.ID != sid("a") || m.Seq != last {
 				t.Errorf("got %d of %s, want %d of a", m.Seq, q.ID, last)
 			}
-			return true, nil
+			return nil
 		})
 	})
 	err = errors.Join(err, sn.Notes(sid("a"), func(uint64, *fields.Reader) { records++ }))

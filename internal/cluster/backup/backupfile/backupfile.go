@@ -54,11 +54,13 @@ type Session struct {
 	Subscriptions        []message.Subscription
 }
 
-// Queued is a message for one session. The file does not record whether the message was in flight.
+// Queued is a message for one session or shared group. The file does not record whether the message was in flight.
 type Queued struct {
 	Session message.SessionID
 	Message *message.Message
 	Entry   Entry
+	// WithoutSession marks a job that belongs only to its group. Session is zero then.
+	WithoutSession bool
 }
 
 // Entry says how a queued message is delivered. It mirrors msgstore.Entry, which would link the database into mqadmin.
@@ -68,8 +70,8 @@ type Entry struct {
 	SubscriptionIDs []uint32
 	// Group and Filter name the shared subscription that chose the session, if any.
 	Group, Filter string
-	// IsReceived reports that the client has answered with PUBREC. It is not written to the file.
-	IsReceived bool
+	// Job is nil outside of groups, and in the files of older versions.
+	Job *clusterpb.BackupJob
 }
 
 func formatOf(h *Header) byte {

@@ -141,12 +141,19 @@ func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
 }
 
 func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
-	if d.queue == nil || r.GetQos() > 2 {
+	hasReceiver := d.queue != nil
+	if r.GetWithoutSession() {
+		hasReceiver = r.GetGroup() != ""
+	}
+	if !hasReceiver || r.GetQos() > 2 || !isMQTTString(r.GetGroup()) || !isMQTTString(r.GetFilter()) {
 		return damaged("a queued message is invalid")
 	}
-	q := Queued{Session: *d.queue, Entry: Entry{
-		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(),
+	q := Queued{WithoutSession: r.GetWithoutSession(), Entry: Entry{
+		QoS: byte(r.GetQos()), Retain: r.GetRetain(), SubscriptionIDs: r.GetSubscriptionIds(), Group: r.GetGroup(), Filter: r.GetFilter(), Job: r.GetJob(),
 	}}
+	if !q.WithoutSession {
+		q.Session = *d.queue
+	}
 	if r.GetSameAs() == nil {
 		if q.Message, err = decodeMessage(r.GetMessage()); err != nil {
 			return err

@@ -93,9 +93,9 @@ func (w *Writer) AddSession(s Session) error {
 	return w.write(&clusterpb.BackupRecord{Value: &clusterpb.BackupRecord_Session{Session: r}})
 }
 
-// AddQueued appends a message to the queue of a session that was added before.
+// AddQueued appends a message to the queue of a session that was added before, or to a group.
 func (w *Writer) AddQueued(q Queued) error {
-	if w.queue == nil || *w.queue != q.Session {
+	if !q.WithoutSession && (w.queue == nil || *w.queue != q.Session) {
 		w.queue = new(q.Session)
 		if err := w.write(&clusterpb.BackupRecord{Value: &clusterpb.BackupRecord_Queue{Queue: encodeID(q.Session)}}); err != nil {
 			return err
@@ -103,6 +103,7 @@ func (w *Writer) AddQueued(q Queued) error {
 	}
 	e := q.Entry
 	r := &clusterpb.BackupMessage{Qos: uint32(e.QoS), Retain: e.Retain, SubscriptionIds: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter}
+	r.Job, r.WithoutSession = e.Job, q.WithoutSession
 	if _, isRecent := w.recent.byID[q.Message.ID]; isRecent {
 		r.Body = &clusterpb.BackupMessage_SameAs{SameAs: q.Message.ID.AppendBinary(nil)}
 	} else {
