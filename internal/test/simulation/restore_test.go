@@ -148,12 +148,6 @@ func TestBackupWhileSessionsMove(t *testing.T) {
 	}
 }
 
-// mayBeQueuedTwice reports whether a session's own queue may have a message twice. If a session moves on before a source has
-// deleted the part that it handed over, two nodes hand that part to the next owner, which drops the duplicates of QoS 2 only.
-func mayBeQueuedTwice(client string, isQoS1 bool) bool { return isQoS1 && client != "parked" }
-
-// checkSavedOnce compares ids. A message gets a new id each time a member returns it to its shared group, so a backup may have
-// its payload twice.
 func checkSavedOnce(t *testing.T, file []byte) {
 	t.Helper()
 	seen := map[string]bool{}
@@ -162,7 +156,7 @@ func checkSavedOnce(t *testing.T, file []byte) {
 		if q.Entry.Group == "" {
 			key += q.Session.ClientID
 		}
-		if seen[key] && !mayBeQueuedTwice(q.Session.ClientID, q.Message.QoS == 1) {
+		if seen[key] {
 			t.Errorf("the file has %s twice", key)
 		}
 		seen[key] = true
@@ -193,10 +187,10 @@ func checkRestoredQueues(c *simulation.Cluster, want []string, total int) {
 		for _, cl := range members {
 			for _, p := range payloads(cl) {
 				publisher := strings.Fields(p)[1]
-				if copies[p]++; copies[p] > 1 && len(members) == 1 && !mayBeQueuedTwice(cl.ID, strings.HasPrefix(p, "q1 ")) {
+				if copies[p]++; copies[p] > 1 {
 					c.T.Errorf("%s got %q twice", cl.ID, p)
 				}
-				if cl.ID == "parked" && p < last[publisher] {
+				if len(members) == 1 && p < last[publisher] {
 					c.T.Errorf("%s got %q after %q", cl.ID, p, last[publisher])
 				}
 				last[publisher] = p
@@ -339,6 +333,7 @@ func TestInterruptedRestore(t *testing.T) {
 		for i := range 30 {
 			leaveSession(c, fmt.Sprint("sub", i), c.Nodes[0])
 		}
+		leaveBackupWorker(c, "worker", c.Nodes[0])
 		sent := publishSeries(c, c.Nodes[0], 3, 0)
 		file, saved := mustSave(c, c.Nodes[0], false)
 

@@ -1,0 +1,81 @@
+package simulation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+func leaveBackupWorker(c *simulation.Cluster, id string, n *simulation.Node) *simulation.Client {
+	worker := connect(c, id, 5, true, n)
+	subscribe(c, worker, "$share/g/t", 2)
+	worker.Disconnect()
+	time.Sleep(time.Second)
+	return worker
+}
+
+// The copy keeps the jobs that the survivor has lent from it.
+func TestBackupSkipsJobsTakenFromACopy(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		awaitCopies(c)
+		worker := leaveBackupWorker(c, "worker", c.Nodes[0])
+		sent := publishSeries(c, c.Nodes[0], 40, 0)
+		survivor := killFirst(c)
+		worker.AckOnly = 5
+		mustResume(c, worker, survivor)
+		time.Sleep(time.Minute)
+		file, contents := mustSave(c, survivor, true)
+		if contents.GetFormat() != 1 {
+			c.T.Errorf("older versions cannot restore %v", contents)
+		}
+		target := restoreIntoNew(c.T, file, pairWith())
+		late := connect(target, "late", 5, true, target.Nodes[0])
+		subscribe(target, late, "$share/g/t", 2)
+		expectOnly(target, late, sent[5:]...)
+	})
+}
+
+func TestRestoreOfAGroupWithoutSessions(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		d := &groupinfo.Declaration{Key: groupinfo.Key{Name: "g", Filter: "t"}, Overflow: "refuse", Window: 1}
+		if err := c.Nodes[0].Parts().Meta.PutGroup(c.T.Context(), nil, d); err != nil {
+			c.T.Fatal(err)
+		}
+		sent := publishSeries(c, c.Nodes[0], 5, 0)
+		for _, id := range []string{"ended", "hung"} { // the first job becomes a dead letter, and the second one a loan
+			worker := c.Client(id, 5, false)
+			worker.AckOnly = -1
+			if _, err := worker.Connect(c.Nodes[1]); err != nil {
+				c.T.Fatal(err)
+			}
+			subscribe(c, worker, "$share/g/t", 2)
+			if time.Sleep(3 * time.Second); id == "ended" {
+				worker.Disconnect()
+			}
+		}
+		file, _ := mustSave(c, c.Nodes[1], false)
+		target := restoreIntoNew(c.T, file, pairWith())
+		if _, err := tryRestore(target.Nodes[1], file, false); err != nil { // it must not add the jobs again
+			c.T.Fatal(err)
+		}
+		var dead []groupinfo.DeadLetter
+		for _, n := range target.Nodes {
+			if err := n.Parts().Groups.DeadLetters(d.Key, "", func(l groupinfo.DeadLetter) bool {
+				dead = append(dead, l)
+				return true
+			}); err != nil {
+				c.T.Fatal(err)
+			}
+		}
+		if len(dead) != 1 || dead[0].Member != "ended" || dead[0].Reason != "session_ended" {
+			c.T.Errorf("dead letters: %+v", dead)
+		}
+		worker := connect(target, "worker", 5, false, target.Nodes[0])
+		subscribe(target, worker, "$share/g/t", 2)
+		expectOnly(target, worker, sent[1:]...)
+	})
+}
