@@ -3,8 +3,6 @@ package peer
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +11,7 @@ import (
 
 // TestRandomCuts sends frames while connections fail at random, with random delays and answers.
 // Every frame arrives once and in order, and its reply is called once, with the answer of the
-// receiver. With a spool, a refused frame whose sender was told that it was accepted arrives again, as spooled.
+// receiver. A frame of QoS 1 or 2 that waits for a connection counts as accepted.
 func TestRandomCuts(t *testing.T) {
 	seeds := 40
 	if testing.Short() {
@@ -21,36 +19,28 @@ func TestRandomCuts(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			bubble(t, func(t *testing.T) { randomCuts(t, uint64(seed), nil) })
+			bubble(t, func(t *testing.T) { randomCuts(t, uint64(seed)) })
 		})
 	}
 }
 
-func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
+func randomCuts(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	f := newFabric()
-	one, in := pair(t, f, func(c *testConfig) {
-		if spool != nil {
-			c.Spool = spool
-		}
-	})
+	one, in := pair(t, f, nil)
 	f.mu.Lock()
 	f.rng = rand.New(rand.NewPCG(seed, 2))
 	f.mu.Unlock()
 	answers := map[string]Code{}
-	var got []string // in the order of their first arrival
+	var got []string
 	in.mu.Lock()
 	in.answer = func(fr Frame, done func(Code)) {
 		in.mu.Lock()
 		code := Code(0)
-		if rng.IntN(10) == 0 && !fr.(*Publish).Spooled {
+		if rng.IntN(10) == 0 {
 			code = CodeFull
 		}
-		if former, isAgain := answers[topicOf(fr)]; !isAgain {
-			got = append(got, topicOf(fr))
-		} else if former == CodeAccepted {
-			t.Errorf("seed %d: %s was accepted twice", seed, topicOf(fr))
-		}
+		got = append(got, topicOf(fr))
 		answers[topicOf(fr)] = code
 		delay := time.Duration(rng.IntN(20)) * time.Millisecond
 		in.mu.Unlock()
@@ -85,22 +75,13 @@ func randomCuts(t *testing.T, seed uint64, spool *memSpool) {
 	f.down = false
 	f.mu.Unlock()
 	pass(30 * time.Second)
-	check := func(what string, want, got []string) {
-		if d := cmp.Diff(want, got); d != "" {
-			t.Errorf("seed %d: %s: %s", seed, what, d)
-		}
-	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if spool == nil {
-		check("received", want, got)
-	}
-	for q := range 3 { // with a spool QoS 0 goes beside it
-		only := func(s string) bool { return !strings.HasPrefix(s, fmt.Sprint(q)) }
-		check(fmt.Sprintf("QoS %d", q), slices.DeleteFunc(slices.Clone(want), only), slices.DeleteFunc(slices.Clone(got), only))
+	if d := cmp.Diff(want, got); d != "" {
+		t.Errorf("seed %d: %s", seed, d)
 	}
 	for _, name := range want {
-		if got, want := out.get(name), answers[name].String(); got != want {
+		if got, want := out.get(name), answers[name].String(); got != want && (name[0] == '0' || got != "accepted") {
 			t.Errorf("seed %d: outcome of %s is %q, the receiver said %q", seed, name, got, want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// TestFormats: the bytes on connections between nodes and in spools are the same in all versions. Only the body of a
+// TestFormats: the bytes on connections between nodes are the same in all versions. Only the body of a
 // handshake may grow, at its end; its line here is then renewed by hand.
 func TestFormats(t *testing.T) {
 	id := identity(1)
@@ -42,16 +42,8 @@ func TestFormats(t *testing.T) {
 		},
 		{"repeat", "00000027050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164", appendFrame(nil, 6, &repeat)},
 		{
-			"spooled addressed", "060710010163ac02010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
-			EncodeSpooled(&addressed),
-		},
-		{
-			"spooled direct", "02080001633d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
-			encodeSpoolRecord(d.toQueued()),
-		},
-		{
-			"spooled repeat", "0507010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
-			encodeSpoolRecord(repeat.toQueued()),
+			"addressed", "0000002d06050700010163ac02010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
+			appendFrame(nil, 5, &addressed),
 		},
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {

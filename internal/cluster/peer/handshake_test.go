@@ -43,7 +43,11 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{3, 4} }, want: ErrVersion, reason: "version",
-			says: []string{"node2@test", "versions 3 to 4", "version 1", "upgrade"},
+			says: []string{"node2@test", "versions 3 to 4", "versions 1 to 2", "upgrade"},
+		},
+		{
+			name: "before 6d3c8042", kind: KindRaft, after: func(one, _ *Port) { one.start, one.versions.Max = 0, 1 }, want: ErrVersion, reason: "version",
+			says: []string{upgradeAdvice, "supports version 2"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",
@@ -359,4 +363,12 @@ func FuzzHandshake(f *testing.F) {
 			decodeHello(b[:preambleSize], b[preambleSize:]) //nolint:errcheck // must not panic
 		}
 	})
+}
+
+func TestDialerRefusesANodeThatIsTooOld(t *testing.T) {
+	f := newFabric()
+	startPort(t, f, 2, nil).start = 0
+	if err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), upgradeAdvice) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -128,90 +129,6 @@ func TestRelayedFrameIsAnsweredOnItsOwn(t *testing.T) {
 	})
 }
 
-// Frames for one session wait in the spool like all others, except RefuseIfOffline frames, which
-// another session may get.
-func TestDirectsWhenTheLinkFails(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFabric()
-		spool := &memSpool{t: t}
-		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
-		in.mu.Lock()
-		in.answer = func(Frame, func(Code)) {}
-		in.mu.Unlock()
-		out := newOutcomes()
-		send := func(name string, change func(*Direct)) {
-			fr := direct(name)
-			change(fr)
-			one.Send(2, fr, out.of(name))
-		}
-		online, queue := func(*Direct) {}, func(fr *Direct) { fr.RefuseIfOffline = false }
-		clean, qos0 := func(fr *Direct) { fr.Clean = true }, func(fr *Direct) { fr.Message.QoS = 0 }
-		send("online", online)
-		send("queue", queue)
-		send("clean", clean)
-		send("at most once", qos0)
-		synctest.Wait()
-		in.mu.Lock()
-		in.answer = func(_ Frame, done func(Code)) { done(CodeAccepted) }
-		in.mu.Unlock()
-		f.cut(true)
-		synctest.Wait()
-		send("late, online", online)
-		send("late, clean", clean)
-		send("late, queue", queue)
-		pass(time.Second)
-		unknown, down, ok := ErrUnknownOutcome.Error(), ErrLinkDown.Error(), "accepted"
-		want := map[string]string{
-			"online": ok, "queue": ok, "clean": unknown, "at most once": unknown,
-			"late, online": down, "late, clean": down, "late, queue": ok,
-		}
-		if d := cmp.Diff(want, out.v); d != "" {
-			t.Error(d)
-		}
-		f.cut(false)
-		pass(3 * time.Second)
-		if d := cmp.Diff([]string{"online", "queue", "clean", "at most once", "late, queue"}, in.topics()); d != "" {
-			t.Error(d)
-		}
-		if last := in.frames[4].(*Direct); !last.Spooled || last.Session != direct("").Session || last.Group != "g" {
-			t.Errorf("out of the spool came %+v", last)
-		}
-	})
-}
-
-// A refusal that arrives after a reconnect is handled although the frame was already reported as
-// accepted.
-func TestRefusalOfASpooledFrame(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFabric()
-		one, in := pair(t, f, func(c *testConfig) { c.Spool = &memSpool{t: t} })
-		in.mu.Lock()
-		in.answer = func(fr Frame, done func(Code)) {
-			f.cut(false) // before the answer is out
-			done(CodeOffline)
-		}
-		in.mu.Unlock()
-		out := newOutcomes()
-		one.Send(2, direct("a"), out.of("a"))
-		synctest.Wait()
-		in.mu.Lock()
-		in.answer = func(_ Frame, done func(Code)) { done(CodeAccepted) }
-		in.mu.Unlock()
-		pass(5 * time.Second)
-		if got := out.get("a"); got != "accepted" {
-			t.Fatalf("outcome %q", got)
-		}
-		if len(in.frames) != 2 || in.frames[1].(*Direct).RefuseIfOffline || !in.frames[1].(*Direct).Spooled {
-			t.Errorf("the node got %+v", in.frames)
-		}
-		f.cut(false) // it hears the refusal again
-		pass(5 * time.Second)
-		if n := len(in.frames); n != 2 {
-			t.Errorf("it was sent %d times", n)
-		}
-	})
-}
-
 func TestBufferIsBounded(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()
@@ -224,7 +141,7 @@ func TestBufferIsBounded(t *testing.T) {
 		one.Send(2, large, out.of("too large"))
 		n := 0
 		for ; one.link(2).buffered()+300 < 3000; n++ {
-			one.Send(2, publish(fmt.Sprint(n), 1), out.of(fmt.Sprint(n)))
+			one.Send(2, publish(fmt.Sprint(n), 1), nil)
 		}
 		for _, q := range []byte{0, 1} {
 			big := publish(fmt.Sprintf("big %d", q), q)
@@ -302,7 +219,7 @@ func TestLinkWithoutAcknowledgements(t *testing.T) {
 		in.mu.Unlock()
 		out := newOutcomes()
 		began := time.Now()
-		one.Send(2, publish("a", 1), out.of("a"))
+		one.Send(2, publish("a", 0), out.of("a"))
 		for one.IsUp(2) {
 			pass(10 * time.Millisecond)
 		}
@@ -405,8 +322,8 @@ func TestCloseAndRemovalCallEveryDone(t *testing.T) {
 	}
 }
 
-// A restarted node has no record of received frames: those of QoS 0 must not be sent again, those
-// of QoS 1 must.
+// A restarted node has no record of received frames: they are not sent again, because the clean sessions
+// that they were for have ended.
 func TestRestartedPeer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()
@@ -426,7 +343,7 @@ func TestRestartedPeer(t *testing.T) {
 		one.Send(2, publish("not sent yet", 0), out.of("not sent yet"))
 		f.cut(false)
 		pass(3 * time.Second)
-		if d := cmp.Diff([]string{"at least once", "not sent yet"}, again.topics()); d != "" {
+		if d := cmp.Diff([]string{"not sent yet"}, again.topics()); d != "" {
 			t.Error(d)
 		}
 		want := map[string]string{"at least once": "accepted", "at most once": ErrUnknownOutcome.Error(), "not sent yet": "accepted"}
@@ -455,25 +372,66 @@ func TestNewIncarnationInPlace(t *testing.T) {
 	})
 }
 
-// The publisher of a spooled frame has its acknowledgement, so the frame stays on disk while it is sent again.
-func TestRefusedFrameStaysInTheSpool(t *testing.T) {
+func TestRestartWithoutNewIncarnation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f, spool := newFabric(), &memSpool{t: t}
-		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
-		in.mu.Lock()
-		in.answer = func(_ Frame, done func(Code)) {
-			f.cut(false) // before the answer is out
-			done(CodeError)
-		}
-		in.mu.Unlock()
-		one.Send(2, publish("a", 1), newOutcomes().of("a"))
+		f := newFabric()
+		one, in := pair(t, f, nil)
+		one.Send(2, publish("before", 1), nil)
 		synctest.Wait()
+		one.Close()
+		again := startPort(t, f, 1, nil)
+		again.SetMembers([]Member{member(1), member(2)})
+		again.Send(2, publish("after", 1), nil)
+		pass(3 * time.Second)
+		if d := cmp.Diff([]string{"before", "after"}, in.topics()); d != "" {
+			t.Error(d)
+		}
+	})
+}
+
+// The senders of these frames have another way for them, so the link never sends them again.
+func TestFramesThatFailWithTheirConnection(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFabric()
+		one, in := pair(t, f, nil)
 		in.mu.Lock()
 		in.answer = func(Frame, func(Code)) {}
 		in.mu.Unlock()
-		pass(time.Second)
-		if page, err := spool.Read(2, 0, 10); len(in.frames) != 2 || len(page) != 1 || err != nil {
-			t.Errorf("%d frames were sent, and the spool has %d: %v", len(in.frames), len(page), err)
+		out, offer := newOutcomes(), Envelope{Header: []byte{1}, Message: publish("offer", 2).Message}
+		one.Send(2, direct("direct"), out.of("direct"))
+		if err := one.SendEnvelope(2, offer, replyFunc(out.of("offer"))); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		f.cut(true)
+		synctest.Wait()
+		one.Send(2, direct("late"), out.of("late"))
+		if err := one.SendEnvelope(2, offer, replyFunc(out.of("late offer"))); !errors.Is(err, ErrLinkDown) {
+			t.Errorf("an offer without a connection: %v", err)
+		}
+		f.cut(false)
+		pass(3 * time.Second)
+		want := map[string]string{"direct": ErrUnknownOutcome.Error(), "offer": ErrUnknownOutcome.Error(), "late": ErrLinkDown.Error()}
+		if d := cmp.Diff(want, out.v) + cmp.Diff([]string{"direct", "offer"}, in.topics()); d != "" {
+			t.Error(d)
+		}
+	})
+}
+
+func TestProtocolFollowsTheRunningProcess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		f := newFabric()
+		one := startPort(t, f, 1, func(c *testConfig) { c.Receiver = newInbox() })
+		one.SetMembers([]Member{member(1), member(2)})
+		for _, version := range []uint16{1, 2, 1} {
+			synctest.Wait()
+			two := startPort(t, f, 2, func(c *testConfig) { c.Receiver = newInbox() })
+			two.versions.Max = version
+			two.SetMembers([]Member{member(1), member(2)})
+			if pass(5 * time.Second); one.ProtocolOf(2) != version {
+				t.Errorf("version %d, want %d", one.ProtocolOf(2), version)
+			}
+			two.Close()
 		}
 	})
 }

@@ -108,16 +108,17 @@ func TestSizeIsAnUpperBound(t *testing.T) {
 // A malformed message is refused; the link and the other messages are unaffected.
 func TestUnreadableFrame(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f := newFabric()
-		spool := &memSpool{t: t}
-		bad := []byte{typePublish, 7, 99}
-		spool.frames = []Spooled{{Seq: 1, Frame: bad}, {Seq: 2, Frame: encodeSpoolRecord(queuedFrame{frameType: typePublish, applied: 7, msg: publish("good", 1).Message})}, {Seq: 3, Frame: []byte{42}}}
-		one, in := pair(t, f, func(c *testConfig) { c.Spool = spool })
+		one, in := pair(t, newFabric(), nil)
+		out, bad := newOutcomes(), direct("bad")
+		bad.QoS = 3
+		one.Send(2, bad, out.of("bad"))
+		one.Send(2, publish("good", 1), nil)
+		pass(time.Second)
 		if d := cmp.Diff([]string{"good"}, in.topics()); d != "" {
 			t.Error(d)
 		}
-		if n := counted(one, "cluster_spool_refused"); n != 1 {
-			t.Errorf("%d refused", n)
+		if got := out.get("bad"); got != "error" {
+			t.Errorf("outcome %q", got)
 		}
 	})
 }
@@ -140,7 +141,7 @@ func FuzzFrames(f *testing.F) {
 			decodeNumbers(body, &n, &v) //nolint:errcheck // must not panic
 			fs := fieldReader{b: body}
 			fs.uvarint()
-			if typ != typePublish && typ != typeRepeat && typ != typeDirect {
+			if !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope}, typ) {
 				continue
 			}
 			if fr, err := decodeFrame(typ, fs.b); err == nil {
@@ -204,23 +205,15 @@ func (fn receiverFunc) Receive(_ context.Context, from Identity, f Frame, done f
 	fn(from, f, done)
 }
 
-// Each kind of frame keeps its type and its fields, on a link and in a spool.
+// Each kind of frame keeps its type and its fields.
 func TestEveryKindOfFrame(t *testing.T) {
 	repeated, addressed, nobody, again := publish("r", 2), publish("a", 1), publish("n", 1), direct("d")
 	repeated.Repeated, again.Repeated, nobody.Addressed = true, true, true
 	addressed.Addressed, addressed.Repeated, addressed.Recipients = true, true, []Recipient{{"a", 1 << 62}, {"b", 0}}
 	for _, f := range []Frame{
-		publish("p", 0), repeated, addressed, nobody, again, &Mark{Index: 9}, &Notes{Data: []byte{1}}, &RetainedQuery{},
-		&GroupQuery{ID: message.ID{Sequence: 3}, Mountpoint: "m", Topic: "t", Group: "g", Filter: "#", Redispatched: true},
+		publish("p", 0), repeated, addressed, nobody, again, publish("", 1), &Notes{Data: []byte{1}}, &RetainedQuery{},
+		&Envelope{Header: []byte{1, 2}}, &Envelope{Header: []byte{3}, Message: again.Message},
 	} {
 		sameFrame(t, f, appendFrame(nil, 1, f))
-	}
-	records := [][]byte{EncodeSpooled(repeated), EncodeSpooled(addressed), EncodeSpooled(again), EncodeSpooled(&Mark{Index: 9})}
-	addressed.Spooled, again.Spooled = true, true
-	for i, want := range []Frame{repeated, addressed, again, &Mark{Index: 9}} {
-		got, err := DecodeSpooled(Spooled{Seq: 1, Frame: records[i]})
-		if d := cmp.Diff(want, got, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
-			t.Errorf("%v %s", err, d)
-		}
 	}
 }

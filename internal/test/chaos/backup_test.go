@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -131,27 +130,4 @@ func (r *ring) restoreAndReceive(ctx context.Context, file string, saved *traffi
 	r.t.Logf("a subscriber got %d messages from a cluster of %d", f.subs[0].count(), len(r.nodes))
 	f.pubs = saved.pubs
 	f.remove(ctx)
-}
-
-func TestBackupWithAnOlderNode(t *testing.T) {
-	if *oldBin == "" || strings.Contains(clustertest.Run(t.Context(), filepath.Join(*oldBin, "mqadmin"), "--help").Stdout, "  backup ") {
-		t.Skip("needs -old-bin with programs that have no backup command")
-	}
-	ctx := t.Context()
-	r := formRing(ctx, t, 1, []clustertest.Config{{Bin: *oldBin, Name: "old@127.0.0.1"}, {Bin: clustertest.Bin(), Name: "new@127.0.0.1"}})
-	file := filepath.Join(t.TempDir(), "cluster.backup")
-	for _, c := range []struct {
-		args  []string
-		fails bool
-		want  string
-	}{
-		{[]string{"backup", file}, true, "does not support backups"},
-		{[]string{"backup", file, "--node", "old@127.0.0.1"}, true, "too old"},
-		{[]string{"backup", file, "--partial"}, false, "lacks the messages that were stored on old@127.0.0.1"},
-		{[]string{"restore", file}, true, "cannot restore a backup"},
-	} {
-		if result := r.nodes[1].Admin(ctx, c.args...); (result.Code != 0) != c.fails || !strings.Contains(result.Stderr, c.want) {
-			t.Errorf("%v: want %q, got %+v", c.args, c.want, result)
-		}
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -16,8 +15,6 @@ const (
 	faultTime = 12 * time.Second
 	// calmTime is how long the traffic runs before and after each fault.
 	calmTime = 2 * time.Second
-	// formerRelease is the commit from which a rolling upgrade and a rollback must work.
-	formerRelease = "6d3c8042"
 )
 
 // injectFault starts a fault that involves the leader and one follower, and returns the functions that end it.
@@ -146,58 +143,4 @@ func (f *traffic) hop(ctx context.Context, s *subscriber, rng *rand.Rand) {
 		f.report(s.run(stay, 0))
 		cancel()
 	}
-}
-
-// TestRollingUpgrade upgrades three nodes of the former release one after the other, under load. While
-// the cluster is mixed, one upgraded node is rolled back and upgraded again.
-func TestRollingUpgrade(t *testing.T) {
-	requireLab(t)
-	if !isInLab() {
-		runInLab(t, "-old-bin="+findFormerRelease(t))
-		return
-	}
-	createBridge(t)
-	s, sum := chooseSeed(t), outcome{}
-	for i := range repeat(*labRuns) {
-		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
-			l := newLab(t, s+uint64(i), 3, *oldBin)
-			order := l.others(nil)
-			sum.add(l.underLoad(upgradeRow, func(ctx context.Context) {
-				l.restartWith(ctx, order[0], clustertest.Bin())
-				l.restartWith(ctx, order[1], clustertest.Bin())
-				l.restartWith(ctx, order[1], *oldBin)
-				l.restartWith(ctx, order[1], clustertest.Bin())
-				l.restartWith(ctx, order[2], clustertest.Bin())
-			}))
-		})
-	}
-	upgradeTable(sum).write(t)
-}
-
-// restartWith stops a node and starts it with other programs, as docs/guides/clustering.md describes.
-func (l *lab) restartWith(ctx context.Context, n *clustertest.Node, programs string) {
-	l.t.Helper()
-	l.h.add("FAULT %s stops, to run %s", n.Name, programs)
-	if err := n.Stop(patience); err != nil {
-		l.t.Fatal(err)
-	}
-	l.hostOf(n).install(l.t, programs)
-	l.start(ctx, n)
-	l.whole(ctx)
-	time.Sleep(2 * calmTime)
-}
-
-// findFormerRelease returns the directory of the flag -old-bin, or builds the programs from the repository's history.
-func findFormerRelease(t *testing.T) string {
-	t.Helper()
-	if *oldBin != "" {
-		return *oldBin
-	}
-	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", formerRelease); r.Code != 0 {
-		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", formerRelease, r.Stderr)
-	}
-	source := t.TempDir()
-	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, formerRelease, source)
-	shell(t, "go build -C '%s' -o bin/ ./cmd/broker ./cmd/mqadmin", source)
-	return filepath.Join(source, "bin")
 }

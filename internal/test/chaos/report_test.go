@@ -103,13 +103,12 @@ const (
 	cutOneWay  networkFault = "a link of the leader is cut in one direction"
 	pauseNode  networkFault = "a node is paused with SIGSTOP"
 	packetLoss networkFault = "5 % of all packets are lost"
-
-	upgradeRow = "3 nodes: a rolling upgrade with one rollback"
 )
 
 var (
 	networkFaults = []networkFault{cutLink, cutOneWay, pauseNode, packetLoss}
 	labSizes      = []int{2, 3, 5}
+	upgradeSizes  = []int{2, 3}
 	labColumns    = []string{"situation", "runs", "sent", "acked", "lost", "QoS 2 twice", "again after session present = 0", "refused", "out of order"}
 )
 
@@ -134,8 +133,12 @@ func networkTable(results map[string]outcome) table {
 	return b
 }
 
-func upgradeTable(o outcome) table {
-	return table{name: "upgrade", columns: labColumns, rows: [][]string{labRow(upgradeRow, o)}}
+func upgradeTable(results map[int]outcome) table {
+	b := table{name: "upgrade", columns: labColumns}
+	for _, size := range upgradeSizes {
+		b.rows = append(b.rows, labRow(fmt.Sprintf("%d nodes: a rolling upgrade", size), results[size]))
+	}
+	return b
 }
 
 // TestDocument: the tables of the document have the rows and columns that a run
@@ -145,7 +148,7 @@ func TestDocument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range []table{restartTable(nil), faultTable(nil), copyTable(nil), lossTable(nil), networkTable(nil), upgradeTable(outcome{}), reachTable(nil)} {
+	for _, b := range []table{restartTable(nil), faultTable(nil), copyTable(nil), lossTable(nil), networkTable(nil), upgradeTable(nil), reachTable(nil)} {
 		_, text, _, err := b.cut(string(doc))
 		if err != nil {
 			t.Errorf("%s: %v", document, err)

@@ -1,0 +1,176 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+// formerRelease is the commit from which a rolling upgrade must work.
+const formerRelease = "6d3c8042"
+
+// TestRollingUpgrade upgrades the nodes of the former release one after the other, under load. Messages may repeat, but none may
+// be lost.
+func TestRollingUpgrade(t *testing.T) {
+	programs, s, results := findFormerRelease(t), chooseSeed(t), map[int]outcome{}
+	for _, size := range upgradeSizes {
+		var sum outcome
+		for i := range repeat(max(*labRuns, 1)) {
+			t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+				sum.add(formMixedRing(t, s+uint64(i), slices.Repeat([]string{programs}, size)...).upgradeUnderLoad(t.Context()))
+			})
+		}
+		results[size] = sum
+	}
+	upgradeTable(results).write(t)
+}
+
+// formMixedRing starts a node for each directory with programs. A cluster of two serves without a majority.
+func formMixedRing(t *testing.T, seed uint64, programs ...string) *ring {
+	t.Helper()
+	configs := make([]clustertest.Config, len(programs))
+	for i, bin := range programs {
+		if configs[i] = (clustertest.Config{Bin: bin, Name: fmt.Sprintf("n%d@127.0.0.1", i+1)}); len(programs) == 2 {
+			configs[i].Settings = slices.Clone(servesAlone)
+		}
+		configs[i].Settings = append(configs[i].Settings, "shared_subscription_policy = random")
+	}
+	r := formRing(t.Context(), t, seed, configs)
+	r.awaitCopies(t.Context())
+	return r
+}
+
+// upgradeUnderLoad has subscribers and a group that keep changing nodes, and others that are offline until the end.
+func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
+	hopping, settle := context.WithCancel(ctx)
+	defer settle()
+	var loads []*traffic
+	for _, isShared := range []bool{false, true} {
+		loads = append(loads, r.startUpgradeLoad(ctx, hopping, isShared, true), r.startUpgradeLoad(ctx, hopping, isShared, false))
+	}
+	time.Sleep(calmTime)
+	for _, n := range r.others(nil) {
+		r.h.add("FAULT %s stops for its upgrade", n.Name)
+		if err := n.Stop(patience); err != nil {
+			r.t.Fatal(err)
+		}
+		time.Sleep(calmTime) // its clients continue from its second copy
+		n.Bin = clustertest.Bin()
+		r.start(ctx, n)
+		r.whole(ctx)
+		r.awaitCopies(ctx)
+		time.Sleep(3 * calmTime)
+	}
+	settle()
+	for _, f := range loads {
+		o := f.finish(ctx)
+		if r.t.Logf("%s: %d acknowledged, %d lost, %d twice", f.name, o.Acked, o.Lost, o.Twice); o.Lost > 0 || o.Acked == 0 {
+			r.t.Errorf("%s: %+v", f.name, o)
+		}
+		sum.add(o)
+	}
+	return sum
+}
+
+// startUpgradeLoad adds publishers and a subscriber on each node. The subscribers stay connected once hopping has ended.
+func (r *ring) startUpgradeLoad(ctx, hopping context.Context, isShared, isOnline bool) *traffic {
+	f := r.ownTraffic(isShared)
+	online, leave := context.WithCancel(ctx)
+	f.leave = leave
+	for _, n := range r.nodes {
+		s, rng := f.subscriber(ctx, n), rand.New(rand.NewPCG(r.rng.Uint64(), 0))
+		f.receiving.Go(func() {
+			if isOnline {
+				f.hop(hopping, s, rng)
+			}
+			<-hopping.Done()
+			f.report(s.run(online, 0))
+		})
+	}
+	f.pacedPublishers(8*paceInterval, r.nodes...)
+	f.send(ctx)
+	return f
+}
+
+// Without a fault, clean workers on both versions get every job once, whichever version has accepted it.
+func TestMixedClusterWithCleanWorkers(t *testing.T) {
+	programs := findFormerRelease(t)
+	ctx, r := t.Context(), formMixedRing(t, 1, programs, clustertest.Bin())
+	for _, n := range r.nodes {
+		f := r.ownTraffic(true)
+		f.startCleanWorker(ctx, n)
+		f.pacedPublishers(paceInterval, r.nodes...)
+		f.send(ctx)
+		f.advance(ctx, 100)
+		r.expectExact(f.finish(ctx))
+	}
+	r.await(ctx, func(ctx context.Context) error {
+		if n := r.sumCounter(ctx, "router_shared_copies", r.nodes...); n > 0 {
+			return fmt.Errorf("%d jobs are not settled", n)
+		}
+		return nil
+	})
+}
+
+func (f *traffic) startCleanWorker(ctx context.Context, n *clustertest.Node) {
+	s := newSubscriber(f.name+"-clean", packet.V5, f.h, f.beat.beat)
+	c, _, err := connect(ctx, n.MQTT, &packet.Connect{Version: packet.V5, ClientID: s.id, CleanStart: true, ReceiveMaximum: maxInFlight})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.subs, f.leave = append(f.subs, s), func() { c.nc.Close() }
+	f.t.Cleanup(f.leave)
+	f.report(c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "$share/g/" + f.root + "/+", QoS: 2}}}))
+	_, err = c.recv()
+	f.report(err)
+	f.receiving.Go(func() { f.report(s.receive(c, 0)) })
+}
+
+// A node that leaves gives its waiting jobs and its queues to a node of the former release.
+func TestLeaveOfTheUpgradedNode(t *testing.T) {
+	programs := findFormerRelease(t)
+	ctx, r := t.Context(), formMixedRing(t, 1, programs, clustertest.Bin())
+	upgraded, loads := r.nodes[1], []*traffic{r.ownTraffic(true), r.ownTraffic(false)}
+	for _, f := range loads {
+		f.subscriber(ctx, upgraded)
+		f.publishers(upgraded)
+		f.send(ctx)
+		f.advance(ctx, queue.PageEntries)
+		f.stopSending()
+	}
+	if result := upgraded.Admin(ctx, "cluster", "leave", "node="+upgraded.Name, "-k"); result.Code != 0 {
+		t.Fatalf("%+v", result)
+	}
+	for _, f := range loads {
+		f.subs[0].addrs = addresses{r.nodes[0].MQTT}
+		f.receive(ctx)
+		r.expectExact(f.finish(ctx))
+	}
+}
+
+// findFormerRelease returns the directory of the flag -old-bin, or builds the programs from the repository's history.
+func findFormerRelease(t *testing.T) string {
+	t.Helper()
+	if *oldBin != "" {
+		return *oldBin
+	}
+	if *labRuns == 0 {
+		t.Skip("needs the former release: run make chaos, or set -old-bin")
+	}
+	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", formerRelease); r.Code != 0 {
+		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", formerRelease, r.Stderr)
+	}
+	source := t.TempDir()
+	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, formerRelease, source)
+	shell(t, "go build -C '%s' -o bin/ ./cmd/broker ./cmd/mqadmin", source)
+	return filepath.Join(source, "bin")
+}
