@@ -62,6 +62,9 @@ linters:
             - {pkg: context$, desc: transitions do not wait}
             - {pkg: os$, desc: transitions do no I/O}
         # A folder of internal/ imports only the folders below it: docs/project-layout.md.
+        layer-legacy:
+          files: ['**/internal/**', '!**/internal/broker/*.go', '!**/internal/legacy/**', '!$test']
+          deny: [{pkg: github.com/mqadmin/mqadmin/internal/legacy, desc: only package broker may depend on code for earlier releases}]
         layer-cli:
           files: ['**/internal/cli/**', '!$test']
           deny: [&broker {pkg: github.com/mqadmin/mqadmin/internal/broker, desc: it is in a higher layer}]

@@ -45,8 +45,6 @@ var (
 	ErrLinkDown = errors.New("the connection to the node is down")
 	// ErrUnknownOutcome: the link failed after the frame was written and before an answer arrived, so the other node may have it.
 	ErrUnknownOutcome = errors.New("the connection failed before the node answered")
-	// ErrAbandoned accompanies ErrClosed for an Envelope or Direct that had been written: the other node may have it.
-	ErrAbandoned = errors.New("the message was sent, but the other node did not acknowledge it")
 	// ErrBufferFull: outgoing_clustering_buffer_size is reached. A publish of QoS 0 is dropped and
 	// counted; for other frames the publisher must wait.
 	ErrBufferFull = errors.New("the send buffer for the node is full")

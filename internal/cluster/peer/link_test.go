@@ -303,7 +303,7 @@ func TestCloseAndRemovalCallEveryDone(t *testing.T) {
 			if removal {
 				late = ErrUnknownNode
 			}
-			want := map[string]string{"written": ErrClosed.Error(), "direct": ErrClosed.Error() + "; " + ErrAbandoned.Error(), "late": late.Error()}
+			want := map[string]string{"written": ErrClosed.Error(), "direct": ErrUnknownOutcome.Error(), "late": late.Error()}
 			if d := cmp.Diff(want, out.v); d != "" {
 				t.Error(d)
 			}

@@ -1,8 +1,6 @@
 package peer
 
 import (
-	"fmt"
-
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -99,12 +97,7 @@ func (l *link) failAll() {
 	l.cancel()
 	l.mu.Lock()
 	l.closed, l.isConnected = true, false
-	failed := l.filterBuffer(func(e *queuedFrame) (bool, error) {
-		if e.needsConnection() && e.seq <= l.writtenSeq {
-			return false, fmt.Errorf("%w; %w", ErrClosed, ErrAbandoned)
-		}
-		return false, ErrClosed
-	})
+	failed := l.filterBuffer(func(*queuedFrame) (bool, error) { return false, ErrClosed })
 	l.bytes = 0
 	l.mu.Unlock()
 	reportFailures(failed)

@@ -92,7 +92,7 @@ func (answer offerReply) Answer(code peer.Code, err error, w wake.Waker) {
 }
 
 func mayHaveArrived(err error) bool {
-	return errors.Is(err, peer.ErrUnknownOutcome) || errors.Is(err, peer.ErrAbandoned)
+	return errors.Is(err, peer.ErrUnknownOutcome)
 }
 
 // SendNotes implements group.Cluster.

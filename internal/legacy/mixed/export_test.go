@@ -2,6 +2,7 @@ package mixed
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"testing"
 
@@ -104,5 +105,13 @@ func TestPartOfAnOldNode(t *testing.T) {
 	part.Next = 11
 	if _, err := decodePart(part, 7, 3, msgstore.Job{}); err == nil {
 		t.Error("an entry beyond the end of the part was accepted, although the merge would skip it")
+	}
+}
+
+// An identifier that wrongly counted as routed would make the next owner acknowledge a message that nobody has.
+func TestInboundKeepsItsProgress(t *testing.T) {
+	want := map[uint16]msgstore.Inbound{1: {ID: message.ID{Sequence: 5}, Routed: true}, 2: {ID: message.ID{Sequence: 6}}}
+	if got := decodeInbound(encodePart(&queue.Page{Inbound: want})); !maps.Equal(got, want) {
+		t.Errorf("got %v", got)
 	}
 }

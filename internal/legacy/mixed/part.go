@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/ticket"
@@ -56,15 +57,14 @@ func decodePart(resp *clusterpb.PullResponse, after ticket.Time, run ticket.Run,
 
 func isEmpty(resp *clusterpb.PullResponse) bool { return len(resp.GetEntries()) == 0 && resp.GetLast() }
 
-// decodeInbound leaves out the messages whose routing was interrupted, so that their repetitions count as new messages.
 func decodeInbound(resp *clusterpb.PullResponse) map[uint16]msgstore.Inbound {
-	routed := map[uint16]msgstore.Inbound{}
+	open := map[uint16]msgstore.Inbound{}
 	for pid, raw := range resp.GetInbound() {
-		if id, rest, err := message.DecodeID(raw); err == nil && pid > 0 && pid <= maxPacketID && len(rest) > 0 && rest[0]&inboundRouted != 0 {
-			routed[uint16(pid)] = msgstore.Inbound{ID: id, Routed: true}
+		if id, rest, err := message.DecodeID(raw); err == nil && pid > 0 && pid <= maxPacketID {
+			open[uint16(pid)] = msgstore.Inbound{ID: id, Routed: len(rest) > 0 && rest[0]&inboundRouted != 0}
 		}
 	}
-	return routed
+	return open
 }
 
 func encodePart(p *queue.Page) *clusterpb.PullResponse {
@@ -75,7 +75,7 @@ func encodePart(p *queue.Page) *clusterpb.PullResponse {
 		resp.History.OfflineSince = p.History.OfflineSince.UnixMilli()
 	}
 	for pid, in := range p.Inbound {
-		resp.Inbound[uint32(pid)] = append(in.ID.AppendBinary(nil), inboundRouted)
+		resp.Inbound[uint32(pid)] = append(in.ID.AppendBinary(nil), byte(fields.Flag(in.Routed))*inboundRouted)
 	}
 	for i := range p.Entries {
 		e := &p.Entries[i].Entry

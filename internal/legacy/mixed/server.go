@@ -70,14 +70,14 @@ type standIns struct {
 	meta *meta.Store
 }
 
-// WrapStandIns withholds the position of an old node's replica. That node would delete all messages up to the position when it
-// returns, although the stand-in has moved its unsent jobs out of the queues.
+// WrapStandIns never reports the replica of an old node as exact. If that node returns without an upgrade, it hands over its
+// messages in flight again, so the owner has to avoid their packet identifiers.
 func (a *Adapter) WrapStandIns(s cluster.StandIns) cluster.StandIns { return standIns{s, a.cfg.Meta} }
 
 func (s standIns) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
 	resp, err := s.StandIns.ReadQueue(ctx, owner, req)
-	if m, ok := s.meta.Member(message.NodeID(req.GetReplicaOf())); err == nil && (!ok && !s.meta.SupportsSeals() || ok && m.Level < state.LevelSeals) {
-		resp.Position, resp.Exact = 0, false
+	if m, ok := s.meta.Member(message.NodeID(req.GetReplicaOf())); err == nil && ok && m.Level < state.LevelSeals {
+		resp.Exact = false
 	}
 	return resp, err
 }
