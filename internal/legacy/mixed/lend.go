@@ -165,3 +165,9 @@ func (a *Adapter) HasEnded(t outbox.Target, to msgstore.Address) bool {
 func (a *Adapter) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	a.groups.TakeBack(tx, job, mayHaveArrived && job.Entry.To.Stamp != uint64(oldRun))
 }
+
+// KnowsAllMembers implements group.Cluster. An old node does not announce that it closes its connections, so a group without members
+// keeps its jobs until all nodes are upgraded.
+func (a *Adapter) KnowsAllMembers() bool {
+	return a.cfg.Meta.SupportsSeals() && a.Router.KnowsAllMembers()
+}
