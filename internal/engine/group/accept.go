@@ -71,7 +71,8 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 
 func (p *partition) lacksMember(a *Arrival) bool {
 	onlineOnly := p.m.cfg.OnlineOnlyTopic
-	return a.Policy == lending.LocalOnly && p.pool.Local == 0 || p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
+	return p.pool.All == 0 || a.Policy == lending.LocalOnly && p.pool.Local == 0 ||
+		p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
 }
 
 func (p *partition) overflow() groupinfo.Overflow {
