@@ -18,7 +18,7 @@ import (
 // openDelivery opens the outboxes and the shared groups, and connects them to the queues and the router.
 func (b *Broker) openDelivery() (err error) {
 	b.mixed = mixed.New(mixed.Config{
-		Self: b.id.node, Port: b.port, Meta: b.meta, Router: b.router, Txns: b.txns, Queues: b.queues, Losses: b.losses,
+		Self: b.id.node, Port: b.port, Meta: b.meta, Router: b.router, Txns: b.txns, Queues: b.queues, Losses: b.losses, Logger: b.log.With("part", "group"),
 		NewID: func() message.ID { return b.nextIDs(1) }, Settings: b.routing.Load, SeparateOverlapping: b.cfg.Enum("overlapping_subscriptions") == "separate",
 	})
 	b.outboxes, err = outbox.New(outbox.Config{

@@ -5,6 +5,7 @@
 package mixed
 
 import (
+	"log/slog"
 	"sync"
 	"time"
 
@@ -37,6 +38,7 @@ type Config struct {
 	Settings            func() *router.Settings
 	SeparateOverlapping bool
 	Losses              *loss.Ledger
+	Logger              *slog.Logger
 }
 
 // Adapter replaces the router as peer.Receiver, outbox.Network and group.Cluster. It passes on everything that concerns no old node.

@@ -6,7 +6,9 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -21,6 +23,9 @@ func (a *Adapter) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, 
 	case o.Kind == outbox.ToCleanSessions:
 		f := &peer.Publish{Applied: e.To.Stamp, Message: o.Message, Addressed: true, Spooled: e.InDoubt}
 		return a.cfg.Port.TrySend(node, f, w, replyFunc(func(code peer.Code, err error) { done(answerOf(code, err)) })) == nil
+	case e.Job.Death != nil:
+		go a.discardDeadLetter(node, &e.Entry, done)
+		return true
 	case e.Job.Since != 0:
 		return a.sendJob(node, o, w, done)
 	}
@@ -68,4 +73,14 @@ func answerOf(code peer.Code, err error) outbox.Answer {
 		return outbox.Accepted
 	}
 	return outbox.Refused
+}
+
+// discardDeadLetter handles a dead letter, or the counters of a group, when this node leaves a cluster that has only old nodes left.
+// They would deliver it as a job. Its loss was counted when it died.
+func (a *Adapter) discardDeadLetter(node message.NodeID, e *msgstore.Entry, done func(outbox.Answer)) {
+	if !group.IsTally(e) {
+		a.cfg.Logger.Warn("deleting a dead letter, because the remaining nodes run a version without dead letters", "group", e.Group, "filter", e.Filter)
+	}
+	a.cfg.Txns.Do(func(tx *txn.Tx) { a.groups.RecordSettled(tx, node, e.Ticket.ID) })
+	done(outbox.Accepted)
 }
