@@ -51,8 +51,8 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 		Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, Members: int64(len(g.Members)), OnlineMembers: g.countOnline(),
 		Waiting: g.Waiting, WaitingBytes: g.WaitingBytes, InFlight: g.InFlight, DeadLetters: g.DeadLetters, OldestSeconds: secondsSince(g.Oldest, now),
 		Accepted: g.Accepted, Completed: g.Completed, Dead: g.Dead, Dropped: g.Dropped, Refused: g.Refused,
-		InRate:     base.perSecond(float64(increase(base.Accepted, g.Accepted)), now),
-		OutRate:    base.perSecond(float64(increase(base.Completed, g.Completed)), now),
+		InRate:     base.perSecond(float64(increase(base.Accepted, g.Own.Accepted)), now),
+		OutRate:    base.perSecond(float64(increase(base.Completed, g.Own.Completed)), now),
 		GrowthRate: base.perSecond(float64(g.Waiting-base.waiting), now),
 		Partitions: []*pb.GroupPartition{{
 			Node: m.cfg.Node, Waiting: g.Waiting, WaitingBytes: g.WaitingBytes, InFlight: g.InFlight, DeadLetters: g.DeadLetters,
@@ -120,7 +120,7 @@ func (g *group) measureFill() (share float64) {
 
 // predictFull returns the seconds until the partition reaches a limit, or nil if it is not approaching one.
 func (g *group) predictFull(base sample, now time.Time) *float64 {
-	if fill := g.measureFill(); fill >= fullShare || fill >= 0.5 && g.Refused > base.Refused {
+	if fill := g.measureFill(); fill >= fullShare || fill >= 0.5 && g.Own.Refused > base.Refused {
 		return new(0.0)
 	}
 	predict := func(from, to, limit int64) *float64 {

@@ -53,7 +53,8 @@ func TestVerdictOfTwoNodes(t *testing.T) {
 			start, k := time.Now(), keyNamed("z")
 			producer := startMonitor(t, nil, func(s int64) []groupinfo.Report {
 				return []groupinfo.Report{{
-					Key: k, Counters: groupinfo.Counters{Accepted: uint64(stored + c.in*s)}, Waiting: c.backlog + (c.in-c.out)*s, Oldest: start, MaxMessages: c.limit,
+					Key: k, Own: groupinfo.Counters{Accepted: uint64(stored + c.in*s)}, Waiting: c.backlog + (c.in-c.out)*s, Oldest: start, MaxMessages: c.limit,
+					Counters: groupinfo.Counters{Accepted: uint64(s / 70 * stored)}, // a takeover must not change the rates
 				}}
 			})
 			consumer := startMonitor(t, nil, func(s int64) []groupinfo.Report {
@@ -62,7 +63,7 @@ func TestVerdictOfTwoNodes(t *testing.T) {
 				if c.isHung {
 					members = append(members, groupinfo.MemberReport{ClientID: "worker-3", Online: true, InFlight: 8, OldestLoan: start})
 				}
-				return []groupinfo.Report{{Key: k, Counters: groupinfo.Counters{Completed: uint64(stored + c.out*s)}, Members: members}}
+				return []groupinfo.Report{{Key: k, Own: groupinfo.Counters{Completed: uint64(stored + c.out*s)}, Members: members}}
 			})
 			time.Sleep(71 * time.Second)
 			sum := SumDetails([]*pb.InspectGroupResponse{producer.Inspect(k, true), consumer.Inspect(k, true)}, nil)
@@ -97,7 +98,7 @@ func TestSeriesAreLimited(t *testing.T) {
 		startMonitor(t, registry, func(s int64) (reports []groupinfo.Report) {
 			for _, name := range []string{"a", "b", "c", "z"} {
 				if s < 4 || name == "z" {
-					reports = append(reports, groupinfo.Report{Key: keyNamed(name), Counters: groupinfo.Counters{Accepted: 5}})
+					reports = append(reports, groupinfo.Report{Key: keyNamed(name), Own: groupinfo.Counters{Accepted: 5}})
 				}
 			}
 			return reports

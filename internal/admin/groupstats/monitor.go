@@ -118,7 +118,7 @@ func (m *Monitor) takeSample() {
 }
 
 func (g *group) toSample(now time.Time) sample {
-	s := sample{at: now, Counters: g.Counters, waiting: g.Waiting, waitingBytes: g.WaitingBytes}
+	s := sample{at: now, Counters: g.Own, waiting: g.Waiting, waitingBytes: g.WaitingBytes}
 	for _, member := range g.Members {
 		if member.Completed == 0 {
 			continue

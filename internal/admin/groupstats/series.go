@@ -113,7 +113,7 @@ func (m *Monitor) updateSeries(groups []*group, now time.Time) {
 			m.addUnmonitored(g, now)
 			continue
 		}
-		s.counters, s.gauges = g.Counters, gauges{}
+		s.counters, s.gauges = g.Own, gauges{}
 		s.gauges.add(g, now)
 		if m.samples%rateSamples == 0 {
 			figures := m.describeGroup(g, now)
@@ -129,11 +129,11 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 		last = kept[len(kept)-1]
 	}
 	c := &m.others.counters
-	c.Accepted += increase(last.Accepted, g.Accepted)
-	c.Completed += increase(last.Completed, g.Completed)
-	c.Dead += increase(last.Dead, g.Dead)
-	c.Dropped += increase(last.Dropped, g.Dropped)
-	c.Refused += increase(last.Refused, g.Refused)
+	c.Accepted += increase(last.Accepted, g.Own.Accepted)
+	c.Completed += increase(last.Completed, g.Own.Completed)
+	c.Dead += increase(last.Dead, g.Own.Dead)
+	c.Dropped += increase(last.Dropped, g.Own.Dropped)
+	c.Refused += increase(last.Refused, g.Own.Refused)
 	m.others.gauges.add(g, now)
 }
 

@@ -29,9 +29,12 @@ func isGrowing(g *pb.Group) bool {
 	return hasTrend(g) && g.GetGrowthRate() > 0 && g.GetInRate() > g.GetOutRate()
 }
 
+// isServed reports whether jobs can leave the group. If not, another finding names the cause.
+func isServed(g *pb.Group) bool { return g.GetOnlineMembers() > 0 && !g.GetSettings().GetPaused() }
+
 // addForecast sets the times until the group is empty and full.
 func addForecast(g *pb.Group) {
-	if hasTrend(g) && g.GetGrowthRate() < 0 && g.GetOutRate() > g.GetInRate() { // the growth alone would include a purge
+	if isServed(g) && hasTrend(g) && g.GetGrowthRate() < 0 && g.GetOutRate() > g.GetInRate() { // the growth alone would include a purge
 		g.EmptyInSeconds = new(math.Ceil(float64(g.GetWaiting()) / (g.GetOutRate() - g.GetInRate())))
 	}
 	for _, p := range g.GetPartitions() {
@@ -112,12 +115,11 @@ func judgeStalled(m *pb.GroupMember) *pb.GroupFinding {
 func judgeTrend(g *pb.Group) *pb.GroupFinding {
 	switch {
 	case isGrowing(g):
-		text := "The backlog grows by " + formatRate(g.GetGrowthRate())
+		text := "The backlog grows by " + formatRate(min(g.GetGrowthRate(), g.GetInRate()-g.GetOutRate())) // the growth alone would include a takeover
 		if g.GetFullInSeconds() > 0 {
 			text += ", and reaches its limit in " + FormatSeconds(g.GetFullInSeconds())
 		}
-		isServed := g.GetOnlineMembers() > 0 && !g.GetSettings().GetPaused() // otherwise another finding names the cause
-		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: adviseWorkers(g)}
+		return &pb.GroupFinding{Kind: "growing", IsProblem: isServed(g) && g.GetOldestSeconds() >= burstSeconds, Text: text + ".", Help: adviseWorkers(g)}
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}

@@ -13,6 +13,8 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
 	case "AddUser":
 		return []string{"client_id"}
+	case "SetGroup", "DeleteGroup", "PurgeGroup", "ReplayDeadLetters", "DeleteDeadLetters":
+		return []string{"topic"}
 	case "StartBridge":
 		return []string{"name"}
 	case "SetSettings":

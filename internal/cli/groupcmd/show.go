@@ -87,6 +87,10 @@ func waitUntilEmpty(ctx context.Context, f *command.Factory, t target) error {
 	ctx, cancel := f.WaitContext(ctx)
 	defer cancel()
 	resp, err := command.Poll(ctx, func(ctx context.Context) (*pb.InspectGroupResponse, error) {
+		if resp, err := inspectGroup(ctx, f, t); err != nil || describeRemaining(resp) != "" {
+			return resp, err
+		}
+		// The nodes answer at different moments, so one answer can miss a job that moves between them.
 		return inspectGroup(ctx, f, t)
 	}, func(resp *pb.InspectGroupResponse) bool { return describeRemaining(resp) == "" })
 	if err != nil {

@@ -128,6 +128,8 @@ func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {
 }
 
 func (p *partition) receiveTally(tx *txn.Tx, tally *msgstore.Stored) {
-	*p.count(tx) = addCounters(p.counters, readCounters(&fields.Reader{Rest: tally.Message.Payload}))
+	const leftNodes = 0 // no node has this id
+	p.inherited.set(leftNodes, addCounters(p.inherited[leftNodes], readCounters(&fields.Reader{Rest: tally.Message.Payload})))
+	p.count(tx)
 	p.save(tx)
 }

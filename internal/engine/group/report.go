@@ -84,6 +84,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	}
 	r := s.findReport(p.key)
 	r.Counters, r.Waiting, r.WaitingBytes, r.DeadLetters = p.sumCounters(), waiting, bytes, int64(dead)
+	r.Own = p.counters
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
 	for _, l := range p.lanes {

@@ -29,6 +29,8 @@ type Counters struct {
 type Report struct {
 	Key
 	Counters
+	// Own is Counters without those that this node reports for nodes that are down or removed. Rates are computed from it.
+	Own Counters
 	// Waiting and WaitingBytes describe the jobs that no member holds.
 	Waiting, WaitingBytes int64
 	// InFlight is the number of jobs that members hold. Exactly one node counts each of them.
