@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak check clean packages image release install
+.PHONY: help build demo test test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -115,6 +115,9 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 
 soak: ## Test large queues and packets, packages, and random clusters for MINUTES (20) (STEPS, FIRST_SEED, MESSAGES)
 	GO="$(GO)" scripts/soak.sh $(MINUTES) $(STEPS)
+
+sabotage: ## Check that the simulation catches five patches that break the broker on purpose (PATCHES)
+	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
 check: test test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs the long tests for about the given time: soak.sh MINUTES [STEP...]
-# Tests of a fixed size are started during the first half of the time, and the next run continues with those that
+# Runs the long tests within the given time: soak.sh MINUTES [STEP...]
+# Tests of a fixed size are started during the first third of the time, and the next run continues with those that
 # did not fit. Random workloads fill the rest. If steps are named, exactly those run.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
 [[ ${1:-} =~ ^[1-9][0-9]*$ ]] || { echo 'MINUTES must be a positive whole number' >&2; exit 2; }
-go=${GO:-go} budget=$(($1 * 60)) position=bin/soak-position failed=()
+# A tenth of the time is left for compiling the last test, and for the seeds that are still running.
+go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
 fixed=(damage queues hostile raftlog packets bridges jobs packages containers backup viewers)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
@@ -51,7 +52,7 @@ run_within_budget() {
 	first=$(cat $position 2>/dev/null || echo 0)
 	for i in "${!fixed[@]}"; do
 		next=$(((first + i) % ${#fixed[@]}))
-		if ((SECONDS < budget / 2)); then
+		if ((SECONDS < budget / 3)); then
 			run_step "${fixed[next]}"
 			echo $((next + 1)) >$position
 		else
