@@ -25,6 +25,11 @@ func (c *Cluster) StopExchanging(ctx context.Context) error {
 }
 
 func (c *Cluster) announceStop(ctx context.Context) {
+	if ctx.Err() != nil { // even without time left, or the members would serve this node's clients without waiting for their queues
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(c.ctx, time.Second/2)
+		defer cancel()
+	}
 	c.callLinked(ctx, func(ctx context.Context, node message.NodeID) {
 		// A member that misses this handles the stop like a crash.
 		_, _ = c.restartClientOf(node).AnnounceStop(ctx, &clusterpb.AnnounceStopRequest{})

@@ -29,12 +29,10 @@ type Result struct {
 // closed its connection, and fetches the messages. It returns when every source was asked, at the latest
 // after Config.Timeout; the transfer then continues in the background. See openQueue for o.
 func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Registration) (result Result, err error) {
-	if reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
-		if err := r.cfg.Metadata.WaitVisible(ctx, reg.Index); err != nil {
-			return result, err
-		}
+	result.Queue, err = r.openQueue(o, reg) // first, so that new entries are not taken for those of an earlier stay
+	if err == nil && reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
+		err = r.cfg.Metadata.WaitVisible(ctx, reg.Index)
 	}
-	result.Queue, err = r.openQueue(o, reg)
 	if err == nil && reg.Present {
 		awaitOutboxes := r.flushOutboxes(ctx, &reg.Session)
 		if len(reg.Sources) > 0 {

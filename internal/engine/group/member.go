@@ -114,8 +114,8 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 	m.settle(tx, loan, o != queue.JobCompleted || a.declared != nil) // the counters of a declared group have to survive a crash
 }
 
-// IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5].
-func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) == 2 }
+// IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat.
+func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) != 1 }
 
 // TakeBack handles a job whose member has ended without reporting on it. It is outbox.Config.OnJobUndelivered.
 func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {

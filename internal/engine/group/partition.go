@@ -237,18 +237,20 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 		e.Job.Window = uint16(p.declared.Window)
 	}
 	p.pool.RecordLoan(b, e.Job.Loan)
-	target := p.targetOf(b)
+	// No queue stores QoS 0, so the lender keeps such a job as it does for a clean member.
+	isKept := b.IsDurable && b.QoS > 0 && (it.Message.QoS > 0 || m.cfg.Limits().UpgradeQoS)
+	target := p.targetOf(b, isKept)
 	if m.cfg.Cluster.CountLoan(b.Node); m.cfg.OnLent != nil {
 		m.cfg.OnLent(b.Member, it.Message)
 	}
-	if b.Node == m.cfg.Self && (b.IsDurable && !m.cfg.Outboxes.Has(tx, target) || !b.IsDurable && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
+	if b.Node == m.cfg.Self && (isKept && !m.cfg.Outboxes.Has(tx, target) || !isKept && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
 		d := queue.DeliveryOf(it.Message, &e)
 		if d.Clean = !b.IsDurable; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
 			tx.Answer(it.TakeDone())
 			return
 		}
 	}
-	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !b.IsDurable {
+	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !isKept {
 		e.To.Stamp = uint64(b.Run)
 	}
 	if it.IsStored {
@@ -261,8 +263,8 @@ func (p *partition) sessionOf(b *lending.Borrower) message.SessionID {
 	return message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: b.ClientID}
 }
 
-func (p *partition) targetOf(b *lending.Borrower) outbox.Target {
-	if b.IsDurable {
+func (p *partition) targetOf(b *lending.Borrower, isKept bool) outbox.Target {
+	if isKept {
 		return outbox.Target{Kind: outbox.ToSession, Session: p.sessionOf(b)}
 	}
 	return outbox.Target{Kind: outbox.ToGroups, Node: b.Node}
@@ -278,7 +280,7 @@ func (p *partition) tick(tx *txn.Tx) {
 	}
 	for b := range p.pool.Members() {
 		if b.IsOnline && !b.HasRoom() {
-			if !p.m.cfg.Outboxes.HasUnanswered(tx, p.targetOf(b)) {
+			if !p.m.cfg.Outboxes.HasUnanswered(tx, p.targetOf(b, b.IsDurable)) {
 				b.ForgetUnderway()
 			}
 			p.m.askForRoom(tx, p.key, b)

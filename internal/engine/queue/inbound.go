@@ -60,6 +60,12 @@ func (m *inboundMessage) record() msgstore.Inbound {
 	return msgstore.Inbound{ID: m.id, Sum: m.sum, Routed: !m.isUnrouted}
 }
 
+func (in *inbound) doubtAll() {
+	for _, m := range in.byID.all() {
+		m.isDoubtful = true
+	}
+}
+
 // removeIfReused deletes the record of an earlier message if the client has evidently released it on another node.
 func (in *inbound) removeIfReused(p Incoming, sum uint32) {
 	m := in.byID.find(p.PacketID)

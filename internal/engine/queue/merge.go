@@ -181,6 +181,7 @@ func (g *merger) mergeInbound() {
 	isLater := p.ConnectedAt > q.ledger.connectedAt
 	switch {
 	case q.att != nil || p.ConnectedAt < q.ledger.connectedAt:
+		q.inbound.doubtAll() // the client may have left this connection, or a clock may be wrong
 		return
 	case isLater:
 		q.inbound.deleteAll(g.tx, q.id)

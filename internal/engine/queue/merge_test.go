@@ -322,6 +322,18 @@ func TestInboundIdentifiersOfTheLatestConnectionWin(t *testing.T) {
 	})
 }
 
+// The client has left this connection unnoticed, and has sent its PUBREL to the other side of a fork.
+func TestMergeDoubtsTheIdentifiersOfAnOpenConnection(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
+		two.connect(OpenRequest{Stamp: 20})
+		one.mergeFrom(two)
+		if _, state := one.receive(one.connect(OpenRequest{Stamp: 30}), 7); state != InboundNew {
+			t.Errorf("a PUBLISH without DUP has the state %d", state)
+		}
+	})
+}
+
 // The client would ignore the next message with an identifier that it still holds.
 func TestForkReleasesTheIdentifierOfTheLoser(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {

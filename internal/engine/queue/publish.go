@@ -27,9 +27,7 @@ func hashContent(m *message.Message) uint32 {
 func (a *Attachment) DoubtInbound() {
 	a.q.lock()
 	defer a.q.mu.Unlock()
-	for _, m := range a.q.inbound.byID.all() {
-		m.isDoubtful = true
-	}
+	a.q.inbound.doubtAll()
 }
 
 // ReceivePublish records a QoS 2 PUBLISH of the client and returns its message id and progress.

@@ -17,6 +17,9 @@ import (
 // clients away from a node that is not a member. Each action ends with all nodes in one cluster.
 func (w *workload) runAction(s step, rng *rand.Rand) {
 	nodes := w.chooseNodes(&s, rng)
+	if s.kind == actionWipeAll && slices.ContainsFunc(w.timeline.listSince(0), func(f record.Fault) bool { return f.Has(record.DiskLost) }) {
+		w.repeat("finishing the last removal", w.checkSessionsStored)
+	}
 	reserved := nodes
 	if s.kind == actionRecover || s.kind == actionRecoverEmpty {
 		reserved = w.nodes() // the operator must not give up a node that is only restarting
@@ -167,11 +170,43 @@ func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
 				return nil
 			case hasQuorum(survivor):
 				return survivor.Remove(n.FullName())
+			case slices.ContainsFunc(w.others(dead...), func(o *simulation.Node) bool { return readGeneration(o) > readGeneration(survivor) }):
+				return errors.New("another node has recovered the cluster, and a second recovery would split it")
 			default:
 				return survivor.GiveUp(n.FullName())
 			}
 		})
 	}
+}
+
+// readGeneration returns the number of forced recoveries that a running node knows of.
+func readGeneration(n *simulation.Node) uint64 {
+	if p, ok := n.Inspect(); ok {
+		return uint64(p.Port.Identity().Generation.Number)
+	}
+	return 0
+}
+
+// checkSessionsStored returns an error while the sessions of a removed node are not on the disks of their new owners. Only the
+// metadata leads to them until then, so the operator must not wipe it.
+func (w *workload) checkSessionsStored() error {
+	for _, n := range w.nodes() {
+		p, ok := n.Inspect()
+		if !ok {
+			continue
+		}
+		for _, r := range p.Meta.Replicas() {
+			if _, isMember := p.Meta.Member(r.Node); !isMember {
+				return fmt.Errorf("%s still needs the copy of a removed node", n.Name)
+			}
+		}
+		for s := range p.Meta.Sessions {
+			if s.Durable && s.Owner == p.Node && !p.Queues.HasQueue(s.ID) {
+				return fmt.Errorf("%s has not stored %s", n.Name, s.ID)
+			}
+		}
+	}
+	return nil
 }
 
 // rejoin starts a node and joins it to the cluster of the given members. A node that was removed while it

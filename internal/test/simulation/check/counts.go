@@ -33,10 +33,11 @@ func (b imbalance) isWithin(match func(delivery) bool) bool {
 }
 
 // wasWithCleanMemberInFault reports whether a trouble began before the lender had learned the outcome of a clean member's job.
+// QoS 0 is only in memory for a durable member too.
 func (k *checker) wasWithCleanMemberInFault(d delivery) bool {
 	return slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
 		return slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
-			return s.ID == l.Client && !s.Durable && k.areApart(l.Lender, l.Node, l.At, k.addWork(s, l.At, countDelay))
+			return s.ID == l.Client && (!s.Durable || d.QoS == 0) && k.areApart(l.Lender, l.Node, l.At, k.addWork(s, l.At, countDelay))
 		})
 	})
 }
