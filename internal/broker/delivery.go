@@ -24,7 +24,7 @@ func (b *Broker) openDelivery() (err error) {
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
 		OnJobUndelivered: b.mixed.TakeBack,
-		Drops:            func() bool { return b.live.Config().Enum("cluster_spool_full") == "drop" },
+		Drops:            b.dropsWhenSpoolIsFull,
 		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	if err != nil {
@@ -46,6 +46,10 @@ func (b *Broker) openDelivery() (err error) {
 	b.mixed.Attach(b.outboxes, b.groups)
 	b.remnants, err = upgrade.OpenRemnants(b.store, b.queues, b.groups)
 	return err
+}
+
+func (b *Broker) dropsWhenSpoolIsFull() bool {
+	return b.live.Config().Enum("cluster_spool_full") == "drop"
 }
 
 // runDelivery sends the outboxes and lends the jobs until ctx ends. It first waits for a batch, because the store may still have to

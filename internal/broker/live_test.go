@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -193,7 +192,7 @@ func probes(dir string) map[string]probe {
 		"shared_subscription_policy":          {"random", func(b *Broker) any { return b.routing.Load().Policy }},
 		"max_retained_message_size":           {"5", func(b *Broker) any { return b.routing.Load().MaxRetainedMessage }},
 		"max_retained_bytes":                  {"infinity", func(b *Broker) any { return b.routing.Load().MaxRetainedBytes }},
-		"cluster_spool_full":                  {"drop", func(b *Broker) any { return b.spool.Drops() }},
+		"cluster_spool_full":                  {"drop", func(b *Broker) any { return b.dropsWhenSpoolIsFull() }},
 		"remote_enqueue_timeout":              {"7s", func(b *Broker) any { return b.enqueueTimeout() }},
 		"cluster_ready_rpc_timeout":           {"1s", func(b *Broker) any { return b.adminConfig(nil).PeerTimeout() }},
 		"vmq_passwd.password_file":            {filepath.Join(dir, "other"), func(b *Broker) any { return hooksOf[*authfile.Passwd](b).File() }},
