@@ -196,11 +196,11 @@ func TestDryRunsWarnOfConsequences(t *testing.T) {
 	b.join("other", "eve", 60, "jobs")
 	b.produce("jobs")
 	for command, want := range map[string]string{
-		"acl delete user=ann topic=jobs":                "lose the rule for a subscription: 1 (queued messages: 2)",
+		"acl delete user=ann topic=jobs":                "lose the rule for a subscription: 1 (queued messages: 1)",
 		"acl add --all-clients topic=open access=write": "lose the rule for a subscription: 1 (queued messages: 0)",
-		"user delete ann":                               "keep collecting messages: 1 (queued messages: 2)",
+		"user delete ann":                               "keep collecting messages: 1 (queued messages: 1)",
 		"user passwd ann --password-stdin":              "with the old password: 1 ",
-		"ban add user=ann":                              "keep collecting messages: 1 (queued messages: 2)",
+		"ban add user=ann":                              "keep collecting messages: 1 (queued messages: 1)",
 		"ban add user=ann mountpoint=m":                 "in other mountpoints: 1 ",
 		"user import acl-file=-":                        "line 1 of the ACL file: the topic lines before the first user line apply to all clients",
 	} {

@@ -10,9 +10,10 @@ import (
 // Attachment is the right of one connection to use a queue. After Detach, or when another
 // connection has attached, its methods do nothing.
 type Attachment struct {
-	q        *Queue
-	consumer Consumer
-	epoch    message.Epoch // guarded by q.mu
+	q          *Queue
+	consumer   Consumer
+	epoch      message.Epoch // guarded by q.mu
+	defersJobs bool          // guarded by q.mu
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

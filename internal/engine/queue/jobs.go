@@ -99,10 +99,19 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	defer q.mu.Unlock()
 	n := q.readLengths()
 	c.Waiting, c.InFlight = c.Waiting+n.waiting, c.InFlight+n.inflight
-	if q.isReceiving() && !q.backlog.blocked.isGroupForbidden(group, filter) {
+	if q.isReceiving() && !q.att.defersJobs && !q.backlog.blocked.isGroupForbidden(group, filter) {
 		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
 	}
+}
+
+// DeferJobs stops or resumes the lending of jobs to the connection. A new member must get its SUBACK before a backlog, because some
+// libraries acknowledge and discard messages for which they have no handler yet.
+func (a *Attachment) DeferJobs(on bool) {
+	a.q.mu.Lock()
+	a.defersJobs = on
+	a.q.mu.Unlock()
+	a.q.reportCapacity()
 }
 
 func (q *Queue) isReceiving() bool { return q.att != nil && !q.m.isStopping.Load() }

@@ -39,6 +39,10 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	}
 	c.updateDenials() // a deny rule may have come together with the rule that allows a filter
 	c.limitSubscriptions(filters)
+	joinsGroup := slices.ContainsFunc(filters, func(f requestedFilter) bool { return topic.IsShared(f.Filter) })
+	if joinsGroup {
+		c.attachment.DeferJobs(true)
+	}
 	granted := c.enterSubscriptions(filters)
 	c.reportDeniedFilters(filters)
 	retained := c.selectRetained(filters)
@@ -58,6 +62,9 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	}
 	c.m.count.subackSent[c.versionIndex()].Add(len(answers))
 	c.send(wake.Waker{}, answers...)
+	if joinsGroup {
+		c.attachment.DeferJobs(false)
+	}
 	for _, h := range hooks {
 		c.listener.Chain.OnSubscribe(h)
 	}

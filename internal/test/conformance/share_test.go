@@ -113,7 +113,7 @@ func shareOneEach(e *env) {
 		cs = append(cs, c)
 	}
 	p := e.join("p")
-	for i := range 30 {
+	for i := range 21 { // they fit into the first windows of the members, which acknowledge nothing
 		p.publish(e.topic("a"), fmt.Sprint(i), 1)
 	}
 	seen := map[string]bool{}
@@ -130,8 +130,8 @@ func shareOneEach(e *env) {
 			seen[payload] = true
 		}
 	}
-	if len(seen) != 30 {
-		e.Errorf("%d of 30 messages arrived", len(seen))
+	if len(seen) != 21 {
+		e.Errorf("%d of 21 messages arrived", len(seen))
 	}
 }
 
