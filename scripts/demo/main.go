@@ -1,7 +1,7 @@
 // The command demo shows the broker in half a minute: it starts a cluster of three on loopback,
 // joins it with mqadmin, sends QoS 2 messages into a shared subscription with a consumer on every
-// node, and proves with the brokers' own counters that none was lost and none came twice. On a
-// terminal the cluster then keeps running for further commands.
+// node, and proves with the brokers' own counters that none was lost and none came twice. It then
+// shows a work queue. On a terminal the cluster then keeps running for further commands.
 package main
 
 import (
@@ -66,6 +66,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err == nil {
 		err = c.prove(ctx, o.messages)
 	}
+if err == nil {
+err = c.showWorkQueue(ctx)
+}
 	switch {
 	case err != nil && o.stay && interrupted(ctx): // the user has ended the demo
 		fmt.Fprintln(out, "\ninterrupted before all messages were counted")

@@ -40,6 +40,8 @@ type Client struct {
 	Work time.Duration
 	// DeliversAtRelease passes a QoS 2 message to the application only at PUBREL, as Paho does.
 	DeliversAtRelease bool
+	// Rejects is a payload that the client answers with an error code.
+	Rejects string
 	// ReusesIDs gives each packet the lowest free identifier instead of the next one.
 	ReusesIDs bool
 	c         *Cluster

@@ -60,6 +60,9 @@ func (cl *Client) onPublish(conn *Conn, p *packet.Publish) {
 	switch {
 	case p.QoS == 0:
 		in.Completed = in.At
+	case cl.Rejects != "" && in.Payload == cl.Rejects:
+		delete(cl.have, p.PacketID)
+		cl.send(conn, &packet.Ack{Kind: packet.TypePuback + packet.Type(p.QoS-1), PacketID: p.PacketID, Reason: packet.UnspecifiedError})
 	case p.QoS == 1:
 		cl.acknowledge(conn, cl.busyUntil, packet.TypePuback, in)
 	case cl.DeliversAtRelease:

@@ -1,0 +1,265 @@
+package chaos
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+var steady = flag.Duration("steady", 0, "how long a work queue runs undisturbed before its rates are checked; 0 skips that check")
+
+// workshop is a pair of nodes with client programs that print lines of two words: an event and its subject.
+type workshop struct {
+	*ring
+	python string
+
+	mu sync.Mutex
+	events map[string]map[string][]time.Time
+}
+
+type program struct {
+	input io.Closer
+	kill func()
+	exited chan struct{}
+}
+
+func newWorkshop(t *testing.T, settings ...string) *workshop {
+	skipRace(t)
+	w := &workshop{python: newPahoLoad(t).python, events: map[string]map[string][]time.Time{}}
+	w.ring = newRing(t.Context(), t, chooseSeed(t), 2, append(readPairSettings(t), settings...)...)
+	w.awaitCopies(t.Context())
+	return w
+}
+
+func (w *workshop) startProgram(name string, args ...string) *program {
+	cmd := exec.Command(name, args...)
+	cmd.Stderr, cmd.Env = w.t.Output(), append(os.Environ(), "NODE_PATH="+findNodeModules())
+	out, outErr := cmd.StdoutPipe()
+	in, inErr := cmd.StdinPipe()
+	if err := errors.Join(outErr, inErr, cmd.Start()); err != nil {
+		w.t.Fatal(err)
+	}
+	p := &program{input: in, exited: make(chan struct{})}
+	go func() {
+		defer close(p.exited)
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			event, subject, _ := strings.Cut(lines.Text(), " ")
+			w.mu.Lock()
+			if w.events[event] == nil {
+				w.events[event] = map[string][]time.Time{}
+			}
+			w.events[event][subject] = append(w.events[event][subject], time.Now())
+			w.mu.Unlock()
+		}
+		cmd.Wait()
+	}()
+	p.kill = func() {
+		cmd.Process.Kill()
+		<-p.exited
+	}
+	w.t.Cleanup(p.kill)
+	return p
+}
+
+// findNodeModules looks where package interop does.
+func findNodeModules() string {
+	cache, _ := os.UserCacheDir() // without one, MQTT.js is not found
+	return filepath.Join(cmp.Or(os.Getenv("MQADMIN_NODE_MODULES"), filepath.Join(cache, "mqadmin-interop")), "node_modules")
+}
+
+// startTeam starts a client for each library and version.
+func (w *workshop) startTeam(role, prefix string) (team []*program) {
+	for i := range 4 {
+		command := [][]string{{w.python, "testdata/jobs.py"}, {"node", "testdata/jobs.js"}}[i/2]
+		id := fmt.Sprint(prefix, i)
+		p := w.startProgram(command[0], append([]string{command[1], role, id, fmt.Sprint(4 + i%2)}, w.from(w.nodes[(i+i/2)%2])...)...)
+		team = append(team, p)
+	}
+	return team
+}
+
+func (w *workshop) listEvents(event string) map[string][]time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.events[event])
+}
+
+func (w *workshop) awaitEvents(event string, count int) {
+	w.t.Helper()
+	w.await(w.t.Context(), func(context.Context) error {
+		if got := len(w.listEvents(event)); got < count {
+			return fmt.Errorf("%d events %q, want %d", got, event, count)
+		}
+		return nil
+	})
+}
+
+func (w *workshop) dismiss(team []*program) {
+	w.t.Helper()
+	left := len(w.listEvents("left"))
+	for _, p := range team {
+		p.input.Close()
+	}
+	w.awaitEvents("left", left+len(team))
+}
+
+func (r *ring) awaitGroup(name string, isReached func(*pb.Group) bool) (g *pb.Group) {
+	r.t.Helper()
+	r.await(r.t.Context(), func(ctx context.Context) (err error) {
+		if g, err = r.nodes[0].Group(ctx, name); err == nil && !isReached(g) {
+			err = fmt.Errorf("unexpected figures: %v", g)
+		}
+		return err
+	})
+	return g
+}
+
+func (w *workshop) runAdmin(command string) {
+	w.t.Helper()
+	mustRun(w.t.Context(), w.t, w.nodes[0], strings.Fields(command)...)
+}
+
+func (w *workshop) publishPoison(name string) {
+	host, port, _ := strings.Cut(w.nodes[0].MQTT, ":")
+	<-w.startProgram(w.python, "-c", fmt.Sprintf("import paho.mqtt.publish as p; p.single(%q, 'poison', 1, hostname=%q, port=%s); print('acked poison')", name, host, port)).exited
+}
+
+// TestSystemWorkQueue has producers that are three times as fast as the workers. One worker hangs, one job is poison, all workers are
+// replaced, and each node restarts. The poison has QoS 1, because Paho forgets a QoS 2 message before it hands it to the application.
+func TestSystemWorkQueue(t *testing.T) {
+	t.Parallel()
+	if clustertest.Run(t.Context(), "node", "-e", "require(process.argv[1])", filepath.Join(findNodeModules(), "mqtt")).Code != 0 {
+		t.Skip("needs node, and MQTT.js in ", findNodeModules())
+	}
+	const limit, returned = 40, 5 * 8 // for each node; the windows of all workers
+	ctx, w := t.Context(), newWorkshop(t, "overflow_wait = 1m") // Paho 1.6 would take a refusal for a success
+	w.runAdmin(fmt.Sprint("group add name=g topic=jobs delivery-limit=3 ack-timeout=3s max-messages=", limit))
+	first := w.startTeam("worker", "first")
+	w.startProgram(w.python, "testdata/jobs.py", "hung", "hung", "4", w.nodes[1].MQTT)
+	w.awaitEvents("ready", 5)
+	producers, longest := w.startTeam("producer", "p"), int64(0)
+	watch := func(isReached func(*pb.Group) bool) *pb.Group {
+		t.Helper()
+		return w.awaitGroup("g", func(g *pb.Group) bool {
+			longest = max(longest, g.GetWaiting())
+			return isReached(g)
+		})
+	}
+	abandoned := watch(func(g *pb.Group) bool { return g.GetDead() > 0 && g.GetMembers() == 4 }).GetDead()
+	w.checkRates()
+	w.publishPoison("jobs")
+	watch(func(g *pb.Group) bool { return g.GetDead() > abandoned && g.GetOnlineMembers() == 4 })
+	w.dismiss(first)
+	watch(func(g *pb.Group) bool { return g.GetInFlight() == 0 && g.GetWaiting() >= limit })
+	for _, p := range first {
+		p.kill()
+	}
+	w.startTeam("worker", "second")
+	w.awaitEvents("ready", 9)
+	for range repeat(*restarts) {
+		for _, n := range w.nodes {
+			mustRun(ctx, t, n, "node", "safe-to-stop", "--wait", "--timeout", patience.String())
+			if err := n.Stop(patience); err != nil {
+				t.Fatal(err)
+			}
+			w.awaitEvents("done", len(w.listEvents("done"))+20)
+			w.start(ctx, n)
+			w.awaitCopies(ctx)
+			watch(func(g *pb.Group) bool { return g.GetOnlineMembers() == 4 })
+		}
+	}
+	w.dismiss(producers)
+	w.runAdmin("group wait name=g --empty --timeout 1m")
+	if t.Logf("the longest backlog had %d jobs", longest); longest > 2*limit+returned {
+		t.Errorf("the limit is %d on each node", limit)
+	}
+	w.checkJobs()
+}
+
+func (w *workshop) checkRates() {
+	if *steady == 0 {
+		return
+	}
+	time.Sleep(*steady)
+	g := w.awaitGroup("g", func(*pb.Group) bool { return true })
+	for event, reported := range map[string]float64{"acked": g.GetInRate(), "done": g.GetOutRate()} {
+		recent := w.listEvents(event)
+		maps.DeleteFunc(recent, func(_ string, at []time.Time) bool { return time.Since(at[0]) > 10*time.Second })
+		rate := float64(len(recent)) / 10
+		if w.t.Logf("%s: %.1f a second, reported as %.1f", event, rate, reported); math.Abs(reported-rate) > rate/10 {
+			w.t.Error("the rates differ by more than 10 %")
+		}
+	}
+}
+
+func (w *workshop) checkJobs() {
+	var letters pb.ShowDeadLettersResponse
+	if err := protojson.Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
+		w.t.Fatal(err)
+	}
+	dead := map[string]int{}
+	for _, d := range letters.GetDeadLetters() {
+		job := string(d.GetPayload())
+		if dead[job]++; job == "poison" && d.GetAttempts() != 3 || job != "poison" && d.GetMember() != "hung" {
+			w.t.Errorf("unexpected dead letter: %v", d)
+		}
+	}
+	acked, done := w.listEvents("acked"), w.listEvents("done")
+	for job := range acked {
+		if len(done[job])+dead[job] != 1 {
+			w.t.Errorf("%s was done %d times, and has %d dead letters", job, len(done[job]), dead[job])
+		}
+	}
+	w.t.Logf("%d acknowledged, %d done, %d dead, %d failed", len(acked), len(done), len(dead), len(w.listEvents("failed")))
+	w.awaitGroup("g", func(g *pb.Group) bool {
+		return g.GetAccepted() == uint64(len(acked)) && g.GetCompleted() == uint64(len(done)) && g.GetDead() == uint64(len(dead)) && g.GetDropped() == 0
+	})
+}
+
+// TestSystemWorkQueueGuide runs the programs and commands in the guide.
+func TestSystemWorkQueueGuide(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/guides/work-queues.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWorkshop(t)
+	sources := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllSubmatch(page, -1)
+	commands := regexp.MustCompile(`(?m)^mqadmin (.*?)( --watch)?$`).FindAllSubmatch(page, -1)
+	start := func(source int, argument string) *program {
+		host, port, _ := strings.Cut(w.nodes[source].MQTT, ":")
+		return w.startProgram(w.python, "-c", string(sources[source][1]), host, port, argument)
+	}
+	w.runAdmin(string(commands[0][1]))
+	w.publishPoison("jobs/invoice")
+	producer := start(0, "150")
+	w.awaitGroup("billing", func(g *pb.Group) bool { return g.GetWaiting() == 100 })
+	for i := range 6 { // three of them crash
+		start(1, fmt.Sprint("worker-", i))
+	}
+	w.awaitEvents("finished", 150)
+	<-producer.exited
+	w.awaitGroup("billing", func(g *pb.Group) bool { return g.GetCompleted() == 150 && g.GetDead() == 1 })
+	for _, command := range commands[1:] {
+		w.runAdmin(string(command[1]))
+	}
+}
