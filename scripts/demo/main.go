@@ -66,9 +66,9 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	if err == nil {
 		err = c.prove(ctx, o.messages)
 	}
-if err == nil {
-err = c.showWorkQueue(ctx)
-}
+	if err == nil {
+		err = c.showWorkQueue(ctx)
+	}
 	switch {
 	case err != nil && o.stay && interrupted(ctx): // the user has ended the demo
 		fmt.Fprintln(out, "\ninterrupted before all messages were counted")

@@ -15,7 +15,7 @@ import (
 
 const (
 	jobsPerNode = 500
-	workTime = 20 * time.Millisecond
+	workTime    = 20 * time.Millisecond
 	lateWorkers = 7
 )
 
@@ -24,7 +24,7 @@ type workQueue struct {
 	*cluster
 	clients []mqtt.Client
 
-	mu sync.Mutex
+	mu       sync.Mutex
 	finished map[string]int
 }
 

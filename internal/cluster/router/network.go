@@ -142,5 +142,8 @@ func (r *Router) KnowsAllMembers() bool {
 	return r.IsReady() && r.version.edition()%2 == 0 && r.cfg.Cluster.KnowsAllMembers()
 }
 
+// HasCurrentView implements group.Cluster.
+func (r *Router) HasCurrentView() bool { return r.IsReady() && r.cfg.Cluster.HasCurrentView() }
+
 // IsSettledHere implements group.Cluster.
 func (r *Router) IsSettledHere(id message.SessionID) bool { return r.cfg.Cluster.IsSettledHere(id) }

@@ -40,6 +40,11 @@ func (p *partition) isOverdue(tx *txn.Tx, it *disklist.Item) bool {
 	return p.declared != nil && p.declared.MessageExpiry > 0 && tx.Time() > it.Entry.Job.Since && hasWaited(tx, it, p.declared.MessageExpiry)
 }
 
+// hasEnded does not wait for lost members if an operator has deleted the group.
+func (p *partition) hasEnded() bool {
+	return p.roster == nil && (p.m.cfg.Cluster.KnowsAllMembers() || p.isDeleted && p.m.cfg.Cluster.HasCurrentView())
+}
+
 // onGroupsChanged forgets a deleted group at once, because it may be declared again before the next tick.
 func (p *partition) onGroupsChanged(tx *txn.Tx) {
 	if p.declared != nil && p.m.cfg.Cluster.FindRoster(p.key) == nil {
@@ -61,7 +66,7 @@ func (p *partition) isForgettable(tx *txn.Tx) bool {
 
 // forgetIfEnded deletes the counters of a group that has ended, and reports whether it did.
 func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
-	if p.roster != nil || !p.m.cfg.Cluster.KnowsAllMembers() {
+	if !p.hasEnded() {
 		return false
 	}
 	if p.endedAt.IsZero() {

@@ -54,6 +54,8 @@ type Cluster interface {
 	// KnowsAllMembers reports whether a group without members has ended. Its members may instead have lost their sessions with
 	// a node, or be unknown on this one.
 	KnowsAllMembers() bool
+	// HasCurrentView reports whether a declaration that this node lacks has been deleted.
+	HasCurrentView() bool
 	// IsSettledHere reports whether this node is certain to have the latest state of a session's queue.
 	IsSettledHere(id message.SessionID) bool
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -80,6 +81,11 @@ func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
 func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
 	isNew := a.Open(d.Job.Loan, lending.Loan{Lender: lender, Since: tx.Time(), Bytes: d.Message.Size()})
+	// Partitions may use the same free place at once. The queue then holds the surplus back.
+	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
+	if d.Job.Window = 0; limits.Fixed > 0 || a.Len() > a.Window(limits) {
+		d.Job.Window = uint16(a.Window(limits))
+	}
 	err := m.cfg.Queues.Enqueue(tx, &a.place, id, d)
 	if err != nil && isNew {
 		a.Close(d.Job.Loan, false, 0)

@@ -140,7 +140,7 @@ func (p *partition) advance(tx *txn.Tx) {
 		return
 	}
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
-	hasEnded := p.roster == nil && p.m.cfg.Cluster.KnowsAllMembers()
+	hasEnded := p.hasEnded()
 	mayLend := !p.isPaused()
 	for _, l := range p.lanes {
 		switch {
@@ -233,9 +233,6 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 	m, e := p.m, it.Entry
 	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
 	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
-	if e.Job.Window = 0; p.declared != nil {
-		e.Job.Window = uint16(p.declared.Window)
-	}
 	p.pool.RecordLoan(b, e.Job.Loan)
 	// No queue stores QoS 0, so the lender keeps such a job as it does for a clean member.
 	isKept := b.IsDurable && b.QoS > 0 && (it.Message.QoS > 0 || m.cfg.Limits().UpgradeQoS)

@@ -79,7 +79,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	p.updateMembers(tx, s.m.cfg.Cluster.FindRoster(p.key))
 	waiting, bytes := p.measure()
 	dead, _ := p.countDeadLetters()
-	if p.roster == nil && waiting == 0 && dead == 0 && s.reports[p.key] == nil && (p.isDeleted || s.m.cfg.Cluster.KnowsAllMembers()) {
+	if waiting == 0 && dead == 0 && s.reports[p.key] == nil && p.hasEnded() {
 		return
 	}
 	r := s.findReport(p.key)

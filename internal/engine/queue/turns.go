@@ -9,8 +9,8 @@ import (
 )
 
 // turns delays the packets of jobs in the window, without delaying other messages. While a job with failures is in the window, the
-// client gets one job at a time, so that the next failure is charged to the right one. A group may also have a fixed window, which
-// several partitions can exceed together. Guarded by Queue.mu.
+// client gets one job at a time, so that the next failure is charged to the right one. Several partitions may also exceed the member's
+// window together. Guarded by Queue.mu.
 type turns struct {
 	suspects int // jobs with failures
 	begun    int // jobs with turnBegun
@@ -63,6 +63,9 @@ func (w *inflight) withhold(o packetOut) bool {
 }
 
 func (w *inflight) isGroupWindowFull(e *entry) bool {
+	if slices.ContainsFunc(w.turns.parked, func(o packetOut) bool { return o.e.group == e.group && o.e.filter == e.filter }) {
+		return true // it must not overtake them
+	}
 	room := int(e.job.Window)
 	if room == 0 || w.turns.begun < room {
 		return false

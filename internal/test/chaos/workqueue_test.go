@@ -32,13 +32,13 @@ type workshop struct {
 	*ring
 	python string
 
-	mu sync.Mutex
+	mu     sync.Mutex
 	events map[string]map[string][]time.Time
 }
 
 type program struct {
-	input io.Closer
-	kill func()
+	input  io.Closer
+	kill   func()
 	exited chan struct{}
 }
 
@@ -150,7 +150,7 @@ func TestSystemWorkQueue(t *testing.T) {
 	if clustertest.Run(t.Context(), "node", "-e", "require(process.argv[1])", filepath.Join(findNodeModules(), "mqtt")).Code != 0 {
 		t.Skip("needs node, and MQTT.js in ", findNodeModules())
 	}
-	const limit, returned = 40, 5 * 8 // for each node; the windows of all workers
+	const limit, returned = 40, 5 * 8                           // for each node; the windows of all workers
 	ctx, w := t.Context(), newWorkshop(t, "overflow_wait = 1m") // Paho 1.6 would take a refusal for a success
 	w.runAdmin(fmt.Sprint("group add name=g topic=jobs delivery-limit=3 ack-timeout=3s max-messages=", limit))
 	first := w.startTeam("worker", "first")

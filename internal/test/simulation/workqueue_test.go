@@ -187,6 +187,7 @@ func TestWorkQueueCollectsPausesAndEnds(t *testing.T) {
 		q.restart(a) // clean members may be about to return, but that must not keep a deleted group
 		time.Sleep(time.Second)
 		q.must(a.Parts().Meta.DropGroup(q.T.Context(), q.key))
+		time.Sleep(50 * time.Millisecond)
 		q.declared = nil
 		q.declare(groupRules{})
 		q.expectFigures(groupFigures{})
