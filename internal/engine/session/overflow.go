@@ -58,7 +58,8 @@ func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot
 
 // mustReadOn reports whether acknowledgements that would make room may be behind the packets of a held publisher.
 func (c *conn) mustReadOn(d *deferredPackets) bool {
-	return d.hasHeld && c.sent.Load() > 0 && len(d.data) < maxDeferredForConsumer && c.m.cfg.Budget.Pressure() == budget.Normal
+	return d.hasHeld && len(d.data) < maxDeferredForConsumer && c.m.cfg.Budget.Pressure() == budget.Normal &&
+		c.m.cfg.Router.CountSubscriptions(c.client.ID) > 0
 }
 
 // publishHeld routes or refuses the held PUBLISH, if there is one. The packets that have waited with a refused one do not wait again.

@@ -130,7 +130,7 @@ func TestOverflowSettings(t *testing.T) {
 					}
 					if expect(q.Cluster, w, jobs...); w.Durable {
 						time.Sleep(time.Second)
-						w.End()
+						w.Disconnect()
 						time.Sleep(time.Second)
 						q.produce(a, 2, numbered("fits", 5)...)
 						if time.Sleep(10 * time.Second); q.produce(a, 2, "refused") != 1 {

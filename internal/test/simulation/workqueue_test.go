@@ -206,16 +206,21 @@ func TestWorkQueuePolicyOverridesTheSetting(t *testing.T) {
 
 func TestWorkQueueLateWorkersShareTheBacklog(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-		const jobs, work = 400, 100 * time.Millisecond
+		const jobs, work = 800, 100 * time.Millisecond
 		workers := []*simulation.Client{q.join(q.newWorker("w", true, work), a)}
-		began := time.Now()
 		q.produce(a, 2, numbered("a", jobs/2)...)
 		q.produce(b, 2, numbered("b", jobs/2)...)
+		before, _ := q.sumFigures()
+		began := time.Now()
 		for i := range 7 {
 			workers = append(workers, q.join(q.newWorker(fmt.Sprint("late", i), true, work), q.Nodes[i%2]))
 		}
 		q.expectFigures(groupFigures{completed: jobs})
-		speedup := float64(jobs*work) / float64(time.Since(began)) // one worker cannot be faster than its work
+		for _, w := range workers {
+			got := w.Got()
+			q.T.Logf("%s: %d jobs from %v to %v", w.ID, len(got), got[0].At.Sub(began), got[len(got)-1].At.Sub(began))
+		}
+		speedup := float64(jobs-before.completed) * float64(work) / float64(time.Since(began)) // one worker cannot be faster than its work
 		if q.T.Logf("%d workers are %.2f times as fast as one", len(workers), speedup); speedup < 7 {
 			q.T.Fail()
 		}
