@@ -37,10 +37,14 @@ func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 		}
 		return groupinfo.ErrFull
 	}
-	if p.declared != nil || p.pool.Durable > 0 || p.hasStoredJobs() {
+	if a.Message.QoS > 0 && p.needsDisk() {
 		return m.cfg.Txns.Admit()
 	}
 	return nil
+}
+
+func (p *partition) needsDisk() bool {
+	return p.declared != nil || p.pool.Durable > 0 || p.hasStoredJobs()
 }
 
 // Accept adds a job to a group, after Check in the same transaction. It returns false if the group has no member for the job.
@@ -50,6 +54,10 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
 	it.Message = a.Message
 	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: msgstore.Job{Since: tx.Time(), Policy: string(a.Policy)}}
+	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
+		p.drop(tx, &it, loss.PublishFailed)
+		return true
+	}
 	if p.declared == nil && p.lacksMember(a) {
 		p.drop(tx, &it, loss.NoMember)
 		return false

@@ -24,6 +24,8 @@ func (p *partition) bury(tx *txn.Tx, member string, job *msgstore.Stored, o queu
 		death.Reason = "delivery_limit"
 	case queue.JobGivenUp:
 		death.Reason = "operator"
+	case queue.JobTooLarge:
+		death.Reason = "too_large"
 	case queue.JobForbidden:
 		death.Reason, why = "not_authorized", loss.NotAuthorized
 	default:
@@ -34,7 +36,9 @@ func (p *partition) bury(tx *txn.Tx, member string, job *msgstore.Stored, o queu
 		dead.Entry.Job.Failures++
 	}
 	p.count(tx).Dead++
-	p.addStored(tx, classDead, &dead)
+	if p.addStored(tx, classDead, &dead); o == queue.JobTooLarge {
+		return
+	}
 	p.m.cfg.Losses.Add(loss.Loss{
 		Reason: why, Client: message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: member}, Topic: job.Message.Topic, Message: job.Message,
 	})

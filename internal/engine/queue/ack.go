@@ -87,5 +87,5 @@ func (c *contents) recordPubrec(e *entry) {
 // Discard completes a message that cannot be sent: it is larger than what the
 // client accepts [MQTT-3.1.2-25].
 func (a *Attachment) Discard(pid uint16) {
-	_ = a.acknowledge(pid, func(*entry) bool { return true }, JobDropped) // an error means that the message is not in flight any more
+	_ = a.acknowledge(pid, func(*entry) bool { return true }, JobTooLarge) // an error means that the message is not in flight any more
 }

@@ -46,6 +46,8 @@ const (
 	JobFailed
 	// JobGivenUp: an operator has removed the job.
 	JobGivenUp
+	// JobTooLarge: the client does not accept a packet of this size. The loss is reported.
+	JobTooLarge
 )
 
 // jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.

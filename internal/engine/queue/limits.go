@@ -81,6 +81,12 @@ func (q *Queue) applyMaxOnline() {
 
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.
 func (q *Queue) dropEntry(e *entry) {
+	if e.isJob() { // only the limits of its group may drop it
+		if q.finishJob(e, JobReturned); e.seq != 0 {
+			q.deleteStored(e.seq)
+		}
+		return
+	}
 	q.countDrop()
 	q.discardEntry(e, loss.QueueFull)
 }

@@ -213,7 +213,7 @@ func (w *workshop) checkRates() {
 
 func (w *workshop) checkJobs() {
 	var letters pb.ShowDeadLettersResponse
-	if err := protojson.Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
 		w.t.Fatal(err)
 	}
 	dead := map[string]int{}

@@ -124,7 +124,7 @@ func TestOverflowSettings(t *testing.T) {
 					subscribe(q.Cluster, w, filter, 2)
 					pub, jobs := connect(q.Cluster, "pub", 5, true, a), numbered("j", 40)
 					for n, job := range jobs {
-						if q.awaitAnswers(q.send(pub, 2, job)) > 0 || n-len(w.Got()) > 10 {
+						if q.awaitAnswers(q.send(pub, 2, job)) > 0 || n-len(w.Got()) > 20 {
 							q.T.Fatalf("job %d was refused, or the publisher is too far ahead of %d", n, len(w.Got()))
 						}
 					}

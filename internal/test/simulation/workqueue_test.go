@@ -217,8 +217,9 @@ func TestWorkQueueLateWorkersShareTheBacklog(t *testing.T) {
 		}
 		q.expectFigures(groupFigures{completed: jobs})
 		for _, w := range workers {
-			got := w.Got()
-			q.T.Logf("%s: %d jobs from %v to %v", w.ID, len(got), got[0].At.Sub(began), got[len(got)-1].At.Sub(began))
+			if got := w.Got(); time.Since(got[len(got)-1].At) > 12*work {
+				q.T.Errorf("%s got its last job long before the end, so some window was too large", w.ID)
+			}
 		}
 		speedup := float64(jobs-before.completed) * float64(work) / float64(time.Since(began)) // one worker cannot be faster than its work
 		if q.T.Logf("%d workers are %.2f times as fast as one", len(workers), speedup); speedup < 7 {

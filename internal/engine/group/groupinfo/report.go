@@ -72,7 +72,7 @@ type Job struct {
 // DeadLetter is a job that the group has given up.
 type DeadLetter struct {
 	Job
-	// Reason is one word: delivery_limit, rejected, session_ended, not_authorized or operator.
+	// Reason is one word: delivery_limit, rejected, session_ended, not_authorized, too_large or operator.
 	Reason string
 	// Member is the client id of the member that last held the job.
 	Member string

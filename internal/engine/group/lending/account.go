@@ -34,8 +34,8 @@ type window struct {
 func (w *window) get() int { return cmp.Or(w.size, firstWindow) }
 
 func (w *window) recordCompletion(loan Loan, now ticket.Time) {
-	if loan.ahead < minWindow {
-		w.roundTrip = now - min(loan.Since, now)
+	if took := now - min(loan.Since, now); loan.ahead < minWindow || took < w.roundTrip { // the first job may include a warm-up
+		w.roundTrip = took
 	}
 	if w.completed == 0 {
 		w.began = max(w.began, loan.Since)
