@@ -106,7 +106,7 @@ latency: ## Print the latency of commands, and of clients during bulk jobs, floo
 microbench: ## Run the benchmarks of every package
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTES (20), and update docs/reliability.md (RESTARTS, KILLS, RUNS, LAB_RUNS, SEEDS)
+chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTES (20), and update docs/internals/fault-tests.md (RESTARTS, KILLS, RUNS, LAB_RUNS, SEEDS)
 	$(GO) test -count=1 -v -parallel 1 -timeout $$(($(MINUTES) + 30))m ./internal/test/chaos -budget $(MINUTES)m -restarts $(or $(RESTARTS),20) \
 		-kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),$$(($(MINUTES) * 100))) \
 		-steady 15s -backlog 5000000 -cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// A fault is a row of docs/reliability.md.
+// A fault is a row of docs/internals/fault-tests.md.
 type fault struct {
 	name string
 	// inject does it once under load, or around a queue that waits, and counts.

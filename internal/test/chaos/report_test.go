@@ -12,7 +12,7 @@ import (
 )
 
 // document is where the tables of a full run are kept.
-const document = "../../../docs/reliability.md"
+const document = "../../../docs/internals/fault-tests.md"
 
 // table is a part of the document that a test writes, between two marks.
 type table struct {

@@ -94,6 +94,7 @@ func (o *operator) prepare(what string) {
 	case "":
 	case "without 125":
 		o.do("125", "systemctl stop")
+		o.do("123", "until mqadmin cluster show | grep '125 | false'; do sleep 0.1; done")
 	case "fresh":
 		o.install("125")
 	case "with 125":
@@ -147,7 +148,7 @@ var (
 	pageRow   = regexp.MustCompile(`(?m)^[|+].*\n`)
 )
 
-// TestOperatePages follows the guides about lost messages and about operating a cluster, on one cluster.
+// TestOperatePages follows the guides about lost messages, routine tasks, recovery and upgrades, on one cluster.
 func TestOperatePages(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
@@ -157,6 +158,9 @@ func TestOperatePages(t *testing.T) {
 	o.do("124", "mqadmin cluster join discovery-node=broker@192.168.100.123")
 	o.follow(repository + "/docs/guides/losses.md")
 	o.follow(repository + "/docs/guides/operate.md")
+	o.follow(repository + "/docs/guides/recovery.md")
+	o.prepare("with 125")
+	o.follow(repository + "/docs/guides/upgrade.md")
 }
 
 func (o *operator) follow(page string) {

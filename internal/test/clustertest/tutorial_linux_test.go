@@ -81,9 +81,20 @@ func (b block) commands() (commands []string) {
 
 func TestSystemReadme(t *testing.T) {
 	t.Parallel()
-	if r := newReader(t, 1); r != nil {
-		r.follow(t, "README.md")
+	r := newReader(t, 2)
+	if r == nil {
+		return
 	}
+	for _, b := range readTutorial(t, "docs/getting-started/first-cluster.md") { // the README leaves these steps to the tutorial
+		if strings.Contains(b.body[0], "cluster join") {
+			break
+		}
+		for _, h := range r.findHosts(t, b) {
+			r.followBlock(t, h, b)
+		}
+	}
+	r.follow(t, "README.md")
+	awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node)
 }
 
 func TestSystemFirstClusterTutorial(t *testing.T) {
