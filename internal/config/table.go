@@ -186,12 +186,13 @@ func flowControlSettings() []Setting {
 		{
 			Key: "max_online_messages", Type: TypeInt, Min: -1, Max: atLeast, Default: "1000", Runtime: true, Connect: true,
 			Doc: "The maximum number of queued messages for a connected client, not counting the messages in flight. " +
-				"The value -1 means no limit. With the value 0, every message that would have to be queued is dropped.",
+				"The value -1 means no limit. With the value 0, every message that would have to be queued is dropped. " +
+				"On each node, a shared group that is not declared holds as many messages as the queues of all its members together.",
 		},
 		{
 			Key: "max_offline_messages", Type: TypeInt, Min: -1, Max: atLeast, Default: "1000", Runtime: true, Connect: true,
 			Doc: "The maximum number of queued messages for an offline client. The value -1 means no limit. " +
-				"With the value 0, no messages are queued for offline clients.",
+				"With the value 0, no messages are queued for offline clients. For shared groups, see max_online_messages.",
 		},
 		{
 			Key: "online_only_topics", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
@@ -219,19 +220,14 @@ func flowControlSettings() []Setting {
 			Doc: "When a client reconnects, keep all messages that were queued while it was offline, even if there are more than max_online_messages.",
 		},
 		{
-			Key: "max_remembered_nodes", Type: TypeInt, Min: 1, Max: atLeast, Default: "8",
-			Doc: "The number of nodes that a session tracks in order to detect duplicate QoS 2 messages. " +
-				"To detect duplicates, each session remembers which messages it has received from each node. " +
-				"When a node restarts, the session tracks it as a new node. " +
-				"The value should be at least the number of nodes in the cluster. " +
-				"A session tracks up to four times as many nodes if that is necessary to remember the messages of the last 30 seconds.",
+			Key: "max_remembered_nodes", Type: TypeInt, Min: 1, Max: atLeast, Default: "8", Status: NoEffect,
+			Reason: "a session recognizes repeated messages from any number of nodes",
+			Doc:    "The number of nodes that a session tracks in order to detect duplicate QoS 2 messages.",
 		},
 		{
-			Key: "max_remembered_messages", Type: TypeInt, Min: 1, Max: 65535, Default: "256",
-			Doc: "How many QoS 2 messages a session remembers in order to detect duplicates. " +
-				"The limit applies separately to the messages from each node. " +
-				"See also max_remembered_nodes. " +
-				"Regardless of this setting, a session remembers up to 65535 messages from the last 30 seconds.",
+			Key: "max_remembered_messages", Type: TypeInt, Min: 1, Max: 65535, Default: "256", Status: NoEffect,
+			Reason: "a session recognizes a repeated message regardless of its age",
+			Doc:    "How many QoS 2 messages a session remembers in order to detect duplicates.",
 		},
 	}, overloadSettings()...)
 }
@@ -388,12 +384,12 @@ func protocolSettings() []Setting {
 			Key: "shared_subscription_policy", Type: TypeEnum,
 			Words: []string{"prefer_local", "random", "local_only", "prefer_online_before_local", "by_topic"}, Default: "prefer_local", Runtime: true,
 			Doc: "How the broker chooses the subscriber that receives a message of a shared subscription. " +
-				"The policy `prefer_local` chooses a subscriber on this node if possible. The policy `random` chooses any subscriber. " +
-				"The policy `local_only` chooses only among the subscribers on this node. The policy `prefer_online_before_local` " +
-				"prefers a connected subscriber on any node to an offline subscriber on this node. " +
+				"A QoS 1 or 2 message waits in its group until a connected subscriber has room. " +
+				"With `random`, all such subscribers take turns. With `prefer_local` and `prefer_online_before_local`, a subscriber on " +
+				"another node gets a message only if none is connected to this node, or if the message has had to wait. " +
+				"The policy `local_only` chooses only among the subscribers on this node. " +
 				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
-				"With `by_topic`, the messages of each topic stay in order. " +
-				"The order can change when a subscriber joins, leaves, connects or disconnects, or when its queue is full.",
+				"The messages of a topic that one node accepts then stay in order, unless a subscriber joins, leaves, connects or disconnects.",
 		},
 		{
 			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,

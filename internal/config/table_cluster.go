@@ -204,7 +204,8 @@ func storeSettings() []Setting {
 		{
 			Key: "message_store.reassign_after", Type: TypeDuration, Default: "10m", Runtime: true,
 			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
-				"messages on two disks again. A client that reconnects gets its messages immediately.",
+				"messages on two disks again. A client that reconnects gets its messages immediately. " +
+				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too.",
 		},
 		{
 			Key: "message_store.copy_rate", Type: TypeBytes, Default: "50MB", Runtime: true,
