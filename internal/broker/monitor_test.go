@@ -48,23 +48,6 @@ func TestSystemMonitoring(t *testing.T) {
 			}
 		}
 	}
-	page, err := os.ReadFile("../../docs/guides/monitor.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(page), "| Metric to alert on |")
-	rows := regexp.MustCompile("(?m)^\\| (`.*?) \\| ").FindAllStringSubmatch(table, -1)
-	if len(rows) != len(alerts(t)) {
-		t.Errorf("the manual has %d rows for %d alerts", len(rows), len(alerts(t)))
-	}
-	for _, row := range rows {
-		for _, name := range regexp.MustCompile(`\b[a-z]+_\w+`).FindAllString(row[1], -1) {
-			if !names["vernemq_"+name] && !names["vernemq_"+name+"_bucket"] {
-				t.Errorf("docs/guides/monitor.md: there is no metric %s", name)
-			}
-		}
-	}
-
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Skip("needs promtool, of Debian's package prometheus")

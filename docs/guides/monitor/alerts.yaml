@@ -9,6 +9,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not responding"
           remedy: "Run mqadmin cluster show on another node, and journalctl -u mqadmin on this one"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
       - alert: NoNodeAcceptsClients
         expr: max by (job) (vernemq_node_ready) == 0
         for: 1m
@@ -16,6 +17,7 @@ groups:
         annotations:
           summary: "no node is ready for clients"
           remedy: "Run mqadmin doctor. To end a cordon, run mqadmin node uncordon"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
       - alert: NodeNotReady
         expr: vernemq_node_not_ready{reason!="cordoned"} == 1
         for: 5m
@@ -23,6 +25,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is not ready for clients: {{ $labels.reason }}"
           remedy: "mqadmin doctor"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
       - alert: NodeStaysCordoned
         expr: vernemq_node_not_ready{reason="cordoned"} == 1
         for: 1h
@@ -30,25 +33,29 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has been cordoned for an hour"
           remedy: "If its maintenance is finished, run mqadmin node uncordon --node {{ $labels.node }}"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/operate.md#stop-new-connections-to-a-node
       - alert: BrokerWithoutMajority
         expr: vernemq_netsplit_detected - vernemq_netsplit_resolved > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot reach a majority of the cluster"
-          remedy: "Start the missing nodes. See Without a majority in docs/guides/clustering.md"
+          remedy: "Start the missing nodes"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
       - alert: BrokerCannotWrite
         expr: vernemq_message_store_unavailable == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot write messages to its disk"
           remedy: "Check df and dmesg on that host. The node recovers automatically when the disk works again"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-full-disk
       - alert: MessagesDropped
         expr: increase(vernemq_queue_message_drop[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "queues on {{ $labels.node }} are full, and messages are dropped"
           remedy: "mqadmin session show --client_id --offline_messages --dropped_messages --order-by=-dropped_messages"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/losses.md#reasons-for-lost-messages
       - alert: MessagesLost
         expr: >-
           increase(vernemq_router_shared_lost[10m]) > 0
@@ -58,6 +65,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} may have lost messages for a shared group or an unreachable node"
           remedy: "mqadmin losses show"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/losses.md#reasons-for-lost-messages
       - alert: PublishesRefused
         expr: sum by (node) (rate(vernemq_mqtt_publish_error[5m])) > 0
         for: 2m
@@ -65,20 +73,23 @@ groups:
         annotations:
           summary: "{{ $labels.node }} does not acknowledge publishes, because the cluster is not ready"
           remedy: "mqadmin cluster show"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/load-balancers.md#why-a-node-is-not-ready
       - alert: MessagesWaitForNode
         expr: vernemq_cluster_spool_bytes > 1e9
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is storing {{ $value | humanize1024 }}B of messages for unreachable nodes"
-          remedy: "Start those nodes or remove them. See Replace a dead node in docs/guides/operate.md"
+          remedy: "Start those nodes or remove them"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
       - alert: SecondCopyMissing
         expr: vernemq_message_store_copy_missing == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} has no current second copy of its queued messages"
-          remedy: "Run mqadmin cluster show, and start the node that holds the copy or check its disk. See Two copies in docs/guides/clustering.md"
+          remedy: "Run mqadmin cluster show, and start the node that holds the copy or check its disk"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-second-copy-is-not-current
       - alert: ConnectionsRefused
         expr: sum by (node, listener) (rate(vernemq_listener_connections_refused[5m])) > 0
         for: 2m
@@ -86,6 +97,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} refuses connections to {{ $labels.listener }}, because it has reached max_connections or the limit of open files"
           remedy: "mqadmin listener show; ulimit -n"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sizing.md#limits-to-raise
       - alert: CertificateUnusable
         expr: vernemq_listener_tls_error == 1
         for: 1m
@@ -93,6 +105,7 @@ groups:
         annotations:
           summary: "the certificate files of {{ $labels.listener }} on {{ $labels.node }} are invalid, so the node still uses the old ones"
           remedy: "mqadmin tls check"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/tls.md#renewing-certificates
       - alert: CertificateExpiring
         expr: vernemq_tls_certificate_seconds_left < 14 * 86400
         for: 5m
@@ -100,6 +113,7 @@ groups:
         annotations:
           summary: "a certificate of {{ $labels.node }} has expired, or expires within 14 days"
           remedy: "Renew it. To find it, run mqadmin tls show --node {{ $labels.node }}"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/tls.md#renewing-certificates
       - alert: AuthFileUnusable
         expr: vernemq_auth_file_error == 1
         for: 1m
@@ -107,6 +121,7 @@ groups:
         annotations:
           summary: "{{ $labels.node }} cannot load the file of {{ $labels.plugin }}, so changes to it have no effect"
           remedy: "Correct the file. The node's log shows which line is invalid"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/access.md#password-and-acl-files
       - alert: LoginsFailBehindBroker
         expr: sum by (node) (rate(vernemq_auth_database_errors[5m])) > 0 or sum by (node) (rate(vernemq_webhooks_endpoint_failures[5m])) > 0
         for: 2m
@@ -114,6 +129,7 @@ groups:
         annotations:
           summary: "the authentication database or webhook of {{ $labels.node }} is failing"
           remedy: "Search the log for level=error to see which one is failing"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/access.md#how-plugins-work-together
       - alert: DiskSpaceLow
         expr: vernemq_disk_free_bytes / vernemq_disk_size_bytes < 0.1
         for: 5m
@@ -121,13 +137,15 @@ groups:
         annotations:
           summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is free"
           remedy: "Add disk space, or find long queues with mqadmin top"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-full-disk
       - alert: MemoryShort
         expr: vernemq_memory_pressure >= 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} is close to its memory_budget, and drops or refuses messages when it gets closer"
-          remedy: "Run mqadmin node status to see what uses the memory. See The memory budget in docs/guides/sizing.md"
+          remedy: "Run mqadmin node status to see what uses the memory"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sizing.md#the-memory-budget
       - alert: DiskSlow
         expr: histogram_quantile(0.99, sum by (node, le) (rate(vernemq_message_store_sync_microseconds_bucket[5m]))) > 250000
         for: 10m
@@ -135,6 +153,7 @@ groups:
         annotations:
           summary: "disk writes on {{ $labels.node }} take {{ $value | humanize }} microseconds, which delays publishers"
           remedy: "Check whether other processes are using the same disk"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-slow-disk
       - alert: GroupBacklogGrows
         expr: >-
           sum by (mountpoint, group, topic) (delta(vernemq_group_jobs_waiting[5m])) > 0
@@ -145,6 +164,7 @@ groups:
         annotations:
           summary: "jobs arrive in the group {{ $labels.group }} faster than its workers complete them"
           remedy: "Run mqadmin group inspect to see how many workers are missing"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#watch-the-rates
       - alert: GroupWithoutMembers
         expr: >-
           sum by (mountpoint, group, topic) (vernemq_group_jobs_waiting) > 0
@@ -155,6 +175,7 @@ groups:
         annotations:
           summary: "{{ $value }} jobs wait in the group {{ $labels.group }}, and no worker is connected"
           remedy: "Start the workers"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#watch-the-rates
       - alert: GroupMemberStalled
         expr: vernemq_group_member_silent_seconds > 120
         for: 3m
@@ -162,6 +183,7 @@ groups:
         annotations:
           summary: "a worker of the group {{ $labels.group }} on {{ $labels.node }} holds jobs and acknowledges none"
           remedy: "Run mqadmin group inspect to find the worker, and restart it"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
       - alert: GroupNearlyFull
         expr: vernemq_group_fill_percent >= 80
         for: 1m
@@ -169,6 +191,7 @@ groups:
         annotations:
           summary: "the group {{ $labels.group }} uses {{ $value }} % of its limit on {{ $labels.node }}"
           remedy: "Add workers, or raise the limit with mqadmin group set"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-the-group-is-full
       - alert: GroupHasDeadLetters
         expr: sum by (mountpoint, group, topic) (vernemq_group_dead_letters) > 0
         for: 1m
@@ -176,3 +199,4 @@ groups:
         annotations:
           summary: "the group {{ $labels.group }} has {{ $value }} dead letters"
           remedy: "Run mqadmin dead-letter show, and then replay or delete them"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // This file describes the second copies of the nodes' queued messages.
@@ -29,7 +30,10 @@ func (r *request) refusesWithoutCopy(ctx context.Context) (bool, error) {
 // copyProblems returns the running members whose copy is not current.
 func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
 	for _, m := range view.GetMembers() {
-		p := problem{severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes"}
+		p := problem{
+			Manual:   remedy.CopyMissing,
+			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes",
+		}
 		switch state := m.GetCopyState(); {
 		case !m.GetRunning() || m.GetDiverged(): // clusterProblems reports the node itself
 			continue

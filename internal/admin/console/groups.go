@@ -11,6 +11,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // groupsPage is a page of the list of groups.
@@ -204,6 +205,7 @@ func (r *request) findGroupProblems() (problems []problem) {
 				continue
 			}
 			p := problem{
+				Manual:   findGroupRemedy(f),
 				severity: upcoming, amount: g.GetWaiting(), Help: f.GetHelp(), Link: groupURL(g), Label: "Show the group",
 				Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
 			}
@@ -214,6 +216,16 @@ func (r *request) findGroupProblems() (problems []problem) {
 		}
 	}
 	return problems
+}
+
+func findGroupRemedy(f *pb.GroupFinding) string {
+	switch f.GetKind() {
+	case groupstats.KindFull:
+		return remedy.GroupFull
+	case groupstats.KindStalled:
+		return remedy.HungWorker
+	}
+	return remedy.Backlog
 }
 
 // classifyGroup returns the CSS class of a group's state.

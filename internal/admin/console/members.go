@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // This file describes the problems of the members. Each command that it advises must work in the state that it is advised for.
@@ -14,6 +15,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	var out []problem
 	for _, p := range view.GetParted() {
 		parted := problem{
+			Manual:   remedy.NodeReturned,
 			severity: upcoming,
 			Text:     p.GetNode() + " was removed in a forced recovery",
 			Help:     "It must join the cluster again. Run this on that node:",
@@ -34,8 +36,9 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 			out = append(out, downProblem(view, m))
 		case m.GetDiverged():
 			out = append(out, problem{
+				Manual:   remedy.Diverged,
 				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
-				Help: "docs/guides/clustering.md explains how to rejoin it.",
+				Help: "Choose the cluster to keep, and join the nodes of the other to it.",
 			})
 		case m.GetCordoned():
 			out = append(append(out, cordonProblem(view, m)), readinessProblems(m)...)
@@ -52,6 +55,7 @@ func quorumProblem(view *pb.ShowClusterResponse) problem {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
 	return problem{
+		Manual:   remedy.NodeDown,
 		severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
 		Help:    effect + " Users, rules and API keys cannot be added. Start the nodes that are down.",
 		Command: "mqadmin cluster show",
@@ -59,7 +63,10 @@ func quorumProblem(view *pb.ShowClusterResponse) problem {
 }
 
 func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
-	p := problem{severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeQueues(m) + "Start the broker on that node."}
+	p := problem{
+		Manual:   remedy.NodeDown,
+		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeQueues(m) + "Start the broker on that node.",
+	}
 	switch {
 	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election
 	case hasRunningMajority(view):
@@ -87,7 +94,8 @@ func hasRunningMajority(view *pb.ShowClusterResponse) bool {
 
 func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	p := problem{
-		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
+		Manual: remedy.Cordoned,
+		Text:   m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
 		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
 	}
 	if !slices.ContainsFunc(view.GetMembers(), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
@@ -107,12 +115,16 @@ func readinessProblems(m *pb.Member) (out []problem) {
 	}
 	if len(m.GetNotReadyReasons()) == 0 { // an older version
 		return []problem{{
+			Manual:   remedy.NotReady,
 			severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
 			Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
 		}}
 	}
 	for _, r := range m.GetNotReadyReasons() {
-		out = append(out, problem{severity: unavailable, Text: m.GetNode() + " is not ready: " + r.GetText(), Help: r.GetHelp()})
+		out = append(out, problem{
+			Manual:   remedy.NotReady,
+			severity: unavailable, Text: m.GetNode() + " is not ready: " + r.GetText(), Help: r.GetHelp(),
+		})
 	}
 	return out
 }

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 )
 
@@ -15,7 +16,7 @@ const (
 
 // findMemoryProblems reports a node that is close to its memory budget.
 func (s state) findMemoryProblems(node string) []problem {
-	var p problem
+	p := problem{Manual: remedy.Memory}
 	switch budget.Pressure(s.gauges[memoryPressureMetric]) {
 	case budget.High:
 		p.severity, p.Help = upcoming, "If the use grows further, the largest queues drop messages."

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 // severity ranks problems by their effect on clients and messages.
@@ -40,6 +41,8 @@ type problem struct {
 	// Help explains the remedy. Command is for a shell, Link is a page with the text Label; each
 	// may be empty.
 	Help, Command, Link, Label string
+	// Manual is a section from package remedy.
+	Manual string
 }
 
 // IsCritical reports whether clients notice the problem now, or will soon.
@@ -74,18 +77,21 @@ func (l problemList) Summary() string {
 }
 
 // alarm is a gauge that is above 0 when something is wrong.
-type alarm struct{ metric, text, help, command string }
+type alarm struct{ metric, text, help, command, manual string }
 
 func alarms() []alarm {
 	return []alarm{
 		{
 			"message_store_unavailable", "cannot write messages to its disk",
-			"Messages that must be stored are refused. Free up disk space, or check the disk for errors.", "",
+			"Messages that must be stored are refused. Free up disk space, or check the disk for errors.", "", remedy.DiskFull,
 		},
-		{"listener_tls_error", "cannot load its new certificates and still uses the previous ones", "The log shows which file is affected.", "mqadmin tls show"},
+		{
+			"listener_tls_error", "cannot load its new certificates and still uses the previous ones",
+			"The log shows which file is affected.", "mqadmin tls show", remedy.Certificates,
+		},
 		{
 			"auth_file_error", "cannot read its password or ACL file",
-			"The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show",
+			"The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show", remedy.AuthFiles,
 		},
 	}
 }
@@ -95,7 +101,7 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out := slices.Concat(clusterProblems(view), copyProblems(view), ofGroups)
 	for _, n := range nodes {
 		if n.Err != nil {
-			out = append(out, problem{severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})
+			out = append(out, problem{Manual: remedy.NodeDown, severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})
 			continue
 		}
 		out = append(out, n.Value.problems(n.Node)...)
@@ -103,6 +109,7 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out = append(out, certificateProblems(nodes)...)
 	for _, q := range queues {
 		p := problem{
+			Manual:   remedy.Losses,
 			severity: upcoming, Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
 			Help: "When it is full, messages are dropped.", Link: clientURL(q.Mountpoint, q.ID), Label: "Show the client",
 		}
@@ -142,11 +149,12 @@ func (s state) problems(node string) []problem {
 			if a.command != "" {
 				a.command += " --node " + shellWord(node)
 			}
-			out = append(out, problem{severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
+			out = append(out, problem{Manual: a.manual, severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
 		}
 	}
 	if s.refusesMessages {
 		out = append(out, problem{
+			Manual:   remedy.CopyMissing,
 			severity: faulty, Text: node + " refuses messages for durable sessions, because it has no current second copy",
 			Help:    "Wait until the copy is current, or accept messages that are on one disk only:",
 			Command: "mqadmin set message_store.without_copy=continue --node " + shellWord(node), // --all would need a quorum
@@ -159,18 +167,21 @@ func (s state) problems(node string) []problem {
 			rank = faulty
 		}
 		out = append(out, problem{
+			Manual:   remedy.DiskFull,
 			severity: rank, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
 			Help: "Publishes are refused when the free space falls below message_store.min_free_space.", Link: Path + "nodes", Label: "Nodes",
 		})
 	}
 	if n := countRecent(s.history, droppedMetric, recentPeriod); n > 0 {
 		out = append(out, problem{
+			Manual:   remedy.Losses,
 			severity: losing, amount: n, Text: node + " dropped " + plural(n, "message") + " in the last ten minutes because queues were full",
 			Help: "Some clients read too slowly or have been offline for too long.", Link: Path + "losses?by=client", Label: "Affected clients",
 		})
 	}
 	if n := countRecent(s.history, refusedMetric, recentPeriod); n > 0 {
 		out = append(out, problem{
+			Manual:   remedy.Refusals,
 			severity: minor, amount: n, Text: node + " refused " + plural(n, "connection") + " in the last ten minutes",
 			Help: "The event list shows the reason for each one.", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
@@ -191,6 +202,7 @@ func bridgeProblems(node string, bridges []*pb.Bridge) (out []problem) {
 			continue
 		}
 		p := problem{
+			Manual:   remedy.Bridge,
 			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Bridges",
 			Text: fmt.Sprintf("The bridge %s on %s %s %s", name(b.GetName()), node, condition, name(b.GetEndpoint())),
 			Help: "Check the remote broker and the network.",
@@ -227,7 +239,10 @@ func certificateProblems(nodes []answer[state]) []problem {
 
 // problem returns the problem of a certificate that ends soon, has ended, or cannot be read.
 func (c certificate) problem() (problem, bool) {
-	p := problem{severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates"}
+	p := problem{
+		Manual:   remedy.Certificates,
+		severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates",
+	}
 	switch {
 	case c.Bad != "":
 		p.severity, p.Text = faulty, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))

@@ -20,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
 const (
@@ -91,7 +92,14 @@ func (e *examination) add(problems ...*pb.Problem) {
 
 // addFailure reports a call that has failed. A node that is too old for a check is not broken.
 func (e *examination) addFailure(check, text string, err error) {
-	e.add(&pb.Problem{Check: check, Critical: check == "messages" && status.Code(err) != codes.Unimplemented, Text: text, Help: status.Convert(err).Message()})
+	manual := remedy.Probes
+	if check == "config" {
+		manual = remedy.Settings
+	}
+	e.add(&pb.Problem{
+		Manual: manual,
+		Check:  check, Critical: check == "messages" && status.Code(err) != codes.Unimplemented, Text: text, Help: status.Convert(err).Message(),
+	})
 }
 
 // onEachNode calls fn for all running nodes at the same time, with a context that addresses the node.
@@ -117,7 +125,8 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 	}
 	if skew := measureSkew(sent, time.Now(), pong.GetTime().AsTime()); skew.Abs() > maxSkew {
 		e.add(&pb.Problem{
-			Check: "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
+			Manual: remedy.Probes,
+			Check:  "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
 			Help: "Sessions, messages and bans expire at the wrong time. Synchronize the clocks with NTP.",
 		})
 	}
@@ -142,7 +151,10 @@ func (e *examination) checkConfig(ctx context.Context) {
 		keys = append(keys, v.GetKey())
 	}
 	if keys != nil {
-		e.add(&pb.Problem{Check: "config", Text: "Settings differ between nodes: " + strings.Join(slices.Compact(keys), ", "), Help: help})
+		e.add(&pb.Problem{
+			Manual: remedy.Settings,
+			Check:  "config", Text: "Settings differ between nodes: " + strings.Join(slices.Compact(keys), ", "), Help: help,
+		})
 	}
 	pending := map[string][]string{}
 	for _, d := range diff.GetAgainstFile() {
@@ -151,11 +163,17 @@ func (e *examination) checkConfig(ctx context.Context) {
 		}
 	}
 	for node, keys := range pending {
-		e.add(&pb.Problem{Check: "config", Text: node + " has not applied changes in its configuration file: " + strings.Join(keys, ", "), Help: help})
+		e.add(&pb.Problem{
+			Manual: remedy.Settings,
+			Check:  "config", Text: node + " has not applied changes in its configuration file: " + strings.Join(keys, ", "), Help: help,
+		})
 	}
 	for _, f := range diff.GetFailures() {
 		if slices.Contains(e.running, f.GetNode()) {
-			e.add(&pb.Problem{Check: "config", Text: "The configuration file of " + f.GetNode() + " could not be checked", Help: f.GetMessage()})
+			e.add(&pb.Problem{
+				Manual: remedy.Settings,
+				Check:  "config", Text: "The configuration file of " + f.GetNode() + " could not be checked", Help: f.GetMessage(),
+			})
 		}
 	}
 }
@@ -216,7 +234,8 @@ func (e *examination) awaitMessages(node string, stream grpc.ServerStreamingClie
 	}
 	for _, sender := range missing {
 		e.add(&pb.Problem{
-			Check: "messages", Critical: true, Text: fmt.Sprintf("A test message from %s did not reach %s", sender, node),
+			Manual: remedy.Probes,
+			Check:  "messages", Critical: true, Text: fmt.Sprintf("A test message from %s did not reach %s", sender, node),
 			Help: "Check the network between the two nodes, and their logs.",
 		})
 	}

@@ -21,6 +21,9 @@ const (
 // KindFull is the kind of the finding that a partition has reached its limit.
 const KindFull = "full"
 
+// KindStalled is the kind of the finding that a member holds jobs and acknowledges none.
+const KindStalled = "stalled"
+
 func hasTrend(g *pb.Group) bool {
 	return g.GetWaiting() > 0 && math.Abs(g.GetGrowthRate()) > noiseShare*g.GetInRate()
 }
@@ -102,7 +105,7 @@ func judgeLimit(g *pb.Group) *pb.GroupFinding {
 
 func judgeStalled(m *pb.GroupMember) *pb.GroupFinding {
 	f := &pb.GroupFinding{
-		Kind: "stalled", IsProblem: true, Help: "Restart the worker. An ack-timeout disconnects such workers automatically.",
+		Kind: KindStalled, IsProblem: true, Help: "Restart the worker. An ack-timeout disconnects such workers automatically.",
 		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
 			m.GetClientId(), plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
 	}

@@ -58,9 +58,9 @@ func printProblems(f *command.Factory, r *pb.CheckClusterResponse) error {
 	if len(r.GetProblems()) == 0 && f.OutputFormat() == output.Human {
 		return f.Done("No problems found: " + summarize(r))
 	}
-	t := f.Table("severity", "check", "problem", "help")
+	t := f.Table("severity", "check", "problem", "help", "manual")
 	for _, p := range r.GetProblems() {
-		if err := t.Row(severityOf(p), p.GetCheck(), p.GetText(), p.GetHelp()); err != nil {
+		if err := t.Row(severityOf(p), p.GetCheck(), p.GetText(), p.GetHelp(), p.GetManual()); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,24 @@
+// Package remedy names the sections of the manual that explain how to fix the problems that doctor and the console report.
+package remedy
+
+// The sections, as paths in the repository. The tests of the manual check that they exist.
+const (
+	NodeDown     = "docs/guides/recovery.md#a-node-is-down"
+	NodeReturned = "docs/guides/recovery.md#if-a-lost-node-comes-back"
+	Diverged     = "docs/guides/recovery.md#if-both-sides-were-recovered"
+	CopyMissing  = "docs/guides/recovery.md#a-second-copy-is-not-current"
+	NotReady     = "docs/guides/load-balancers.md#why-a-node-is-not-ready"
+	Cordoned     = "docs/guides/operate.md#stop-new-connections-to-a-node"
+	DiskFull     = "docs/guides/disks.md#a-full-disk"
+	Memory       = "docs/guides/sizing.md#the-memory-budget"
+	Losses       = "docs/guides/losses.md#reasons-for-lost-messages"
+	Refusals     = "docs/guides/client-problems.md#1-check-the-events"
+	Certificates = "docs/guides/tls.md#renewing-certificates"
+	AuthFiles    = "docs/guides/access.md#password-and-acl-files"
+	Bridge       = "docs/guides/bridges.md#when-messages-are-not-forwarded"
+	Backlog      = "docs/guides/work-queues.md#watch-the-rates"
+	GroupFull    = "docs/guides/work-queues.md#when-the-group-is-full"
+	HungWorker   = "docs/guides/work-queues.md#hung-workers-and-poison-jobs"
+	Probes       = "docs/guides/monitor.md#test-messages-and-clocks"
+	Settings     = "docs/guides/scripting.md#apply-a-changed-configuration-file"
+)
