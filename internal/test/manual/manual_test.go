@@ -27,8 +27,8 @@ func TestPagesMentionOnlyWhatExists(t *testing.T) {
 		}
 	}
 	for mention, file := range c.mentioned {
-		if !c.paths[mention] {
-			t.Errorf("%s: there is no page %s", file, mention)
+		if err := c.checkLink(c.pages["README.md"], mention); err != nil {
+			t.Errorf("%s: %s: %v", file, mention, err)
 		}
 	}
 }

@@ -98,7 +98,7 @@ type repository struct {
 var (
 	snakeWord   = regexp.MustCompile(`[a-z][a-z0-9]*(?:_[a-z0-9]+)+`)
 	makeTarget  = regexp.MustCompile(`(?m)^([a-z][a-z/-]*):`)
-	pageMention = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
+	pageMention = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b(?:#[\w-]+)?`)
 )
 
 func readRepository(t *testing.T) *repository {

@@ -1,0 +1,128 @@
+package manual
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+const top = "../../../"
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func findFiles(t *testing.T, patterns ...string) (names []string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		found, _ := filepath.Glob(top + pattern)
+		if len(found) == 0 {
+			t.Fatalf("no file matches %s", pattern)
+		}
+		names = append(names, found...)
+	}
+	return names
+}
+
+func TestManualCanBeReadInAnEvening(t *testing.T) {
+	const maxPage, maxTotal = 2500, 35000
+	total := 0
+	for _, name := range findFiles(t, "README.md", "docs/getting-started/*.md", "docs/guides/*.md", "docs/reliability.md", "docs/reference/performance.md") {
+		words := len(strings.Fields(readFile(t, name)))
+		if total += words; words > maxPage {
+			t.Errorf("%s has %d words; the limit is %d", name, words, maxPage)
+		}
+	}
+	if total > maxTotal {
+		t.Errorf("the manual has %d words; the limit is %d", total, maxTotal)
+	}
+}
+
+func TestReadmeFiguresEqualTheirTable(t *testing.T) {
+	readme := readFile(t, top+"README.md")
+	_, source, _ := strings.Cut(readFile(t, top+"docs/reference/performance.md"), "## Compared with FlashMQ and mosquitto")
+	source, _, _ = strings.Cut(source, "\n## ")
+	quoted := regexp.MustCompile(`(?m)^\| Scenario .*|^.*[×%].*|at commit \w+`).FindAllString(readme, -1)
+	for _, text := range quoted {
+		if !strings.Contains(source, text) {
+			t.Errorf("the README has %q, but the page on performance does not", text)
+		}
+	}
+	worstRow, worst := "", 0.0
+	ratios := regexp.MustCompile(`([\d.]+) ×`)
+	for row := range strings.SplitSeq(source, "\n") {
+		for _, m := range ratios.FindAllStringSubmatch(row, -1) {
+			if ratio, _ := strconv.ParseFloat(m[1], 64); ratio > worst {
+				worstRow, worst = row, ratio
+			}
+		}
+	}
+	if len(quoted) == 0 || quoted[len(quoted)-1] != worstRow {
+		t.Errorf("the README's table must end with the row where the broker is furthest behind: %q", worstRow)
+	}
+}
+
+// TestPagesMentionOnlyWhatExists checks the targets of the links in this test and the next.
+func TestEveryAlertLinksToItsRemedy(t *testing.T) {
+	rules := strings.Split(readFile(t, top+"docs/guides/monitor/alerts.yaml"), "- alert: ")[1:]
+	if len(rules) == 0 {
+		t.Fatal("found no alert")
+	}
+	runbook := regexp.MustCompile(`runbook_url: https://\S+/docs/\S+\.md#\w`)
+	for _, rule := range rules {
+		if !runbook.MatchString(rule) {
+			t.Errorf("%s has no runbook_url with a section of the manual", strings.Fields(rule)[0])
+		}
+	}
+}
+
+// The test reads the source, so that it also covers a new finding that no test provokes.
+func TestEveryFindingLinksToItsRemedy(t *testing.T) {
+	positions, count := token.NewFileSet(), 0
+	for _, name := range findFiles(t, "internal/admin/console/*.go", "internal/admin/doctor/*.go") {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(positions, name, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			if literal, ok := node.(*ast.CompositeLit); ok && isFinding(literal) {
+				if count++; !hasField(literal, "Manual") {
+					t.Errorf("%s: the problem has no field Manual", positions.Position(literal.Pos()))
+				}
+			}
+		}
+	}
+	if count < 20 {
+		t.Errorf("found only %d problems", count)
+	}
+}
+
+func isFinding(literal *ast.CompositeLit) bool {
+	if literal.Type == nil { // an element of a slice
+		return hasField(literal, "severity")
+	}
+	return slices.Contains([]string{"problem", "pb.Problem"}, types.ExprString(literal.Type))
+}
+
+func hasField(literal *ast.CompositeLit, name string) bool {
+	return slices.ContainsFunc(literal.Elts, func(e ast.Expr) bool {
+		pair, ok := e.(*ast.KeyValueExpr)
+		return ok && types.ExprString(pair.Key) == name
+	})
+}
