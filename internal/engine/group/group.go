@@ -135,8 +135,8 @@ func New(cfg Config) (*Manager, error) {
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
-	m.noMember = r.Counter("router_shared_no_member", "Messages for a shared subscription that no subscriber was available to receive.")
-	m.returned = r.Counter("router_shared_redispatched", "Messages for a shared subscription that the first chosen subscriber did not accept.")
+	m.noMember = r.Counter("router_shared_no_member", "Messages that a shared subscription dropped because it was full or had no subscriber.")
+	m.returned = r.Counter("router_shared_redispatched", "Number of times that a message returned from a subscriber to its shared subscription.")
 	m.lost = r.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+
 		"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
 		"The failed node may have delivered the message before it went down.")
