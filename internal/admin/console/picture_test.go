@@ -14,10 +14,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 )
 
-// update makes the tests write the pictures of docs/guides/operate.md.
+// update makes the tests write the pictures of docs/guides/console.md.
 var update = os.Getenv("UPDATE_GOLDEN") != ""
 
-// TestSystemPicturesOfDocs takes the pictures of docs/guides/operate.md, of a cluster with names as on that page.
+// TestSystemPicturesOfDocs takes the pictures of docs/guides/console.md, of a cluster with names as on that page.
 func TestSystemPicturesOfDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a browser")
