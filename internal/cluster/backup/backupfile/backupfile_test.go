@@ -50,9 +50,9 @@ func sample() records {
 			{ID: b, Expiry: message.NeverExpires, User: &message.User{Name: "ann", Named: true}, SubscriptionsRemoved: true},
 		},
 		Queued: []Queued{
-			{a, shared, Entry{QoS: 2, SubscriptionIDs: []uint32{3}}},
-			{b, small, Entry{QoS: 1, Retain: true}},
-			{a, shared, Entry{QoS: 1, Group: "g", Filter: "#"}},
+			{a, shared, Entry{QoS: 2, SubscriptionIDs: []uint32{3}}, false},
+			{b, small, Entry{QoS: 1, Retain: true}, false},
+			{a, shared, Entry{QoS: 1, Group: "g", Filter: "#"}, false},
 		},
 	}
 }
