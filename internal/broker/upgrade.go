@@ -15,6 +15,7 @@ func newConverter(b *Broker) func(*msgstore.Store, message.NodeID) error {
 		}
 		if node == b.id.node {
 			cfg.Losses = b.losses
+			cfg.OnProgress = func() { b.waiting("still converting the message store") } // extends the startup timeout
 		}
 		return upgrade.Convert(cfg)
 	}

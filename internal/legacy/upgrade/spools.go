@@ -47,7 +47,7 @@ func (c *spools) convertRecord(key, value []byte) error {
 	case malformed == nil && f.message.Topic == "":
 	case malformed != nil || !c.findRecipients(&f, cluster == 0):
 		c.kept++
-		return nil
+		return nil //nolint:nilerr // one unreadable frame must not prevent the start
 	case f.direct.Group != "":
 		c.addJob(ticket.ID{Run: c.deriveRun(f.node.String(), 0), Time: spoolTime}, msgstore.Stored{Seq: f.seq, Entry: f.direct, Message: f.message}, cluster)
 		c.addDestination(f.message.ID, nameGroup(f.direct.Group, f.direct.Filter))

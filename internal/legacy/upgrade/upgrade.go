@@ -42,6 +42,8 @@ type Config struct {
 	// Losses counts the messages of ended sessions; nil counts none.
 	Losses *loss.Ledger
 	Logger *slog.Logger
+	// OnProgress is called about once a minute while batches succeed. It may be nil.
+	OnProgress func()
 
 	batchBytes int64 // small in tests
 }
@@ -106,6 +108,8 @@ type converter struct {
 	Config
 	batch *msgstore.Batch
 	began time.Time
+	// minutes is the duration of the conversion at the last OnProgress.
+	minutes int
 	// unrouted has the QoS 2 messages that are routed again if their publishers repeat them.
 	unrouted map[message.ID]bool
 	siblings siblings
@@ -120,6 +124,10 @@ func (c *converter) commit() error {
 		}
 	}
 	clear(c.accepted)
+	if minutes := int(time.Since(c.began).Minutes()); minutes > c.minutes && c.OnProgress != nil {
+		c.minutes = minutes
+		c.OnProgress()
+	}
 	c.batch = c.Store.NewBatch()
 	return c.Store.CommitAndWait(context.Background(), b)
 }

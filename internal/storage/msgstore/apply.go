@@ -64,7 +64,7 @@ func (in *instance) build(batches []*Batch, errs []error) error {
 	}
 	in.buildHeaders()
 	if in.nextQueue != queues {
-		in.records.Set(appendName(nil, keyStore, storeQueue), binary.BigEndian.AppendUint64(nil, in.nextQueue))
+		in.records.Set(appendName(in.key[:0], keyStore, storeQueue), binary.BigEndian.AppendUint64(nil, in.nextQueue))
 	}
 	return nil
 }
