@@ -20,7 +20,7 @@ const (
 )
 
 // removeExpired removes expired sessions and retained messages while this node is the leader. On every node it also
-// repeats the cleanup of spools and sessions that an event may have missed.
+// repeats the cleanup of sessions that an event may have missed.
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.ending.Prune(c.cfg.Meta.Session)

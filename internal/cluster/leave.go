@@ -107,7 +107,7 @@ func relayProgress(node string, stream grpc.ServerStreamingClient[clusterpb.Leav
 }
 
 // removeUnreachable moves the durable sessions of an unreachable member to other members, and then removes
-// it. In this order no publish is refused, because messages are spooled only for members. If the disk of the member
+// it. If the disk of the member
 // returns, the messages on it are fetched. For acceptsLoss, see CheckRemoval.
 func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r *pb.LeaveClusterRequest, acceptsLoss bool, progress func(*pb.LeaveProgress)) error {
 	if !c.membershipMu.TryLock() {

@@ -90,8 +90,8 @@ func (w *world) setRoom(client string, n int) {
 // received returns the packets of each client since forget.
 func (w *world) received() map[string][]queue.Out {
 	for id, a := range w.clients {
-		for _, p := range a.Pull(nil, math.MaxInt) {
-			w.got[id.ClientID] = append(w.got[id.ClientID], p)
+		if out := a.Pull(nil, math.MaxInt); len(out) > 0 {
+			w.got[id.ClientID] = append(w.got[id.ClientID], out...)
 		}
 	}
 	return w.got

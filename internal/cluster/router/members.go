@@ -84,9 +84,9 @@ func (t *tables) setDeclaration(k group.Key, d *groupinfo.Declaration) {
 	t.deleteIfEmpty(g)
 }
 
-// setMember adds a session to a group, replaces its options there, or removes it. It returns the new
-// member, if there is one. session is nil if the metadata has none any more.
-func (t *tables) setMember(sm state.SharedMember, session *state.Session, present bool) (m *member) {
+// setMember adds a session to a group, replaces its options there, or removes it.
+// session is nil if the metadata has none any more.
+func (t *tables) setMember(sm state.SharedMember, session *state.Session, present bool) {
 	t.sessionsMu.Lock()
 	defer t.sessionsMu.Unlock()
 	g := t.openRoster(sm.Session.Mountpoint, groupKey{sm.Group, sm.Inner})
@@ -106,7 +106,7 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 			p.online.Store(session.IsConnected())
 			p.stamp.Store(session.Stamp.Time)
 		}
-		m = &member{presence: p, group: g, session: sm.Session, hash: lending.Hash(sm.Session.ClientID), durable: sm.Durable, sub: subOptionsOf(sm.Subscription, nil)}
+		m := &member{presence: p, group: g, session: sm.Session, hash: lending.Hash(sm.Session.ClientID), durable: sm.Durable, sub: subOptionsOf(sm.Subscription, nil)}
 		if m.sub.identifier != 0 {
 			m.ids = []uint32{m.sub.identifier}
 		}
@@ -115,7 +115,6 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 	} else if p.members.Delete(g); p.members.Len() == 0 {
 		delete(t.presences, sm.Session)
 	}
-	return m
 }
 
 // maxRankedAtOnce limits the members that change their ranks while all clients wait for Apply. A session

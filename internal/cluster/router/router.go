@@ -139,7 +139,7 @@ type counters struct {
 // New returns a router with empty tables, which meta.Open fills.
 func New(cfg Config) *Router {
 	r := &Router{cfg: cfg, notes: notes{waiting: map[message.NodeID][]note{}}}
-	r.ownOffers.Start(func(run func()) { r.startTask(run) })
+	r.ownOffers.Start(r.startTask)
 	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
 	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
@@ -165,15 +165,13 @@ func (r *Router) Close() {
 	r.wg.Wait()
 }
 
-// startTask runs fn in the background. It returns false if the router is closed.
-func (r *Router) startTask(fn func()) bool {
+// startTask runs fn in the background, unless the router is closed.
+func (r *Router) startTask(fn func()) {
 	r.closeMu.Lock()
 	defer r.closeMu.Unlock()
-	if r.ctx.Err() != nil {
-		return false
+	if r.ctx.Err() == nil {
+		r.wg.Go(fn)
 	}
-	r.wg.Go(fn)
-	return true
 }
 
 func (r *Router) registerMetrics(m *metrics.Registry) {

@@ -55,7 +55,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	a.epoch = q.epoch
 	q.att = a
 
-	imported := !q.absence.since.IsZero() // imported with the history of a former owner
+	wasOffline := !q.absence.since.IsZero() // according to the history of a former owner
 	q.absence.since, q.absence.reason = time.Time{}, ""
 	err := q.loadHead()
 	if err != nil {
@@ -73,7 +73,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 		q.shared.Load().removeQueue(q)
 		return nil, err
 	}
-	if imported {
+	if wasOffline {
 		q.saveRecord()
 	}
 	q.reportCapacity()

@@ -128,17 +128,16 @@ func (in *inbound) finishRouting(pid uint16, id message.ID, r RoutingResult) (wa
 	return waiters, true
 }
 
-// removeID deletes a packet identifier. It returns the id of its message, and whether the
-// identifier was in use.
-func (in *inbound) removeID(pid uint16) (id message.ID, found bool) {
+// removeID deletes a packet identifier. It reports whether the identifier was in use.
+func (in *inbound) removeID(pid uint16) bool {
 	m := in.byID.find(pid)
 	if m == nil {
-		return message.ID{}, false
+		return false
 	}
 	in.byID.remove(pid)
-	id, *m = m.id, inboundMessage{}
+	*m = inboundMessage{}
 	inboundPool.Put(m)
-	return id, true
+	return true
 }
 
 // deleteAll deletes all packet identifiers of a session.

@@ -94,7 +94,7 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 	q := a.q
 	if !q.stored {
 		q.lock()
-		_, known := q.inbound.removeID(pid)
+		known := q.inbound.removeID(pid)
 		q.mu.Unlock()
 		done(known, nil)
 		return
@@ -104,7 +104,7 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 			tx.Reply(func(error, wake.Waker) { done(false, ErrDetached) })
 			return
 		}
-		_, known := q.inbound.removeID(pid)
+		known := q.inbound.removeID(pid)
 		tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
 		tx.Answer(func(err error, _ wake.Waker) { done(known, err) })
 	})

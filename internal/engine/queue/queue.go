@@ -86,7 +86,6 @@ type Queue struct {
 	opts       *Options    // never changed, as other queues may have the same
 	absence    absence     // time without a connection
 	retryTimer *time.Timer // sends unacknowledged packets again
-
 }
 
 // Consumer is the connection that a queue delivers to. Neither method may

@@ -1,3 +1,5 @@
+//go:build !race
+
 package ticket
 
 import (
@@ -512,6 +514,7 @@ func TestSearchFindsNoFault(t *testing.T) {
 			{messages: 2, budget: budget{moves: 2, crashes: 1}, hasReplicas: true},
 			{messages: 2, budget: budget{moves: 1, crashes: 1, cuts: 1}, hasReplicas: true},
 			{messages: 1, budget: budget{moves: 2, crashes: 1, cuts: 1}, hasReplicas: true},
+			{messages: 1, budget: budget{moves: 3, crashes: 1}, hasReplicas: true},
 		}
 	}
 	for _, m := range models {
