@@ -2,8 +2,6 @@ package peer
 
 import (
 	"encoding/binary"
-	"fmt"
-	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -188,18 +186,6 @@ func (d *frameDecoder) decodeDirect(r *fieldReader) (_ Frame, err error) {
 		return nil, err
 	case f.Session.ClientID == "" && f.Group == "":
 		return &RetainedQuery{}, nil
-	}
-	return f, nil
-}
-
-// DecodeSpooled decodes a frame that an earlier release has stored.
-func DecodeSpooled(s Spooled) (Frame, error) {
-	if len(s.Frame) < 2 || !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect}, s.Frame[0]) {
-		return nil, fmt.Errorf("the disk buffer (spool) has an entry in an unknown format (number %d)", s.Seq)
-	}
-	f, err := new(frameDecoder).decode(s.Frame[0], s.Frame[1:])
-	if err != nil {
-		return nil, fmt.Errorf("spooled frame %d: %w", s.Seq, err)
 	}
 	return f, nil
 }

@@ -135,9 +135,3 @@ type Receiver interface {
 	// f is valid until Receive returns; its fields stay valid. ctx ends when the port closes.
 	Receive(ctx context.Context, from Identity, f Frame, done func(Code))
 }
-
-// Spooled is a frame in the store or backup of an earlier release: its type, and the fields behind its sequence.
-type Spooled struct {
-	Seq   uint64
-	Frame []byte
-}

@@ -69,7 +69,6 @@ type link struct {
 	probedAt      time.Time
 	ackTimes      *metrics.Histogram
 	lastAckMicros atomic.Int64 // last measured time
-
 }
 
 func newLink(p *Port, m Member, next uint64) *link {
