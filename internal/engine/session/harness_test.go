@@ -102,7 +102,11 @@ func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(Pub
 	var tx *txn.Tx
 	if o.Inbound != nil {
 		tx = r.txns.Begin(o.Waker)
-		if err := o.Inbound.StoreInbound(tx); err != nil {
+		err := r.txns.Admit()
+		if err == nil {
+			err = o.Inbound.StoreInbound(tx)
+		}
+		if err != nil {
 			tx.Commit()
 			done(PublishResult{Err: err})
 			return
