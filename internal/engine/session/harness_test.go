@@ -91,7 +91,7 @@ func (r *fakeRouter) Publish(m *message.Message, o PublishOptions, done func(Pub
 			failed.Store(err)
 		}
 		if atomic.AddInt32(&left, -1) == 0 {
-			res := PublishResult{Matched: len(hits), IsAccepted: true}
+			res := PublishResult{Matched: len(hits), IsAccepted: o.Inbound != nil} // otherwise an error is the refusal of a queue
 			if e := failed.Load(); e != nil {
 				res.Err = e.(error)
 			}
