@@ -20,6 +20,9 @@ func (b *Broker) openDelivery() (err error) {
 	b.mixed = mixed.New(mixed.Config{
 		Self: b.id.node, Port: b.port, Meta: b.meta, Router: b.router, Txns: b.txns, Queues: b.queues, Losses: b.losses, Logger: b.log.With("part", "group"),
 		NewID: func() message.ID { return b.nextIDs(1) }, Settings: b.routing.Load, SeparateOverlapping: b.cfg.Enum("overlapping_subscriptions") == "separate",
+		DropCopied: func(ctx context.Context, id message.SessionID, positions map[uint64]uint64) error {
+			return b.remnants.DropCopied(ctx, id, positions)
+		},
 	})
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),

@@ -5,6 +5,7 @@
 package mixed
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type Config struct {
 	Router *router.Router
 	Txns   *txn.Manager
 	Queues *queue.Manager
+	// DropCopied is that of upgrade.Remnants.
+	DropCopied func(ctx context.Context, id message.SessionID, positions map[uint64]uint64) error
 	// NewID returns an unused message id.
 	NewID func() message.ID
 	// Settings and SeparateOverlapping are as in router.Config.

@@ -34,11 +34,27 @@ func (s *Server) RegisterGRPC(r grpc.ServiceRegistrar) { clusterpb.RegisterStand
 func (s *Server) Intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	switch req := req.(type) {
 	case *clusterpb.PullRequest:
+		if err := s.dropCopied(ctx, req); err != nil {
+			return nil, err
+		}
 		return s.exports.answerPull(ctx, req)
 	case *clusterpb.MarkRequest:
 		return &clusterpb.MarkResponse{}, s.sendMark(ctx, req.GetIndex())
 	}
 	return next(ctx, req)
+}
+
+// dropCopied uses the positions in the request of a member, because this node's metadata may not have them yet.
+func (s *Server) dropCopied(ctx context.Context, req *clusterpb.PullRequest) error {
+	if len(req.GetCopied()) == 0 {
+		return nil
+	}
+	caller, _ := peer.CallerFrom(ctx)
+	if _, isMember := s.a.cfg.Meta.Member(caller.Node); !isMember {
+		return nil
+	}
+	id := message.SessionID{Mountpoint: req.GetSession().GetMountpoint(), ClientID: req.GetSession().GetClientId()}
+	return s.a.cfg.DropCopied(ctx, id, req.GetCopied())
 }
 
 // sendMark tells the caller that all further frames were addressed at index or later.
