@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -62,12 +63,17 @@ type partitionChange interface {
 	GetFailures() []*pb.NodeFailure
 }
 
-// changePartitions makes such a call and prints its result. There is no default timeout, because a backlog may be large.
+// longestChange is a deadline for the broker, which ends a call without one after a minute.
+const longestChange = 24 * time.Hour
+
+// changePartitions makes such a call and prints its result. The default of --timeout does not apply, because a backlog may be large.
 func changePartitions[Req any, Resp partitionChange](ctx context.Context, f *command.Factory,
 	call func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) error {
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
+	ctx, cancelCall := context.WithTimeout(ctx, longestChange)
+	defer cancelCall()
 	conn, err := f.Conn(ctx)
 	if err != nil {
 		return err
