@@ -37,7 +37,7 @@ func listAllowances() rules {
 			{allowFork, (*checker).wasInFlightAtReset},
 			{allowFork, (*checker).wasAcceptedOnBothSides},
 			{allowFork, (*checker).wasDeliveredOnBothSides},
-			{allowFork, (*checker).wasLentOnBothSides},
+			{allowFork, func(k *checker, d duplicate) bool { return k.wasLentOnBothSides(d) && k.hadSecondVersion(d) }},
 			{allowDestroyed, (*checker).wasProgressLost},
 		},
 		order: []rule[swap]{
@@ -119,6 +119,9 @@ func (k *checker) wasDiscardedAtReset(d delivery) bool {
 // wasOnlyInMemory reports whether the message's last queue was that of a clean session on a node that failed, or its
 // publisher's node could not reach the node of such a session.
 func (k *checker) wasOnlyInMemory(d delivery) bool {
+	if d.to.isGroup() {
+		return k.wasLostWithCleanMember(d)
+	}
 	entries := k.listEntries(d, record.Never)
 	return slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 		return !s.Durable && slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
@@ -132,7 +135,7 @@ func (k *checker) wasOnlyInMemory(d delivery) bool {
 			if e.Client != s.ID || e.Node != c.Node || c.From > e.At {
 				return false
 			}
-			isStalled := k.areApart(c.Node, clients, e.At, until) || d.to.isGroup() && k.areApart(c.Node, d.Last().Node, e.At, until)
+			isStalled := k.areApart(c.Node, clients, e.At, until)
 			hasFailed := c.To > e.At-transit && k.isImpaired(c.Node, c.To, c.To+transit)
 			return c.To < until && hasFailed || isStalled && (hasFailed || k.hasDrop(d.Payload, s.ID, "session_ended"))
 		})
@@ -206,7 +209,7 @@ func (k *checker) wasAlone(node string, from, to record.Time) bool {
 // accepted, lent or delivered.
 func (k *checker) wasProgressLost(d duplicate) bool {
 	from, settled := d.First().At, findSettled(d.first)
-	return k.hasTrouble(from, d.second.At, func(t trouble) bool {
+	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
 		isLost := func(n string) bool {
 			return t.Has(record.Removed) && !t.Has(record.Wiped) && t.hits(n) && !slices.Contains(t.Copied, n) && from < t.From+transit &&
 				(k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled))
@@ -223,7 +226,7 @@ func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 	return d.wasResent(func(before, again record.Attempt) bool {
 		isApart := k.skipsSources() || k.areApart(before.Node, again.Node, again.At-transit, again.At) && k.wasAlone(before.Node, before.At, again.At)
 		hasMoved := len(k.listHosts(&d.from.Client, before.At, again.At, again.Node)) > 1
-		return hasMoved && (isApart || k.hasOutage(record.NoDisk, before.Node, again.At-transit, again.At))
+		return hasMoved && k.hadSecondVersion(d) && (isApart || k.hasOutage(record.NoDisk, before.Node, again.At-transit, again.At))
 	})
 }
 
@@ -241,7 +244,8 @@ func (k *checker) wasFetchedFromCopy(d duplicate, match func(node string) bool) 
 		return slices.ContainsFunc(k.listHosts(&s.Client, from, d.second.At, listOrigins(d.Message)...), func(node string) bool {
 			isCopied := func(p placement) bool { return p.At >= from && slices.Contains(p.Copied, node) }
 			return k.hasPlacement(s.ID, from, d.second.At, isCopied) && match(node) &&
-				(k.isImpaired(node, from, settled) || k.hasOutage(record.NoCopy, node, from, settled) && k.hasSuffered(record.Removed, node, from, d.second.At))
+				(k.isImpaired(node, from, settled) || k.wasStopped(node, from, settled) ||
+					k.hasOutage(record.NoCopy, node, from, settled) && k.hasSuffered(record.Removed, node, from, d.second.At))
 		})
 	})
 }
@@ -252,8 +256,23 @@ func (k *checker) wasInTransitAtTrouble(d delivery) bool {
 	return k.hasTrouble(from, d.Acknowledged, func(t trouble) bool { return t.From >= from-transit && k.hasCarrier(d, t.From, t.touches) })
 }
 
+// hadSecondVersion reports whether the message has entered two queues, one of them on the node that has repeated it.
+func (k *checker) hadSecondVersion(d duplicate) bool {
+	var nodes []string
+	for _, e := range k.listEntries(d.delivery, d.second.At) {
+		nodes = append(nodes, e.Node)
+	}
+	for _, m := range k.Merges {
+		if m.Payload == d.Payload && (m.Client == d.first.by.ID || m.Client == d.second.by.ID) && !m.IsWaiting && m.At <= d.second.At {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return len(nodes) > 1 && slices.Contains(nodes, d.second.Node)
+}
+
 func (k *checker) wasDeliveredOnBothSides(d duplicate) bool {
-	return (d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1) && (k.servesAlone() || k.Nodes == 2) &&
+	hasMoved := d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1
+	return hasMoved && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
 		k.wasFetchedFromCopy(d, func(node string) bool { return k.wasAlone(node, d.first.At, d.second.At) })
 }
 

@@ -90,6 +90,14 @@ func (s story) interruptWorker() story {
 	return s
 }
 
+// lend makes the subscriber a clean worker, to which n1 has lent m9, and sets the number of completed jobs.
+func (s story) lend(completed int) story {
+	s.sub.Group, s.sub.Durable = "g", false
+	s.Loans = []record.Loan{{At: 100 * sec, Lender: "n1", Node: "n2", Client: "sub", Payload: "m9"}}
+	s.Counts = record.Counts{IsDeclared: true, Accepted: 10, Completed: completed}
+	return s
+}
+
 func TestVerdicts(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil   func(story)
@@ -111,6 +119,11 @@ func TestVerdicts(t *testing.T) {
 		"resent after another node's crash":   {func(s story) { s.resend().disturb("n3", record.Down) }, "twice ×1", noAllowance},
 		"another message repeats in a cut":    {func(s story) { s.resend().disturb("n1", record.Cut).receive("m8", 102*sec) }, "twice ×1", allowFork},
 		"swapped on one path in a cut":        {func(s story) { s.disturb("n1", record.Cut).sub.Receipts[8].Position = 1e6 }, "order ×1", noAllowance},
+		"the counts add up":                   {func(s story) { s.lend(10) }, "", noAllowance},
+		"a job is not counted":                {func(s story) { s.lend(9).disturb("n2") }, "counts ×1", noAllowance},
+		"a job in a crash is counted twice":   {func(s story) { s.lend(11).disturb("n2", record.Down) }, "", allowMemory},
+		"another job is counted twice too":    {func(s story) { s.lend(12).disturb("n2", record.Down) }, "counts ×1", noAllowance},
+		"a job is lost without a dead letter": {func(s story) { s.lend(10).lose("m9").disturb("n2", record.Down) }, "lost ×1", noAllowance},
 		"late":                                {func(s story) { s.lose("m9").receive("m9", 121*sec) }, "late ×1", noAllowance},
 		"late behind a cut":                   {func(s story) { s.lose("m9").disturb("n1", record.Cut).receive("m9", 121*sec) }, "", noAllowance},
 		"late while another node is down":     {func(s story) { s.lose("m9").disturb("n3", record.Down).receive("m9", 121*sec) }, "late ×1", noAllowance},

@@ -196,3 +196,10 @@ func (k *checker) hasLostMetadata(node string, at record.Time) bool {
 		return t.Has(record.Wiped) || isUnshared && (t.Has(record.MetadataLost) || t.Has(record.Removed) && t.hits(node) && k.servesAlone())
 	})
 }
+
+// wasStopped reports whether a node was stopped as planned during an interval. That alone excuses nothing.
+func (k *checker) wasStopped(node string, from, to record.Time) bool {
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return len(f.Effects) == 0 && f.Overlaps(from, to) && slices.Contains(f.Nodes, node)
+	})
+}

@@ -73,3 +73,22 @@ func (k *checker) wasLentOnBothSides(d duplicate) bool {
 		return l.Lender != first && k.wasAlone(first, from, l.At) && k.wasAlone(l.Lender, from, l.At)
 	})
 }
+
+// wasLostWithCleanMember reports whether a trouble hid the outcome of a QoS 2 job, which then became a dead letter. It also
+// accepts a job of an undeclared group that was never stored, if its lender crashed.
+func (k *checker) wasLostWithCleanMember(d delivery) bool {
+	l, member := k.findLastLoan(delay{delivery: d, due: k.End})
+	switch {
+	case member == nil || member.Durable:
+		return false
+	case d.isAtMostOnce():
+		return slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+			return x.Payload == d.Payload && x.Client == l.Client && x.Reason == "session_ended" && k.areApart(l.Lender, l.Node, l.At, x.At)
+		})
+	}
+	until := k.addWork(member, l.At, transit)
+	if k.areApart(l.Node, clients, l.At, until) {
+		until = k.findDue(d, member, transit)
+	}
+	return !k.Counts.IsDeclared && d.QoS == 1 && k.hasSuffered(record.Down, l.Lender, l.At, until)
+}

@@ -176,10 +176,8 @@ func (k *checker) wasReleasedByMerge(s swap) bool {
 // cannotFetch reports whether a setting or a trouble kept an owner from reading a queue. A planned stop of the source does so only
 // together with a trouble, because the second copy answers instead.
 func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
-	isStopped := slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
-		return len(f.Effects) == 0 && f.Overlaps(from, to) && slices.Contains(f.Nodes, source)
-	})
-	return k.skipsSources() || k.areApart(source, owner, from, to) || isStopped && k.hasTrouble(from, to, func(trouble) bool { return true }) ||
+	return k.skipsSources() || k.areApart(source, owner, from, to) ||
+		k.wasStopped(source, from, to) && k.hasTrouble(from, to, func(trouble) bool { return true }) ||
 		k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, owner, from, to)
 }
 

@@ -1,0 +1,63 @@
+package simulation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+func declareJobs(c *simulation.Cluster) {
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
+	if err := c.Nodes[0].Parts().Meta.PutGroup(c.T.Context(), nil, &d); err != nil {
+		c.T.Fatal(err)
+	}
+	time.Sleep(time.Second)
+}
+
+func TestQoS0JobIsNotRepeatedAfterACrash(t *testing.T) {
+	t.Parallel()
+	for _, isDurable := range []bool{false, true} {
+		bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings}, func(c *simulation.Cluster) {
+			declareJobs(c)
+			lender, home := c.Nodes[0], c.Nodes[1]
+			pub, worker := connect(c, "pub", 5, false, lender), connect(c, "worker", 5, isDurable, home)
+			subscribe(c, worker, "$share/g/jobs", 2)
+			publish(c, pub, "jobs", "first", 2, false)
+			time.Sleep(time.Second)
+			pub.Publish("jobs", "once", 0, false)
+			for end := time.Now().Add(time.Second); len(payloads(worker)) < 2 && time.Now().Before(end); {
+				time.Sleep(100 * time.Microsecond)
+			}
+			home.Kill()
+			other := connect(c, "other", 5, false, lender)
+			subscribe(c, other, "$share/g/jobs", 2)
+			time.Sleep(15 * time.Second)
+			publish(c, pub, "jobs", "last", 2, false)
+			expect(c, worker, "first", "once")
+			expect(c, other, "last")
+		})
+	}
+}
+
+func TestRemovedNodeReturnsWithoutItsTakenJobs(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 2, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+		declareJobs(c)
+		gone, other := c.Nodes[2], c.Nodes[0]
+		publish(c, connect(c, "pub", 5, false, gone), "jobs", "once", 2, false)
+		gone.Stop()
+		worker := connect(c, "worker", 5, true, other)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		c.Await("the removal", func() error { return other.Remove(gone.FullName()) })
+		for _, step := range []func() error{gone.WipeMetadata, gone.Start, func() error { return gone.Join(other) }} {
+			time.Sleep(2 * time.Second)
+			if err := step(); err != nil {
+				c.T.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		expect(c, worker, "once")
+	})
+}
