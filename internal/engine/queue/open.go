@@ -2,7 +2,6 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -45,7 +44,7 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 			q = nil
 		}
 		if q != nil {
-			if err := q.reopen(r); errors.Is(err, ErrClosed) {
+			if err := q.reopen(r); err == ErrClosed { //nolint:errorlint // a wrapped one comes from the store, and the queue stays
 				<-q.unregistered.Done() // the session has ended
 				continue
 			} else if err != nil {

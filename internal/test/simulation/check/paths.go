@@ -189,7 +189,7 @@ func (p placement) awaits(node string) bool {
 // haveParted reports whether the two messages did not wait side by side and in order in the queue that delivered them.
 func (k *checker) haveParted(s swap) bool {
 	arrived, overtaken := s.copies[0], s.later.copies[0]
-	if arrived.Connection != overtaken.Connection || k.wasQueuedLate(s) {
+	if arrived.Connection != overtaken.Connection || k.wasQueuedLate(s) || len(k.listPaths(s.later)) > 1 {
 		return true
 	}
 	from := k.listPaths(s.later)[0].At

@@ -1,0 +1,28 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// haltedStore fails like the store of a node that is about to restart.
+type haltedStore struct{ Store }
+
+func (haltedStore) Queue(message.SessionID) (msgstore.QueueInfo, error) {
+	return msgstore.QueueInfo{}, fmt.Errorf("the node stops: %w", ErrClosed)
+}
+
+func TestOpenReturnsIfTheStoreHasHalted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newWrappedRig(t, func(inner Store) Store { return haltedStore{inner} })
+		r.reopen(OpenRequest{})
+		if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true, HasSources: true, IsReturning: true}); !errors.Is(err, ErrClosed) {
+			t.Errorf("error %v", err)
+		}
+	})
+}
