@@ -187,6 +187,7 @@ type Cluster struct {
 	// Restarts.
 	catchUp       catchUp
 	stopping      sync.Map         // nodes that have announced their stop, until their link is up again
+	isInJoin      atomic.Bool      // Join is running
 	jobsHeld      chan struct{}    // see HoldJobs
 	membersLostAt monotonic.Atomic // see KnowsAllMembers
 

@@ -143,7 +143,7 @@ func (c *Cluster) collectTaken() bool {
 	if !isHeld {
 		return true
 	}
-	if c.isJoining(c.cfg.Self) { // it has no links to some members yet
+	if c.isInJoin.Load() || c.isJoining(c.cfg.Self) { // it has no links to some members yet
 		return false
 	}
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)

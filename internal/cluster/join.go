@@ -63,6 +63,9 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	if err != nil {
 		return nil, err
 	}
+	c.isInJoin.Store(true)
+	defer c.isInJoin.Store(false)
+	c.HoldJobs() // any member may have lent them after a removal of this node
 	defer c.holdForMerge(false)
 	returns, former := c.cfg.Meta.IsGivenUp(), c.cfg.Meta.View()
 	if err := c.becomeMember(ctx, conn, other, progress); err != nil {

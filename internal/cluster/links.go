@@ -39,7 +39,7 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	}
 	c.cfg.Outboxes.OnLink(node)
 	c.cfg.Groups.OnLink()
-	if r, _ := c.cfg.Meta.Replica(c.cfg.Self); up && (r.Holder == node || c.isJoining(c.cfg.Self)) { // any member may be a former holder
+	if r, _ := c.cfg.Meta.Replica(c.cfg.Self); up && r.Holder == node {
 		c.HoldJobs()
 	}
 	if !c.deferReport(node) {

@@ -48,6 +48,16 @@ func (s *Service) finishRemoved(emptied map[state.Replica]bool) {
 	})
 }
 
+// listMemberIDs returns the argument for group.Manager.ReturnCounters.
+func (s *Service) listMemberIDs() (ids []uint64) {
+	for _, r := range s.cfg.Meta.Replicas() {
+		if _, isMember := s.cfg.Meta.Member(r.Node); isMember && s.cfg.Port.IsUp(r.Node) {
+			ids = append(ids, uint64(r.Node), r.Store)
+		}
+	}
+	return ids
+}
+
 func (s *Service) isNeeded(r state.Replica) bool {
 	for session := range s.cfg.Meta.Sessions {
 		if session.NeedsReplica(r) {
@@ -59,7 +69,7 @@ func (s *Service) isNeeded(r state.Replica) bool {
 
 // emptyReplica delivers the outboxes and takes the jobs in the replica of a node.
 func (s *Service) emptyReplica(node message.NodeID) error {
-	in, _, err := s.find(s.ctx, node)
+	in, record, err := s.find(s.ctx, node)
 	if err != nil {
 		return err
 	}
@@ -67,7 +77,7 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 	if err := in.lendJobs(); err != nil {
 		return err
 	}
-	if err := s.cfg.Groups.EmptyReplica(in.ctx, node); err != nil {
+	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
 		return err
 	}
 	if !cadence.Await(in.ctx, removedInterval/10, func() bool { return in.outboxes.FindWaiting() == 0 }) {

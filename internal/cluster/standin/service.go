@@ -77,6 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	emptied := map[state.Replica]bool{}
 	for cadence.Sleep(s.ctx, removedInterval) {
 		s.finishRemoved(emptied)
+		s.cfg.Groups.ReturnCounters(s.listMemberIDs())
 	}
 	_ = s.opening.Acquire(context.Background(), 1) // no stand-in is opened afterwards
 	s.running.Wait()

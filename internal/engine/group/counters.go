@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -99,10 +100,12 @@ func (p *partition) sumCounters() groupinfo.Counters {
 	return sum
 }
 
-// inheritCounters stores the adopted counters of a removed node. Repeating it changes nothing.
-func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID) {
+// inheritCounters stores the adopted counters of a removed node. Repeating it changes nothing. Their key is the id of its store,
+// which may return under another node id. The entry for the node only hides the adopted counters.
+func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID, store uint64) {
 	if c, ok := p.adopted[node]; ok {
-		p.inherited.set(node, c)
+		p.inherited.set(node, groupinfo.Counters{})
+		p.inherited.set(message.NodeID(store), c)
 		p.isUnsaved = true
 		p.save(tx)
 	}
@@ -132,4 +135,17 @@ func (p *partition) receiveTally(tx *txn.Tx, tally *msgstore.Stored) {
 	p.inherited.set(leftNodes, addCounters(p.inherited[leftNodes], readCounters(&fields.Reader{Rest: tally.Message.Payload})))
 	p.count(tx)
 	p.save(tx)
+}
+
+// ReturnCounters forgets the counters of removed nodes that have joined again with their own. ids has the node ids and the store
+// ids of the members.
+func (m *Manager) ReturnCounters(ids []uint64) {
+	m.visit(func(p *partition, _ *txn.Tx) {
+		for id := range p.inherited {
+			if slices.Contains(ids, uint64(id)) {
+				delete(p.inherited, id)
+				p.isUnsaved = true
+			}
+		}
+	})
 }

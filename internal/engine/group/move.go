@@ -44,8 +44,8 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 }
 
 // EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
-func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID) error {
-	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node) })
+func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
+	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
 	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
 		l.p.addStored(tx, classReturned, &it.Stored)
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })

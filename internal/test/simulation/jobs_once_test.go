@@ -59,5 +59,14 @@ func TestRemovedNodeReturnsWithoutItsTakenJobs(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		expect(c, worker, "once")
+		var accepted uint64
+		for _, n := range c.Nodes {
+			for _, r := range n.Parts().Groups.Reports() {
+				accepted += r.Accepted
+			}
+		}
+		if accepted != 1 {
+			c.T.Errorf("the job is counted %d times", accepted)
+		}
 	})
 }
