@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -74,4 +76,9 @@ func (c *Cluster) describeCopy(node message.NodeID, to *pb.Member) {
 	default:
 		to.CopyState = pb.CopyState_COPY_STATE_CURRENT
 	}
+}
+
+// mayMissRegistrations reports whether another member may be accepting clients without a majority.
+func (c *Cluster) mayMissRegistrations() bool {
+	return slices.ContainsFunc(c.cfg.Meta.Members(), func(m *state.Member) bool { return m.ID != c.cfg.Self && (!m.Up || !c.cfg.Port.IsUp(m.ID)) })
 }

@@ -169,7 +169,8 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 		if err != nil {
 			return 0, fmt.Errorf("could not get the position of the metadata log from node %s: %w", m.Name, fromStatus(m.Name, err))
 		}
-		if r.GetStanding() != clusterpb.Standing_STANDING_SAME {
+		// The standing refers to the generation with which this node has connected, which may be an earlier one.
+		if _, own := c.cfg.Meta.View().Cluster(); own != (message.Generation{Number: r.GetGeneration(), Random: r.GetGenerationId()}) {
 			return 0, notNeeded("node %s has already recovered the cluster, and this node is about to join the recovered cluster; "+
 				"see mqadmin cluster show", m.Name)
 		}

@@ -137,6 +137,9 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 		return queue.ErrNotOwner
 	}
 	isForgotten := now.HasForgotten(lastStay(s, source))
+	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
+	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
+	page.MayBeForked = own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
 	hasOther, hasLater := findOtherSources(s, source)
 	for i := range page.Entries {
 		e := &page.Entries[i].Entry

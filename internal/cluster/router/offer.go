@@ -2,6 +2,7 @@ package router
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -37,6 +38,14 @@ func (r *Router) ReceiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 		r.receiveForClean(from, o.Message, &o.Entries[0], w, done)
 		return
 	}
+	// After a partial refusal the sender would have to doubt all entries.
+	if len(o.Entries) > 1 && slices.ContainsFunc(o.Entries, func(e outbox.Offered) bool {
+		id := message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}
+		return !r.ownsSession(id, e.To) || !r.cfg.Queues.HasQueue(id)
+	}) {
+		done(peer.CodeNoSession)
+		return
+	}
 	r.cfg.Txns.AwaitRoom(w)
 	tx := r.cfg.Txns.Begin(w)
 	defer tx.Commit()
@@ -58,13 +67,18 @@ func (r *Router) ReceiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 	})
 }
 
+func (r *Router) ownsSession(id message.SessionID, to msgstore.Address) bool {
+	s, ok := r.cfg.Metadata.Session(id)
+	return ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.HasGivenUpView()
+}
+
 func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, e *outbox.Offered) error {
 	tx.Issuer().Observe(e.Ticket.Time)
 	if o.Kind == outbox.ToGroups {
 		return r.groups.Receive(tx, from, &msgstore.Stored{Message: o.Message, Entry: e.Entry})
 	}
 	id := message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}
-	if s, ok := r.cfg.Metadata.Session(id); !ok || s.Owner != r.cfg.Self || isLaterSession(s, e.To) || r.cfg.Metadata.HasGivenUpView() {
+	if !r.ownsSession(id, e.To) {
 		return queue.ErrNoSession
 	}
 	err := r.cfg.Txns.Admit()

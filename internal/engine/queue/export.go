@@ -23,6 +23,8 @@ type Page struct {
 	Token uint64
 	// IsForked: the client may have exchanged packets with one store that the other does not know of.
 	IsForked bool
+	// MayBeForked is set by the receiver if the metadata cannot show every fork.
+	MayBeForked bool
 
 	// Inbound are the QoS 2 messages without a PUBREL, as of the connection with the stamp ConnectedAt. Only the first page has them.
 	Inbound     map[uint16]msgstore.Inbound

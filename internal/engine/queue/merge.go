@@ -134,7 +134,7 @@ func (g *merger) mergeFront() error {
 		g.mergePair(pair, ours, theirs)
 	}
 	q.ledger.addAll(seen)
-	if p.IsForked || q.hasForked() {
+	if p.IsForked || p.MayBeForked || q.hasForked() {
 		for _, s := range g.losers {
 			g.addRelease(s)
 		}
