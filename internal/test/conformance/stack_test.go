@@ -21,9 +21,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/cluster/standin"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -47,6 +51,8 @@ type stack struct {
 	meta     *meta.Store
 	queues   *queue.Manager
 	router   *router.Router
+	outboxes *outbox.Manager
+	groups   *group.Manager
 	sessions *session.Manager
 	cluster  *cluster.Cluster
 	port     *peer.Port
@@ -111,13 +117,6 @@ type noListeners struct{}
 func (noListeners) Suspend()      {}
 func (noListeners) Resume() error { return nil }
 
-type noSpool struct{}
-
-func (noSpool) Append(_ message.NodeID, _ uint64, _ []byte, done func(error))  { done(nil) }
-func (noSpool) Replace(_ message.NodeID, _ uint64, _ []byte, done func(error)) { done(nil) }
-func (noSpool) Read(message.NodeID, uint64, int) ([]peer.Spooled, error)       { return nil, nil }
-func (noSpool) Truncate(message.NodeID, uint64) error                          { return nil }
-
 // start opens everything; after stop it may be called again, for a restart.
 func (s *stack) start() {
 	s.starts++
@@ -128,6 +127,8 @@ func (s *stack) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.wg.Go(func() { _ = s.cluster.Run(ctx) })
+	s.wg.Go(func() { s.outboxes.Run(ctx) })
+	s.wg.Go(func() { s.groups.Run(ctx) })
 	s.queues.Start()
 	<-s.cluster.Reconciled()
 	synctest.Wait()
@@ -152,7 +153,7 @@ func (s *stack) openStores() {
 	s.port, err = peer.New(peer.Config{
 		Identity: peer.Identity{Node: self, Name: "n", Incarnation: s.starts, Version: "test", Address: "n:1"}, Secret: secret(),
 		Dial:   func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed },
-		OnLink: func(message.NodeID, bool) {}, Spool: noSpool{}, Logger: log, Metrics: s.registry,
+		OnLink: func(message.NodeID, bool) {}, Logger: log, Metrics: s.registry,
 	})
 	s.must(err)
 	_, s.transport = raft.NewInmemTransport("n:1")
@@ -174,23 +175,19 @@ func (s *stack) openEngine() {
 		return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
 	}
 	var err error
+	txns, late := txn.New(s.store), new(struct{ router.Cluster })
 	s.queues, err = queue.New(queue.Config{
-		NewID: func() message.ID { return nextIDs(1) },
+		Txns:  txns,
 		Store: s.store, Metrics: s.registry, Logger: log,
-		OnExpired: func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
-		Redispatch: func(id message.SessionID, d queue.Delivery, stored bool, done func(error)) {
-			s.router.Redispatch(id, d, stored, done)
-		},
-		HasOnlineMember: func(id message.SessionID, group, filter string) bool {
-			return s.router.HasOnlineMember(id, group, filter)
-		},
+		OnExpired:   func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
 		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.PublishWill(id, w, done) },
 	})
 	s.must(err)
 	s.router = router.New(router.Config{
 		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
-		SeparateOverlapping: s.separate,
+		SeparateOverlapping: s.separate, Txns: txns, Cluster: late,
 	})
+	s.openDelivery(self, txns, log)
 	s.sessions = session.New(session.Config{
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.WithdrawWill(id, w) },
 		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
@@ -199,18 +196,38 @@ func (s *stack) openEngine() {
 		Metrics: s.registry, Logger: log,
 	})
 	s.cluster = cluster.New(cluster.Config{
-		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
-		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Spool: noSpool{}, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues, HandoverQueues: s.queues,
+		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: standin.New(standin.Config{}),
+		Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})
+	late.Cluster = s.cluster
 	plugins := hook.New(hook.Options{})
 	s.must(plugins.Attach("gatekeeper", gatekeeper{}))
 	s.info = session.ListenerInfo{
 		Listener: &session.Listener{Name: "default", Type: "tcp", AllowedVersions: []byte{3, 4, 5, 131, 132}}, Chain: plugins.Default(),
 	}
+}
+
+func (s *stack) openDelivery(self message.NodeID, txns *txn.Manager, log *slog.Logger) {
+	var err error
+	s.outboxes, err = outbox.New(outbox.Config{
+		Txns: txns, Store: s.store, Network: s.router, Metrics: s.registry, Logger: log,
+		OnJobUndelivered: func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
+			s.groups.TakeBack(tx, job, mayHaveArrived)
+		},
+	})
+	s.must(err)
+	s.groups, err = group.New(group.Config{
+		Self: self, Txns: txns, Store: s.store, Queues: s.queues, Outboxes: s.outboxes, Cluster: s.router, Metrics: s.registry, Logger: log,
+		Limits: func() queue.Options { return s.settings.Options }, Settings: func() group.Settings { return group.Settings{} },
+	})
+	s.must(err)
+	s.queues.SetGroups(s.groups)
+	s.router.Attach(s.outboxes, s.groups)
 }
 
 // gatekeeper allows everything but topics below "denied/", with a reason in
@@ -288,8 +305,6 @@ func (r registrar) NoteUser(ctx context.Context, s session.Subject, u *message.U
 func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEnd) {
 	r.s.cluster.OnConnectionEnded(ctx, e)
 }
-
-func (noSpool) Nodes() ([]message.NodeID, error) { return nil, nil }
 
 // noReplica is a node that keeps one copy of its messages.
 type noReplica struct{}
