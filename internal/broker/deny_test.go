@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -29,13 +28,11 @@ func TestNewDenyRuleAppliesToWaitingMessages(t *testing.T) {
 		b.applyDenyRules()
 		own.consume("open", "open")
 		member.consume("open", "open")
-		await(t, "the denied jobs are dead letters", func() bool { return b.groups.Reports()[0].DeadLetters == 2 })
+		await(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
 		eve, _ := b.join("eve", "eve", expiry)
 		eve.write(&packet.Subscribe{PacketID: 1, Subscriptions: b.router.Subscriptions(message.SessionID{ClientID: "member"})})
-		eve.read()                                                                                            // SUBACK
-		if n, err := b.groups.ReplayDeadLetters(t.Context(), group.Key{Name: "g", Filter: "#"}, ""); n != 2 { // no member could read them
-			t.Fatalf("%d dead letters were replayed: %v", n, err)
-		}
+		eve.read() // SUBACK
+		b.produce("jobs", "jobs")
 		eve.consume("jobs", "jobs")
 
 		b.setRule("ann", "jobs", "read")

@@ -196,7 +196,7 @@ func (s *stack) openEngine() {
 		Metrics: s.registry, Logger: log,
 	})
 	s.cluster = cluster.New(cluster.Config{
-		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues, HandoverQueues: s.queues,
+		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
 		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: standin.New(standin.Config{}),
 		Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
