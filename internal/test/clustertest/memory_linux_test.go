@@ -182,13 +182,14 @@ func (o overload) checkAccounts(t *testing.T, nodes []*clustertest.Node, offered
 	}
 	var queued, dropped, refused int64
 	for _, s := range sessions {
-		queued += int64(s.OfflineMessages + s.OnlineMessages + s.WaitingAcks)
+		queued += int64(s.WaitingAcks)
 	}
 	for _, n := range nodes {
 		counters, err := n.Counters(t.Context())
 		if err != nil {
 			return err
 		}
+		queued += counters["queue_message_waiting"] // in sessions and in groups
 		dropped, refused = dropped+counters["queue_message_drop"], refused+counters["memory_refusals"]
 	}
 	accounts := fmt.Errorf("offered %d, refused %d, accepted %d, queued %d, dropped %d", offered, refused, accepted, queued, dropped)

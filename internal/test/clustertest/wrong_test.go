@@ -121,7 +121,7 @@ func TestWrongMembership(t *testing.T) {
 			[]string{`n9@127\.0\.0\.1`, `n1@127\.0\.0\.1, n2@127\.0\.0\.1`, `cluster show`},
 		},
 		{"misspelt command", admin(single, "cluster", "shwo"), exitUsage, []string{`did you mean "show"`}},
-		{"misspelt key", admin(single, "cluster", "join", "discovery_node=n1@127.0.0.1"), exitUsage, []string{`did you mean "discovery-node"`}},
+		{"misspelt key", admin(single, "cluster", "join", "discovery-nod=n1@127.0.0.1"), exitUsage, []string{`did you mean "discovery-node"`}},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			m.check(t)
