@@ -30,6 +30,7 @@ var reasons = []struct {
 	{trace.ErrRunning, pb.ErrorReason_ERROR_REASON_TRACE_RUNNING},
 	{meta.ErrNoQuorum, pb.ErrorReason_ERROR_REASON_NO_QUORUM},
 	{meta.ErrNameTaken, pb.ErrorReason_ERROR_REASON_NAME_TAKEN},
+	{session.ErrFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainTooLarge, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},

@@ -725,8 +725,8 @@ type GroupJob struct {
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	// Number of failed deliveries.
 	Attempts int64 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// Why the job is a dead letter: delivery_limit, rejected, session_ended, not_authorized or
-	// operator.
+	// Why the job is a dead letter: delivery_limit, rejected, session_ended, not_authorized,
+	// too_large or operator.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id of the member that last held the dead letter.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`

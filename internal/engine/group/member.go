@@ -215,13 +215,16 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 	a.isRefusing = false
 	m.scheduleAccount(tx, a)
 	c := m.cfg.Queues.Capacity(a.id, a.key.Name, a.key.Filter)
-	isOverdue := false
+	isOverdue, patience := false, stallTime
+	if p := m.partitions[a.key]; p != nil && !p.pool.HasRoom() { // returning the job would only move it to this node
+		patience += 2 * a.RoundTrip()
+	}
 	for id, loan := range a.Loans() {
 		if c.Waiting+c.InFlight == 0 { // the job has moved with its session, or was finished on another node
 			a.Close(id, false, 0)
 			m.settle(tx, id, true)
 		}
-		isOverdue = isOverdue || loan.Since+stallTime <= tx.Time()
+		isOverdue = isOverdue || loan.Since+patience <= tx.Time()
 	}
 	a.isStalled = (a.isStalled || isOverdue && c.Waiting > 0) && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
 	return a.Len() == 0 && (c.Limit == 0 || m.cfg.Cluster.FindRoster(a.key) == nil)

@@ -389,3 +389,43 @@ func TestWorkQueueFiguresOutliveANode(t *testing.T) {
 		})
 	}
 }
+
+// All workers are on one node, whose own backlog never ends.
+func TestWorkQueueServesAllPartitions(t *testing.T) {
+	t.Parallel()
+	for work, window := range map[time.Duration]int{50 * time.Millisecond: 0, 60 * time.Millisecond: 1, 3 * time.Second: 1} {
+		t.Run(work.String(), func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{Window: window})
+				w := q.join(q.newWorker("w", true, work), a)
+				q.join(q.newWorker("other", true, work), a)
+				q.produce(a, 2, slices.Repeat([]string{"near"}, 300)...)
+				time.Sleep(2 * time.Second)
+				q.produce(b, 2, slices.Repeat([]string{"far"}, 100)...)
+				before, got := len(w.Got()), map[string]int{}
+				time.Sleep(30 * work)
+				for _, r := range w.Got()[before:] {
+					got[r.Payload]++
+				}
+				if got["near"] < 8 || got["far"] < 8 {
+					q.T.Errorf("the worker got %v", got)
+				}
+			})
+		})
+	}
+}
+
+func TestWorkQueueKeepsJobsBeyondTheLimitOfAMember(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{})
+		w := q.newWorker("w", true, time.Second)
+		w.Window = 1
+		subscribe(q.Cluster, q.join(w, a), "own", 1)
+		pub := connect(q.Cluster, "pub", 5, false, a)
+		publish(q.Cluster, pub, "own", "fills the window", 1, false)
+		q.produce(b, 2, "job")
+		time.Sleep(100 * time.Millisecond)
+		publishAll(q.Cluster, pub, "own", numbered("newer", 5))
+		q.expectFigures(groupFigures{completed: 1})
+	}, "queue_type", "lifo", "max_online_messages", "2")
+}

@@ -122,6 +122,9 @@ func (a *Account) Len() int { return len(a.loans) }
 // Bytes returns their size.
 func (a *Account) Bytes() int64 { return a.bytes }
 
+// RoundTrip returns the time that the member needs for a job, or 0 if it has completed none.
+func (a *Account) RoundTrip() ticket.Time { return a.window.roundTrip }
+
 // Loans lists the jobs that the member holds. The caller may close them meanwhile.
 func (a *Account) Loans() iter.Seq2[ticket.ID, Loan] { return maps.All(a.loans) }
 
@@ -157,7 +160,11 @@ func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeI
 				sharers++
 			}
 		}
-		if room := max(min(max(size/sharers, 1)-l.held, free), 0); room != l.room || l.hasAsked {
+		room := max(min(max(size/sharers, 1)-l.held, free), 0)
+		if room == 0 && l.held == 0 && l.room > 0 && size > 0 && !limits.IsStalled {
+			room = 1 // otherwise the nearest partition would take each free place first, and the others would starve
+		}
+		if room != l.room || l.hasAsked {
 			l.room, l.hasAsked = room, false
 			send(l.node, Grant{Room: room, Last: l.last, Spare: limits.Jobs - size})
 		}
