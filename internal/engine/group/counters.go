@@ -111,16 +111,6 @@ func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID, store uint6
 	}
 }
 
-// returnCounters forgets the counters of removed nodes that have joined again with their own.
-func (p *partition) returnCounters() {
-	for node := range p.inherited {
-		if p.m.cfg.Cluster.CanLendTo(node) {
-			delete(p.inherited, node)
-			p.isUnsaved = true
-		}
-	}
-}
-
 // reasonTally marks the counters of a leaving node. They travel as the payload of a dead letter, and so arrive exactly once.
 const reasonTally = "tally"
 

@@ -283,7 +283,6 @@ func (p *partition) tick(tx *txn.Tx) {
 			p.m.askForRoom(tx, p.key, b)
 		}
 	}
-	p.returnCounters()
 	p.save(tx)
 	p.schedule(tx)
 }

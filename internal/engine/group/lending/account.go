@@ -27,14 +27,15 @@ const (
 type window struct {
 	size, completed int
 	began           ticket.Time
-	// roundTrip is the time of the latest job that had no backlog before it. The time of the others grows with the window itself.
+	// roundTrip is the shortest time of a job since the window was last at its minimum. With a larger window, even the first job
+	// can wait for the others, because its PUBREL is behind them.
 	roundTrip ticket.Time
 }
 
 func (w *window) get() int { return cmp.Or(w.size, firstWindow) }
 
 func (w *window) recordCompletion(loan Loan, now ticket.Time) {
-	if took := now - min(loan.Since, now); loan.ahead < minWindow || took < w.roundTrip { // the first job may include a warm-up
+	if took := now - min(loan.Since, now); w.roundTrip == 0 || took < w.roundTrip || loan.ahead < minWindow && w.get() == minWindow {
 		w.roundTrip = took
 	}
 	if w.completed == 0 {

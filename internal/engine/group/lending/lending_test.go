@@ -99,3 +99,21 @@ func TestWindowFollowsTheSpeedOfItsMember(t *testing.T) {
 		}
 	}
 }
+
+// A QoS 2 worker that works before its PUBREC completes a whole window at once.
+func TestWindowDoesNotGrowWithItsOwnDelay(t *testing.T) {
+	var a Account
+	limits, now := Limits{Jobs: 1000}, activeTime
+	for range 20 {
+		for a.Len() < a.Window(limits) {
+			a.Open(ticket.ID{Run: 1, Time: ticket.Time(a.Len())}, Loan{Since: now})
+		}
+		now += ticket.Time(a.Len()) * 50_000
+		for id := range a.Loans() {
+			a.Close(id, true, now)
+		}
+	}
+	if got := a.Window(limits); got > 20 {
+		t.Errorf("the window is %d", got)
+	}
+}
