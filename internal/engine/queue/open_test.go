@@ -20,6 +20,7 @@ func (haltedStore) Queue(message.SessionID) (msgstore.QueueInfo, error) {
 func TestOpenReturnsIfTheStoreHasHalted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newWrappedRig(t, func(inner Store) Store { return haltedStore{inner} })
+		defer r.stop()
 		r.reopen(OpenRequest{})
 		if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true, HasSources: true, IsReturning: true}); !errors.Is(err, ErrClosed) {
 			t.Errorf("error %v", err)

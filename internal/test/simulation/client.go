@@ -103,7 +103,9 @@ func (cl *Client) Connect(n *Node) (present bool, err error) {
 // client has lost it and the broker has not noticed.
 func (cl *Client) TakeOver(n *Node) (present bool, err error) {
 	cl.mu.Lock()
-	cl.recordEnd(true)
+	if cl.recordEnd(true); cl.conn != nil {
+		cl.connections[cl.number-1].IsAbandoned = true
+	}
 	cl.conn = nil
 	cl.mu.Unlock()
 	return cl.connect(n)

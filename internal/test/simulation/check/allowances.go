@@ -14,7 +14,7 @@ type Allowance string
 const (
 	noAllowance      Allowance = ""
 	allowLimit       Allowance = "limit: the message was dropped at a configured limit, and counted"
-	allowBoundJob    Allowance = "bound job: a member's connection broke with the QoS 2 job in flight"
+	allowBoundJob    Allowance = "bound job: a member's connection broke with the job in flight"
 	allowMemory      Allowance = "clean session: the message was on its way to one when a node failed or was cut off"
 	allowDestroyed   Allowance = "destroyed: every current copy of the data was lost or wiped"
 	allowFork        Allowance = "fork: a node served the client without the state on a node that it could not reach"
@@ -51,6 +51,7 @@ func listAllowances() rules {
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
 			{allowBoundJob, (*checker).wasSentToAbsentMember},
+			{allowBoundJob, (*checker).wasSentToHungMember},
 		},
 		unreleased: []rule[arrival]{{allowDestroyed, (*checker).wasOpenOnLostDisk}},
 		reset: []rule[reset]{

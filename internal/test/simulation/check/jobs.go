@@ -92,3 +92,15 @@ func (k *checker) wasLostWithCleanMember(d delivery) bool {
 	}
 	return !k.Counts.IsDeclared && d.QoS == 1 && k.hasSuffered(record.Down, l.Lender, l.At, until)
 }
+
+// wasSentToHungMember reports whether the job went to a connection that its client had abandoned, and no later connection could
+// have told the broker so.
+func (k *checker) wasSentToHungMember(d delay) bool {
+	l, member := k.findLastLoan(d)
+	from := d.due - Patience
+	return member != nil && slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
+		return c.IsAbandoned && c.Node == l.Node && c.From < l.At && c.To < d.due && !slices.ContainsFunc(member.Connections, func(next record.Connection) bool {
+			return next.From >= c.To && next.Accepted < from && !k.areApart(next.Node, c.Node, from, d.due)
+		})
+	})
+}

@@ -20,6 +20,8 @@ type Connection struct {
 	Reset bool
 	// ClosedByClient is set if the client ended or abandoned the connection.
 	ClosedByClient bool
+	// IsAbandoned is set if the client has left it open, so that it looks like a hung client to the broker.
+	IsAbandoned bool
 }
 
 // Publisher is a client with its messages, in the order of their publication.
