@@ -148,7 +148,6 @@ func (l *link) takeRefused(n uint64) Reply {
 			return reply
 		}
 	}
-	l.p.counters.refused.Inc()
 	return nil
 }
 

@@ -58,8 +58,8 @@ type Port struct {
 
 // counters are the metrics of all links; VerneMQ's names where it has them.
 type counters struct {
-	received, sent, dropped, refused *metrics.Counter
-	writeSizes                       *metrics.Histogram
+	received, sent, dropped *metrics.Counter
+	writeSizes              *metrics.Histogram
 }
 
 // New returns a port that neither listens nor dials yet.
@@ -81,8 +81,6 @@ func New(c Config) (*Port, error) {
 			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the connections that carry messages between nodes."),
 			sent:     c.Metrics.Counter("cluster_bytes_sent", "Bytes sent on the connections that carry messages between nodes."),
 			dropped:  c.Metrics.Counter("cluster_bytes_dropped", "Bytes dropped because the send buffer for another node was full."),
-			refused: c.Metrics.Counter("cluster_spool_refused", "Messages from the disk buffer (spool) that the destination node "+
-				"refused after it became reachable again."),
 			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Size of each write to another node, in bytes. "+
 				"Larger values mean that more messages are sent in one write.", metrics.Sizes()),
 		},

@@ -245,6 +245,8 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 		delete(b.loans, id)
 		if b.failed = append(b.failed, it); a == Unknown {
 			b.doubtSeq = max(b.doubtSeq, it.Seq)
+		} else if it.IsStored {
+			b.m.rejected.Inc()
 		}
 		return
 	case isLent:

@@ -24,8 +24,8 @@ type usage struct {
 }
 
 type counters struct {
-	dropped, refused, ended, retried *metrics.Counter
-	appendTimes                      *metrics.Histogram
+	dropped, refused, rejected, ended, retried *metrics.Counter
+	appendTimes                                *metrics.Histogram
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
@@ -33,6 +33,8 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 		"that node was full. Such messages are dropped only if cluster_spool_full is set to drop.")
 	m.refused = r.Counter("cluster_spool_full", "Messages that the broker did not acknowledge to their publishers, because the disk "+
 		"buffer (spool) for an unreachable node was full.")
+	m.rejected = r.Counter("cluster_spool_refused", "Number of times that another node did not take a message from the disk buffer (spool). "+
+		"The message is offered again.")
 	m.ended = r.Counter("cluster_spool_ended", "Messages that were deleted from the disk buffer (spool) because their session had ended.")
 	m.retried = r.Counter("router_deliveries_retried", "Number of times that this node offered a message again that another node had not accepted.")
 	m.appendTimes = r.Histogram("cluster_spool_append_microseconds", "Time taken to write a message to the disk "+
