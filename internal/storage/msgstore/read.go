@@ -168,14 +168,6 @@ func readMessage(db writebuf.Reader, id message.ID) (*message.Message, error) {
 	return m, firstError(err, closer.Close())
 }
 
-// Bounds returns the sequence of the oldest message of the session's queue,
-// one above the highest sequence ever enqueued, and the number of messages.
-// All are zero when the session has no queue.
-func (s *Store) Bounds(sid message.SessionID) (first, next uint64, n int, err error) {
-	q, err := s.Queue(sid)
-	return q.First, q.Next, q.Messages, err
-}
-
 // Queue returns the extent of the session's queue, zero for none. It costs the
 // same for any length.
 func (s *Store) Queue(sid message.SessionID) (QueueInfo, error) {

@@ -39,9 +39,9 @@ func TestQueue(t *testing.T) {
 		check(0, 4, want[:4])
 		check(5, 3, want[4:7])
 		check(8, 100, want[7:])
-		first, next, n, err := s.Bounds(sid("c"))
-		if first != 1 || next != 11 || n != 10 || err != nil {
-			t.Errorf("bounds %d %d %d %v", first, next, n, err)
+		q, err := s.Queue(sid("c"))
+		if q.First != 1 || q.Next != 11 || q.Messages != 10 || err != nil {
+			t.Errorf("bounds %+v %v", q, err)
 		}
 		mustAudit(t, s)
 		closeStore(t, s)
@@ -71,12 +71,12 @@ func TestBoundsOfDrainedQueue(t *testing.T) {
 	for i := range uint64(3) {
 		commit(t, s, func(b *Batch) { b.Dequeue(sid("c"), 5+i) })
 	}
-	first, next, n, err := s.Bounds(sid("c"))
-	if first != 8 || next != 8 || n != 0 || err != nil {
-		t.Errorf("bounds %d %d %d %v", first, next, n, err)
+	q, err := s.Queue(sid("c"))
+	if q.First != 8 || q.Next != 8 || q.Messages != 0 || err != nil {
+		t.Errorf("bounds %+v %v", q, err)
 	}
-	if _, next, _, _ := s.Bounds(sid("nobody")); next != 0 {
-		t.Errorf("a session without a queue has next %d", next)
+	if q, _ := s.Queue(sid("nobody")); q.Next != 0 {
+		t.Errorf("a session without a queue has next %d", q.Next)
 	}
 }
 
