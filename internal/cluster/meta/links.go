@@ -107,8 +107,8 @@ func (s *Store) checkElectable(voters []message.NodeID, now time.Time) bool {
 }
 
 // hearsMajority reports whether a majority of the voters is connected or heard. The link to a running member may stay down
-// until there is a leader: the member may lack metadata, or this node's spool for it may wait for the message store. So
-// such a member has to count for an election, even if it had ended before.
+// until there is a leader, because the member may lack metadata.
+// So such a member has to count for an election, even if it had ended before.
 func (s *Store) hearsMajority(voters []message.NodeID) bool {
 	heard := 0
 	for _, id := range voters {

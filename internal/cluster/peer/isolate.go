@@ -10,8 +10,7 @@ func (p *Port) SetIsolated(isIsolated bool) {
 	p.closeConns(p.isStale)
 }
 
-// StopSending fails all further frames with ErrClosed. It is for a process whose spool lacks frames that a later process will
-// send. After a newer frame, the receiver would take those for duplicates.
+// StopSending fails all further frames with ErrClosed. It is for a process whose store is outdated, and must have no effect on other nodes.
 func (p *Port) StopSending() { p.sendsNothing.Store(true) }
 
 // IsIsolated returns the value of SetIsolated.

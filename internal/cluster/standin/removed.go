@@ -11,7 +11,7 @@ import (
 )
 
 // This file empties the replica of a node that was removed from the cluster. Besides queues of sessions, its store may
-// have messages that it had spooled for other nodes, and messages on their way to other members of shared groups.
+// have outboxes and the jobs of shared groups.
 
 // removedInterval is the time between two looks at the replicas of removed nodes.
 const removedInterval = time.Second

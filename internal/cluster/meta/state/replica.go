@@ -30,8 +30,7 @@ type Replica struct {
 // IsExact reports whether the replica has everything that its node has acknowledged.
 func (r Replica) IsExact() bool { return !r.Behind && !r.MayGoAlone }
 
-// CopiedQueue says which messages of a session were fetched from the replica of a node. The node deletes them when it
-// returns, and the other members no longer send them to it.
+// CopiedQueue records that a session's queue was fetched from the replica of a node.
 type CopiedQueue struct {
 	Node message.NodeID
 	// Store and Log are those of the Replica. Only versions without tickets set Position. They have fetched all messages that
@@ -39,7 +38,7 @@ type CopiedQueue struct {
 	Store, Log, Position uint64
 	// Exact: the node had acknowledged nothing that the replica lacked.
 	Exact bool
-	// Spools are the spools for Node whose messages were fetched too.
+	// Spools are the spools for Node whose messages were fetched too. Only versions without tickets set them.
 	Spools []CopiedSpool
 }
 
