@@ -59,11 +59,8 @@ type Client struct {
 	got     []Received
 	settled map[string]bool // payloads of QoS 0, and those that it has acknowledged
 	gone    chan struct{}   // closed when the connection is
-	// resets counts the times that the broker had no session of a durable client
-	// that had one.
-	resets int
-	had    bool
-	ends   []*Conn // all connections so far
+	had     bool
+	ends    []*Conn // all connections so far
 
 	connections []record.Connection
 	incoming    []*incoming
@@ -265,13 +262,6 @@ func (cl *Client) Number() int {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	return cl.number
-}
-
-// Resets counts the times that the broker no longer had the session.
-func (cl *Client) Resets() int {
-	cl.mu.Lock()
-	defer cl.mu.Unlock()
-	return cl.resets
 }
 
 // CountUnreleased returns the number of received QoS 2 messages for which no PUBREL has arrived.

@@ -108,9 +108,6 @@ func (d *Disk) failSometimes(path string, percent int32) error {
 // FS implements meta.Disk.
 func (d *Disk) FS() vfs.FS { return d.fs }
 
-// SetFull says whether there is no room for anything that is written.
-func (d *Disk) SetFull(full bool) { d.defects.full.Store(full) }
-
 // AfterKill returns the disk for the process after a killed one. It has all written data.
 func (d *Disk) AfterKill(rng *rand.Rand) *Disk {
 	syncNames(d.mem, "/")

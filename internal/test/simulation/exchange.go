@@ -89,7 +89,6 @@ func (cl *Client) resume(conn *Conn, present bool) {
 	cl.connections[cl.number-1].Accepted = cl.c.History.Now()
 	if !present {
 		if cl.had && cl.Durable {
-			cl.resets++
 			cl.connections[cl.number-1].Reset = true
 			cl.c.History.Add(cl.ID, "the session is gone")
 		}
