@@ -15,13 +15,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/deliverytest"
 	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
@@ -50,15 +50,9 @@ func (w *world) openEngine(cfg Config) {
 	w.t.Cleanup(queues.Close)
 	cfg.Queues = queues
 	w.Router = New(cfg)
-	outboxes, err := outbox.New(outbox.Config{Txns: cfg.Txns, Store: store, Network: w.Router, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger})
-	must(w.t, err)
-	groups, err := group.New(group.Config{
-		Self: cfg.Self, Txns: cfg.Txns, Store: store, Queues: queues, Outboxes: outboxes, Cluster: w.Router, Limits: unlimited,
-		Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
+	deliverytest.Attach(w.t, w.Router, store, group.Config{
+		Self: cfg.Self, Txns: cfg.Txns, Queues: queues, Limits: unlimited, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
 	})
-	must(w.t, err)
-	queues.SetGroups(groups)
-	w.Attach(outboxes, groups)
 }
 
 type silentClient struct{}

@@ -175,12 +175,15 @@ func (g *roster) Declaration() *groupinfo.Declaration { return g.declaration.Loa
 // Members implements group.Roster.
 func (g *roster) Members() []lending.Member {
 	members := g.listMembers()
-	list := make([]lending.Member, len(members))
-	for i, m := range members {
-		list[i] = lending.Member{
+	list := make([]lending.Member, 0, len(members))
+	for _, m := range members {
+		if m.ended.Load() { // it would hide a new member with the same client id
+			continue
+		}
+		list = append(list, lending.Member{
 			ClientID: m.session.ClientID, Node: m.owner(), Stamp: m.stamp.Load(), IsOnline: m.online.Load(), IsDurable: m.durable,
 			QoS: m.sub.qos, RetainAsPublished: m.sub.retainAsPublished, SubscriptionIDs: m.ids,
-		}
+		})
 	}
 	return list
 }

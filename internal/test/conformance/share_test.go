@@ -181,21 +181,8 @@ func sharePassedOn(e *env) {
 	second := e.join("second")
 	second.subscribe(e.share("g", "a"), 1)
 	first.drop()
-	got := 0
-	for _, m := range second.pass() {
-		second.settle(m.(*packet.Publish))
-		got++
-	}
-	for more := true; more; {
-		more = false
-		for _, m := range second.pass() {
-			second.settle(m.(*packet.Publish))
-			got++
-			more = true
-		}
-	}
-	if got < 20 {
-		e.Errorf("%d messages were passed on", got)
+	for range 40 { // they may have to be read from disk, so a PINGRESP can overtake them
+		second.settle(want[*packet.Publish](second))
 	}
 }
 

@@ -21,7 +21,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
-	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -32,6 +31,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/deliverytest"
 )
 
 // stack is the broker from the session engine down, composed as
@@ -50,9 +50,9 @@ type stack struct {
 	store    *msgstore.Store
 	meta     *meta.Store
 	queues   *queue.Manager
-	router   *router.Router
 	outboxes *outbox.Manager
 	groups   *group.Manager
+	router   *router.Router
 	sessions *session.Manager
 	cluster  *cluster.Cluster
 	port     *peer.Port
@@ -117,6 +117,11 @@ type noListeners struct{}
 func (noListeners) Suspend()      {}
 func (noListeners) Resume() error { return nil }
 
+// noStandIns is a node that holds no second copy.
+type noStandIns struct{ cluster.StandIns }
+
+func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
+
 // start opens everything; after stop it may be called again, for a restart.
 func (s *stack) start() {
 	s.starts++
@@ -174,20 +179,24 @@ func (s *stack) openEngine() {
 	nextIDs := func(n int) message.ID {
 		return message.ID{Origin: self, Incarnation: incarnation, Sequence: seq.Add(uint64(n)) - uint64(n) + 1}
 	}
+	txns, lateCluster := txn.New(s.store), &struct{ router.Cluster }{}
 	var err error
-	txns, late := txn.New(s.store), new(struct{ router.Cluster })
 	s.queues, err = queue.New(queue.Config{
-		Txns:  txns,
+
 		Store: s.store, Metrics: s.registry, Logger: log,
 		OnExpired:   func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
+		Txns:        txns,
 		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.PublishWill(id, w, done) },
 	})
 	s.must(err)
 	s.router = router.New(router.Config{
 		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
-		SeparateOverlapping: s.separate, Txns: txns, Cluster: late,
+		SeparateOverlapping: s.separate, Txns: txns, Cluster: lateCluster, NewID: func() message.ID { return nextIDs(1) },
 	})
-	s.openDelivery(self, txns, log)
+	s.outboxes, s.groups = deliverytest.Attach(s.t, s.router, s.store, group.Config{
+		Self: self, Txns: txns, Queues: s.queues, Limits: func() queue.Options { return s.settings.Options },
+		Settings: func() group.Settings { return group.Settings{} }, Metrics: s.registry, Logger: log,
+	})
 	s.sessions = session.New(session.Config{
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.WithdrawWill(id, w) },
 		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
@@ -197,37 +206,19 @@ func (s *stack) openEngine() {
 	})
 	s.cluster = cluster.New(cluster.Config{
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
-		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: standin.New(standin.Config{}),
-		Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
+		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: noStandIns{},
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})
-	late.Cluster = s.cluster
+	lateCluster.Cluster = s.cluster
 	plugins := hook.New(hook.Options{})
 	s.must(plugins.Attach("gatekeeper", gatekeeper{}))
 	s.info = session.ListenerInfo{
 		Listener: &session.Listener{Name: "default", Type: "tcp", AllowedVersions: []byte{3, 4, 5, 131, 132}}, Chain: plugins.Default(),
 	}
-}
-
-func (s *stack) openDelivery(self message.NodeID, txns *txn.Manager, log *slog.Logger) {
-	var err error
-	s.outboxes, err = outbox.New(outbox.Config{
-		Txns: txns, Store: s.store, Network: s.router, Metrics: s.registry, Logger: log,
-		OnJobUndelivered: func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-			s.groups.TakeBack(tx, job, mayHaveArrived)
-		},
-	})
-	s.must(err)
-	s.groups, err = group.New(group.Config{
-		Self: self, Txns: txns, Store: s.store, Queues: s.queues, Outboxes: s.outboxes, Cluster: s.router, Metrics: s.registry, Logger: log,
-		Limits: func() queue.Options { return s.settings.Options }, Settings: func() group.Settings { return group.Settings{} },
-	})
-	s.must(err)
-	s.queues.SetGroups(s.groups)
-	s.router.Attach(s.outboxes, s.groups)
 }
 
 // gatekeeper allows everything but topics below "denied/", with a reason in

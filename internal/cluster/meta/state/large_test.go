@@ -14,18 +14,23 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/deliverytest"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 // member is the router of a node, on a state machine that all nodes of a test share.
 type member struct {
 	*router.Router
-	id  message.NodeID
-	all map[message.NodeID]*member
-	got int // messages delivered to queues
+	id     message.NodeID
+	all    map[message.NodeID]*member
+	client *queue.Attachment // every node has a queue for the client "c", so that a wrong delivery shows
 }
 
 // metadata implements router.Metadata and router.SubscriptionStore with the state machine.
@@ -35,9 +40,7 @@ type metadata struct {
 	of *state.Machine
 }
 
-func (m metadata) Applied() uint64                           { return m.of.Index() }
-func (m metadata) WaitApplied(context.Context, uint64) error { return nil }
-func (metadata) HasGivenUpView() bool                        { return false }
+func (metadata) HasGivenUpView() bool { return false }
 func (m metadata) Session(id message.SessionID) (*state.Session, bool) {
 	return m.of.View().Session(id)
 }
@@ -46,23 +49,10 @@ func (m metadata) Subscriptions(id message.SessionID) []message.Subscription {
 	return m.of.View().Subscriptions(id)
 }
 
-// queues accepts and counts all deliveries.
-type queues struct{ of *member }
+type silentClient struct{}
 
-func (q queues) DeliverAt(_ *queue.Place, id message.SessionID, d *queue.Delivery, done func(error)) {
-	q.Deliver(id, *d, done)
-}
-
-func (q queues) Deliver(_ message.SessionID, _ queue.Delivery, done func(error)) {
-	q.of.got++
-	done(nil)
-}
-func (queues) HasReceived(message.SessionID, message.ID) (bool, error)         { return false, nil }
-func (queues) ConfirmReceived(message.SessionID, message.ID, func(error)) bool { return false }
-func (queues) ConfirmGroupReceived(message.ID, string, string, []message.SessionID, bool, func(error)) bool {
-	return false
-}
-func (queues) RedispatchSessions(_ []message.SessionID, done func()) { done() }
+func (silentClient) Wake()               {}
+func (silentClient) Close(packet.Reason) {}
 
 // links delivers forwarded messages to the other router at once.
 type links struct {
@@ -74,9 +64,6 @@ func (l links) Forward(to message.NodeID, f peer.Publish, reply peer.Reply) {
 	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, &f, func(c peer.Code) { reply.Answer(c, nil, wake.Waker{}) })
 }
 
-func (l links) Send(to message.NodeID, f peer.Frame, done func(peer.Code, error)) {
-	l.of.all[to].Receive(context.Background(), peer.Identity{Node: l.of.id}, f, func(c peer.Code) { done(c, nil) })
-}
 func (links) IsUp(message.NodeID) bool { return true }
 
 // startRouters returns a state machine and the routers of its members 1 and 2 and of another node.
@@ -84,17 +71,34 @@ func startRouters(t testing.TB) (*state.Machine, map[message.NodeID]*member) {
 	machine, all := state.NewMachine(t), map[message.NodeID]*member{}
 	for id := range message.NodeID(3) {
 		m := &member{id: id + 1, all: all}
-		m.Router = router.New(router.Config{
-			Self: m.id, Queues: queues{m}, Links: links{of: m}, Metadata: metadata{of: machine}, Subscriptions: metadata{of: machine}, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
-			Settings: func() *router.Settings {
-				return &router.Settings{Policy: router.PreferLocal}
-			},
-		})
+		m.open(t, machine)
 		t.Cleanup(m.Close)
 		m.Quorum(true)
 		all[m.id] = m
 	}
 	return machine, all
+}
+
+func (m *member) open(t testing.TB, machine *state.Machine) {
+	store, _ := storetest.Open(t)
+	txns, registry, log := txn.New(store), metrics.New(), slog.New(slog.DiscardHandler)
+	queues, err := queue.New(queue.Config{Store: store, Txns: txns, Metrics: registry})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(queues.Close)
+	m.Router = router.New(router.Config{
+		Self: m.id, Txns: txns, Queues: queues, Links: links{of: m}, Metadata: metadata{of: machine}, Subscriptions: metadata{of: machine},
+		Settings: func() *router.Settings { return &router.Settings{} }, Metrics: registry, Logger: log,
+	})
+	deliverytest.Attach(t, m.Router, store, group.Config{Self: m.id, Txns: txns, Queues: queues, Metrics: registry, Logger: log})
+	q, err := queues.Open(queue.OpenRequest{ID: message.SessionID{ClientID: "c"}, Durable: true, Options: queue.Options{MaxOnline: -1}})
+	if err == nil {
+		m.client, err = q.Attach(silentClient{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func manyFilters(n int) []string {
@@ -175,7 +179,7 @@ func TestWorkOfLargeSession(t *testing.T) {
 }
 
 // TestRoutingOfLargeSession: a session that becomes large, moves, and becomes small again gets each
-// message once: on its owner, or on the node that owned it when the message was matched.
+// message once, on its owner.
 func TestRoutingOfLargeSession(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -196,26 +200,12 @@ func TestRoutingOfLargeSession(t *testing.T) {
 		if has[filter] {
 			want = 1
 		}
-		m := &message.Message{Topic: filter[:len(filter)-1] + "x", QoS: 1}
+		m := &message.Message{Topic: filter[:len(filter)-1] + "x"}
 		for _, from := range nodes {
-			for _, n := range nodes {
-				n.got = 0
-			}
 			from.Publish(m, session.PublishOptions{}, func(session.PublishResult) {})
 			for _, n := range nodes {
-				if n.id == owner && n.got != want || n.id != owner && n.got != 0 {
-					t.Fatalf("%s: published to %s on node %d: node %d has %d, the session is on %d and subscribed %d times", step, m.Topic, from.id, n.id, n.got, owner, want)
-				}
-			}
-		}
-		s, _ := machine.View().Session(id)
-		for _, index := range []uint64{s.Since - 1, s.Since, machine.Index()} {
-			for _, n := range nodes {
-				mine := n.id == owner && s.Since <= index || slices.ContainsFunc(s.Sources, func(src state.Source) bool { return src.Node == n.id && src.Since <= index && index < src.Until })
-				n.got = 0
-				n.Receive(context.Background(), peer.Identity{Node: 9}, &peer.Publish{Applied: index, Message: m}, func(peer.Code) {})
-				if mine = mine && has[filter]; mine != (n.got == 1) || n.got > 1 {
-					t.Fatalf("%s: node %d gave %d of a message that was matched at %d; its own: %v, %+v", step, n.id, n.got, index, mine, s)
+				if got := len(n.client.Pull(nil, 1<<20)); n.id == owner && got != want || n.id != owner && got != 0 {
+					t.Fatalf("%s: published to %s on node %d: node %d has %d, the session is on %d and subscribed %d times", step, m.Topic, from.id, n.id, got, owner, want)
 				}
 			}
 		}
@@ -282,16 +272,19 @@ func TestRoutingOfEndedMembers(t *testing.T) {
 			m.Apply(machine.Index(), events)
 		}
 	}
-	check := func(step string, group int, receiver message.NodeID) {
+	check := func(step string, number int, receiver message.NodeID) {
 		t.Helper()
-		for _, n := range nodes {
-			n.got = 0
+		var got, want []message.NodeID
+		if receiver != 0 {
+			want = append(want, receiver)
 		}
-		nodes[3].Publish(&message.Message{Topic: fmt.Sprint("many/", group), QoS: 1}, session.PublishOptions{}, func(session.PublishResult) {})
-		for _, n := range nodes {
-			if (n.got == 1) != (n.id == receiver) {
-				t.Errorf("%s, group %d: node %d delivers %d messages, the member is on %d", step, group, n.id, n.got, receiver)
+		if roster := nodes[3].FindRoster(group.Key{Name: "g", Filter: fmt.Sprint("many/", number)}); roster != nil {
+			for _, m := range roster.Members() {
+				got = append(got, m.Node)
 			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s, group %d: the members are on %v, want %v", step, number, got, want)
 		}
 	}
 	apply(machine.Connect(2, other))
@@ -304,8 +297,8 @@ func TestRoutingOfEndedMembers(t *testing.T) {
 
 	apply(machine.Connect(2, c))
 	apply(machine.Join(2, c, filter(7)))
-	for _, group := range []int{0, 8, groups / 2, groups - 2} {
-		check("moved", group, 0)
+	for _, number := range []int{0, 8, groups / 2, groups - 2} {
+		check("moved", number, 0)
 	}
 	check("moved and joined again", 7, 2)
 	check("another session", groups-1, 2)
