@@ -45,7 +45,7 @@ func listAllowances() rules {
 			{allowLimit, func(k *checker, s swap) bool { return k.wasDroppedAtLimit(s.delivery) }},
 			{allowUnreachable, (*checker).wasHeldOnOrigin},
 			{allowUnreachable, func(k *checker, s swap) bool {
-				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s))
+				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s) || k.wasOvertakenEarlier(s))
 			}},
 		},
 		late: []rule[delay]{
@@ -120,7 +120,8 @@ func (k *checker) wasDiscardedAtReset(d delivery) bool {
 // wasOnlyInMemory reports whether the message's last queue was that of a clean session on a node that failed, or its
 // publisher's node could not reach the node of such a session.
 func (k *checker) wasOnlyInMemory(d delivery) bool {
-	if d.to.isGroup() {
+	hasDurable := slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.Durable })
+	if d.to.isGroup() && (k.Counts.IsDeclared || hasDurable || len(k.loans[d.Payload]) > 0) { // otherwise it may have ended with its members
 		return k.wasLostWithCleanMember(d)
 	}
 	entries := k.listEntries(d, record.Never)
@@ -209,17 +210,19 @@ func (k *checker) wasAlone(node string, from, to record.Time) bool {
 // wasProgressLost reports whether a node was removed without a current copy, and only that node knew that the message had been
 // accepted, lent or delivered.
 func (k *checker) wasProgressLost(d duplicate) bool {
-	from, settled := d.First().At, findSettled(d.first)
+	from, settled, loans := d.First().At, findSettled(d.first), k.listLoans(d.delivery, d.second.At)
+	isUncopied := func(n string) bool {
+		return k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled)
+	}
+	isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
 	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
-		isLost := func(n string) bool {
-			return t.Has(record.Removed) && !t.Has(record.Wiped) && t.hits(n) && !slices.Contains(t.Copied, n) && from < t.From+transit &&
-				(k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled))
+		if !t.Has(record.Removed) || t.Has(record.Wiped) || from >= t.From+transit {
+			return false
 		}
-		loans := k.listLoans(d.delivery, d.second.At)
-		isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
+		isLost := func(n string) bool { return t.hits(n) && !slices.Contains(t.Copied, n) }
 		isRepeated := d.first.Connection != d.second.Connection && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
-		return isRepeated && isLost(d.first.Node) || len(loans) > 1 && isLost(loans[0].Lender) ||
-			d.wasResent(func(before, _ record.Attempt) bool { return isLost(before.Node) })
+		return isRepeated && isLost(d.first.Node) && isUncopied(d.first.Node) || len(loans) > 1 && isLost(loans[0].Lender) && isUncopied(loans[0].Lender) ||
+			d.wasResent(func(before, again record.Attempt) bool { return isLost(before.Node) && again.At > t.From })
 	})
 }
 

@@ -95,7 +95,7 @@ func (k *checker) findArrivals(payload string, to audience) (copies, withheld []
 }
 
 // isPromised reports whether a message was acknowledged, and one subscription of the audience lasted from its
-// publication until it should have arrived. A clean subscription ends with its connection.
+// publication until it should have arrived. A clean subscription ends with its connection. A declared group needs none.
 func (k *checker) isPromised(d delivery) bool {
 	if d.Acknowledged == record.Never {
 		return false
@@ -104,7 +104,7 @@ func (k *checker) isPromised(d delivery) bool {
 	for _, s := range d.to {
 		until = max(until, k.addWork(s, d.Acknowledged, 2*time.Second))
 	}
-	return slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
+	return d.to.isGroup() && k.Counts.IsDeclared || slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 		return slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
 			return c.Subscribed < d.First().At && (s.Durable || c.To > until)
 		})

@@ -173,6 +173,21 @@ func (k *checker) wasReleasedByMerge(s swap) bool {
 	})
 }
 
+// wasOvertakenEarlier reports whether the later message was first sent on an earlier connection, on which this one had to wait
+// for a missing former owner. A message in flight is always resent first [MQTT-4.4.0-1].
+func (k *checker) wasOvertakenEarlier(s swap) bool {
+	overtaken := s.later.copies[0]
+	return overtaken.Dup && slices.ContainsFunc(k.Merges, func(m record.Merge) bool {
+		if !m.IsWaiting || m.Payload != s.Payload || m.Client != overtaken.by.ID || m.At > overtaken.At {
+			return false
+		}
+		return slices.ContainsFunc(k.listCarriers(s.delivery, overtaken.by, m.At), func(source string) bool {
+			isMissing := func(p placement) bool { return p.SeenBy == m.Node && p.awaits(source) }
+			return k.hasPlacement(m.Client, m.At, m.At, isMissing) && k.cannotFetch(m.Node, source, m.At-transit, m.At)
+		})
+	})
+}
+
 // cannotFetch reports whether a setting or a trouble kept an owner from reading a queue. A planned stop of the source does so only
 // together with a trouble, because the second copy answers instead.
 func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
