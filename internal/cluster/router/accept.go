@@ -142,7 +142,7 @@ func (a *acceptance) policy() lending.Policy {
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
 	return group.Arrival{
 		Key: g.name(), Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc,
-		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw,
+		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker),
 	}
 }
 

@@ -24,6 +24,8 @@ type Arrival struct {
 	MayRefuse, WillRetry bool
 	// MayOverdraw lets a member exceed the limits by the jobs that it holds.
 	MayOverdraw bool
+	// IsOwned: the group is the only destination; see queue.Delivery.Owned.
+	IsOwned bool
 	// Done is called when the job is on disk or with a member.
 	Done txn.Done
 }
@@ -64,12 +66,12 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	}
 	if waiting, _ := p.measure(); waiting == 0 && m.isRunning && !p.isPaused() {
 		if b := p.choose(tx, &it); b != nil {
-			p.lend(tx, b, &it)
+			p.lend(tx, b, &it, a.IsOwned)
 			return true
 		}
 	}
 	if p.makeRoom(a) {
-		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasStoredJobs()
+		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasBacklog(tx)
 		p.add(tx, classNew, new(it))
 	} else {
 		p.drop(tx, &it, loss.QueueFull)

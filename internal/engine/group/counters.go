@@ -79,12 +79,12 @@ func (p *partition) save(tx *txn.Tx) {
 	for node, c := range p.inherited {
 		b = appendCounters(fields.AppendNumbers(b, uint64(node)), c)
 	}
-	tx.LazyBatch().PutNote(nameOf(prefixCounters, p.key), 0, b)
+	tx.LazyBatch().PutNote(p.countersName, 0, b)
 }
 
 func (p *partition) clearCounters(tx *txn.Tx) {
 	if p.isStored {
-		tx.LazyBatch().DeleteSession(nameOf(prefixCounters, p.key))
+		tx.LazyBatch().DeleteSession(p.countersName)
 	}
 	p.counters, p.inherited, p.isUnsaved, p.isStored = groupinfo.Counters{}, nil, false, false
 }

@@ -103,6 +103,7 @@ type Manager struct {
 
 	// Guarded by the transaction lock.
 	partitions map[Key]*partition
+	recent     *partition // the last result of findPartition, or nil
 	accounts   map[message.SessionID]map[Key]*account
 	intake     intake
 	taken      map[message.SessionID]*takenJobs // by the name of a lane

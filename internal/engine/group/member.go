@@ -39,6 +39,11 @@ type account struct {
 const stallTime = ticket.Time(time.Second / time.Microsecond)
 
 func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account {
+	if n := len(m.dueAccounts); n > 0 { // a transaction often finishes many jobs of one member
+		if a := m.dueAccounts[n-1]; a.isDue && a.id == id && a.key == k {
+			return a
+		}
+	}
 	a := m.accounts[id][k]
 	if a == nil {
 		if m.accounts[id] == nil {
@@ -70,7 +75,7 @@ func (a *account) limitsOf(c queue.Capacity) lending.Limits {
 
 func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
 	a.isDue = false
-	c := m.cfg.Queues.Capacity(a.id, a.key.Name, a.key.Filter)
+	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
 	a.Divide(a.limitsOf(c), tx.Time(), func(node message.NodeID, g lending.Grant) {
 		m.sendGrant(tx, node, a, g)
@@ -214,7 +219,7 @@ func (m *Manager) reviewOldest(tx *txn.Tx, a *account) (isOverdue bool) {
 func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 	a.isRefusing = false
 	m.scheduleAccount(tx, a)
-	c := m.cfg.Queues.Capacity(a.id, a.key.Name, a.key.Filter)
+	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	isOverdue, patience := false, stallTime
 	if p := m.partitions[a.key]; p != nil && !p.pool.HasRoom() { // returning the job would only move it to this node
 		patience += 2 * a.RoundTrip()

@@ -32,7 +32,8 @@ type partition struct {
 	endedAt  time.Time
 	mustTrim bool // see makeRoom
 
-	counters groupinfo.Counters
+	counters     groupinfo.Counters
+	countersName message.SessionID // in the store
 	// inherited has the counters of removed nodes, and adopted those in the replicas of nodes that are down.
 	inherited, adopted  tallies
 	isUnsaved, isStored bool // about the counters
@@ -50,11 +51,15 @@ const (
 )
 
 func (m *Manager) findPartition(k Key) *partition {
+	if p := m.recent; p != nil && p.key == k {
+		return p
+	}
 	p := m.partitions[k]
 	if p == nil {
-		p = &partition{m: m, key: k, pool: lending.Pool{Self: m.cfg.Self}}
+		p = &partition{m: m, key: k, countersName: nameOf(prefixCounters, k), pool: lending.Pool{Self: m.cfg.Self}}
 		m.partitions[k] = p
 	}
+	m.recent = p
 	return p
 }
 
@@ -80,6 +85,14 @@ func (p *partition) measure() (count, bytes int64) {
 
 func (p *partition) hasStoredJobs() bool {
 	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.class != classDead && l.CountStored() > 0 })
+}
+
+// hasBacklog reports whether a new job would probably wait for longer than memoryTime. Stored jobs alone do not show that: after
+// one short delay, a group that is never quite empty would keep using the disk.
+func (p *partition) hasBacklog(tx *txn.Tx) bool {
+	return slices.ContainsFunc(p.lanes, func(l *lane) bool {
+		return l.class != classDead && l.CountStored() > 0 && (len(l.Front()) == 0 || hasWaited(tx, l.Front()[0], memoryTime))
+	})
 }
 
 // schedule has advance called at the end of the transaction.
@@ -179,7 +192,7 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) boo
 			return false
 		}
 		if b := p.choose(tx, it); b != nil {
-			p.lend(tx, b, l.take(tx, it))
+			p.lend(tx, b, l.take(tx, it), false)
 			continue
 		}
 		if !hasWaited(tx, it, localTime) {
@@ -229,7 +242,8 @@ func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *lending.Borrower {
 }
 
 // lend moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk.
-func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
+// isOwned is as in Arrival.
+func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item, isOwned bool) {
 	m, e := p.m, it.Entry
 	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
 	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
@@ -242,7 +256,7 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item) {
 	}
 	if b.Node == m.cfg.Self && (isKept && !m.cfg.Outboxes.Has(tx, target) || !isKept && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
 		d := queue.DeliveryOf(it.Message, &e)
-		if d.Clean = !b.IsDurable; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
+		if d.Clean, d.Owned = !b.IsDurable, isOwned; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
 			tx.Answer(it.TakeDone())
 			return
 		}
@@ -273,6 +287,7 @@ func (p *partition) tick(tx *txn.Tx) {
 	p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return l.dropIfUnused(tx) })
 	if p.forgetIfEnded(tx) && len(p.lanes) == 0 {
 		delete(p.m.partitions, p.key)
+		p.m.recent = nil
 		return
 	}
 	for b := range p.pool.Members() {

@@ -108,7 +108,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 	if a == nil {
 		a = &account{declared: s.m.findDeclaration(k)}
 	}
-	r.Window, r.InFlight = a.Window(a.limitsOf(s.m.cfg.Queues.Capacity(id, k.Name, k.Filter))), s.held[membership{k, r.ClientID}]
+	r.Window, r.InFlight = a.Window(a.limitsOf(s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter))), s.held[membership{k, r.ClientID}]
 	if r.Completed, r.LastAck = a.completed, a.lastAck; r.InFlight == 0 {
 		return
 	}

@@ -62,6 +62,10 @@ var plainOrigin entryOrigin
 // originFor returns the origin of a delivery. Consecutive QoS 0 messages of a shared group use the same one.
 func (c *contents) originFor(d *Delivery) *entryOrigin {
 	switch {
+	case d.isJob() && d.Clean:
+		o := originPool.Get().(*entryOrigin)
+		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt, turnNone}
+		return o
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
 		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.InDoubt, turnNone}
 	case d.Group == "":

@@ -6,6 +6,9 @@ import "sync"
 // their messages. Each value is a list, linked by entry.next, so a burst of messages needs the pool only once.
 var entryPool = sync.Pool{New: func() any { return new(entry) }}
 
+// originPool has the origins of the jobs that clean sessions have finished. A job never shares its origin.
+var originPool = sync.Pool{New: func() any { return new(entryOrigin) }}
+
 // spareEntries are the unused entries that a queue holds until its next Pull. The two lists are never joined, so
 // no list grows beyond the number of messages that one queue completes between two Pulls. Guarded by Queue.mu.
 type spareEntries struct {
@@ -41,6 +44,9 @@ func (q *Queue) newEntry() *entry {
 // still refer: callbacks of the store and inflight.toSend. q.mu is held.
 func (q *Queue) freeEntry(e *entry) {
 	if !q.stored && e.queued == 0 {
+		if e.isJob() {
+			originPool.Put(e.entryOrigin)
+		}
 		*e = entry{}
 		e.next, q.spare.freed = q.spare.freed, e
 	}

@@ -12,7 +12,8 @@ import (
 
 // Groups owns the jobs of shared groups. Implemented by group.Manager.
 type Groups interface {
-	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues.
+	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues, or keep
+	// the message of a completed job.
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, o Outcome)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
 	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string) bool
@@ -63,6 +64,7 @@ type groupKey struct{ group, filter string }
 type finishedJob struct {
 	Stored
 	outcome Outcome
+	isOwned bool // see Delivery.Owned
 }
 
 func (j *jobs) addStored(e *entry) {
@@ -86,8 +88,8 @@ type Capacity struct {
 }
 
 // Capacity describes a member of a group.
-func (m *Manager) Capacity(id message.SessionID, group, filter string) (c Capacity) {
-	if own := m.Get(id); own != nil {
+func (m *Manager) Capacity(at *Place, id message.SessionID, group, filter string) (c Capacity) {
+	if own := m.find(id, at); own != nil {
 		c.addQueue(own, group, filter)
 		for _, q := range own.shared.Load().connQueues() {
 			c.addQueue(q, group, filter)
@@ -154,9 +156,13 @@ func (q *Queue) findObstacle(m *message.Message, group, filter string) Outcome {
 
 // finishJob reports the end of e with the next transaction, if e is a job.
 func (c *contents) finishJob(e *entry, o Outcome) {
-	if e.isJob() {
-		c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), o})
+	if !e.isJob() {
+		return
 	}
+	if e.owned { // the group needs the message for longer than the entry does
+		e.msg.Hold()
+	}
+	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), o, e.owned})
 }
 
 // reportFinished passes the finished jobs to their groups.
@@ -164,6 +170,9 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 	for i := 0; groups != nil && i < len(j.finished); i++ {
 		f := &j.finished[i]
 		groups.FinishJob(tx, member, &f.Stored, f.outcome)
+		if f.isOwned && f.outcome == JobCompleted {
+			f.Message.Release()
+		}
 	}
 	clear(j.finished)
 	j.finished = j.finished[:0]

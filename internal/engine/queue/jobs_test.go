@@ -99,3 +99,32 @@ func (r *rig) lendJobs() *Attachment {
 	r.same([]string{"1", "2"}, payloadsOf(pullAll(a)))
 	return a
 }
+
+// The acknowledgement releases an owned message, but its group gets the job only with the next transaction.
+func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, g := newRig(t, false), &fakeGroups{finished: map[Outcome][]string{}}
+		defer r.stop()
+		r.m.SetGroups(g)
+		a := r.connect(OpenRequest{})
+		var memory message.Memory
+		memory.New() // the first message has no block
+		newMessage := func(payload string) *message.Message {
+			m := memory.New()
+			m.Topic, m.QoS, m.Payload = "t", 1, memory.Copy([]byte(payload))
+			return m
+		}
+		d := Delivery{Message: newMessage("job"), QoS: 1, Group: "g", Filter: "t", Clean: true, Owned: true}
+		d.Job.Since = 1
+		r.must(r.enqueue(d))
+		memory.Release()
+		out := pullAll(a)[0]
+		out.Release()
+		r.must(a.Reject(out.PacketID))
+		for range 100 {
+			newMessage("new")
+		}
+		pullAll(a)
+		r.same([]string{"job"}, g.finished[JobRejected])
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -34,8 +35,9 @@ type Manager struct {
 	mu     sync.Mutex // held from Begin to Commit
 	issuer *ticket.Issuer[message.SessionID]
 	// overdue are the OnDurable functions of failed batches. The next batch that succeeds makes those durable too.
-	overdue   []func(*Tx)
-	willRetry bool
+	overdue    []func(*Tx)
+	willRetry  bool
+	hasOverdue atomic.Bool // may be read without the lock
 }
 
 // New returns a Manager with a new run. With a nil store, transactions must not write.
@@ -105,6 +107,13 @@ const retryPause = 500 * time.Millisecond
 
 // onStored runs the callbacks of a transaction whose batch the store has answered.
 func (m *Manager) onStored(stored *Tx, err error) {
+	if len(stored.onDurable) > 0 || m.hasOverdue.Load() {
+		m.runOnDurable(stored, err)
+	}
+	stored.finish(err, wake.Waker{})
+}
+
+func (m *Manager) runOnDurable(stored *Tx, err error) {
 	m.Do(func(tx *Tx) {
 		if err != nil {
 			m.postpone(stored.onDurable, err)
@@ -116,12 +125,13 @@ func (m *Manager) onStored(stored *Tx, err error) {
 			}
 		}
 		m.overdue = nil
+		m.hasOverdue.Store(false)
 	})
-	stored.finish(err, wake.Waker{})
 }
 
 func (m *Manager) postpone(callbacks []func(*Tx), cause error) {
 	m.overdue = append(m.overdue, callbacks...)
+	m.hasOverdue.Store(true)
 	if m.willRetry || len(m.overdue) == 0 || errors.Is(cause, msgstore.ErrClosed) {
 		return
 	}

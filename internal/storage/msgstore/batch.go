@@ -36,7 +36,7 @@ type op struct {
 	sid   message.SessionID
 	seq   uint64 // sequence, or packet id
 	msg   *message.Message
-	entry Entry
+	entry *Entry // in Batch.entries
 	id    message.ID
 	name  string // the key of opPutRecord
 	data  []byte
@@ -51,9 +51,10 @@ const opCost = 512
 // filled by one goroutine and must not be touched after Commit. Nothing is
 // copied: messages, entries and byte slices must not change afterwards.
 type Batch struct {
-	ops   []op
-	bytes int64
-	grows bool // adds data: refused while the disk is nearly full
+	ops     []op
+	entries []Entry // apart from ops, because they are large and most operations have none
+	bytes   int64
+	grows   bool // adds data: refused while the disk is nearly full
 	// isLazy: see SetLazy.
 	isLazy bool
 	seals  bool   // see Store.Seal
@@ -68,13 +69,14 @@ var unusedBatches = sync.Pool{New: func() any { return new(Batch) }}
 func (s *Store) NewBatch() *Batch { return unusedBatches.Get().(*Batch) }
 
 // maxKeptOps limits the memory that an unused batch keeps.
-const maxKeptOps = 16
+const maxKeptOps = 32
 
 // free lets NewBatch return the batch again.
 func (b *Batch) free() {
 	if cap(b.ops) <= maxKeptOps {
 		clear(b.ops)
-		*b = Batch{ops: b.ops[:0]}
+		clear(b.entries)
+		*b = Batch{ops: b.ops[:0], entries: b.entries[:0]}
 		unusedBatches.Put(b)
 	}
 }
@@ -98,10 +100,27 @@ func (b *Batch) add(o op, size int, grows bool) {
 	b.grows = b.grows || grows
 }
 
+// addEntry returns a copy of e that is valid until the batch is freed.
+func (b *Batch) addEntry(e *Entry) *Entry {
+	b.entries = append(b.entries, *e)
+	return &b.entries[len(b.entries)-1]
+}
+
+// clone returns a batch with the same operations, which stays valid when b is freed.
+func (b *Batch) clone() *Batch {
+	c := &Batch{ops: slices.Clone(b.ops), bytes: b.bytes, number: b.number}
+	for i := range c.ops {
+		if o := &c.ops[i]; o.entry != nil {
+			o.entry = c.addEntry(o.entry)
+		}
+	}
+	return c
+}
+
 // Enqueue puts m at seq of the session's queue, and replaces an existing one. The message is stored
 // once for all queues.
 func (b *Batch) Enqueue(sid message.SessionID, seq uint64, m *message.Message, e Entry) {
-	b.add(op{kind: opEnqueue, sid: sid, seq: seq, msg: m, entry: e}, m.Size(), true)
+	b.add(op{kind: opEnqueue, sid: sid, seq: seq, msg: m, entry: b.addEntry(&e)}, m.Size(), true)
 }
 
 // Dequeue removes seq from the session's queue, and the message with its last
@@ -113,7 +132,7 @@ func (b *Batch) Dequeue(sid message.SessionID, seq uint64) {
 // SetEntry replaces the entry at seq and keeps its message. An absent seq is
 // no error: it was dequeued meanwhile.
 func (b *Batch) SetEntry(sid message.SessionID, seq uint64, e Entry) {
-	b.add(op{kind: opSetEntry, sid: sid, seq: seq, entry: e}, 0, false)
+	b.add(op{kind: opSetEntry, sid: sid, seq: seq, entry: b.addEntry(&e)}, 0, false)
 }
 
 // PutInbound notes that the client has sent a QoS 2 PUBLISH under packetID,

@@ -95,19 +95,28 @@ func (e *Entry) decodeState(d *decoder) {
 		e.Ticket = ticket.Read(&r)
 	}
 	if bits&stateJob != 0 {
-		e.Job = Job{Since: ticket.Time(r.Number()), Policy: r.Text(), Loan: ticket.ReadID(&r)}
+		e.Job = Job{Since: ticket.Time(r.Number()), Policy: d.readText(&r), Loan: ticket.ReadID(&r)}
 		for range r.Count() {
 			e.Job.Refusers = append(e.Job.Refusers, r.Number())
 		}
 		e.Job.readFate(&r)
 	}
 	if bits&stateAddress != 0 {
-		e.To = Address{r.Text(), r.Number(), message.ClusterID(r.Number())}
+		e.To = Address{d.readText(&r), r.Number(), message.ClusterID(r.Number())}
 	}
 	isEmpty := bits&stateTicket != 0 && e.Ticket.IsZero() || bits&stateJob != 0 && e.Job.Since == 0
 	if d.b = r.Rest; r.Err != nil || isEmpty || bits&stateUnused != 0 {
 		d.fail()
 	}
+}
+
+func (d *decoder) readText(r *fields.Reader) string {
+	if !d.skipsText {
+		return r.Text()
+	}
+	n := r.Count()
+	r.Rest = r.Rest[n:]
+	return ""
 }
 
 // AppendEntry appends an entry without its message, for another node.

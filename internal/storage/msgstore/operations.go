@@ -59,7 +59,7 @@ func (in *instance) enqueue(o *op) error {
 	if err != nil {
 		return err
 	}
-	if r.entry, r.position = o.entry, in.position; o.kind == opReinsert {
+	if r.entry, r.position = *o.entry, in.position; o.kind == opReinsert {
 		r.position = o.at
 	}
 	if h.count == 0 || o.seq < h.head {
@@ -163,7 +163,7 @@ func (in *instance) setEntry(o *op) error {
 	if err != nil || !exists {
 		return err
 	}
-	r.entry = o.entry
+	r.entry = *o.entry
 	in.key, in.val = appendQueueKey(in.key[:0], h.queue, o.seq), r.appendBinary(in.val[:0])
 	in.records.Set(in.key, in.val)
 	return nil

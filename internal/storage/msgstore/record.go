@@ -79,15 +79,15 @@ func (r *record) appendBinary(b []byte) []byte {
 }
 
 // decodeRecord reads a record. Its body aliases b.
-func decodeRecord(b []byte) (record, error) {
-	var r record
-	d := decoder{b: b}
+func decodeRecord(b []byte) (record, error) { return (&decoder{b: b}).record() }
+
+func (d *decoder) record() (r record, err error) {
 	r.position = d.formatAndPosition(formatRecord)
 	flags := d.byte()
 	e := &r.entry
 	e.QoS = flags & recordQoS
 	e.Retain = flags&recordRetain != 0
-	e.decodeState(&d)
+	e.decodeState(d)
 	if e.QoS > 2 || e.State > Released {
 		d.fail()
 	}
@@ -231,6 +231,8 @@ func appendString(b []byte, s string) []byte {
 type decoder struct {
 	b   []byte
 	err error
+	// skipsText leaves strings empty, which saves their allocation.
+	skipsText bool
 }
 
 func (d *decoder) fail() {
@@ -310,7 +312,10 @@ func (d *decoder) string() string {
 		d.fail()
 		return ""
 	}
-	return string(d.take(int(n)))
+	if text := d.take(int(n)); !d.skipsText {
+		return string(text)
+	}
+	return ""
 }
 
 func (d *decoder) id() message.ID {

@@ -151,7 +151,7 @@ func (in *instance) touch(h *cachedHeader) {
 	}
 }
 
-// entry returns the record at seq of a queue. Its body is valid until the next call of entry or place.
+// entry returns the record at seq of a queue, without its strings. Its body is valid until the next call of entry or place.
 func (in *instance) entry(queue, seq uint64) (r record, exists bool, err error) {
 	in.key = appendQueueKey(in.key[:0], queue, seq)
 	v, closer, err := in.records.Get(in.key)
@@ -162,7 +162,7 @@ func (in *instance) entry(queue, seq uint64) (r record, exists bool, err error) 
 		return r, false, err
 	}
 	in.body = append(in.body[:0], v...)
-	r, err = decodeRecord(in.body)
+	r, err = (&decoder{b: in.body, skipsText: true}).record()
 	if err = firstError(err, closer.Close()); err != nil {
 		return r, false, fmt.Errorf("queue %d, sequence %d: %w", queue, seq, err)
 	}

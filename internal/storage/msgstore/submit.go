@@ -77,7 +77,7 @@ func (u *unwritten) keep(failed []*Batch) {
 	defer u.mu.Unlock()
 	for _, b := range failed {
 		if b.isSubmitted() && b.Len() > 0 {
-			u.batches = append(u.batches, &Batch{ops: slices.Clone(b.ops), bytes: b.bytes, number: b.number})
+			u.batches = append(u.batches, b.clone())
 		}
 	}
 }

@@ -23,7 +23,7 @@ func (b *Batch) FinishUpgrade() { b.PutRecord([]byte(upgradeKey), nil) }
 
 // Reinsert is Enqueue for a message that the store has already. It keeps the Position, and is accepted on a nearly full disk.
 func (b *Batch) Reinsert(sid message.SessionID, s Stored) {
-	b.add(op{kind: opReinsert, sid: sid, seq: s.Seq, msg: s.Message, entry: s.Entry, at: s.Position}, s.Message.Size(), false)
+	b.add(op{kind: opReinsert, sid: sid, seq: s.Seq, msg: s.Message, entry: b.addEntry(&s.Entry), at: s.Position}, s.Message.Size(), false)
 }
 
 // PutRecord writes a record that this package does not interpret. A nil value deletes it.
