@@ -12,7 +12,9 @@ import (
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
 	q := &Queue{m: m, contents: &contents{inflight: inflight{pool: m.windows}}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
-	q.applyRequest(r)
+	if q.applyRequest(r); r.IsReturning { // the earlier stay has left no entry
+		q.move.formerEnd, q.move.since = firstSeqAfter(0), r.Since
+	}
 	return q
 }
 

@@ -27,3 +27,14 @@ func TestOpenReturnsIfTheStoreHasHalted(t *testing.T) {
 		}
 	})
 }
+
+func TestNewQueueOfAReturningSessionDoubtsNothing(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, _ *rig) {
+		returning := OpenRequest{HasSources: true, IsReturning: true}
+		one.reopen(returning)
+		one.offer(1)
+		if out := pullSettled(one.connect(returning)); len(out) != 1 {
+			t.Errorf("got %d packets", len(out))
+		}
+	})
+}
