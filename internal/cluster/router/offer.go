@@ -85,10 +85,7 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 	if err != nil {
 		return err
 	}
-	if e.InDoubt { // no former owner can have an entry that was made for the present registration
-		s, ok := r.cfg.Metadata.Session(id)
-		e.InDoubt = !ok || s.Stamp.Time != e.To.Stamp
-	}
+	e.InDoubt = e.InDoubt && !r.cfg.Queues.HasStayedSince(id, e.To.Stamp)
 	d := queue.DeliveryOf(o.Message, &e.Entry)
 	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
 	if d.Ticket, d.Follows, d.InDoubt = e.Ticket, e.Follows, e.InDoubt; e.Job.Since != 0 {

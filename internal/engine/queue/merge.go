@@ -14,6 +14,8 @@ import (
 type move struct {
 	stamp uint64 // see OpenRequest.Stamp
 	token uint64 // see Page.Token; 0 unless the queue is being exported
+	// stay is the latest OpenRequest.Since, and firstStamp the earliest stamp that came with it.
+	stay, firstStamp uint64
 	// formerEnd is above the sequence numbers from the stays on this node before since (OpenRequest.Since).
 	formerEnd, since uint64
 	// isIncomplete: a former owner has not been merged yet.
@@ -23,6 +25,18 @@ type move struct {
 // isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
 func (v move) isDoubtful(e *entry) bool {
 	return v.isIncomplete && e.qos == 2 && e.seq != 0 && (e.isInDoubt || e.seq < v.formerEnd)
+}
+
+// HasStayedSince reports whether a session is known to have had no other owner since the registration with a stamp. No former owner
+// can have an entry that was made for that registration.
+func (m *Manager) HasStayedSince(id message.SessionID, stamp uint64) bool {
+	q := m.Get(id)
+	if q == nil {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.move.firstStamp != 0 && stamp >= q.move.firstStamp
 }
 
 // recordReturn marks the entries that other nodes may have delivered since the session was here. q.mu is held.

@@ -21,6 +21,9 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 // applyRequest assigns the queue to a registration. q.mu is held.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
+	if v := &q.move; r.Since == 0 || r.Since != v.stay || q.isBeingDrained() { // stays without a quorum cannot be told apart
+		v.stay, v.firstStamp = r.Since, r.Stamp
+	}
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
 	q.move.stamp, q.move.token, q.move.isIncomplete = r.Stamp, 0, r.HasSources
 	q.absence.hasDefaultExpiry = false

@@ -38,3 +38,16 @@ func TestNewQueueOfAReturningSessionDoubtsNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestStayOutlastsItsRegistrations(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, _ *rig) {
+		for _, r := range []OpenRequest{{Since: 1, Stamp: 10}, {Since: 3, Stamp: 30}, {Since: 3, Stamp: 40}} {
+			one.reopen(r)
+		}
+		for stamp, want := range map[uint64]bool{10: false, 20: false, 30: true, 40: true} {
+			if got := one.m.HasStayedSince(sid, stamp); got != want {
+				t.Errorf("since %d: %v", stamp, got)
+			}
+		}
+	})
+}

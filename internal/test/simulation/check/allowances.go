@@ -106,7 +106,10 @@ func (k *checker) wasInFlightToCleanWorker(d delivery) bool {
 	return d.isAtMostOnce() && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
 		return x.Payload == d.Payload && x.Reason == "session_ended" && slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 			return !s.Durable && s.ID == x.Client && slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
-				return c.Node == x.Node && c.From < x.At && (c.To > x.At-transit || k.isImpaired(c.Node, c.To, x.At)) && k.isBroken(c)
+				isHung := c.IsAbandoned && !slices.ContainsFunc(s.Connections, func(next record.Connection) bool {
+					return next.From >= c.To && next.Accepted < x.At-transit
+				})
+				return c.Node == x.Node && c.From < x.At && (isHung || c.To > x.At-transit || k.isImpaired(c.Node, c.To, x.At)) && k.isBroken(c)
 			})
 		})
 	})
