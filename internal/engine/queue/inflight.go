@@ -256,11 +256,9 @@ func (w *inflight) removeEntry(e *entry) {
 // sent, with all unsent ones behind them, which must not overtake them. It returns them in their
 // order, without packet identifiers.
 func (w *inflight) removePreassigned() (early []*entry) {
-	if w.preassigned.messages == 0 {
-		return nil
-	}
 	for _, e := range w.entries() {
-		if e.state == entryPreassigned || len(early) > 0 && e.state == entryUnsent {
+		// On disk, a job with an identifier counts as sent, and no other member could get it.
+		if e.state == entryPreassigned || e.state == entryUnsent && (len(early) > 0 || e.isJob() && e.seq != 0) {
 			w.removeEntry(e)
 			e.pid = 0
 			early = append(early, e)
