@@ -126,8 +126,8 @@ func expectShared(c *simulation.Cluster, clients []*simulation.Client, want []st
 	})
 }
 
-// sharedFair: within a policy no member gets more than 5 % above another, from
-// publishers on all nodes.
+// sharedFair: while all members have room, none gets more than 5 % above another, from publishers on all nodes. Behind a
+// backlog, the shares follow the members' speeds instead.
 func sharedFair(c *simulation.Cluster) {
 	const messages = 10_000
 	var members []*simulation.Client
@@ -140,8 +140,11 @@ func sharedFair(c *simulation.Cluster) {
 	}
 	sent := 0
 	for i, n := range c.Nodes {
-		share := (messages + i) / len(c.Nodes)
-		sent += len(work(c, connect(c, fmt.Sprint("pub", i), 5, false, n), fmt.Sprint(i), share, 1))
+		pub := connect(c, fmt.Sprint("pub", i), 5, false, n)
+		for range messages / len(c.Nodes) {
+			sent += len(work(c, pub, fmt.Sprint(sent, "-"), 1, 1))
+			time.Sleep(5 * time.Millisecond)
+		}
 	}
 	total := func() (n, least, most int) {
 		least = sent
