@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // sweep is the state of the search for expired items.

@@ -4,9 +4,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // notes are the unsent notes for a node. Questions and grants are repeated by tick, so they may be lost. Settlements are kept until

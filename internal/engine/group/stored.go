@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 

@@ -2,8 +2,8 @@ package outbox
 
 import (
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 

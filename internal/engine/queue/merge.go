@@ -5,9 +5,9 @@ import (
 	"context"
 	"sort"
 
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // move is the state of a queue whose session comes from another node, or leaves for one. Guarded by Queue.mu.

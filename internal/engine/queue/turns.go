@@ -3,9 +3,9 @@ package queue
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // turns delays the packets of jobs in the window, without delaying other messages. While a job with failures is in the window, the

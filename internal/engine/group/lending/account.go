@@ -5,8 +5,8 @@ import (
 	"iter"
 	"maps"
 
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // The bounds of a window. A QoS 2 job that was sent is bound to its member, so a slow member should hold only a few.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/engine/ticket"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // newPool has one member for each letter, with the same room. Capitals are on another node, and x is offline.

@@ -1,5 +1,5 @@
 // Package ticket identifies and orders the entries of a queue, and merges two versions of a queue.
-// It has no locks, no clock and no I/O. See ../DESIGN.md.
+// It has no locks, no clock and no I/O. See internal/engine/DESIGN.md.
 package ticket
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/search"
 )
 
-// This file searches all executions of a model of one session on three nodes (../DESIGN.md). Tickets, sets, Judge and Merge are
+// This file searches all executions of a model of one session on three nodes (internal/engine/DESIGN.md). Tickets, sets, Judge and Merge are
 // the real ones. The steps around them follow the packages outbox, queue and handover, and each is one durable batch.
 //
 // The session begins on node 0, and its QoS 2 messages in an outbox on node 2. The model has no forks and no packet identifiers.
