@@ -19,12 +19,15 @@ import (
 // autoBudgetPercent leaves room for the program's code, the kernel's socket buffers and short peaks.
 const autoBudgetPercent = 80
 
+// configuredMemoryLimit is GOMEMLIMIT. It is read before any broker in this process has lowered the limit to its own budget.
+var configuredMemoryLimit = debug.SetMemoryLimit(-1)
+
 // chooseBudget returns memory_budget in bytes.
 func chooseBudget(c *config.Config) int64 {
 	if n := c.Bytes("memory_budget"); n > 0 {
 		return min(n, budget.Unlimited)
 	}
-	return max(min(readMemoryLimit(os.DirFS("/")), debug.SetMemoryLimit(-1))*autoBudgetPercent/100, config.MinMemoryBudget)
+	return max(min(readMemoryLimit(os.DirFS("/")), configuredMemoryLimit)*autoBudgetPercent/100, config.MinMemoryBudget)
 }
 
 func (b *Broker) openBudget() {
