@@ -71,7 +71,8 @@ func (b *Broker) runDelivery(ctx context.Context) {
 // lateCluster gives the router the cluster, which is created after it.
 type lateCluster struct{ b *Broker }
 
-func (l lateCluster) HasCurrentView() bool                    { return l.b.cluster.HasCurrentView() }
+func (l lateCluster) HasCurrentView() bool { return l.b.cluster.HasCurrentView() }
+
 func (l lateCluster) KnowsAllMembers() bool                   { return l.b.cluster.KnowsAllMembers() }
 func (l lateCluster) CanLendTo(node message.NodeID) bool      { return l.b.cluster.CanLendTo(node) }
 func (l lateCluster) IsSettledHere(id message.SessionID) bool { return l.b.cluster.IsSettledHere(id) }

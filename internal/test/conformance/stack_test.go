@@ -182,7 +182,6 @@ func (s *stack) openEngine() {
 	txns, lateCluster := txn.New(s.store), &struct{ router.Cluster }{}
 	var err error
 	s.queues, err = queue.New(queue.Config{
-
 		Store: s.store, Metrics: s.registry, Logger: log,
 		OnExpired:   func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
 		Txns:        txns,
