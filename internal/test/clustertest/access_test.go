@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -115,8 +116,14 @@ func checkAccessLimits(t *testing.T, name string, a, b *clustertest.Node) {
 	worker.subscribe(t, group, 2)
 	publish(false, "secret", "job")
 	worker.expect(t, "job")
+	await(t, func() error { // no member may read the other job, so it is dropped and counted
+		r := a.Admin(t.Context(), "group", "show", "name=g", "topic="+name+"/#", "--format", "api")
+		if !regexp.MustCompile(`"dropped":\s*"?1\b`).MatchString(r.Stdout) {
+			return fmt.Errorf("group show: %+v", r)
+		}
+		return nil
+	})
 	eve.subscribe(t, group, 2)
-	eve.expect(t, "secret") // it has waited for a member that may read it
 	secrets := slices.Repeat([]string{"secret"}, 10)
 	publish(false, secrets...)
 	eve.expect(t, secrets...)
