@@ -126,12 +126,15 @@ type duplicate struct {
 // isAtMostOnce reports whether the message is delivered at QoS 0 or 2.
 func (d delivery) isAtMostOnce() bool { return min(d.QoS, d.to[0].QoS) != 1 }
 
-// checkDuplicates requires an excuse for each further copy. QoS 0 is never sent again, so it has none.
+// checkDuplicates requires an excuse for each further copy. QoS 0 is never sent again, but a declared group
+// stores it as a job, which both sides of a fork can lend.
 func (k *checker) checkDuplicates(d delivery) {
 	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
 		var excuse Allowance
-		if d.QoS == 2 {
-			excuse = findExcuse(k, duplicate{d, d.copies[i-1], d.copies[i]}, k.allowed.twice)
+		if twice := (duplicate{d, d.copies[i-1], d.copies[i]}); d.QoS == 2 {
+			excuse = findExcuse(k, twice, k.allowed.twice)
+		} else if k.wasLentOnBothSides(twice) {
+			excuse = allowFork
 		}
 		k.judge(excuse, d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, d.copies[i].At.Seconds()))
 	}
