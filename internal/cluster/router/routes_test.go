@@ -49,6 +49,9 @@ func TestAnnouncersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, nil)
 		const command, sessions = 5 * time.Millisecond, 1000
+		for i := range sessions { // connect is not safe for concurrent use
+			w.connect(clientID(fmt.Sprint(i)), false)
+		}
 		w.meta.visible = func() { time.Sleep(command) }
 		began := time.Now()
 		var wg sync.WaitGroup

@@ -211,7 +211,7 @@ func TestRoutingOfLargeSession(t *testing.T) {
 		}
 	}
 	large := map[bool]int{}
-	for i := range 120 {
+	for i := 0; i < 120 || min(large[true], large[false]) < 10 && i < 1200; i++ { // some seeds need longer to reach both sizes
 		from := rnd.IntN(len(all) - 900)
 		list := all[from : from+1+rnd.IntN(900)]
 		step := ""
