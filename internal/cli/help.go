@@ -35,6 +35,10 @@ func page(cmd *cobra.Command, w io.Writer) {
 	switch {
 	case !cmd.HasParent():
 		printOverview(w, cmd)
+		if cmd.Flags().Changed("help") { // scripts find the released commands and flags here
+			subcommands(w, cmd)
+			section(w, "Global flags", cmd.LocalFlags(), func(*pflag.Flag) bool { return true })
+		}
 		return
 	case !cmd.Runnable(): // a topic
 		if cmd.Name() == flagsTopic {

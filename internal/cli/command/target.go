@@ -132,8 +132,8 @@ func (f *Factory) addFlags(cmd *cobra.Command) {
 			}
 		}
 	}
-	if all := fs.Lookup("all"); all != nil { // its meaning depends on the command, so help teaches the precise names
-		all.Hidden = true
+	if all := fs.Lookup("all"); all != nil { // its meaning depends on the command, so help marks it
+		all.Usage = "older spelling: " + all.Usage
 	}
 	if cmd.Annotations[wide] != "" {
 		fs.BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
