@@ -253,6 +253,10 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	if err := c.reassignSessions(ctx, own, queueMoves, interval, progress); err != nil {
 		return err
 	}
+	finishing, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c.FinishWills(finishing)
+	defer func() { c.holdsWills.Store(err == nil) }()
 	if err := c.awaitEmpty(ctx, timeout); err != nil {
 		return err
 	}

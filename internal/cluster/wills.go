@@ -201,7 +201,7 @@ func (c *Cluster) beginWill() bool {
 	return true
 }
 
-// FinishWills is AwaitRecordedEnds for a node that stops. A will that falls due afterwards is left to another node or to
+// FinishWills is AwaitRecordedEnds for a node that stops or leaves. A will that falls due afterwards is left to another node or to
 // the next start, because this process might publish it without deleting its copy, and it would be published again.
 func (c *Cluster) FinishWills(ctx context.Context) {
 	c.AwaitRecordedEnds(ctx)

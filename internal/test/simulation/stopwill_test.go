@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -23,6 +24,23 @@ func TestWillFallsDueDuringAStop(t *testing.T) {
 			s.expectWills(5*time.Second, 1)
 			mustStart(c, s.node)
 			s.expectWills(5*time.Second, 1)
+		})
+	}
+}
+
+// The leader inherits a delayed will, which falls due at various moments of its own leave.
+func TestWillFallsDueDuringALeave(t *testing.T) {
+	t.Parallel()
+	for delay := 10 * time.Millisecond; delay < 50*time.Millisecond; delay += 3 * time.Millisecond {
+		bubble(t, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit(), LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+			slices.Reverse(c.Nodes)
+			s := newWillScene(c, 1)
+			c.Net.SetLoss(0)
+			c.Net.SetDelay(4 * delay)
+			if err := s.node.Leave(s.node.FullName()); err != nil {
+				c.T.Fatal(err)
+			}
+			s.expectWills(10*time.Second, 1)
 		})
 	}
 }
