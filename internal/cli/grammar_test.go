@@ -83,10 +83,18 @@ func TestGrammarFaultsAreFound(t *testing.T) {
 }
 
 func TestOverviewFitsOnAPage(t *testing.T) {
-	var text strings.Builder
-	help(Tree(), &text)
-	if lines := strings.Count(text.String(), "\n"); lines > 60 {
-		t.Errorf("the help has %d lines", lines)
+	for _, c := range []struct {
+		word                 string
+		isTerminal, hasIndex bool
+	}{{"--help", true, false}, {"help", true, false}, {"help", false, false}, {"--help", false, true}} {
+		var text strings.Builder
+		execute(t.Context(), &command.Factory{
+			Name: "mqadmin", Getenv: func(string) string { return "" }, Close: func() {}, IO: command.IO{Out: &text, Err: &text, OutTTY: c.isTerminal},
+		}, []string{c.word})
+		overview, _, hasIndex := strings.Cut(text.String(), "\nCommands:")
+		if strings.Count(overview, "\n") > 60 || strings.Count(overview, "\n  session") != 1 || hasIndex != c.hasIndex {
+			t.Errorf("%+v:\n%s", c, &text)
+		}
 	}
 }
 

@@ -23,9 +23,13 @@ func flagNames(cmd *cobra.Command) []string {
 }
 
 // help prints a command's help text. cobra's template would show keys as flags, and the placeholder of optional values.
-func help(cmd *cobra.Command, out io.Writer) {
+func help(cmd *cobra.Command, out io.Writer, isTerminal bool) {
 	w := bufio.NewWriter(out)
 	page(cmd, w)
+	if !cmd.HasParent() && cmd.Flags().Changed("help") && !isTerminal { // scripts find the released commands and flags here
+		subcommands(w, cmd)
+		section(w, "Global flags", cmd.LocalFlags(), func(*pflag.Flag) bool { return true })
+	}
 	_ = w.Flush() // there is no other place for the error
 }
 
@@ -35,10 +39,6 @@ func page(cmd *cobra.Command, w io.Writer) {
 	switch {
 	case !cmd.HasParent():
 		printOverview(w, cmd)
-		if cmd.Flags().Changed("help") { // scripts find the released commands and flags here
-			subcommands(w, cmd)
-			section(w, "Global flags", cmd.LocalFlags(), func(*pflag.Flag) bool { return true })
-		}
 		return
 	case !cmd.Runnable(): // a topic
 		if cmd.Name() == flagsTopic {
