@@ -384,7 +384,7 @@ func (b *Broker) openEngine() (err error) {
 		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
-		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded,
+		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,
 		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
 		Stop:    func() { b.stop.Do(func() { close(b.stopped) }) },
 		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),

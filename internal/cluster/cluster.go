@@ -7,7 +7,7 @@
 //	sessions     register.go, expire.go     a client connects, disconnects, or its session expires
 //	             observer.go                updates connections and queues when the metadata changes
 //	                                        or this node starts
-//	             wills.go                   which node publishes a will
+//	             wills.go, orphans.go       which node publishes a will
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
@@ -133,6 +133,8 @@ type Config struct {
 	DownAfter time.Duration
 	// Seeds (cluster.seeds) are addresses of members, or of the nodes that are to form a cluster.
 	Seeds []string
+	// WasSealed reports that the previous process has sealed the message store.
+	WasSealed bool
 	// Seeking reports that the node has no cluster yet and searches for one with Seek.
 	Seeking bool
 	// Losses records the queues that are lost with a removed node; nil records none.
@@ -166,6 +168,7 @@ type Cluster struct {
 	sender         *handover.Sender   // hands over those of sessions that have moved
 	ending         handover.EndingSessions
 	replaced       replacedConnections
+	begunWills     sync.Map            // its keys are tokens; see awaitWill
 	holdsWills     atomic.Bool         // see FinishWills
 	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
 	reconciling    *semaphore.Weighted // held by reconcile
@@ -185,11 +188,12 @@ type Cluster struct {
 	separated    separatedState   // nodes that a recovery has separated from the cluster
 
 	// Restarts.
-	catchUp       catchUp
-	stopping      sync.Map         // nodes that have announced their stop, until their link is up again
-	isInJoin      atomic.Bool      // Join is running
-	jobsHeld      chan struct{}    // see HoldJobs
-	membersLostAt monotonic.Atomic // see KnowsAllMembers
+	catchUp         catchUp
+	isSealUnchecked atomic.Bool      // see holdsOldMessages
+	stopping        sync.Map         // nodes that have announced their stop, until their link is up again
+	isInJoin        atomic.Bool      // Join is running
+	jobsHeld        chan struct{}    // see HoldJobs
+	membersLostAt   monotonic.Atomic // see KnowsAllMembers
 
 	counters struct{ downs *metrics.Counter }
 }
@@ -202,6 +206,7 @@ func New(cfg Config) *Cluster {
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}
 	c.seeking.Store(cfg.Seeking)
+	c.isSealUnchecked.Store(cfg.WasSealed && len(cfg.Meta.Members()) > 1)
 	c.catchUp.merged, c.catchUp.woken = map[message.NodeID]bool{}, make(chan struct{}, 1)
 	c.catchUp.fallBehind()
 	c.ctx, c.stop = context.WithCancel(context.Background())
@@ -220,7 +225,7 @@ func (c *Cluster) initHandover() {
 		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf,
 		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
-		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, Go: c.wg.Go, Schedule: c.addTask,
+		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, DoubtsBefore: c.doubtsBefore, Go: c.wg.Go, Schedule: c.addTask,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)
@@ -245,6 +250,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.wg.Go(c.locateMembers)
 	c.wg.Go(c.releaseJobs)
 	c.wg.Go(c.adoptSessions)
+	if c.cfg.WasSealed {
+		c.wg.Go(c.releaseOldMessages)
+	}
 	<-ctx.Done()
 	c.stop()
 	c.wg.Close()

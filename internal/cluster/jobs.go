@@ -48,7 +48,7 @@ func (c *Cluster) CanLendTo(node message.NodeID) bool {
 
 // IsSettledHere implements router.Cluster.
 func (c *Cluster) IsSettledHere(id message.SessionID) bool {
-	return !c.HasMoved(id) && !c.IsCatchingUp() && !c.awaitsSource(id)
+	return !c.HasMoved(id) && !c.IsCatchingUp() && !c.holdsOldMessages() && !c.awaitsSource(id)
 }
 
 func (c *Cluster) awaitsSource(id message.SessionID) bool {
@@ -159,7 +159,7 @@ func (c *Cluster) collectTaken() bool {
 		c.cfg.Groups.DeleteTaken(taken)
 		hasHeardHolder.CompareAndSwap(false, node == r.Holder)
 	})
-	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && !r.MayGoAlone || c.cfg.Meta.HasGivenUpView() {
+	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && (!r.MayGoAlone || c.holdsOldMessages()) || c.cfg.Meta.HasGivenUpView() {
 		return false
 	}
 	for s := range c.cfg.Meta.View().ClientSessions {

@@ -53,6 +53,7 @@ func (c *Cluster) Quorum(ok bool) {
 	c.onQuorumChanged(ok)
 	if ok {
 		c.quorumSince.CompareAndSwap(0, monotonic.Now())
+		c.isSealUnchecked.Store(false)
 		if c.lease.behind.Load() { // hold before the router accepts messages again
 			c.cfg.Sessions.HoldPublishes(true, false)
 		}

@@ -75,6 +75,9 @@ func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueue
 
 func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest) (*clusterpb.DeleteQueueResponse, error) {
 	isTheirs, err := s.checkClaim(ctx, req.GetClaim())
+	if err == nil {
+		err = s.c.awaitWill(ctx, handover.SessionOf(req.GetClaim()))
+	}
 	if err != nil {
 		return nil, err
 	}

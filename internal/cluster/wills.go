@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -71,13 +69,18 @@ func (c *Cluster) hasWillElsewhere(id message.SessionID) bool {
 
 // WithdrawWill deletes the copy of a will that must not be published, or has been. It does not block.
 func (c *Cluster) WithdrawWill(id message.SessionID, w *queue.Will) {
-	if w == nil || c.findCopy(id, w) == nil {
+	if w == nil {
 		return
 	}
 	token := w.Token
+	if c.findCopy(id, w) == nil {
+		c.begunWills.Delete(token)
+		return
+	}
 	c.unrecordedEnds.Add(1)
 	c.wg.Go(func() {
 		defer c.unrecordedEnds.Add(-1)
+		defer c.begunWills.Delete(token)
 		for {
 			err := c.cfg.Meta.DropWill(c.ctx, id, token)
 			if err == nil || errors.Is(err, state.ErrOldMember) || !cadence.Pause(c.ctx, time.Second) {
@@ -163,7 +166,9 @@ func (c *Cluster) PublishWill(id message.SessionID, w queue.Will, done func(erro
 
 // tryWill makes one attempt. waited is the pause before it, 0 for the first.
 func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Duration, done func(error)) {
+	c.begunWills.Store(w.Token, nil) // before the verdict, which a move of the session may outdate
 	retry := func(pause time.Duration) {
+		c.begunWills.Delete(w.Token)
 		stop := context.AfterFunc(c.ctx, func() { done(c.ctx.Err()) })
 		time.AfterFunc(pause, func() {
 			if stop() {
@@ -174,6 +179,7 @@ func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Durat
 	verdict := c.judgeWill(id, w, waited > 0)
 	switch {
 	case verdict == publishNever:
+		c.begunWills.Delete(w.Token)
 		done(nil)
 		return
 	case verdict == publishLater, !w.AllowNetsplit && c.quorumSince.Load() == 0, !c.beginWill():
@@ -189,6 +195,17 @@ func (c *Cluster) tryWill(id message.SessionID, w *queue.Will, waited time.Durat
 		c.WithdrawWill(id, w)
 		done(nil)
 	})
+}
+
+// awaitWill waits while this node is publishing the will of a session that has moved. The leader has inherited that will, and leaves it
+// alone for as long as this node is a source of the session.
+func (c *Cluster) awaitWill(ctx context.Context, id message.SessionID) error {
+	cadence.Await(ctx, stopPoll, func() bool {
+		stored, ok := c.cfg.Meta.Will(id)
+		_, hasBegun := c.begunWills.Load(stored.GetToken())
+		return !ok || !hasBegun
+	})
+	return ctx.Err()
 }
 
 // beginWill counts a publication in unrecordedEnds, unless FinishWills has been called.
@@ -224,91 +241,4 @@ func (c *Cluster) isWillFinished(id message.SessionID, w *queue.Will, err error)
 		c.log.Warn("could not publish a will message; trying again", "client", id.String(), "topic", w.Message.Topic, "error", err)
 	}
 	return false
-}
-
-// orphan is an orphaned will that the leader has decoded.
-type orphan struct {
-	will    queue.Will
-	foundAt time.Time
-	retryAt time.Time // after a failure
-	// isPublished: only the deletion of the copy is left to do.
-	isPublished bool
-}
-
-// publishOrphans publishes the wills of failed nodes while this node is the leader, or the survivor of two.
-func (c *Cluster) publishOrphans() {
-	var known map[uint64]*orphan // by token
-	for cadence.Sleep(c.ctx, willPause) {
-		copies := c.cfg.Meta.OrphanedWills()
-		if len(copies) == 0 || !c.isSurvivor() && !(c.cfg.Meta.Status().Leads && c.knowsAllRegistrations()) {
-			known = nil
-			continue
-		}
-		// A node that was declared down may be running. Until it knows that or has lost its lease, it publishes its wills itself.
-		isNew := func(w *state.Will) bool { return known[w.GetToken()] == nil }
-		if slices.ContainsFunc(copies, isNew) && c.cfg.Meta.WaitVisible(c.ctx, c.cfg.Meta.Applied()) != nil {
-			return
-		}
-		var g errgroup.Group
-		g.SetLimit(maxOrphansAtOnce)
-		next := make(map[uint64]*orphan, len(copies))
-		for _, stored := range copies {
-			id, o := message.SessionID{Mountpoint: stored.GetMountpoint(), ClientID: stored.GetClient()}, known[stored.GetToken()]
-			if o == nil {
-				w, err := queue.DecodeWill(stored.GetData())
-				if err != nil {
-					c.log.Error("a will message is unreadable and is lost", "client", id.String(), "error", err)
-					c.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id})
-					c.WithdrawWill(id, &queue.Will{Token: stored.GetToken()})
-					continue
-				}
-				w.Token = stored.GetToken()
-				o = &orphan{will: w, foundAt: time.Now()}
-			}
-			if next[stored.GetToken()] = o; c.isDue(id, o) {
-				g.Go(func() error { c.publishOrphan(id, o); return nil })
-			}
-		}
-		_, known = g.Wait(), next
-	}
-}
-
-// isDue reports whether the delay of an orphaned will has passed, or its session has ended.
-func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
-	now := time.Now()
-	s, ok := c.cfg.Meta.Session(id)
-	if !ok || o.will.Delay <= 0 {
-		return now.After(o.retryAt)
-	}
-	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
-	// OfflineSince is from the clock of another node, which may be ahead.
-	offline := max(now.Sub(time.UnixMilli(s.OfflineSince)), now.Sub(o.foundAt))
-	return now.After(o.retryAt) && !s.IsConnected() && offline >= delay
-}
-
-// orphanRetry is the pause after the publication of an orphaned will has failed.
-const orphanRetry = 5 * time.Second
-
-// publishOrphan publishes an orphaned will and then deletes it, unless its client has connected meanwhile.
-func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
-	stored := c.findCopy(id, &o.will)
-	// A member of two that is only cut off publishes its wills itself.
-	isInherited := o.will.AllowNetsplit && c.isSurvivor() && c.hasEnded(message.NodeID(stored.GetNode()))
-	if stored == nil || !isInherited && !c.cfg.Meta.Status().Leads || !c.beginWill() {
-		return
-	}
-	defer c.unrecordedEnds.Add(-1)
-	if !o.isPublished {
-		published := make(chan error, 1)
-		c.cfg.PublishWill(id, o.will, func(err error) { published <- err })
-		select {
-		case err := <-published:
-			o.isPublished = c.isWillFinished(id, &o.will, err)
-		case <-c.ctx.Done():
-			return
-		}
-	}
-	if !o.isPublished || c.cfg.Meta.DropWill(c.ctx, id, o.will.Token) != nil {
-		o.retryAt = time.Now().Add(orphanRetry)
-	}
 }

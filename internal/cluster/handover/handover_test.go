@@ -328,3 +328,51 @@ func TestMessageOfAMissingOwnerIsNotRepeated(t *testing.T) {
 		})
 	}
 }
+
+// The transfer of an earlier registration ends at its next attempt, so it does not stand for the present one.
+func TestTransferFollowsAFailedRegistration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1")
+		w.setDown(a, true)
+		b.connect()
+		end := b.receiver.BeginRegistration(sid)
+		w.register(b)
+		end()
+		synctest.Wait()
+		w.setDown(a, false)
+		time.Sleep(2 * firstPause)
+		if s, _ := w.Session(sid); len(s.Sources) > 0 {
+			t.Errorf("the session still has the sources %v", s.Sources)
+		}
+	})
+}
+
+// Node 1 is down, and the message arrives after its last stay.
+func TestMessageDoesNotWaitForAnEarlierOwner(t *testing.T) {
+	for name, stays := range map[string]struct{ before, after []message.NodeID }{
+		"a later owner is merged":      {before: []message.NodeID{1, 2}, after: []message.NodeID{3}},
+		"its node had an earlier stay": {before: []message.NodeID{2, 1, 2}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.setDown(w.nodes[1], true)
+			for _, id := range stays.before[:len(stays.before)-1] {
+				w.register(w.nodes[id])
+			}
+			w.nodes[2].connect()
+			w.nodes[2].deliver("1")
+			for _, id := range stays.after {
+				w.register(w.nodes[id])
+			}
+			owner := w.nodes[4]
+			_, att, c := owner.connect()
+			owner.deliver("2")
+			if got := c.receive(t, att, 1); got[0] != "1" {
+				t.Errorf("%s: got %v", name, got)
+			}
+		})
+	}
+}

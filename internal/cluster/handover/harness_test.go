@@ -22,6 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var sid = message.SessionID{ClientID: "mover"}
 
-// world has the nodes 1, 2 and 3 with one session. Queues and stores are real; the metadata and the
+// world has the nodes 1 to 4 with one session. Queues and stores are real; the metadata and the
 // links are in memory, and all nodes apply a change at once.
 type world struct {
 	t     *testing.T
@@ -62,7 +63,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{t: t, nodes: map[message.NodeID]*node{}, down: map[message.NodeID]bool{}, index: 10}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for id := range message.NodeID(3) {
+	for id := range message.NodeID(4) {
 		n := &node{world: w, id: id + 1, timeout: 5 * time.Second}
 		w.nodes[n.id] = n
 		w.members = append(w.members, &state.Member{ID: n.id, Name: fmt.Sprintf("n%d", n.id)})
@@ -85,7 +86,7 @@ func newWorld(t *testing.T) *world {
 			IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client,
 			Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
 			AwaitSteady: func(context.Context, message.NodeID) Situation { return Situation{} },
-			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, DoubtsBefore: func() ticket.Time { return 0 }, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
 		t.Cleanup(func() {

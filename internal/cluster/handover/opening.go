@@ -164,7 +164,7 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		return
 	}
 	if r.isOpen(s) {
-		if len(s.Sources) > 0 && !r.hasTransfer(id) {
+		if len(s.Sources) > 0 && r.findTransfer(s) == nil {
 			r.Start(id, s.Epoch)
 		}
 		return
@@ -205,7 +205,11 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.HasSources, o.IsReturning, o.Stamp, o.Since = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time, reg.Since
 	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
+	o.DoubtsBefore = r.cfg.DoubtsBefore()
 	q, err := r.cfg.Queues.Open(o)
+	if o.DoubtsBefore != r.cfg.DoubtsBefore() { // EndDoubts may have come too early for this queue
+		r.Restart(&reg.Session)
+	}
 	if err == nil {
 		err = r.cfg.dropCopied(r.ctx, &reg.Session)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // sourceState is the result of asking a source.
@@ -50,12 +51,22 @@ func listSources(s *state.Session, self message.NodeID) (nodes []message.NodeID)
 	return nodes
 }
 
-// findOtherSources reports whether a further source is not merged yet, and whether such a source has owned the session after node.
-// Only those can have delivered an entry that node has.
-func findOtherSources(s *state.Session, node message.NodeID) (hasOther, hasLater bool) {
-	isOther := func(src state.Source) bool { return src.Node != node && src.Node != s.Owner && !src.Copied }
-	first := slices.IndexFunc(s.Sources, func(src state.Source) bool { return src.Node == node })
-	return slices.ContainsFunc(s.Sources, isOther), slices.ContainsFunc(s.Sources[first+1:], isOther)
+// markDoubt records in an entry from a source whether other sources, which are not merged yet, may have delivered it. Only those can
+// have done so that have owned the session after the entry reached that source.
+func markDoubt(e *msgstore.Entry, s *state.Session, source message.NodeID) {
+	isOther := func(src state.Source) bool { return src.Node != source && src.Node != s.Owner && !src.Copied }
+	stay := slices.IndexFunc(s.Sources, func(src state.Source) bool { return src.Node == source })
+	if last := lastStay(s, source); !e.InDoubt && e.To.Stamp != 0 && e.To.Stamp == last.Since {
+		stay = slices.Index(s.Sources, last)
+	}
+	switch since := s.Sources[stay].Since; {
+	case e.InDoubt && slices.ContainsFunc(s.Sources, isOther):
+		e.To.Stamp = min(e.To.Stamp, since)
+	case slices.ContainsFunc(s.Sources[stay:], isOther):
+		e.InDoubt, e.To.Stamp = true, since
+	default:
+		e.InDoubt, e.To.Stamp = false, 0
+	}
 }
 
 func claimOf(s *state.Session) *clusterpb.Claim {
@@ -140,10 +151,9 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
 	page.MayBeForked = own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
-	hasOther, hasLater := findOtherSources(s, source)
 	for i := range page.Entries {
 		e := &page.Entries[i].Entry
-		if e.InDoubt = e.InDoubt && hasOther || hasLater; isForgotten {
+		if markDoubt(e, s, source); isForgotten {
 			*e = queue.ResetDelivery(*e)
 		}
 	}

@@ -78,10 +78,7 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 // StartOrRetry is Start for a session without a running transfer. A running one asks its missing
 // sources at once.
 func (r *Receiver) StartOrRetry(s *state.Session) {
-	r.mu.Lock()
-	t := r.transfers[s.ID]
-	r.mu.Unlock()
-	if t != nil {
+	if t := r.findTransfer(s); t != nil {
 		latch.Signal(t.retry)
 	} else if len(s.Sources) > 0 {
 		r.Start(s.ID, s.Epoch)
@@ -92,7 +89,7 @@ func (r *Receiver) StartOrRetry(s *state.Session) {
 func (r *Receiver) FetchFrom(node message.NodeID) {
 	r.Retry() // first, so that no running transfer ends without asking the node
 	for s := range r.cfg.Metadata.Sessions {
-		if r.ctx.Err() == nil && s.Owner == r.cfg.Self && s.HasSource(node) && !r.hasTransfer(s.ID) {
+		if r.ctx.Err() == nil && s.Owner == r.cfg.Self && s.HasSource(node) && r.findTransfer(s) == nil {
 			r.Start(s.ID, s.Epoch)
 		}
 	}
@@ -116,4 +113,13 @@ func (r *Receiver) Cancel(id message.SessionID) {
 		t.stop()
 	}
 	r.mu.Unlock()
+}
+
+// EndDoubts releases the messages that Config.DoubtsBefore has held back, as soon as their sessions have no missing source.
+func (r *Receiver) EndDoubts() {
+	for s := range r.cfg.Metadata.Sessions {
+		if s.Owner == r.cfg.Self && r.cfg.Queues.IsIncomplete(s.ID) {
+			r.Restart(s)
+		}
+	}
 }

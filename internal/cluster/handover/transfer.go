@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -76,10 +77,14 @@ func (r *Receiver) countIncomplete() (n int64) {
 	return n
 }
 
-func (r *Receiver) hasTransfer(id message.SessionID) bool {
+// findTransfer returns the transfer for the present registration of a session, or nil.
+func (r *Receiver) findTransfer(s *state.Session) *transfer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.transfers[id] != nil
+	if t := r.transfers[s.ID]; t != nil && s.HasEpoch(t.epoch) {
+		return t
+	}
+	return nil
 }
 
 // Start starts to fetch the messages of a session of this node, in the background. It replaces a
@@ -167,10 +172,7 @@ func (t *transfer) outdate() bool {
 // Restart is Start after a change of a session's sources. It keeps a transfer for which a client may be waiting, because
 // that client would otherwise be served without its messages.
 func (r *Receiver) Restart(s *state.Session) {
-	r.mu.Lock()
-	t := r.transfers[s.ID]
-	r.mu.Unlock()
-	if t == nil || !s.HasEpoch(t.epoch) || !t.outdate() {
+	if t := r.findTransfer(s); t == nil || !t.outdate() {
 		r.Start(s.ID, s.Epoch)
 	}
 }
@@ -235,7 +237,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	if now, ok := r.cfg.Metadata.Session(t.id); ok {
 		a.missing = t.undrained(now)
 	}
-	if err := t.completeIfMerged(ctx); err != nil {
+	if err := t.releaseDoubtful(ctx); err != nil {
 		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
@@ -257,15 +259,28 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	return result, err
 }
 
-// completeIfMerged releases the doubtful messages once no member is missing. This node stays a source until then, which marks the
-// messages of its earlier stay as doubtful after a restart too.
-func (t *transfer) completeIfMerged(ctx context.Context) error {
+// releaseDoubtful releases the messages that no missing member can have delivered. This node stays a source until none is missing,
+// which marks the messages of its earlier stay as doubtful after a restart too.
+func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	r := t.r
 	s, ok := r.cfg.Metadata.Session(t.id)
-	if !ok || !s.HasEpoch(t.epoch) || slices.ContainsFunc(t.undrained(s), func(n message.NodeID) bool { return s.AwaitsNode(n) && r.isMember(n) }) {
+	if !ok || !s.HasEpoch(t.epoch) || r.cfg.DoubtsBefore() != 0 {
 		return nil
 	}
-	r.cfg.Queues.SetComplete(t.id, r.cfg.isCurrent(s))
+	var latest uint64
+	undrained := t.undrained(s)
+	for _, src := range s.Sources {
+		switch {
+		case src.Copied || !slices.Contains(undrained, src.Node) || !r.isMember(src.Node):
+		case src.Since == 0 || src.Epoch.Cluster != s.Epoch.Cluster || src.Epoch.Generation != s.Epoch.Generation:
+			latest = queue.AnyStay
+		default:
+			latest = max(latest, src.Since)
+		}
+	}
+	if r.cfg.Queues.SetMissing(t.id, latest, r.cfg.isCurrent(s)); latest != 0 {
+		return nil
+	}
 	return r.removeSource(ctx, s, r.cfg.Self)
 }
 

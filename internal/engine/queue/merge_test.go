@@ -286,7 +286,7 @@ func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
 				a = owner.connect(stay)
 				owner.expect(a, "3")
 				owner.mergeFrom(missing)
-				owner.m.SetComplete(sid, alwaysTheirs)
+				owner.m.SetMissing(sid, 0, alwaysTheirs)
 				owner.expect(a, "2")
 			})
 		})
@@ -300,7 +300,7 @@ func TestFurtherConnectionGetsDoubtfulEntriesInTheEnd(t *testing.T) {
 		d := offerOf(1)
 		d.InDoubt = true
 		r.must(r.enqueue(d))
-		r.m.SetComplete(sid, alwaysTheirs)
+		r.m.SetMissing(sid, 0, alwaysTheirs)
 		r.expect(a, "1")
 		r.expect(b, "1")
 	})
@@ -449,7 +449,7 @@ func runJourney(t *testing.T, seed uint64) {
 				source.must(source.m.DeleteExported(sid, pages[0].Token, alwaysTheirs))
 			}
 		}
-		owner.m.SetComplete(sid, alwaysTheirs)
+		owner.m.SetMissing(sid, 0, alwaysTheirs)
 		a, err := q.Attach(newConsumer())
 		owner.must(err)
 		for range random.IntN(2) {

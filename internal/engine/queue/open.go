@@ -25,7 +25,9 @@ func (q *Queue) applyRequest(r OpenRequest) {
 		v.stay, v.firstStamp = r.Since, r.Stamp
 	}
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
-	q.move.stamp, q.move.token, q.move.isIncomplete = r.Stamp, 0, r.HasSources
+	if q.move.stamp, q.move.token, q.move.missing = r.Stamp, 0, 0; r.HasSources || r.DoubtsBefore != 0 {
+		q.move.missing = AnyStay
+	}
 	q.absence.hasDefaultExpiry = false
 	if r.HasSources {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Errors of this package.
@@ -150,10 +151,12 @@ type OpenRequest struct {
 	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
 	// store may have others. nil keeps those.
 	Subscriptions func() []message.Subscription
-	// HasSources: former owners may have messages of the session, and may have delivered some. See Manager.SetComplete.
+	// HasSources: former owners may have messages of the session, and may have delivered some. See Manager.SetMissing.
 	HasSources bool
 	// IsReturning: this node is one of these sources.
 	IsReturning bool
+	// DoubtsBefore is not 0 if an owner that the metadata does not show yet may have delivered the entries up to this time.
+	DoubtsBefore ticket.Time
 	// Since identifies the stay on this node, which may have several registrations.
 	Since uint64
 	// Stamp orders the registrations of the session on all nodes.

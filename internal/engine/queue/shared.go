@@ -90,7 +90,7 @@ func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
 	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
-	r.Stamp, r.HasSources = own.move.stamp, own.move.isIncomplete
+	r.Stamp, r.HasSources = own.move.stamp, own.move.missing != 0
 	own.mu.Unlock()
 	return q.m.Open(r)
 }

@@ -1,0 +1,41 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// After a planned stop, the holder of the sealed replica delivers this node's messages. If the node starts again and finds no majority,
+// it cannot learn which ones are left. It serves its clients, but holds its old jobs and QoS 2 messages back.
+
+// holdsOldMessages reports whether this node has started from a seal, and has not had a majority since.
+func (c *Cluster) holdsOldMessages() bool { return c.isSealUnchecked.Load() }
+
+// doubtsBefore implements handover.Config.DoubtsBefore.
+func (c *Cluster) doubtsBefore() ticket.Time {
+	if !c.holdsOldMessages() {
+		return 0
+	}
+	return ticket.Time(c.started.UnixMicro())
+}
+
+// releaseOldMessages waits for a majority, which a forced recovery also provides. After ReassignAfter the node continues without one,
+// as the holder of its replica would.
+func (c *Cluster) releaseOldMessages() {
+	logHold := sync.OnceFunc(func() {
+		c.log.Warn("this node holds its stored jobs and QoS 2 messages back, because other nodes may have delivered them since its stop; "+
+			"start those nodes, or lower message_store.reassign_after", "at_most", c.cfg.ReassignAfter())
+	})
+	for c.AwaitCaughtUp(c.ctx) == nil && c.holdsOldMessages() && time.Since(c.started) < c.cfg.ReassignAfter() {
+		if logHold(); !cadence.Sleep(c.ctx, idleCatchUpPoll) {
+			return
+		}
+	}
+	c.isSealUnchecked.Store(false)
+	if c.AwaitCaughtUp(c.ctx) == nil {
+		c.addTask(c.receiver.EndDoubts)
+	}
+}

@@ -1,0 +1,99 @@
+package queue
+
+import (
+	"math"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// AnyStay stands for a missing former owner that may have had the session at any time.
+const AnyStay = math.MaxUint64
+
+// move is the state of a queue whose session comes from another node, or leaves for one. Guarded by Queue.mu.
+type move struct {
+	stamp uint64 // see OpenRequest.Stamp
+	token uint64 // see Page.Token; 0 unless the queue is being exported
+	// stay is the latest OpenRequest.Since, and firstStamp the earliest stamp that came with it.
+	stay, firstStamp uint64
+	// formerEnd is above the sequence numbers from the stays on this node before since (OpenRequest.Since).
+	formerEnd, since uint64
+	missing          uint64 // see SetMissing
+}
+
+// isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
+func (v move) isDoubtful(e *entry) bool {
+	return v.missing != 0 && e.qos == 2 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || e.seq < v.formerEnd)
+}
+
+// HasStayedSince reports whether a session is known to have had no other owner since the registration with a stamp. No former owner
+// can have an entry that was made for that registration.
+func (m *Manager) HasStayedSince(id message.SessionID, stamp uint64) bool {
+	first := m.readMove(id).firstStamp
+	return first != 0 && stamp >= first
+}
+
+// IsIncomplete reports whether a session waits for SetMissing.
+func (m *Manager) IsIncomplete(id message.SessionID) bool { return m.readMove(id).missing != 0 }
+
+func (m *Manager) readMove(id message.SessionID) move {
+	q := m.Get(id)
+	if q == nil {
+		return move{}
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.move
+}
+
+// recordReturn marks the entries that other nodes may have delivered since the session was here. q.mu is held.
+func (q *Queue) recordReturn(r OpenRequest) error {
+	if !r.IsReturning {
+		q.move.formerEnd = uint64(r.DoubtsBefore) << laneBits
+		return nil
+	}
+	err := q.loadExtent()
+	if err == nil && (q.move.formerEnd == 0 || q.move.since != r.Since || q.isBeingDrained()) {
+		q.move.formerEnd, q.move.since = q.ledger.endSeq(), r.Since
+		q.subs.edition = 0 // the client may have changed them
+	}
+	return err
+}
+
+// holdDoubtful blocks the doubtful messages for a new connection. q.mu is held.
+func (q *Queue) holdDoubtful() {
+	b := &q.backlog
+	if b.blocked == nil && q.move.missing != 0 {
+		b.blocked = &blocked{}
+	}
+	if b.blocked != nil {
+		b.blocked.move = q.move
+		q.blockInFlight()
+	}
+}
+
+// SetMissing releases the doubtful messages that no missing former owner can have. latest is the OpenRequest.Since of the last of
+// these owners, or 0 if none is missing. The call has no effect unless isCurrent returns true under the queue's lock.
+func (m *Manager) SetMissing(id message.SessionID, latest uint64, isCurrent func() bool) {
+	if own := m.Get(id); own != nil {
+		for _, q := range own.queues() {
+			q.releaseDoubtful(latest, isCurrent)
+		}
+	}
+}
+
+func (q *Queue) releaseDoubtful(latest uint64, isCurrent func() bool) {
+	q.lock()
+	if latest < q.move.missing && isCurrent() {
+		if q.move.missing = latest; latest == 0 {
+			q.move.formerEnd = 0
+		}
+		if h := q.backlog.blocked; h != nil {
+			permissions := h.permissions
+			q.backlog.unblockMessages()
+			h.permissions, h.move = permissions, q.move
+		}
+	}
+	q.mu.Unlock()
+	q.wakeConsumer()
+	q.offerJobsBack()
+}
