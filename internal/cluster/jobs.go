@@ -59,9 +59,13 @@ func (c *Cluster) awaitsSource(id message.SessionID) bool {
 	})
 }
 
-// protectJobs handles a member whose clean sessions end because it is down or has restarted.
+// protectJobs handles a member whose clean sessions end because it is down, was removed or has restarted.
 func (c *Cluster) protectJobs(e state.MemberChanged) {
-	if e.Old == nil || e.New == nil || e.Old.Joining || !e.Old.Up {
+	if e.Old == nil || e.Old.Joining || !e.Old.Up {
+		return
+	}
+	if e.New == nil {
+		c.keepJobs()
 		return
 	}
 	isSelf := e.New.ID == c.cfg.Self

@@ -56,6 +56,7 @@ func (c *Cluster) Quorum(ok bool) {
 		c.isSealUnchecked.Store(false)
 		if c.lease.behind.Load() { // hold before the router accepts messages again
 			c.cfg.Sessions.HoldPublishes(true, false)
+			c.keepJobs() // a forced recovery ends the clean sessions of other nodes
 		}
 		c.log.Info("the cluster has a leader with a majority")
 	} else {

@@ -88,7 +88,7 @@ const orphanRetry = 5 * time.Second
 func (c *Cluster) publishOrphan(id message.SessionID, o *orphan) {
 	stored := c.findCopy(id, &o.will)
 	// A member of two that is only cut off publishes its wills itself.
-	isInherited := o.will.AllowNetsplit && c.isSurvivor() && c.hasEnded(message.NodeID(stored.GetNode()))
+	isInherited := o.will.AllowNetsplit && c.isSurvivor() && !c.holdsOldMessages() && c.hasEnded(message.NodeID(stored.GetNode()))
 	if stored == nil || !isInherited && !c.cfg.Meta.Status().Leads || !c.beginWill() {
 		return
 	}

@@ -105,7 +105,8 @@ func (o *Owner) Wake() { latch.Signal(o.woken) }
 // IsCurrent reports whether everything that this node has acknowledged is on the disk of the holder too.
 func (o *Owner) IsCurrent() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
-	return ok && !r.Behind && !o.gate.state().isOpen
+	g := o.gate.state()
+	return ok && !r.Behind && !g.isOpen && g.stream != nil && g.stream.id == r.Log // a previous process may have gone on alone
 }
 
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is

@@ -26,7 +26,7 @@ func (o *Owner) AwaitCurrent(ctx context.Context) error {
 			return ErrNoCopy
 		case !o.cfg.Port.IsUp(record.Holder):
 			return fmt.Errorf("node %s: %w", o.cfg.nameOf(record.Holder), errHolderDown)
-		case s != nil && s.id == record.Log && s.isWorking() && o.IsCurrent():
+		case s != nil && s.isWorking() && o.IsCurrent():
 			return nil
 		case !cadence.Pause(ctx, commitPoll):
 			return fmt.Errorf("the copy on node %s is not current: %w", o.cfg.nameOf(record.Holder), ctx.Err())
