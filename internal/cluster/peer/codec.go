@@ -3,21 +3,19 @@ package peer
 import (
 	"encoding/binary"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file encodes each Frame. Frames without a message of their own use values that no client can produce: Notes is typePublish
-// with QoS 0 and no topic, and RetainedQuery is typeDirect without a client id and a group.
+// This file encodes each Frame. Notes is typePublish with QoS 0 and no topic, which no client can produce.
 
-// Bits of the options of typeDirect and typeAddressed.
+// Bits of the options of typeDirect and typeAddressed. Older versions also set 0x20 and 0x40.
 const (
 	optionQoS             = 0x03
 	optionRefuseIfOffline = 0x04
 	optionClean           = 0x08
 	optionSpooled         = 0x10
-	optionRepeated        = 0x20
-	optionRelayed         = 0x40 // older versions ignore it
 )
 
 // optionIf returns option if isSet, and 0 otherwise.
@@ -49,15 +47,11 @@ const frameOverhead = 64
 
 func (f *Publish) toQueued() queuedFrame {
 	e := queuedFrame{applied: f.Applied, msg: f.Message, frameType: typePublish, owned: f.Owned, size: frameOverhead + f.Message.Size()}
-	switch {
-	case f.Addressed:
-		e.frameType, e.recipients = typeAddressed, f.Recipients
-		e.options = optionIf(f.Repeated, optionRepeated) | optionIf(f.Spooled, optionSpooled)
+	if f.Addressed {
+		e.frameType, e.recipients, e.options = typeAddressed, f.Recipients, optionIf(f.Spooled, optionSpooled)
 		for _, r := range f.Recipients {
 			e.size += len(r.ClientID) + binary.MaxVarintLen16 + binary.MaxVarintLen64
 		}
-	case f.Repeated:
-		e.frameType = typeRepeat
 	}
 	return e
 }
@@ -71,10 +65,6 @@ func (f *Direct) toQueued() queuedFrame {
 
 func (f *Notes) toQueued() queuedFrame {
 	return (&Publish{Message: &message.Message{Payload: f.Data}}).toQueued()
-}
-
-func (*RetainedQuery) toQueued() queuedFrame {
-	return (&Direct{Message: &message.Message{QoS: 1}, RefuseIfOffline: true, Clean: true}).toQueued()
 }
 
 // appendTo appends the frame as it is written to a link.
@@ -94,7 +84,7 @@ func (e *queuedFrame) appendBody(b []byte) []byte {
 	case typeAddressed:
 		b = binary.AppendUvarint(append(b, e.options), uint64(len(e.recipients)))
 		for _, r := range e.recipients {
-			b = binary.AppendUvarint(appendString(b, r.ClientID), r.Stamp)
+			b = binary.AppendUvarint(fields.AppendStrings(b, r.ClientID), r.Stamp)
 		}
 	}
 	return e.msg.AppendBinary(b)
@@ -102,13 +92,9 @@ func (e *queuedFrame) appendBody(b []byte) []byte {
 
 // appendTarget appends the fields between the applied index and the message.
 func (f *Direct) appendTarget(b []byte) []byte {
-	b = appendString(b, f.Session.Mountpoint)
-	b = appendString(b, f.Session.ClientID)
-	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|
-		optionIf(f.Spooled, optionSpooled)|optionIf(f.Repeated, optionRepeated)|optionIf(f.Relayed, optionRelayed))
-	b = appendString(b, f.Group)
-	b = appendString(b, f.Filter)
-	b = binary.AppendUvarint(b, uint64(len(f.SubscriptionIDs)))
+	b = fields.AppendStrings(b, f.Session.Mountpoint, f.Session.ClientID)
+	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|optionIf(f.Spooled, optionSpooled))
+	b = binary.AppendUvarint(fields.AppendStrings(b, f.Group, f.Filter), uint64(len(f.SubscriptionIDs)))
 	for _, id := range f.SubscriptionIDs {
 		b = binary.AppendUvarint(b, uint64(id))
 	}
@@ -123,7 +109,7 @@ type frameDecoder struct {
 
 // decode decodes the fields behind the sequence. The frame is valid until the next call; its fields stay valid.
 func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
-	r := fieldReader{b: b}
+	r := fields.Reader{Rest: b}
 	if typ == typeDirect {
 		return d.decodeDirect(&r)
 	}
@@ -131,7 +117,7 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 		return d.decodeEnvelope(&r)
 	}
 	f := &d.publish
-	*f = Publish{Applied: r.uvarint(), Repeated: typ == typeRepeat}
+	*f = Publish{Applied: r.Number()}
 	if typ == typeAddressed {
 		f.decodeRecipients(&r)
 	}
@@ -145,47 +131,42 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 }
 
 // decodeMessage decodes the last field of a frame.
-func (d *frameDecoder) decodeMessage(r *fieldReader) (*message.Message, error) {
-	if err := r.err(); err != nil {
+func (d *frameDecoder) decodeMessage(r *fields.Reader) (*message.Message, error) {
+	if err := checkFields(r); err != nil {
 		return nil, err
 	}
-	if len(r.b) > frameBufferSize { // the messages of one decoder share memory, so a queued one would keep its large neighbours
-		return new(message.Decoder).Decode(r.b)
+	if len(r.Rest) > frameBufferSize { // the messages of one decoder share memory, so a queued one would keep its large neighbours
+		return new(message.Decoder).Decode(r.Rest)
 	}
-	return d.messages.Decode(r.b)
+	return d.messages.Decode(r.Rest)
 }
 
-func (f *Publish) decodeRecipients(r *fieldReader) {
-	options := r.uvarint()
-	f.Addressed, f.Repeated, f.Spooled = true, options&optionRepeated != 0, options&optionSpooled != 0
-	if n := r.count(); n > 0 {
+func (f *Publish) decodeRecipients(r *fields.Reader) {
+	f.Addressed, f.Spooled = true, r.Number()&optionSpooled != 0
+	if n := r.Count(); n > 0 {
 		f.Recipients = make([]Recipient, n)
 	}
 	for i := range f.Recipients {
-		f.Recipients[i] = Recipient{ClientID: r.string(), Stamp: r.uvarint()}
+		f.Recipients[i] = Recipient{ClientID: r.Text(), Stamp: r.Number()}
 	}
 }
 
 // decodeDirect decodes a frame of typeDirect.
-func (d *frameDecoder) decodeDirect(r *fieldReader) (_ Frame, err error) {
-	f := &Direct{Applied: r.uvarint(), Session: message.SessionID{Mountpoint: r.string(), ClientID: r.string()}}
-	options := byte(r.uvarint())
+func (d *frameDecoder) decodeDirect(r *fields.Reader) (_ Frame, err error) {
+	f := &Direct{Applied: r.Number(), Session: message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}}
+	options := byte(r.Number())
 	f.QoS, f.RefuseIfOffline = options&optionQoS, options&optionRefuseIfOffline != 0
-	f.Clean, f.Spooled, f.Repeated = options&optionClean != 0, options&optionSpooled != 0, options&optionRepeated != 0
-	f.Relayed = options&optionRelayed != 0
-	f.Group, f.Filter = r.string(), r.string()
-	if n := r.count(); n > 0 {
+	f.Clean, f.Spooled = options&optionClean != 0, options&optionSpooled != 0
+	f.Group, f.Filter = r.Text(), r.Text()
+	if n := r.Count(); n > 0 {
 		f.SubscriptionIDs = make([]uint32, n)
 	}
 	for i := range f.SubscriptionIDs {
-		f.SubscriptionIDs[i] = uint32(r.uvarint())
+		f.SubscriptionIDs[i] = uint32(r.Number())
 	}
-	r.bad = r.bad || f.QoS > 2
-	switch f.Message, err = d.decodeMessage(r); {
-	case err != nil:
-		return nil, err
-	case f.Session.ClientID == "" && f.Group == "":
-		return &RetainedQuery{}, nil
+	if f.QoS > 2 {
+		r.Fail()
 	}
-	return f, nil
+	f.Message, err = d.decodeMessage(r)
+	return f, err
 }

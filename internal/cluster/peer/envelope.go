@@ -3,6 +3,7 @@ package peer
 import (
 	"cmp"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -25,11 +26,11 @@ func (f *Envelope) toQueued() queuedFrame {
 	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, size: frameOverhead + len(f.Header) + m.Size()}
 }
 
-func (d *frameDecoder) decodeEnvelope(r *fieldReader) (_ Frame, err error) {
-	r.uvarint()
-	n := r.count()
-	f := &Envelope{Header: r.b[:n]}
-	r.b = r.b[n:]
+func (d *frameDecoder) decodeEnvelope(r *fields.Reader) (_ Frame, err error) {
+	r.Number()
+	n := r.Count()
+	f := &Envelope{Header: r.Rest[:n]}
+	r.Rest = r.Rest[n:]
 	if f.Message, err = d.decodeMessage(r); err != nil {
 		return nil, err
 	}

@@ -19,9 +19,8 @@ func TestFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	d, p := direct("a/b"), publish("a/c", 2)
-	d.Clean, d.Repeated = true, true
-	repeat, addressed := *p, *p
-	repeat.Repeated = true
+	d.Clean = true
+	addressed := *p
 	addressed.Addressed, addressed.Recipients = true, []Recipient{{"c", 300}}
 	for _, c := range []struct {
 		name, want string
@@ -33,14 +32,13 @@ func TestFormats(t *testing.T) {
 			record.Bytes(),
 		},
 		{
-			"direct", "0000002e0205080001632d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
+			"direct", "0000002e0205080001630d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
 			appendFrame(nil, 5, d),
 		},
 		{
 			"publish", "0000002c0180808080802007010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
 			appendFrame(nil, 1<<40, p),
 		},
-		{"repeat", "00000027050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164", appendFrame(nil, 6, &repeat)},
 		{
 			"addressed", "0000002d06050700010163ac02010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
 			appendFrame(nil, 5, &addressed),
@@ -48,6 +46,19 @@ func TestFormats(t *testing.T) {
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+// Older versions mark repeated and relayed frames, which makes no difference to this one.
+func TestOldMarksAreIgnored(t *testing.T) {
+	for text, want := range map[string]Frame{
+		"050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164":               publish("a/c", 2),
+		"02050800016365016703612f230201ac02010200000000000000000000000000000000000000000003612f620000": direct("a/b"),
+	} {
+		b, _ := hex.DecodeString(text)
+		if got, err := decodeFrame(b[0], b[2:]); err != nil || !bytes.Equal(appendFrame(nil, 1, got), appendFrame(nil, 1, want)) {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Frame is one message from one node to another: an *Envelope, *Publish, *Direct, *Notes or *RetainedQuery. codec.go has their
+// Frame is one message from one node to another: an *Envelope, *Publish, *Direct or *Notes. codec.go has their
 // encodings. The fields marked as legacy matter only to package legacy/mixed.
 type Frame interface {
 	// toQueued returns the frame in the form in which a link keeps it.
@@ -23,8 +23,6 @@ type Publish struct {
 	Addressed bool
 	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
 	Recipients []Recipient
-	// Repeated (legacy) reports that the publisher has sent the message again.
-	Repeated bool
 	// Spooled reports that the frame may have arrived before. It is transferred only if the frame is Addressed.
 	Spooled bool
 	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
@@ -54,8 +52,6 @@ type Direct struct {
 	// Group and Filter name the shared subscription.
 	Group, Filter   string
 	SubscriptionIDs []uint32
-	// Repeated (legacy) is as in Publish.
-	Repeated bool
 	// RefuseIfOffline (legacy) requests CodeOffline instead of queueing while the client is offline.
 	RefuseIfOffline bool
 	// Clean (legacy) reports that the session ends with its connection.
@@ -64,17 +60,10 @@ type Direct struct {
 	Spooled bool
 	// Waker is as in Publish.
 	Waker wake.Waker
-	// Relayed (legacy) says that the answer to another frame waits for the answer to this one. The receiver then does not hold
-	// it back behind earlier frames, which may in turn be waiting for that other frame.
-	Relayed bool
 }
 
 // Notes carries data from one router to another.
 type Notes struct{ Data []byte }
-
-// RetainedQuery asks whether every member has the retained messages that the receiver has routed. The answer is
-// CodeAccepted if so, and CodeOffline otherwise. If the link is down, Send fails with ErrLinkDown.
-type RetainedQuery struct{}
 
 // Reply receives the answer to one frame.
 type Reply interface {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -84,15 +85,20 @@ func (in *inboundLink) answerHello() error {
 	return err
 }
 
+// findInbound returns the last connection from a node, or nil.
+func (p *Port) findInbound(node message.NodeID) *inboundLink {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.senders[node]; s != nil {
+		return s.current
+	}
+	return nil
+}
+
 // endInbound ends the present connection from a node. It fails if the Receiver does not return from its last frame in
 // time, so that the attempts of the node to connect do not pile up behind that frame.
 func (p *Port) endInbound(node message.NodeID) error {
-	p.mu.Lock()
-	var current *inboundLink
-	if s := p.senders[node]; s != nil {
-		current = s.current
-	}
-	p.mu.Unlock()
+	current := p.findInbound(node)
 	if current == nil {
 		return nil
 	}
@@ -113,14 +119,14 @@ func (in *inboundLink) readFrames() error {
 		if err != nil {
 			return err
 		}
-		f := fieldReader{b: b}
-		n := f.uvarint()
-		if f.bad {
+		f := fields.Reader{Rest: b}
+		n := f.Number()
+		if f.Err != nil {
 			return fmt.Errorf("a message from another node has no sequence number: %w", ErrProtocol)
 		}
 		switch typ {
 		case typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope:
-			if err := in.acceptFrame(typ, n, f.b); err != nil {
+			if err := in.acceptFrame(typ, n, f.Rest); err != nil {
 				return err
 			}
 		case typePing:
@@ -181,7 +187,7 @@ func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	case *Envelope:
 		f.Waker, at.isAwaited = in.round.Waker(), f.Message != nil
 	case *Direct:
-		f.Waker, at.isAwaited, at.isRelayed = in.round.Waker(), f.Message.QoS > 0, f.Relayed
+		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
 	}
 	in.p.receiver.Receive(in.p.ctx, in.conn.peer, frame, at.answerFunc)
 }
@@ -195,12 +201,12 @@ const (
 
 // encodeAnswers encodes the next answers. Without any it encodes a ping, which shows the sender that
 // this node is running even while reading is paused.
-func (in *inboundLink) encodeAnswers(b []byte, _, isPingDue bool) (_ []byte, more bool, err error) {
+func (in *inboundLink) encodeAnswers(b []byte, isPingDue bool) (_ []byte, more bool) {
 	if b = in.appendAnswers(b); len(b) == 0 && isPingDue {
 		b = appendNumbers(b, typePing, 0)
 		in.p.counters.sent.Add(len(b))
 	}
-	return b, false, nil
+	return b, false
 }
 
 // appendAnswers appends the answers that were not yet sent on this connection. Refusals precede

@@ -173,7 +173,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.header != nil) && l.isConnected && l.bytes < minWindow
+	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.header != nil || e.msg.Topic == "") && l.isConnected && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.

@@ -103,32 +103,6 @@ func TestAnswersInAnyOrder(t *testing.T) {
 	})
 }
 
-// Two nodes that forward to each other would wait for ever if the answer to a relayed frame waited for earlier frames.
-func TestRelayedFrameIsAnsweredOnItsOwn(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		one, in := pair(t, newFabric(), nil)
-		dones := map[string]func(Code){}
-		in.mu.Lock()
-		in.answer = func(f Frame, done func(Code)) { dones[topicOf(f)] = done }
-		in.mu.Unlock()
-		out, relayed := newOutcomes(), direct("relayed")
-		relayed.Relayed = true
-		one.Send(2, publish("first", 1), out.of("first"))
-		one.Send(2, relayed, out.of("relayed"))
-		synctest.Wait()
-		dones["relayed"](CodeAccepted)
-		synctest.Wait()
-		if d := cmp.Diff(map[string]string{"relayed": "accepted"}, out.v); d != "" {
-			t.Error(d)
-		}
-		dones["first"](CodeAccepted)
-		synctest.Wait()
-		if d := cmp.Diff(map[string]string{"first": "accepted", "relayed": "accepted"}, out.v); d != "" {
-			t.Error(d)
-		}
-	})
-}
-
 func TestBufferIsBounded(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()

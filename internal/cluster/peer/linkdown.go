@@ -62,11 +62,9 @@ func (l *link) filterBuffer(fate func(*queuedFrame) (keep bool, err error)) (fai
 			l.bytes -= e.size
 			continue
 		}
-		keep, err := fate(&e)
-		switch {
-		case keep:
+		if keep, err := fate(&e); keep {
 			kept.Push(e)
-		case err != nil:
+		} else {
 			l.bytes -= e.size
 			failed = append(failed, failure{e.reply, e.msg, err})
 		}

@@ -10,7 +10,7 @@ import (
 var errNoAck = errors.New("no acknowledgement within link_ack_timeout")
 
 // encodeBatch encodes the next frames. Pings are also sent under load: they carry ackedSeq, which lets the member forget refusals.
-func (l *link) encodeBatch(b []byte, _, isPingDue bool) (_ []byte, more bool, err error) {
+func (l *link) encodeBatch(b []byte, isPingDue bool) (_ []byte, more bool) {
 	l.mu.Lock()
 	b = l.encodeBuffered(b)
 	more = l.cursor < l.buffer.Len()
@@ -22,14 +22,15 @@ func (l *link) encodeBatch(b []byte, _, isPingDue bool) (_ []byte, more bool, er
 		l.p.counters.sent.Add(len(b))
 		l.p.counters.writeSizes.Observe(int64(len(b)))
 	}
-	return b, more, nil
+	return b, more
 }
 
 // encodeBuffered encodes frames from the buffer, up to about maxBatch. mu is held.
 func (l *link) encodeBuffered(b []byte) []byte {
 	for l.cursor < l.buffer.Len() && len(b) < maxBatch {
-		b = l.encodeFrame(b, l.buffer.At(l.cursor))
-		l.cursor++
+		e := l.buffer.At(l.cursor)
+		l.recordWritten(e.seq)
+		b, l.cursor = e.appendTo(b), l.cursor+1
 	}
 	l.startAckProbe()
 	if !l.ackRequested && l.bytes > l.p.cfg.BufferSize/2 {
@@ -45,12 +46,6 @@ func (l *link) startAckProbe() {
 	if l.probeSeq == 0 && l.sentSeq > l.ackedSeq {
 		l.probeSeq, l.probedAt = l.sentSeq, time.Now()
 	}
-}
-
-// encodeFrame appends a frame. mu is held.
-func (l *link) encodeFrame(b []byte, e *queuedFrame) []byte {
-	l.recordWritten(e.seq)
-	return e.appendTo(b)
 }
 
 // recordWritten updates the written sequences. AckTimeout starts with the first frame that awaits
@@ -120,10 +115,7 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 		l.ackTimes.Observe(l.lastAckMicros.Load())
 		l.probeSeq = 0
 	}
-	for l.cursor > 0 {
-		if l.buffer.At(0).seq > seq {
-			break
-		}
+	for l.cursor > 0 && l.buffer.At(0).seq <= seq {
 		acked := l.buffer.PopFront()
 		l.cursor--
 		l.bytes -= acked.size

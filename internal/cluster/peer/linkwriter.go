@@ -17,9 +17,8 @@ const (
 	pingInterval = 300 * time.Millisecond
 )
 
-// encodeFunc appends the next frames to b, and a ping if it is due. more: there are others, or
-// encodeFunc would have to wait for them without mayWait.
-type encodeFunc func(b []byte, mayWait, isPingDue bool) (_ []byte, more bool, err error)
+// encodeFunc appends the next frames to b, and a ping if it is due. It reports whether further frames are waiting.
+type encodeFunc func(b []byte, isPingDue bool) (_ []byte, more bool)
 
 // linkWriter writes the frames of one end of a link, until the connection is closed.
 type linkWriter struct {
@@ -61,12 +60,13 @@ func (w *linkWriter) ping() {
 }
 
 // AppendData implements netio.Source: it returns the next frames, encrypted.
-func (w *linkWriter) AppendData(b []byte, mayWait bool) ([]byte, netio.Next) {
+func (w *linkWriter) AppendData(b []byte, _ bool) ([]byte, netio.Next) {
 	if w.conn.ctx.Err() != nil {
 		return b, netio.End
 	}
-	frames, more, err := w.encode(w.frames[:0], mayWait, w.isPingDue.Swap(false))
-	if err == nil && len(frames) > 0 {
+	var err error
+	frames, more := w.encode(w.frames[:0], w.isPingDue.Swap(false))
+	if len(frames) > 0 {
 		_, err = w.conn.Write(frames)
 	}
 	if w.frames = frames; cap(frames) > maxKeptBuffer {

@@ -165,10 +165,8 @@ func (p *Port) IsSilent(node message.NodeID) bool {
 // IsHeard reports whether the link from a node to this one works. That may be so while the link to the node is down,
 // for example because the node cannot process frames until it has caught up with the metadata.
 func (p *Port) IsHeard(node message.NodeID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	s := p.senders[node]
-	return s != nil && s.current.conn.ctx.Err() == nil && s.current.lastReceived.isRecent()
+	in := p.findInbound(node)
+	return in != nil && in.conn.ctx.Err() == nil && in.lastReceived.isRecent()
 }
 
 // Send queues a frame on the link to a member. It never blocks. Frames arrive in the order of Send.

@@ -45,12 +45,11 @@ type receivedFrame struct {
 	seq        uint64
 	size       int
 	isAwaited  bool // the node waits for the answer
-	isRelayed  bool // see Direct.Relayed
 	answered   bool
 	answerFunc func(Code) // the method answer, as a value that is reused
 }
 
-// refusal is an answer that does not wait for the acknowledgement: a frame was not accepted, or was relayed.
+// refusal is the answer to a frame that was not accepted. It does not wait for the acknowledgement.
 type refusal struct {
 	seq  uint64
 	code Code
@@ -106,7 +105,7 @@ func (s *sender) addFrame(seq uint64, size int) (at *receivedFrame, isWindowFull
 		s.last.answerFunc = s.last.answer
 	}
 	at = s.last
-	at.seq, at.size, at.answered, at.isRelayed = seq, size, false, false
+	at.seq, at.size, at.answered = seq, size, false
 	s.pending.Push(at)
 	s.unanswered += size
 	s.unackedBytes += size
@@ -127,7 +126,7 @@ func (at *receivedFrame) answer(code Code) {
 		latch.Signal(s.windowFreed)
 	}
 	s.unanswered -= at.size
-	hasAnswers := code != CodeAccepted || at.isRelayed && s.pending.Front() != at
+	hasAnswers := code != CodeAccepted
 	if hasAnswers {
 		s.refusals, s.isAwaited = append(s.refusals, refusal{at.seq, code}), true
 	}

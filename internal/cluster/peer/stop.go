@@ -28,12 +28,7 @@ func (p *Port) AwaitRest(ctx context.Context, isStopping func(message.NodeID) bo
 
 // owesAnswers reports whether the member of a connected link waits for an answer of this node.
 func (p *Port) owesAnswers(l *link) bool {
-	p.mu.Lock()
-	var in *inboundLink
-	if s := p.senders[l.node]; s != nil {
-		in = s.current
-	}
-	p.mu.Unlock()
+	in := p.findInbound(l.node)
 	if in == nil || in.conn.ctx.Err() != nil || !l.isUp() {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -23,7 +24,7 @@ const (
 	typeDirect    byte = 2 // sequence, applied index, session, options, message
 	typeHello     byte = 3 // start id of the sender, last sequence acknowledged to it
 	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
-	typeRepeat    byte = 5 // as typePublish, with Publish.Repeated
+	typeRepeat    byte = 5 // as typePublish; only older versions send it
 	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
 	typeEnvelope  byte = 7 // sequence, 0, header, message
 
@@ -47,56 +48,11 @@ func finishFrame(b []byte, at int) []byte {
 // appendNumbers appends a frame that holds only integers.
 func appendNumbers(b []byte, typ byte, v ...uint64) []byte {
 	b, at := beginFrame(b, typ)
-	for _, n := range v {
-		b = binary.AppendUvarint(b, n)
-	}
-	return finishFrame(b, at)
+	return finishFrame(fields.AppendNumbers(b, v...), at)
 }
 
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-// fieldReader reads the fields of a frame in order. After a failure all further reads return zero
-// values.
-type fieldReader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *fieldReader) uvarint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.bad, r.b = true, nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *fieldReader) string() string {
-	n := r.uvarint()
-	if n > uint64(len(r.b)) {
-		r.bad, r.b = true, nil
-		return ""
-	}
-	s := string(r.b[:n])
-	r.b = r.b[n:]
-	return s
-}
-
-// count reads the length of a list whose elements have at least one byte each.
-func (r *fieldReader) count() int {
-	n := r.uvarint()
-	if n > uint64(len(r.b)) {
-		r.bad, r.b = true, nil
-		return 0
-	}
-	return int(n)
-}
-
-func (r *fieldReader) err() error {
-	if r.bad {
+func checkFields(r *fields.Reader) error {
+	if r.Err != nil {
 		return fmt.Errorf("frame is truncated: %w", ErrProtocol)
 	}
 	return nil
@@ -105,11 +61,11 @@ func (r *fieldReader) err() error {
 // decodeNumbers decodes a frame of integers. Further fields belong to later versions and are
 // ignored.
 func decodeNumbers(b []byte, v ...*uint64) error {
-	r := fieldReader{b: b}
+	r := fields.Reader{Rest: b}
 	for _, n := range v {
-		*n = r.uvarint()
+		*n = r.Number()
 	}
-	return r.err()
+	return checkFields(&r)
 }
 
 // lastData is the time at which data last arrived on a connection.

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -58,14 +59,14 @@ func TestFrameRoundTrip(t *testing.T) {
 		if err != nil || typ != want.typ {
 			t.Fatalf("type %d, %v", typ, err)
 		}
-		fs := fieldReader{b: b}
-		if n := fs.uvarint(); n != want.n {
+		fs := fields.Reader{Rest: b}
+		if n := fs.Number(); n != want.n {
 			t.Errorf("number %d", n)
 		}
 		if want.f == nil {
 			continue
 		}
-		f, err := decodeFrame(typ, fs.b)
+		f, err := decodeFrame(typ, fs.Rest)
 		if d := cmp.Diff(want.f, f, cmpopts.IgnoreUnexported(message.Message{})); d != "" || err != nil {
 			t.Errorf("%v %s", err, d)
 		}
@@ -126,7 +127,6 @@ func TestUnreadableFrame(t *testing.T) {
 func FuzzFrames(f *testing.F) {
 	d, p := direct("a/b"), publish("a/c", 2)
 	f.Add(appendFrame(nil, 5, d))
-	p.Repeated = true
 	f.Add(appendFrame(nil, 5, p))
 	f.Add(appendNumbers(nil, typeOutcome, 1, 2))
 	f.Add(append(appendNumbers(nil, typePing, 1), 0xff, 0xff, 0xff, 0xff))
@@ -139,12 +139,12 @@ func FuzzFrames(f *testing.F) {
 			}
 			var n, v uint64
 			decodeNumbers(body, &n, &v) //nolint:errcheck // must not panic
-			fs := fieldReader{b: body}
-			fs.uvarint()
+			fs := fields.Reader{Rest: body}
+			fs.Number()
 			if !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope}, typ) {
 				continue
 			}
-			if fr, err := decodeFrame(typ, fs.b); err == nil {
+			if fr, err := decodeFrame(typ, fs.Rest); err == nil {
 				sameFrame(t, fr, appendFrame(nil, 1, fr))
 			}
 		}
@@ -207,11 +207,11 @@ func (fn receiverFunc) Receive(_ context.Context, from Identity, f Frame, done f
 
 // Each kind of frame keeps its type and its fields.
 func TestEveryKindOfFrame(t *testing.T) {
-	repeated, addressed, nobody, again := publish("r", 2), publish("a", 1), publish("n", 1), direct("d")
-	repeated.Repeated, again.Repeated, nobody.Addressed = true, true, true
-	addressed.Addressed, addressed.Repeated, addressed.Recipients = true, true, []Recipient{{"a", 1 << 62}, {"b", 0}}
+	addressed, nobody, again := publish("a", 1), publish("n", 1), direct("d")
+	nobody.Addressed = true
+	addressed.Addressed, addressed.Recipients = true, []Recipient{{"a", 1 << 62}, {"b", 0}}
 	for _, f := range []Frame{
-		publish("p", 0), repeated, addressed, nobody, again, publish("", 1), &Notes{Data: []byte{1}}, &RetainedQuery{},
+		publish("p", 0), addressed, nobody, again, publish("", 1), &Notes{Data: []byte{1}},
 		&Envelope{Header: []byte{1, 2}}, &Envelope{Header: []byte{3}, Message: again.Message},
 	} {
 		sameFrame(t, f, appendFrame(nil, 1, f))

@@ -23,11 +23,10 @@ type pending struct {
 	err        atomic.Pointer[error]
 	done       func(session.PublishResult)
 	// reply replaces done for a frame of the node named from.
-	reply func(peer.Code)
-	from  string
-	// router and onDeliveredFunc are set only in the Router's pool. onDeliveredFunc is the method
-	// value onDelivered, allocated once.
-	router          *Router
+	reply  func(peer.Code)
+	from   string
+	router *Router
+	// These method values are allocated once.
 	onDeliveredFunc func(error)
 	finishFunc      txn.Done
 }
@@ -36,15 +35,11 @@ type pending struct {
 // before the caller has added all others.
 func (r *Router) newPending() *pending {
 	p := r.pendings.Get().(*pending)
-	p.init()
-	return p
-}
-
-func (p *pending) init() {
 	p.matched, p.isAccepted = 0, false
 	if p.waiting.Load() != 1 { // Store takes longer than Load
 		p.waiting.Store(1)
 	}
+	return p
 }
 
 func (p *pending) addDestination() { p.waiting.Add(1) }
@@ -79,10 +74,8 @@ func (p *pending) complete(by wake.Waker) {
 	}
 	matched, isAccepted := p.matched, p.isAccepted
 	done, reply, from, r := p.done, p.reply, p.from, p.router
-	if r != nil { // nothing refers to p any more
-		p.done, p.reply, p.from = nil, nil, ""
-		r.pendings.Put(p)
-	}
+	p.done, p.reply, p.from = nil, nil, ""
+	r.pendings.Put(p)
 	if reply != nil {
 		r.answerFrame(from, reply, err)
 		return

@@ -25,8 +25,6 @@ func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame
 		r.receiveDirect(f, done)
 	case *peer.Notes:
 		r.answerFrame(from.Name, done, r.receiveNotes(from.Node, f.Data))
-	case *peer.RetainedQuery:
-		done(r.answerRetainedQuery())
 	default:
 		done(peer.CodeError)
 	}

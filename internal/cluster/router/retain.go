@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/stack"
-	"github.com/mqadmin/mqadmin/internal/base/stripe"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -28,15 +28,16 @@ type retainTable struct {
 	mu sync.Mutex
 	// next has the next message to propose for each topic with a running proposal; nil if there is none.
 	next map[routeKey]*retainedValue
-	// uncommitted has an operation for each retained message that not every member has. It ends
-	// when all have it, its proposal failed, or it was overwritten.
-	uncommitted barrier
+	// uncommitted counts the messages that not every member has, unless they have failed or were overwritten. recent counts those since
+	// the last awaitCommitted.
+	uncommitted atomic.Int64
+	recent      *sync.WaitGroup
 }
 
 // retainedValue is a message to propose. waiters get the result.
 type retainedValue struct {
 	message      *message.Message
-	phase        *stripe.Cell // in uncommitted
+	countedIn    *sync.WaitGroup
 	allowOverlay bool
 	waiters      []func(error)
 }
@@ -88,10 +89,12 @@ func (t *retainTable) enqueueValue(m *message.Message, allowOverlay bool, wait f
 	key := routeKey{m.Mountpoint, m.Topic}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	v := &retainedValue{message: m, phase: t.uncommitted.enter(), allowOverlay: allowOverlay}
+	t.uncommitted.Add(1)
+	t.recent.Add(1)
+	v := &retainedValue{message: m, countedIn: t.recent, allowOverlay: allowOverlay}
 	old, isRunning := t.next[key]
 	if old != nil { // it is never proposed
-		t.uncommitted.leave(old.phase)
+		t.uncount(old)
 		v.waiters = old.waiters
 	}
 	if wait != nil {
@@ -100,6 +103,20 @@ func (t *retainTable) enqueueValue(m *message.Message, allowOverlay bool, wait f
 	if t.next[key] = v; !isRunning {
 		t.r.wg.Go(func() { t.proposeValues(key) })
 	}
+}
+
+func (t *retainTable) uncount(v *retainedValue) {
+	t.uncommitted.Add(-1)
+	v.countedIn.Done()
+}
+
+// awaitCommitted waits for the messages that are uncommitted now, and not for later ones. Calls must not overlap.
+func (t *retainTable) awaitCommitted() {
+	t.mu.Lock()
+	earlier := t.recent
+	t.recent = new(sync.WaitGroup)
+	t.mu.Unlock()
+	earlier.Wait()
 }
 
 // takeValue removes the next message of a topic. Without one the proposals of the topic end.
@@ -118,7 +135,7 @@ func (t *retainTable) proposeValues(key routeKey) {
 	stack.Grow()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
 		err := t.proposeValue(v.message, meta.Options{WithoutQuorum: v.allowOverlay})
-		t.uncommitted.leave(v.phase)
+		t.uncount(v)
 		for _, w := range v.waiters {
 			w(err)
 		}

@@ -2,11 +2,11 @@ package router
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -28,9 +28,15 @@ type retainedWaits struct {
 // reachable.
 const linkCheckInterval = 100 * time.Millisecond
 
-// retainedRepeat is the time after which a member that has not answered is asked again. The question or the answer is lost
-// if the link fails and returns between two checks.
-const retainedRepeat = 2 * time.Second
+// retainedRepeat is the time after which a member that has not answered is asked again, because notes can be lost.
+const retainedRepeat = 500 * time.Millisecond
+
+// The kinds of note. noteAwaitRetained asks for noteRetainedCommitted as soon as every member has the retained messages that the
+// receiver has matched.
+const (
+	noteAwaitRetained     = 7
+	noteRetainedCommitted = 8
+)
 
 // AwaitRetained waits until Retained returns every message published before the call, so that a
 // subscription added before the call misses none. It does not wait for unreachable members.
@@ -46,7 +52,7 @@ func (r *Router) AwaitRetained(ctx context.Context) {
 
 // HasCommittedRetained reports whether every member has all retained messages that this node has routed. It is
 // meta.Config.HasCommittedRetained.
-func (r *Router) HasCommittedRetained() bool { return r.retain.uncommitted.isEmpty() }
+func (r *Router) HasCommittedRetained() bool { return r.retain.uncommitted.Load() == 0 }
 
 // isRetainedComplete reports whether a session that subscribed with the command at index can skip
 // AwaitRetained.
@@ -64,10 +70,10 @@ func (r *Router) awaitAllRetained() {
 	number := a.lastQuery
 	a.answers = answers
 	a.mu.Unlock()
-	r.queryRetained(nodes, number)
+	r.sendNote(noteAwaitRetained, number, nodes...)
 	repeat := time.NewTicker(retainedRepeat)
 	defer repeat.Stop()
-	own := a.ownValues.join(r.awaitOwnRetained)
+	own := a.ownValues.join(r.retain.awaitCommitted)
 	for len(nodes) > 0 || own != nil {
 		select {
 		case <-own:
@@ -77,48 +83,39 @@ func (r *Router) awaitAllRetained() {
 		case <-time.After(linkCheckInterval):
 			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.IsUp(n) })
 		case <-repeat.C:
-			r.queryRetained(nodes, number)
+			r.sendNote(noteAwaitRetained, number, nodes...)
 		case <-r.ctx.Done():
 			return
 		}
 	}
 }
 
-// queryRetained asks nodes to answer when they have committed their retained messages.
-func (r *Router) queryRetained(nodes []message.NodeID, number uint32) {
-	for _, n := range nodes {
-		r.cfg.Links.Send(n, &peer.RetainedQuery{}, func(code peer.Code, err error) {
-			if code == peer.CodeOffline || errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrUnknownOutcome) {
-				r.sendNote(n, note{Kind: noteAwaitRetained, Number: number}) // notes are repeated until they arrive
-				return
-			}
-			r.retainedWaits.onAnswer(number, n)
-		})
+// sendNote sends a question or an answer. The format also has a message id and two strings, which are unused.
+func (r *Router) sendNote(kind uint64, number uint32, to ...message.NodeID) {
+	b := fields.AppendStrings(message.ID{}.AppendBinary(fields.AppendNumbers(nil, kind, uint64(number))), "", "")
+	for _, node := range to {
+		r.cfg.Links.Send(node, &peer.Notes{Data: b}, func(peer.Code, error) {})
 	}
 }
 
-// awaitOwnRetained returns when every member has the retained messages that were uncommitted on
-// this node.
-func (r *Router) awaitOwnRetained() { _ = r.retain.uncommitted.wait(r.ctx) } // fails only after Close
-
-// answerRetainedQuery answers at once. Only after CodeOffline does the sender wait, with noteAwaitRetained.
-func (r *Router) answerRetainedQuery() peer.Code {
-	if r.HasCommittedRetained() {
-		return peer.CodeAccepted
+func (r *Router) receiveNotes(from message.NodeID, b []byte) (err error) {
+	in := fields.Reader{Rest: b}
+	for len(in.Rest) > 0 {
+		kind, number := in.Number(), uint32(in.Number())
+		if _, in.Rest, err = message.DecodeID(in.Rest); err != nil {
+			return err
+		}
+		switch _, _ = in.Text(), in.Text(); kind {
+		case noteAwaitRetained:
+			r.startTask(func() {
+				<-r.retainedWaits.ownValues.join(r.retain.awaitCommitted)
+				r.sendNote(noteRetainedCommitted, number, from)
+			})
+		case noteRetainedCommitted:
+			r.retainedWaits.onAnswer(number, from)
+		}
 	}
-	return peer.CodeOffline
-}
-
-// onRetainedNote handles noteAwaitRetained and noteRetainedCommitted.
-func (r *Router) onRetainedNote(from message.NodeID, n note) {
-	if n.Kind == noteAwaitRetained {
-		r.wg.Go(func() {
-			<-r.retainedWaits.ownValues.join(r.awaitOwnRetained)
-			r.sendNote(from, note{Kind: noteRetainedCommitted, Number: n.Number})
-		})
-		return
-	}
-	r.retainedWaits.onAnswer(n.Number, from)
+	return in.Err
 }
 
 // onAnswer records that a node has committed all retained messages that it had matched before the

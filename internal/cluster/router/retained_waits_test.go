@@ -70,13 +70,12 @@ func TestAwaitRetainedGivesUp(t *testing.T) {
 		for _, full := range []error{peer.ErrBufferFull, peer.ErrUnknownOutcome, nil} {
 			began := time.Now()
 			w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
-				switch {
-				case f.isNotes(), time.Since(began) >= time.Minute:
-					return peer.CodeAccepted, nil
-				case full != nil:
-					return 0, full
+				if time.Since(began) >= time.Minute {
+					answer := slices.Clone(f.frame.(*peer.Notes).Data)
+					answer[0] = noteRetainedCommitted
+					return peer.CodeAccepted, w.receiveNotes(other, answer)
 				}
-				return peer.CodeOffline, nil
+				return peer.CodeAccepted, full
 			}
 			w.AwaitRetained(t.Context())
 			if d := time.Since(began); d != time.Minute {

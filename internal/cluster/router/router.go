@@ -121,8 +121,7 @@ type Router struct {
 	ownOffers   serial.Tasks // those that this node sends to itself
 	cleanMu     sync.Mutex
 	seenByClean ticket.Set // the tickets of messages for clean sessions; guarded by cleanMu
-	notes       notes
-	fullFilters sync.Map // *fullFilters by node
+	fullFilters sync.Map   // *fullFilters by node
 
 	// Retained messages.
 	retain        retainTable
@@ -138,10 +137,10 @@ type counters struct {
 
 // New returns a router with empty tables, which meta.Open fills.
 func New(cfg Config) *Router {
-	r := &Router{cfg: cfg, notes: notes{waiting: map[message.NodeID][]note{}}}
+	r := &Router{cfg: cfg}
 	r.ownOffers.Start(r.startTask)
 	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
-	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}}
+	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}, recent: new(sync.WaitGroup)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.retainedWaits.ownValues.runs.Start(r.wg.Go)
 	r.retainedWaits.allValues.runs.Start(r.wg.Go)

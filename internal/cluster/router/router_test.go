@@ -51,8 +51,6 @@ type sentFrame struct {
 	frame peer.Frame
 }
 
-func (f sentFrame) isNotes() bool { _, ok := f.frame.(*peer.Notes); return ok }
-
 func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Code, error)) {
 	fr := sentFrame{frame: frame}
 	if d, ok := frame.(*peer.Direct); ok {

@@ -1,33 +1,9 @@
 package router
 
 import (
-	"runtime"
 	"sync"
 	"testing"
 )
-
-// TestBarrier: wait returns when the operations that began earlier have ended, and does not wait
-// for later ones.
-func TestBarrier(t *testing.T) {
-	var b barrier
-	phase := b.enter()
-	done := make(chan error, 1)
-	go func() { done <- b.wait(t.Context()) }()
-	for b.phase.Load() == 0 {
-		runtime.Gosched()
-	}
-	later := b.enter() // does not delay wait
-	select {
-	case err := <-done:
-		t.Fatalf("passed somebody who is inside: %v", err)
-	default:
-	}
-	b.leave(phase)
-	b.leave(later)
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-}
 
 // TestVersion: fn reads the tables of the index that readTables returns, even under concurrent
 // changes.

@@ -36,6 +36,10 @@ func (a *Adapter) Receive(ctx context.Context, from peer.Identity, frame peer.Fr
 			return
 		}
 	case *peer.Direct:
+		if f.Session.ClientID == "" && f.Group == "" { // the question about retained messages, which the node then repeats as a note
+			done(peer.CodeOffline)
+			return
+		}
 		if f.Session.ClientID == "" { // the question whether a member here has received a job
 			done(peer.CodeNoSession)
 			return
