@@ -25,9 +25,12 @@ func (l *Latch) Done() <-chan struct{} {
 	return *l.done.Load()
 }
 
-// Close closes the latch. It may be called once.
+// Close closes the latch, unless it is closed already.
 func (l *Latch) Close() {
-	if c := l.done.Swap(closed); c != nil {
+	if c := l.done.Swap(closed); c != nil && c != closed {
 		close(*c)
 	}
 }
+
+// IsClosed reports whether Close has been called.
+func (l *Latch) IsClosed() bool { return l.done.Load() == closed }

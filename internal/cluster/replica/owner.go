@@ -85,7 +85,7 @@ func NewOwner(cfg Config) *Owner {
 	} else {
 		cfg.Store.SetLog(nil)
 		o.openWithoutReplica()
-		closeOnce(&o.checked)
+		o.checked.Close()
 	}
 	o.pauses = cfg.Metrics.Counter("message_store_copy_interruptions", "Number of times that the second copy of this node's message store "+
 		"stopped being current, for example because the node that holds the copy went down.")
@@ -114,7 +114,7 @@ func (o *Owner) IsCurrent() bool {
 func (o *Owner) AcceptsMessages() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 	isAboutToCompare := ok && !o.isVerified.Load() && o.cfg.Port.IsUp(r.Holder)
-	return isClosed(&o.checked) && !o.isOutdated.Load() && !isAboutToCompare && !o.gate.isObstructing()
+	return o.checked.IsClosed() && !o.isOutdated.Load() && !isAboutToCompare && !o.gate.isObstructing()
 }
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
@@ -183,7 +183,7 @@ func (o *Owner) update(ctx context.Context) {
 	if !hasRecord {
 		o.openWithoutReplica()
 	}
-	closeOnce(&o.checked)
+	o.checked.Close()
 	isWanted, settings := o.isCopyWanted(), o.cfg.Settings()
 	o.gate.update(func() { o.gate.refuses, o.gate.timeout = isWanted && settings.Refuses, settings.Timeout })
 	if !isWanted {
@@ -382,7 +382,7 @@ func (o *Owner) flushPosition() {
 	g := o.gate.state()
 	switch {
 	case o.stream == nil || !o.stream.isRecorded.Load():
-	case !isClosed(&o.stream.begun):
+	case !o.stream.begun.IsClosed():
 		o.writeEmptyGroup() // the store was unavailable when the log began
 	case g.accepted < g.appended:
 	case g.appended == o.idleAt && g.appended != o.flushedAt:
@@ -394,19 +394,3 @@ func (o *Owner) flushPosition() {
 
 // writeEmptyGroup does not wait, because the store may be waiting for the Owner.
 func (o *Owner) writeEmptyGroup() { o.cfg.Store.Commit(o.cfg.Store.NewBatch(), nil) }
-
-// closeOnce closes a latch that only the calling goroutine closes.
-func closeOnce(l *latch.Latch) {
-	if !isClosed(l) {
-		l.Close()
-	}
-}
-
-func isClosed(l *latch.Latch) bool {
-	select {
-	case <-l.Done():
-		return true
-	default:
-		return false
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -57,7 +58,7 @@ func (p *placement) chooseHolder(ctx context.Context, present message.NodeID, s 
 	}
 	// Among equals each node takes the next id after its own, so nodes that choose at the same time choose different holders.
 	best := slices.MinFunc(list, func(a, b candidate) int {
-		return cmp.Or(compareBools(a.isSameZone, b.isSameZone), cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id-p.cfg.Self, b.id-p.cfg.Self))
+		return cmp.Or(cmp.Compare(fields.Flag(a.isSameZone), fields.Flag(b.isSameZone)), cmp.Compare(a.replicas, b.replicas), cmp.Compare(a.id-p.cfg.Self, b.id-p.cfg.Self))
 	})
 	if mustChange || isSameZone && !best.isSameZone {
 		return best.id
@@ -80,16 +81,6 @@ func (p *placement) isAwaitingLinks() bool {
 	}
 	p.firstAsked = time.Time{}
 	return false
-}
-
-func compareBools(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
 }
 
 // hasFailed reports whether the holder has not followed the log for Settings.ReplaceAfter.

@@ -63,7 +63,7 @@ func (o *Owner) markOutdated() {
 // connection fails. Only the first comparison is made without a link, which has had no time to come up then.
 func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
 	wasUp := o.cfg.Port.IsUp(holder)
-	if isClosed(&o.checked) && !wasUp {
+	if o.checked.IsClosed() && !wasUp {
 		return false, errHolderDown
 	}
 	ctx, cancel := context.WithCancel(ctx)

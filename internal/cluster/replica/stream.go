@@ -104,7 +104,7 @@ func (s *stream) append(c msgstore.Changes, isInStep bool) {
 		return
 	}
 	s.raft.Apply(c, 0) // the transport reports when the holder has the entry
-	closeOnce(&s.begun)
+	s.begun.Close()
 }
 
 func (s *stream) end() {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -160,7 +159,6 @@ const (
 	// restPerPartition is the pause after a Wake, which limits the cost of very many connecting members.
 	restPerPartition = 20 * time.Microsecond
 	minRest          = 5 * time.Millisecond
-	partitionsPerTx  = 64
 )
 
 // Run lends jobs until ctx ends.
@@ -185,16 +183,7 @@ func (m *Manager) Run(ctx context.Context) {
 
 // visit calls fn for all partitions in short transactions, and returns their number.
 func (m *Manager) visit(fn func(*partition, *txn.Tx)) int {
-	var list []*partition
-	m.cfg.Txns.Do(func(*txn.Tx) { list = slices.Collect(maps.Values(m.partitions)) })
-	for part := range slices.Chunk(list, partitionsPerTx) {
-		m.cfg.Txns.Do(func(tx *txn.Tx) {
-			for _, p := range part {
-				fn(p, tx)
-			}
-		})
-	}
-	return len(list)
+	return txn.Visit(m.cfg.Txns, maps.Values(m.partitions), fn)
 }
 
 func (m *Manager) deferWork(tx *txn.Tx) {

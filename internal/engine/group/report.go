@@ -46,7 +46,7 @@ func (m *Manager) Reports() []groupinfo.Report {
 	})
 	list := make([]groupinfo.Report, 0, len(s.reports))
 	for k, r := range s.reports {
-		for part := range slices.Chunk(r.Members, partitionsPerTx) {
+		for part := range slices.Chunk(r.Members, txn.VisitsPerTx) {
 			m.cfg.Txns.Do(func(*txn.Tx) {
 				for i := range part {
 					s.describeMember(k, &part[i])

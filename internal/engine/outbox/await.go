@@ -38,7 +38,7 @@ func (m *Manager) FlushAll(ctx context.Context) error { return m.await(ctx, fals
 
 func (m *Manager) await(ctx context.Context, retries bool, boxes iter.Seq[*box]) error {
 	goals := map[*box]uint64{}
-	m.visit(boxes, func(b *box, tx *txn.Tx) {
+	txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
 		if goals[b] = b.list.Last(); retries {
 			b.pause, b.isPaused = 0, false
 		}
@@ -72,7 +72,7 @@ func (m *Manager) HasBacklog(node message.NodeID) (has bool) {
 
 // FindWaiting returns a node for which entries wait, or 0. It ignores sessions that the cluster does not know.
 func (m *Manager) FindWaiting() (node message.NodeID) {
-	m.visit(maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
 		if b.locate(); b.list.Len() > 0 {
 			node = cmp.Or(b.node, node)
 		}

@@ -15,7 +15,7 @@ import (
 func (m *Manager) DropExpired(ctx context.Context) {
 	for boxes := maps.Keys(m.busy); ctx.Err() == nil; m.cfg.Txns.AwaitRoom(wake.Waker{}) {
 		var unfinished []*box
-		m.visit(boxes, func(b *box, tx *txn.Tx) {
+		txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
 			if m.isRunning && !b.locate() && b.dropExpired(tx) {
 				unfinished = append(unfinished, b)
 			}

@@ -6,10 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -170,8 +168,6 @@ const (
 	sweepInterval = time.Second
 	// restPerBox lengthens the pause between two sweeps, so that very many waiting outboxes do not keep a core busy.
 	restPerBox = 20 * time.Microsecond
-	// boxesPerTx limits the time for which a sweep holds the transaction lock.
-	boxesPerTx = 64
 	// idleTime is the time after which an unused outbox is deleted.
 	idleTime = time.Minute
 )
@@ -181,12 +177,12 @@ func (m *Manager) Run(ctx context.Context) {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
 	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
 	for cleanedAt := time.Now(); ctx.Err() == nil; {
-		if n := m.visit(maps.Keys(m.busy), (*box).schedule); n > boxesPerTx {
+		if n := txn.Visit(m.cfg.Txns, maps.Keys(m.busy), (*box).schedule); n > txn.VisitsPerTx {
 			cadence.Pause(ctx, time.Duration(n)*restPerBox)
 		}
 		if time.Since(cleanedAt) >= idleTime {
 			cleanedAt = time.Now()
-			m.visit(maps.Values(m.boxes), (*box).deleteIfIdle)
+			txn.Visit(m.cfg.Txns, maps.Values(m.boxes), (*box).deleteIfIdle)
 		}
 		select {
 		case <-m.woken:
@@ -194,20 +190,6 @@ func (m *Manager) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// visit calls fn for some outboxes in short transactions, and returns their number.
-func (m *Manager) visit(boxes iter.Seq[*box], fn func(*box, *txn.Tx)) int {
-	var list []*box
-	m.cfg.Txns.Do(func(*txn.Tx) { list = slices.Collect(boxes) })
-	for part := range slices.Chunk(list, boxesPerTx) {
-		m.cfg.Txns.Do(func(tx *txn.Tx) {
-			for _, b := range part {
-				fn(b, tx)
-			}
-		})
-	}
-	return len(list)
 }
 
 // Stop ends the offers, and stores the entries that are only in memory.

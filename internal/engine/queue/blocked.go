@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"maps"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -21,12 +22,14 @@ type Permissions interface {
 // count in backlog.onDisk, so moves, copies and restarts treat them like all others. A nil *blocked blocks nothing.
 // Guarded by Queue.mu.
 type blocked struct {
-	permissions Permissions // nil allows everything
-	move        move        // see holdDoubtful
-	stored      seqSet      // readers skip these messages
-	unchecked   seqSet      // blocked by former permissions, and not read since
-	memory      entryList   // the messages of a clean session
+	permissions Permissions     // nil allows everything
+	move        move            // see holdDoubtful
+	stored      map[uint64]bool // readers skip these messages
+	unchecked   map[uint64]bool // blocked by former permissions, and not read since
+	memory      entryList       // the messages of a clean session
 }
+
+func newBlocked() *blocked { return &blocked{stored: map[uint64]bool{}, unchecked: map[uint64]bool{}} }
 
 func (h *blocked) isForbidden(topic, group, filter string) bool {
 	switch {
@@ -60,7 +63,7 @@ func (h *blocked) len() int {
 	if h == nil {
 		return 0
 	}
-	return h.stored.len() + h.unchecked.len() + h.memory.Len()
+	return len(h.stored) + len(h.unchecked) + h.memory.Len()
 }
 
 // countSkipped returns the number of messages on disk that need not be read.
@@ -68,10 +71,10 @@ func (h *blocked) countSkipped() int {
 	if h == nil {
 		return 0
 	}
-	return h.stored.len()
+	return len(h.stored)
 }
 
-func (h *blocked) isSkipped(seq uint64) bool { return h != nil && h.stored.has(seq) }
+func (h *blocked) isSkipped(seq uint64) bool { return h != nil && h.stored[seq] }
 
 // listUnstored returns the messages that are only in memory.
 func (h *blocked) listUnstored() []*entry {
@@ -83,14 +86,12 @@ func (h *blocked) listUnstored() []*entry {
 
 // remove forgets a stored message, and reports whether it was blocked.
 func (h *blocked) remove(seq uint64) bool {
-	return h != nil && (h.stored.remove(seq) || h.unchecked.remove(seq))
-}
-
-// clear forgets all messages.
-func (h *blocked) clear() {
-	if h != nil {
-		*h = blocked{permissions: h.permissions, move: h.move}
+	if h == nil || !h.stored[seq] && !h.unchecked[seq] {
+		return false
 	}
+	delete(h.stored, seq)
+	delete(h.unchecked, seq)
+	return true
 }
 
 // Restrict sends the connection only the messages that p allows. The others stay in the queue until later permissions
@@ -103,7 +104,7 @@ func (a *Attachment) Restrict(p Permissions) {
 		return
 	}
 	if q.backlog.blocked == nil {
-		q.backlog.blocked = &blocked{}
+		q.backlog.blocked = newBlocked()
 	}
 	q.backlog.unblockMessages()
 	q.backlog.blocked.permissions, q.backlog.diskBytes = p, 0
@@ -122,8 +123,9 @@ func (b *backlog) unblockMessages() {
 		return
 	}
 	h.permissions = nil
-	if h.stored.len() > 0 {
-		h.stored.moveTo(&h.unchecked)
+	if len(h.stored) > 0 {
+		maps.Copy(h.unchecked, h.stored)
+		clear(h.stored)
 		b.unloadMemory()
 		b.rewind()
 	}
@@ -173,7 +175,7 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 	case e.seq == 0:
 		h.memory.Push(e)
 	default:
-		h.stored.add(e.seq)
+		h.stored[e.seq] = true
 		q.backlog.onDisk++
 	}
 	if !h.move.isDoubtful(e) {

@@ -63,7 +63,7 @@ func (q *Queue) recordReturn(r OpenRequest) error {
 func (q *Queue) holdDoubtful() {
 	b := &q.backlog
 	if b.blocked == nil && q.move.missing != 0 {
-		b.blocked = &blocked{}
+		b.blocked = newBlocked()
 	}
 	if b.blocked != nil {
 		b.blocked.move = q.move
@@ -74,10 +74,8 @@ func (q *Queue) holdDoubtful() {
 // SetMissing releases the doubtful messages that no missing former owner can have. latest is the OpenRequest.Since of the last of
 // these owners, or 0 if none is missing. The call has no effect unless isCurrent returns true under the queue's lock.
 func (m *Manager) SetMissing(id message.SessionID, latest uint64, isCurrent func() bool) {
-	if own := m.Get(id); own != nil {
-		for _, q := range own.queues() {
-			q.releaseDoubtful(latest, isCurrent)
-		}
+	for _, q := range m.queuesOf(id) {
+		q.releaseDoubtful(latest, isCurrent)
 	}
 }
 

@@ -58,7 +58,7 @@ func (end ending) deleteSession() {
 	}
 	hasJobs := len(q.jobs.finished) > 0
 	q.backlog.memory.Clear()
-	q.backlog.blocked.clear()
+	q.backlog.blocked = nil
 	q.inflight.leavePool()
 	q.mu.Unlock()
 	if q.stored || hasJobs { // before a new session with this id can write

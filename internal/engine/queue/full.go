@@ -62,8 +62,7 @@ func (q *Queue) isFull() bool {
 
 // IsFull reports whether a publisher has to be refused because of a session.
 func (m *Manager) IsFull(id message.SessionID) bool {
-	q := m.Get(id)
-	return q != nil && slices.ContainsFunc(q.queues(), (*Queue).isFull)
+	return slices.ContainsFunc(m.queuesOf(id), (*Queue).isFull)
 }
 
 // WatchFull has notify called, under any lock, when ListFull may return a further session.

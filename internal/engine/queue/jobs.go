@@ -250,10 +250,8 @@ func (m *Manager) ReturnJobs() {
 
 // ReturnUnsentJobs returns the jobs that wait behind the full window of a member.
 func (m *Manager) ReturnUnsentJobs(id message.SessionID) {
-	if own := m.Get(id); own != nil {
-		for _, q := range own.queues() {
-			q.returnJobs(true)
-		}
+	for _, q := range m.queuesOf(id) {
+		q.returnJobs(true)
 	}
 }
 

@@ -193,16 +193,14 @@ func (m *Manager) Close() {
 	m.mu.Lock()
 	m.closed.Store(true)
 	m.mu.Unlock()
-	for _, own := range m.allQueues() {
-		for _, q := range own.queues() {
-			q.saveChanges()
-			a, first := q.close()
-			if first {
-				m.removeQueue(q)
-				q.unregistered.Close()
-			}
-			a.close(packet.ServerShuttingDown)
+	for _, q := range m.everyQueue() {
+		q.saveChanges()
+		a, first := q.close()
+		if first {
+			m.removeQueue(q)
+			q.unregistered.Close()
 		}
+		a.close(packet.ServerShuttingDown)
 	}
 	m.wills.awaitPublished()
 	m.wg.Wait()

@@ -79,11 +79,9 @@ type backlogSize struct {
 
 // listBacklogs returns the queues that have waiting messages in memory, the largest first, and their total size.
 func (m *Manager) listBacklogs() (list []backlogSize, total int64) {
-	for _, own := range m.allQueues() {
-		for _, q := range own.queues() {
-			if bytes, _ := q.measureMemory(); bytes > 0 {
-				list, total = append(list, backlogSize{q, bytes}), total+bytes
-			}
+	for _, q := range m.everyQueue() {
+		if bytes, _ := q.measureMemory(); bytes > 0 {
+			list, total = append(list, backlogSize{q, bytes}), total+bytes
 		}
 	}
 	slices.SortFunc(list, func(a, b backlogSize) int { return cmp.Compare(b.bytes, a.bytes) })

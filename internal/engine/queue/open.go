@@ -127,11 +127,7 @@ func (q *Queue) reopen(r OpenRequest) error {
 
 // SetEpoch sets the epoch of a session that was registered again without a new connection.
 func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
-	q := m.Get(id)
-	if q == nil {
-		return
-	}
-	for _, q := range q.queues() {
+	for _, q := range m.queuesOf(id) {
 		q.lock()
 		q.epoch = e
 		if q.att != nil {

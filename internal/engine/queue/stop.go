@@ -39,9 +39,7 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 // SaveChanges passes to the store all changes that are only in memory.
 func (m *Manager) SaveChanges() {
 	m.wills.awaitPublished()
-	for _, own := range m.allQueues() {
-		for _, q := range own.queues() {
-			q.saveChanges()
-		}
+	for _, q := range m.everyQueue() {
+		q.saveChanges()
 	}
 }

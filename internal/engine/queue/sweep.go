@@ -53,11 +53,9 @@ func (m *Manager) DropExpired(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(maxSweeps)
 	now := time.Now().UnixMilli()
-	for _, own := range m.allQueues() {
-		for _, q := range own.queues() {
-			if w := (sweep{q, now}); ctx.Err() == nil && !m.isStopping.Load() && w.dropUnstored() {
-				g.Go(func() error { return w.dropStored(ctx) })
-			}
+	for _, q := range m.everyQueue() {
+		if w := (sweep{q, now}); ctx.Err() == nil && !m.isStopping.Load() && w.dropUnstored() {
+			g.Go(func() error { return w.dropStored(ctx) })
 		}
 	}
 	return g.Wait()
@@ -78,19 +76,8 @@ func (w sweep) dropUnstored() (mustReadDisk bool) {
 		q.expiries = nil
 		return false
 	}
-	keep := func(e *entry) bool {
-		if e.seq != 0 || !e.msg.Expired(now) {
-			return true
-		}
-		q.m.expired.Inc()
-		q.discardEntry(e, loss.Expired)
-		return false
-	}
 	if q.contents != nil {
-		q.backlog.memory.Filter(keep)
-		if h := q.backlog.blocked; h != nil {
-			h.memory.Filter(keep)
-		}
+		q.takeUnstored(w.dropIfExpired)
 	}
 	for _, earliest := range q.expiries {
 		if earliest <= now {
@@ -152,43 +139,31 @@ func (w sweep) dropDueSpans(ctx context.Context) error {
 	q.mu.Lock()
 	spans := q.expiries.takeDue(w.now)
 	q.mu.Unlock()
-	if len(spans) == 0 {
-		return nil
-	}
 	for _, span := range spans {
 		if q.m.isStopping.Load() { // the store is about to be sealed
 			return ErrMoving
 		}
-		err := q.takeRange(ctx, span, span+sweepSpan, func(e *entry) bool {
-			if !w.selectExpired(e.asStored()) {
-				return false
-			}
-			q.m.expired.Inc()
-			q.reportDrop(loss.Expired, e.msg)
-			q.finishJob(e, JobDropped)
-			return true
-		})
-		if err != nil {
+		if err := q.takeRange(ctx, span, span+sweepSpan, w.dropIfExpired); err != nil {
 			return err
 		}
 	}
-	err := q.flush(ctx)
 	q.mu.Lock()
-	a := q.att
+	defer q.mu.Unlock()
 	q.packIfIdle()
-	q.mu.Unlock()
-	a.wake()
-	return err
+	return nil
 }
 
-// selectExpired reports whether a waiting message is to be dropped now, and otherwise returns it to the index. q.mu is held.
-func (w sweep) selectExpired(s Stored) bool {
-	switch {
-	case s.Entry.PacketID != 0 || isRelease(s.Message):
-		return false
-	case !s.Message.Expired(w.now):
-		w.q.expiries.add(s.Seq, s.Message)
-		return false
+// dropIfExpired reports whether it has counted a waiting message as expired. A stored one otherwise returns to the index. q.mu is held.
+func (w sweep) dropIfExpired(e *entry) bool {
+	switch q := w.q; {
+	case e.pid != 0 || isRelease(e.msg):
+	case e.msg.Expired(w.now):
+		q.m.expired.Inc()
+		q.reportDrop(loss.Expired, e.msg)
+		q.finishJob(e, JobDropped)
+		return true
+	case e.seq != 0:
+		q.expiries.add(e.seq, e.msg)
 	}
-	return true
+	return false
 }

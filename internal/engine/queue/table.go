@@ -142,3 +142,20 @@ func (m *Manager) registerQueue(q *Queue) bool {
 	}
 	return s.queues[q.id] == q
 }
+
+// queuesOf returns the queues of all connections of a session, or none.
+func (m *Manager) queuesOf(id message.SessionID) []*Queue {
+	if q := m.Get(id); q != nil {
+		return q.queues()
+	}
+	return nil
+}
+
+// everyQueue is allQueues with the queues of further connections.
+func (m *Manager) everyQueue() []*Queue {
+	list := m.allQueues()
+	for _, q := range list {
+		list = append(list, q.shared.Load().connQueues()...)
+	}
+	return list
+}

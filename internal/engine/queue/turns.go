@@ -115,11 +115,7 @@ type OldestJob struct {
 
 // FindOldestJob looks at all connections of a member.
 func (m *Manager) FindOldestJob(id message.SessionID, group, filter string) (oldest OldestJob) {
-	own := m.Get(id)
-	if own == nil {
-		return oldest
-	}
-	for _, q := range own.queues() {
+	for _, q := range m.queuesOf(id) {
 		q.mu.Lock()
 		if q.att != nil && q.inflight.turns.begun > 0 {
 			if e := q.inflight.findOldestJobs()[groupKey{group, filter}]; e != nil && (oldest.att == nil || e.job.Loan.Time < oldest.Loan.Time) {

@@ -1,11 +1,11 @@
 package queue
 
 import (
-	"encoding/binary"
-	"errors"
+	"cmp"
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -38,6 +38,9 @@ type Will struct {
 
 const formatWill = 1
 
+// willClusterBytes and two numbers are the epoch that former versions have stored.
+const willClusterBytes = 8
+
 const (
 	willHasExpiry = 0x01
 	willNetsplit  = 0x02
@@ -45,53 +48,30 @@ const (
 
 // AppendBinary appends the stored form of the will to b.
 func (w *Will) AppendBinary(b []byte) []byte {
-	var flags byte
-	if w.HasExpiry {
-		flags |= willHasExpiry
-	}
-	if w.AllowNetsplit {
-		flags |= willNetsplit
-	}
-	b = append(w.Author.appendBinary(b), formatWill, flags)
-	b = append(b, make([]byte, 10)...) // former versions have an epoch here
-	b = binary.AppendUvarint(b, uint64(w.Delay/time.Millisecond))
-	b = binary.AppendUvarint(b, uint64(w.Due))
-	b = binary.AppendUvarint(b, uint64(w.Expiry))
-	b = binary.AppendUvarint(b, uint64(len(w.SharePolicy)))
-	b = append(b, w.SharePolicy...)
-	return w.Message.AppendBinary(b)
+	b = fields.AppendNumbers(w.Author.appendBinary(b), formatWill, fields.Flag(w.HasExpiry)*willHasExpiry|fields.Flag(w.AllowNetsplit)*willNetsplit)
+	b = append(b, make([]byte, willClusterBytes)...)
+	b = fields.AppendNumbers(b, 0, 0, uint64(w.Delay/time.Millisecond), uint64(w.Due), uint64(w.Expiry))
+	return w.Message.AppendBinary(fields.AppendStrings(b, w.SharePolicy))
 }
 
-var errWill = errors.New("record is truncated")
-
 // DecodeWill decodes a stored will, which must fill b.
-func DecodeWill(b []byte) (Will, error) {
-	author, b := cutWillAuthor(b)
-	if len(b) < 10 {
-		return Will{}, fmt.Errorf("decoding will: %w", errWill)
+func DecodeWill(b []byte) (w Will, err error) {
+	r := &fields.Reader{Rest: b}
+	format := r.Number()
+	if format == formatWillAuthor {
+		w.Author, format = readWillAuthor(r), r.Number()
 	}
-	if b[0] != formatWill {
-		return Will{}, fmt.Errorf("decoding will: %w", message.ErrFormat)
+	if format != formatWill {
+		return Will{}, fmt.Errorf("decoding will: %w", cmp.Or(r.Err, message.ErrFormat))
 	}
-	w := Will{Author: author, HasExpiry: b[1]&willHasExpiry != 0, AllowNetsplit: b[1]&willNetsplit != 0}
-	b = b[10:]
-	var v [6]uint64
-	for i := range v {
-		x, n := binary.Uvarint(b)
-		if n <= 0 {
-			return Will{}, fmt.Errorf("decoding will: %w", errWill)
-		}
-		v[i], b = x, b[n:]
-	}
-	w.Delay, w.Due, w.Expiry = time.Duration(v[2])*time.Millisecond, int64(v[3]), uint32(v[4])
-	if v[5] > uint64(len(b)) {
-		return Will{}, fmt.Errorf("decoding will: %w", errWill)
-	}
-	w.SharePolicy = string(b[:v[5]])
-	m, err := message.Decode(b[v[5]:])
-	if err != nil {
+	flags := r.Number()
+	w.HasExpiry, w.AllowNetsplit = flags&willHasExpiry != 0, flags&willNetsplit != 0
+	r.Rest = r.Rest[min(willClusterBytes, len(r.Rest)):]
+	_, _ = r.Number(), r.Number()
+	w.Delay, w.Due, w.Expiry, w.SharePolicy = time.Duration(r.Number())*time.Millisecond, int64(r.Number()), uint32(r.Number()), r.Text()
+	w.Message, err = message.Decode(r.Rest)
+	if err = cmp.Or(r.Err, err); err != nil {
 		return Will{}, fmt.Errorf("decoding will: %w", err)
 	}
-	w.Message = m
 	return w, nil
 }

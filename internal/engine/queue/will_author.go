@@ -1,9 +1,9 @@
 package queue
 
 import (
-	"encoding/binary"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -30,36 +30,14 @@ func (a *WillAuthor) appendBinary(b []byte) []byte {
 	if a == nil || !a.IsStored {
 		return b
 	}
-	var flags byte
-	if a.User.Named {
-		flags |= authorNamed
-	}
-	if a.NeedsRule {
-		flags |= authorNeedsRule
-	}
-	b = append(b, formatWillAuthor, flags)
-	for _, text := range []string{a.User.Name, strings.Join(a.Plugins, " ")} {
-		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
-	}
-	return b
+	b = fields.AppendNumbers(b, formatWillAuthor, fields.Flag(a.User.Named)*authorNamed|fields.Flag(a.NeedsRule)*authorNeedsRule)
+	return fields.AppendStrings(b, a.User.Name, strings.Join(a.Plugins, " "))
 }
 
-// cutWillAuthor decodes the author at the beginning of a stored will, if there is one. rest is nil if b is truncated.
-func cutWillAuthor(b []byte) (a *WillAuthor, rest []byte) {
-	if len(b) < 2 || b[0] != formatWillAuthor {
-		return nil, b
-	}
-	var texts [2]string
-	rest = b[2:]
-	for i := range texts {
-		size, n := binary.Uvarint(rest)
-		if n <= 0 || size > uint64(len(rest)-n) {
-			return nil, nil
-		}
-		texts[i], rest = string(rest[n:][:size]), rest[n:][size:]
-	}
+func readWillAuthor(r *fields.Reader) *WillAuthor {
+	flags := r.Number()
 	return &WillAuthor{
-		User: message.User{Name: texts[0], Named: b[1]&authorNamed != 0}, NeedsRule: b[1]&authorNeedsRule != 0,
-		Plugins: strings.Fields(texts[1]), IsStored: true,
-	}, rest
+		User: message.User{Name: r.Text(), Named: flags&authorNamed != 0}, NeedsRule: flags&authorNeedsRule != 0,
+		Plugins: strings.Fields(r.Text()), IsStored: true,
+	}
 }

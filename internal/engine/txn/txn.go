@@ -5,7 +5,9 @@ package txn
 import (
 	"context"
 	"errors"
+	"iter"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -142,4 +144,21 @@ func (m *Manager) postpone(callbacks []func(*Tx), cause error) {
 			tx.Sync()
 		})
 	})
+}
+
+// VisitsPerTx limits the time for which Visit holds the lock.
+const VisitsPerTx = 64
+
+// Visit lists items under the lock, calls fn for each in short transactions, and returns their number.
+func Visit[T any](m *Manager, items iter.Seq[T], fn func(T, *Tx)) int {
+	var list []T
+	m.Do(func(*Tx) { list = slices.Collect(items) })
+	for part := range slices.Chunk(list, VisitsPerTx) {
+		m.Do(func(tx *Tx) {
+			for _, item := range part {
+				fn(item, tx)
+			}
+		})
+	}
+	return len(list)
 }
