@@ -70,14 +70,12 @@ func (c *Cluster) Quorum(ok bool) {
 // onSessionChanged closes connections, and opens, moves or deletes queues after a session has
 // changed.
 func (c *Cluster) onSessionChanged(e state.SessionChanged) {
-	if e.Old == nil {
-		return
-	}
 	switch {
 	case e.New == nil:
 		c.addTask(func() { c.deleteSession(e.Old) })
-	case e.New.Owner == c.cfg.Self && e.Old.Owner != c.cfg.Self && e.New.Durable && e.New.Present:
-		c.receiver.Expect(e.New.ID)
+	case e.New.Owner == c.cfg.Self && e.New.Durable && (e.Old == nil || e.Old.Owner != c.cfg.Self || !e.Old.Durable):
+		c.receiver.Expect(e.New.ID) // a registration can be committed after its client has given up
+	case e.Old == nil:
 	case e.New.Owner == c.cfg.Self && e.Old.Owner == c.cfg.Self && len(e.New.Sources) > len(e.Old.Sources):
 		// A node with messages of the session is reachable again or has joined.
 		c.addTask(func() { c.receiver.Restart(e.New) })

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // After a planned stop, the holder of the sealed replica delivers this node's messages. If the node starts again and finds no majority,
@@ -13,14 +12,6 @@ import (
 
 // holdsOldMessages reports whether this node has started from a seal, and has not had a majority since.
 func (c *Cluster) holdsOldMessages() bool { return c.isSealUnchecked.Load() }
-
-// doubtsBefore implements handover.Config.DoubtsBefore.
-func (c *Cluster) doubtsBefore() ticket.Time {
-	if !c.holdsOldMessages() {
-		return 0
-	}
-	return ticket.Time(c.started.UnixMicro())
-}
 
 // releaseOldMessages waits for a majority, which a forced recovery also provides. After ReassignAfter the node continues without one,
 // as the holder of its replica would.

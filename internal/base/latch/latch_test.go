@@ -34,12 +34,13 @@ func TestLatch(t *testing.T) {
 }
 
 func TestLatchClosedTwice(t *testing.T) {
-	defer func() {
-		if recover() == nil {
-			t.Error("no panic, as with a channel")
-		}
-	}()
 	var l Latch
-	l.Close()
-	l.Close()
+	done := l.Done()
+	for _, want := range []bool{false, true, true} {
+		if l.IsClosed() != want {
+			t.Errorf("closed: %v", !want)
+		}
+		l.Close()
+	}
+	<-done
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -61,8 +60,10 @@ type Config struct {
 	Ending *EndingSessions
 	// DropCopied deletes the messages of a session that an older version has fetched from this node's replica. It may be nil.
 	DropCopied func(context.Context, *state.Session) error
-	// DoubtsBefore returns queue.OpenRequest.DoubtsBefore. EndDoubts has to follow its change to 0.
-	DoubtsBefore func() ticket.Time
+	// MayHaveSources returns queue.OpenRequest.MayHaveSources. EndDoubts has to follow its change to false.
+	MayHaveSources func() bool
+	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
+	IsProvisional func() bool
 	// PageEntries is the number of messages in one page.
 	PageEntries int
 	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica

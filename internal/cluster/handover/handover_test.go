@@ -376,3 +376,35 @@ func TestMessageDoesNotWaitForAnEarlierOwner(t *testing.T) {
 		})
 	}
 }
+
+func TestReachableSourceIsAskedOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1")
+		a.cannotRead.Store(true)
+		b.connect()
+		time.Sleep(70 * time.Second)
+		a.cannotRead.Store(false)
+		time.Sleep(5 * time.Second)
+		if s, _ := w.Session(sid); len(s.Sources) > 0 {
+			t.Errorf("the session still has the sources %v", s.Sources)
+		}
+	})
+}
+
+// A leader may drop the registration, and the messages in its queue would then belong to no source.
+func TestUnconfirmedRegistrationGetsNoQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		n := w.nodes[1]
+		w.register(n)
+		for _, isProvisional := range []bool{true, false} {
+			n.isProvisional.Store(isProvisional)
+			if n.receiver.FetchAll(); n.queues.HasQueue(sid) == isProvisional {
+				t.Errorf("provisional: %v, queue: %v", isProvisional, n.queues.HasQueue(sid))
+			}
+		}
+	})
+}

@@ -22,7 +22,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -47,14 +46,15 @@ type world struct {
 // node is a node of a world. It implements Metadata.
 type node struct {
 	*world
-	id       message.NodeID
-	queues   *queue.Manager
-	receiver *Receiver
-	sender   *Sender
-	timeout  time.Duration
-	metrics  *metrics.Registry
-	// missesDeletion makes DeleteQueue fail.
-	missesDeletion atomic.Bool
+	id            message.NodeID
+	queues        *queue.Manager
+	receiver      *Receiver
+	sender        *Sender
+	timeout       time.Duration
+	metrics       *metrics.Registry
+	isProvisional atomic.Bool
+	// missesDeletion makes DeleteQueue fail, and cannotRead ReadQueue.
+	missesDeletion, cannotRead atomic.Bool
 	// onOpen is called once, before the next queue is opened, onHandOver before the next page is handed over.
 	onOpen, onHandOver atomic.Pointer[func()]
 }
@@ -86,7 +86,7 @@ func newWorld(t *testing.T) *world {
 			IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client,
 			Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
 			AwaitSteady: func(context.Context, message.NodeID) Situation { return Situation{} },
-			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, DoubtsBefore: func() ticket.Time { return 0 }, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, MayHaveSources: func() bool { return false }, IsProvisional: n.isProvisional.Load, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
 		t.Cleanup(func() {
@@ -205,7 +205,7 @@ func (n *node) Subscriptions(message.SessionID) []message.Subscription {
 }
 
 func (c calls) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest, _ ...grpc.CallOption) (*clusterpb.ReadQueueResponse, error) {
-	if !c.from.IsUp(c.to.id) {
+	if !c.from.IsUp(c.to.id) || c.to.cannotRead.Load() {
 		return nil, errDown
 	}
 	if fn := c.to.onHandOver.Swap(nil); fn != nil {

@@ -169,6 +169,9 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		}
 		return
 	}
+	if r.cfg.IsProvisional() && s.Epoch.Index < state.OverlayIndex(0) { // nobody would fetch the queue if the registration is dropped
+		return
+	}
 	if err := r.openOffline(s); err != nil {
 		r.cfg.Logger.Error("could not open the queue of a session that moved to this node; retrying", "client", id.String(), "error", err)
 		r.cfg.Go(func() {
@@ -205,9 +208,9 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.HasSources, o.IsReturning, o.Stamp, o.Since = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time, reg.Since
 	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
-	o.DoubtsBefore = r.cfg.DoubtsBefore()
+	o.MayHaveSources, o.IsNewStay = r.cfg.MayHaveSources(), reg.Previous != r.cfg.Self
 	q, err := r.cfg.Queues.Open(o)
-	if o.DoubtsBefore != r.cfg.DoubtsBefore() { // EndDoubts may have come too early for this queue
+	if o.MayHaveSources != r.cfg.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)
 	}
 	if err == nil {

@@ -115,7 +115,7 @@ func (r *Receiver) Cancel(id message.SessionID) {
 	r.mu.Unlock()
 }
 
-// EndDoubts releases the messages that Config.DoubtsBefore has held back, as soon as their sessions have no missing source.
+// EndDoubts releases the messages that Config.MayHaveSources has held back, as soon as their sessions have no missing source.
 func (r *Receiver) EndDoubts() {
 	for s := range r.cfg.Metadata.Sessions {
 		if s.Owner == r.cfg.Self && r.cfg.Queues.IsIncomplete(s.ID) {

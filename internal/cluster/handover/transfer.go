@@ -141,7 +141,9 @@ func (t *transfer) run(ctx context.Context) {
 		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
 		}
-		t.becomeIncomplete(answers)
+		if t.becomeIncomplete(answers); slices.ContainsFunc(answers.missing, t.r.cfg.IsUp) {
+			pause = min(pause, 2*firstPause) // nothing announces that a disk works again
+		}
 		select {
 		case <-time.After(pause):
 		case <-nodeBack: // the node may not be the missing source
@@ -264,7 +266,7 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	r := t.r
 	s, ok := r.cfg.Metadata.Session(t.id)
-	if !ok || !s.HasEpoch(t.epoch) || r.cfg.DoubtsBefore() != 0 {
+	if !ok || !s.HasEpoch(t.epoch) || r.cfg.MayHaveSources() {
 		return nil
 	}
 	var latest uint64

@@ -128,9 +128,9 @@ func TestSettled(t *testing.T) {
 		synctest.Wait()
 		subscribe("later", "f")
 
-		phase := w.retain.uncommitted.enter() // a message of this node
+		w.retain.uncommitted.Add(1) // a message of this node
 		subscribe("meanwhile", "g")
-		w.retain.uncommitted.leave(phase)
+		w.retain.uncommitted.Add(-1)
 		want := map[string]bool{"early": true, "late": false, "later": false, "meanwhile": false}
 		if !maps.Equal(results, want) {
 			t.Errorf("settled: %v, want %v", results, want)

@@ -13,6 +13,7 @@ type Attachment struct {
 	q          *Queue
 	consumer   Consumer
 	epoch      message.Epoch // guarded by q.mu
+	hasClaimed bool          // see claimInbound; guarded by q.mu
 	defersJobs bool          // guarded by q.mu
 }
 
@@ -60,8 +61,8 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	err := q.loadHead()
 	if err != nil {
 		q.att = nil
-	} else {
-		q.ledger.recordConnection(q.move.stamp)
+	} else if q.move.missing == 0 || q.resetPending {
+		a.claimInbound()
 	}
 	q.inflight.resendAll()
 	q.backlog.unblockMessages()

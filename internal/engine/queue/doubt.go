@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -15,9 +16,9 @@ type move struct {
 	token uint64 // see Page.Token; 0 unless the queue is being exported
 	// stay is the latest OpenRequest.Since, and firstStamp the earliest stamp that came with it.
 	stay, firstStamp uint64
-	// formerEnd is above the sequence numbers from the stays on this node before since (OpenRequest.Since).
-	formerEnd, since uint64
-	missing          uint64 // see SetMissing
+	// formerEnd is above the sequence numbers from earlier stays on this node. After a restart, any stored entry may be one of them.
+	formerEnd uint64
+	missing   uint64 // see SetMissing
 }
 
 // isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
@@ -47,16 +48,18 @@ func (m *Manager) readMove(id message.SessionID) move {
 
 // recordReturn marks the entries that other nodes may have delivered since the session was here. q.mu is held.
 func (q *Queue) recordReturn(r OpenRequest) error {
-	if !r.IsReturning {
-		q.move.formerEnd = uint64(r.DoubtsBefore) << laneBits
-		return nil
+	switch err := q.loadExtent(); {
+	case err != nil:
+		return err
+	case !r.IsReturning && !r.MayHaveSources:
+		q.move.formerEnd = 0
+	case r.IsReturning && (r.IsNewStay || r.Since > cmp.Or(q.move.stay, q.epoch.Index) || q.isBeingDrained()):
+		q.move.formerEnd = q.ledger.endSeq()
 	}
-	err := q.loadExtent()
-	if err == nil && (q.move.formerEnd == 0 || q.move.since != r.Since || q.isBeingDrained()) {
-		q.move.formerEnd, q.move.since = q.ledger.endSeq(), r.Since
+	if r.IsReturning {
 		q.subs.edition = 0 // the client may have changed them
 	}
-	return err
+	return nil
 }
 
 // holdDoubtful blocks the doubtful messages for a new connection. q.mu is held.

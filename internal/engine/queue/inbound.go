@@ -67,13 +67,13 @@ func (in *inbound) doubtAll() {
 }
 
 // removeIfReused deletes the record of an earlier message if the client has evidently released it on another node.
-func (in *inbound) removeIfReused(p Incoming, sum uint32) {
+func (in *inbound) removeIfReused(p Incoming) {
 	m := in.byID.find(p.PacketID)
 	if m == nil || m.state == InboundRouting {
 		return
 	}
-	isOtherContent := m.sum != 0 && sum != 0 && m.sum != sum
-	if m.isDoubtful && !p.Dup || isOtherContent && (m.isDoubtful || !p.Dup && m.state == InboundResumed) {
+	isOtherContent := m.sum != 0 && p.Sum != 0 && m.sum != p.Sum
+	if m.isDoubtful && !p.Dup || isOtherContent && (m.isDoubtful || m.state == InboundResumed) { // doubt is not stored
 		in.removeID(p.PacketID)
 	}
 }

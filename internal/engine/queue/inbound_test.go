@@ -16,13 +16,14 @@ func TestDoubtfulIdentifier(t *testing.T) {
 	}{
 		"a repetition":              {inboundMessage{isDoubtful: true, sum: 1}, true, false},
 		"other content":             {inboundMessage{isDoubtful: true, sum: 3}, true, true},
+		"other content on disk":     {inboundMessage{state: InboundResumed, sum: 3}, true, true},
 		"no DUP flag":               {inboundMessage{isDoubtful: true, sum: 1}, false, true},
 		"content that is not known": {inboundMessage{isDoubtful: true}, true, false},
 		"no netsplit":               {inboundMessage{sum: 3}, false, false}, // [MQTT-4.3.3-10]
 	} {
 		var in inbound
 		in.byID.set(7, &tc.record)
-		if in.removeIfReused(Incoming{PacketID: 7, Dup: tc.dup}, 1); tc.isReused != (in.len() == 0) {
+		if in.removeIfReused(Incoming{PacketID: 7, Dup: tc.dup, Sum: 1}); tc.isReused != (in.len() == 0) {
 			t.Errorf("%s: %d records are left", name, in.len())
 		}
 	}

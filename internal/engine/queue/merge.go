@@ -114,7 +114,7 @@ func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	isLater := p.ConnectedAt > q.ledger.connectedAt
 	switch {
-	case q.att != nil || p.ConnectedAt < q.ledger.connectedAt:
+	case q.att != nil && q.att.hasClaimed || p.ConnectedAt < q.ledger.connectedAt:
 		q.inbound.doubtAll() // the client may have left this connection, or a clock may be wrong
 		return
 	case isLater:

@@ -269,7 +269,7 @@ func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
 		"left from an earlier stay": {func(r *rig) { r.offer(1, 2) }, true},
 		"left from two earlier stays": {func(r *rig) {
 			r.offer(1)
-			r.reopen(OpenRequest{HasSources: true, IsReturning: true, Since: 1})
+			r.reopen(OpenRequest{HasSources: true, IsReturning: true, Since: 1, IsNewStay: true})
 			r.offer(2)
 		}, true},
 	} {
@@ -280,8 +280,9 @@ func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
 				missing.expect(a, "1")
 				owner.reopen(OpenRequest{HasSources: true})
 				c.prepare(owner)
-				stay := OpenRequest{HasSources: true, IsReturning: c.isReturning, Since: 2}
+				stay := OpenRequest{HasSources: true, IsReturning: c.isReturning, Since: 2, IsNewStay: true}
 				owner.reopen(stay)
+				stay.IsNewStay = false
 				owner.offer(3)
 				a = owner.connect(stay)
 				owner.expect(a, "3")
@@ -476,4 +477,39 @@ func (r *rig) crash() {
 	r.stop()
 	r.fs = left
 	r.start()
+}
+
+// The client has given up before CONNACK, so it has released none of the identifiers that the missing owner has.
+func TestSilentConnectionKeepsTheIdentifiersOfAMissingOwner(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
+		two.connect(OpenRequest{Stamp: 20, HasSources: true})
+		two.mergeFrom(one)
+		if _, state := two.receive(two.connect(OpenRequest{Stamp: 30}), 7); state != InboundResumed {
+			t.Errorf("the repeated PUBLISH has the state %d", state)
+		}
+	})
+}
+
+func TestPubrelOutdatesTheIdentifiersOfAMissingOwner(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
+		two.connect(OpenRequest{Stamp: 20, HasSources: true}).Pubrel(7, func(bool, error) {})
+		two.restart()
+		two.mergeFrom(one)
+		if ids, err := two.m.Get(sid).InboundIDs(); len(ids) > 0 || err != nil {
+			t.Errorf("identifiers %v, %v", ids, err)
+		}
+	})
+}
+
+// A former owner can have only the message from before the restart.
+func TestNewMessageIsNotDoubtedAfterARestart(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
+		r.reopen(OpenRequest{})
+		r.offer(1)
+		r.restart()
+		r.offer(2)
+		r.expect(r.connect(OpenRequest{HasSources: true, IsReturning: true}), "2")
+	})
 }

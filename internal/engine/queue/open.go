@@ -12,9 +12,7 @@ import (
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
 	q := &Queue{m: m, contents: &contents{inflight: inflight{pool: m.windows}}, id: r.ID, stored: r.Durable && m.cfg.Store != nil, startedAt: time.Now().UnixNano()}
-	if q.applyRequest(r); r.IsReturning { // the earlier stay has left no entry
-		q.move.formerEnd, q.move.since = firstSeqAfter(0), r.Since
-	}
+	q.applyRequest(r)
 	return q
 }
 
@@ -25,7 +23,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 		v.stay, v.firstStamp = r.Since, r.Stamp
 	}
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
-	if q.move.stamp, q.move.token, q.move.missing = r.Stamp, 0, 0; r.HasSources || r.DoubtsBefore != 0 {
+	if q.move.stamp, q.move.token, q.move.missing = r.Stamp, 0, 0; r.HasSources || r.MayHaveSources {
 		q.move.missing = AnyStay
 	}
 	q.absence.hasDefaultExpiry = false

@@ -13,13 +13,26 @@ import (
 type Incoming struct {
 	PacketID uint16
 	Dup      bool
-	// Message is nil if the content is not known.
-	Message *message.Message
+	// Sum is the result of HashContent, or 0 if the content is not known.
+	Sum uint32
 }
 
-// hashContent never returns 0. All nodes compute the same value.
-func hashContent(m *message.Message) uint32 {
-	return crc32.Update(crc32.ChecksumIEEE([]byte(m.Topic)), crc32.IEEETable, m.Payload) | 1
+// HashContent hashes a PUBLISH as the client has sent it, because a plugin may change each repetition differently. All nodes compute the
+// same value. It is 0 only for a session that is not stored.
+func (a *Attachment) HashContent(topic string, payload []byte) uint32 {
+	if !a.q.stored {
+		return 0
+	}
+	return crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload) | 1
+}
+
+// claimInbound makes the inbound identifiers of this connection replace those of all earlier ones. While a former owner is missing, that
+// waits for the first QoS 2 packet, because a client that has given up meanwhile has released nothing. q.mu is held.
+func (a *Attachment) claimInbound() {
+	if !a.hasClaimed {
+		a.hasClaimed = true
+		a.q.ledger.recordConnection(a.q.move.stamp)
+	}
 }
 
 // DoubtInbound reports that the client may have released its open packet identifiers on a node that this one cannot
@@ -34,14 +47,11 @@ func (a *Attachment) DoubtInbound() {
 // wait is called once, and only with InboundRouting.
 func (a *Attachment) ReceivePublish(p Incoming, newID func() message.ID, wait func(error)) (message.ID, InboundState) {
 	q := a.q
-	var sum uint32
-	if q.stored && p.Message != nil {
-		sum = hashContent(p.Message)
-	}
 	q.lock()
 	defer q.mu.Unlock()
-	q.inbound.removeIfReused(p, sum)
-	return q.inbound.receivePublish(p.PacketID, sum, newID, wait)
+	a.claimInbound()
+	q.inbound.removeIfReused(p)
+	return q.inbound.receivePublish(p.PacketID, p.Sum, newID, wait)
 }
 
 // StoreInbound adds the packet identifier of a new message to the transaction that accepts the message. It fails if the session
@@ -104,6 +114,7 @@ func (a *Attachment) Pubrel(pid uint16, done func(known bool, err error)) {
 			tx.Reply(func(error, wake.Waker) { done(false, ErrDetached) })
 			return
 		}
+		a.claimInbound()
 		known := q.inbound.removeID(pid)
 		tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
 		tx.Answer(func(err error, _ wake.Waker) { done(known, err) })

@@ -16,7 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Errors of this package.
@@ -155,8 +154,10 @@ type OpenRequest struct {
 	HasSources bool
 	// IsReturning: this node is one of these sources.
 	IsReturning bool
-	// DoubtsBefore is not 0 if an owner that the metadata does not show yet may have delivered the entries up to this time.
-	DoubtsBefore ticket.Time
+	// IsNewStay: the previous registration was on another node.
+	IsNewStay bool
+	// MayHaveSources: an owner that the metadata does not show yet may have delivered the entries of the previous process.
+	MayHaveSources bool
 	// Since identifies the stay on this node, which may have several registrations.
 	Since uint64
 	// Stamp orders the registrations of the session on all nodes.

@@ -34,6 +34,7 @@ type ackSlot struct {
 	id       message.ID
 	size     int        // of the message; counted in Budget.Incoming during ackWaiting
 	full     *FullError // see PublishOptions.Full
+	sum      uint32     // see queue.Incoming
 	state    atomic.Uint32
 	silent   bool // write no acknowledgement
 	repeated bool // the PUBLISH has the DUP flag

@@ -45,7 +45,9 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 			kind = packet.TypePubrec
 		}
 		slot = c.openAck(kind, p.PacketID)
-		slot.repeated = p.Dup
+		if slot.repeated = p.Dup; p.QoS == 2 {
+			slot.sum = c.attachment.HashContent(p.Topic, p.Payload)
+		}
 	}
 	throttle, ok := c.authorizeMessage(p, slot)
 	if slot != nil {
@@ -165,7 +167,7 @@ func (m *Manager) countNotReady(version int) func(PublishResult) {
 func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	att := c.attachment
 
-	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Message: m}, c.m.nextID, slot.formerRoutedFn)
+	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Sum: slot.sum}, c.m.nextID, slot.formerRoutedFn)
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has
 		return
 	}
