@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -54,14 +55,18 @@ func readTallies(r *fields.Reader) (t tallies) {
 	return t
 }
 
+// ownTally is the key for the counters that move with a store, which are those of its node and of the nodes that have left.
+const ownTally = 0
+
 // readAllCounters returns the counters in the store of another node.
-func readAllCounters(store disklist.Store) (all map[Key]groupinfo.Counters, failure error) {
-	all = map[Key]groupinfo.Counters{}
+func readAllCounters(store disklist.Store) (all map[Key]tallies, failure error) {
+	all = map[Key]tallies{}
 	err := store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
 		if k, ok := parseName(prefixCounters, name); ok {
 			failure = store.Notes(name, func(_ uint64, r *fields.Reader) {
-				own := readCounters(r)
-				all[k] = readTallies(r).addTo(own)
+				own, t := readCounters(r), readTallies(r)
+				t.set(ownTally, addCounters(t[ownTally], own))
+				all[k] = t
 			})
 		}
 		return failure == nil
@@ -92,9 +97,9 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 // sumCounters includes the nodes for which this one answers.
 func (p *partition) sumCounters() groupinfo.Counters {
 	sum := p.inherited.addTo(p.counters)
-	for node, c := range p.adopted {
+	for node, t := range p.adopted {
 		if _, ok := p.inherited[node]; !ok {
-			sum = addCounters(sum, c)
+			sum = t.addTo(sum)
 		}
 	}
 	return sum
@@ -103,9 +108,11 @@ func (p *partition) sumCounters() groupinfo.Counters {
 // inheritCounters stores the adopted counters of a removed node. Repeating it changes nothing. Their key is the id of its store,
 // which may return under another node id. The entry for the node only hides the adopted counters.
 func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID, store uint64) {
-	if c, ok := p.adopted[node]; ok {
+	if t, ok := p.adopted[node]; ok {
 		p.inherited.set(node, groupinfo.Counters{})
-		p.inherited.set(message.NodeID(store), c)
+		for id, c := range t { // those that the node had inherited keep their keys
+			p.inherited.set(cmp.Or(id, message.NodeID(store)), c)
+		}
 		p.isUnsaved = true
 		p.save(tx)
 	}
@@ -131,8 +138,7 @@ func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {
 }
 
 func (p *partition) receiveTally(tx *txn.Tx, tally *msgstore.Stored) {
-	const leftNodes = 0 // no node has this id
-	p.inherited.set(leftNodes, addCounters(p.inherited[leftNodes], readCounters(&fields.Reader{Rest: tally.Message.Payload})))
+	p.inherited.set(ownTally, addCounters(p.inherited[ownTally], readCounters(&fields.Reader{Rest: tally.Message.Payload})))
 	p.count(tx)
 	p.save(tx)
 }

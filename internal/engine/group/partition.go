@@ -35,7 +35,8 @@ type partition struct {
 	counters     groupinfo.Counters
 	countersName message.SessionID // in the store
 	// inherited has the counters of removed nodes, and adopted those in the replicas of nodes that are down.
-	inherited, adopted  tallies
+	inherited           tallies
+	adopted             map[message.NodeID]tallies
 	isUnsaved, isStored bool // about the counters
 	isDue, hasTimer     bool
 }
@@ -56,7 +57,7 @@ func (m *Manager) findPartition(k Key) *partition {
 	}
 	p := m.partitions[k]
 	if p == nil {
-		p = &partition{m: m, key: k, countersName: nameOf(prefixCounters, k), pool: lending.Pool{Self: m.cfg.Self}}
+		p = &partition{m: m, key: k, adopted: map[message.NodeID]tallies{}, countersName: nameOf(prefixCounters, k), pool: lending.Pool{Self: m.cfg.Self}}
 		m.partitions[k] = p
 	}
 	m.recent = p

@@ -53,7 +53,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown
 		}
 		m.dropReplica(tx, node)
 		for k, c := range counters {
-			m.findPartition(k).adopted.set(node, c)
+			m.findPartition(k).adopted[node] = c
 		}
 		for name, on := range lanes {
 			k, _ := ParseLane(name)
