@@ -34,6 +34,7 @@ type queuedFrame struct {
 	frameType  byte
 	options    byte        // of typeAddressed
 	owned      bool        // see Publish.Owned
+	keepsPlace bool        // see Envelope.KeepsPlace
 	recipients []Recipient // of typeAddressed
 	direct     *Direct     // of typeDirect
 	header     []byte      // of typeEnvelope

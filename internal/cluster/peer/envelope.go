@@ -8,12 +8,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Envelope carries a header in the router's own format. It fails with its connection, and is never sent again.
+// Envelope carries a header in the router's own format. It fails with its connection.
 type Envelope struct {
 	// Header is not empty. A received one is valid only until Receive returns.
 	Header []byte
 	// Message may be nil. The receiver then delays its acknowledgement.
 	Message *message.Message
+	// KeepsPlace has a failed frame sent on the next connection nevertheless, so that a later Publish cannot overtake it.
+	KeepsPlace bool
 	// Waker is as in Publish.
 	Waker wake.Waker
 }
@@ -23,7 +25,7 @@ var noMessage message.Message
 
 func (f *Envelope) toQueued() queuedFrame {
 	m := cmp.Or(f.Message, &noMessage)
-	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, size: frameOverhead + len(f.Header) + m.Size()}
+	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, keepsPlace: f.KeepsPlace, size: frameOverhead + len(f.Header) + m.Size()}
 }
 
 func (d *frameDecoder) decodeEnvelope(r *fields.Reader) (_ Frame, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -34,7 +35,18 @@ func (callerCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.Au
 // Conn returns the connection for calls to a member, or to a node of AllowCalls. There is one per
 // node, made by the first Conn and kept until the member is removed; do not close it. It connects
 // at the first call and reconnects when needed.
-func (p *Port) Conn(_ context.Context, node message.NodeID) (*grpc.ClientConn, error) {
+func (p *Port) Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error) {
+	c, err := p.findClient(node)
+	if err == nil && c.GetState() == connectivity.TransientFailure && p.IsUp(node) {
+		// The node has just returned. Until gRPC has connected again, a call would fail with the error of its last attempt.
+		ctx, cancel := context.WithTimeout(ctx, keepAlive)
+		defer cancel()
+		c.WaitForStateChange(ctx, connectivity.TransientFailure)
+	}
+	return c, err
+}
+
+func (p *Port) findClient(node message.NodeID) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx.Err() != nil {

@@ -13,6 +13,8 @@ func (l *link) markDown() {
 	l.isConnected, l.cursor = false, 0
 	failed := l.filterBuffer(func(e *queuedFrame) (keep bool, err error) {
 		switch {
+		case e.keepsPlace:
+			early = append(early, failure{reply: e.answerEarly().reply, err: ErrUnknownOutcome})
 		case e.needsConnection() && e.seq > l.writtenSeq:
 			return false, ErrLinkDown
 		case e.needsConnection():

@@ -21,7 +21,7 @@ type Cluster interface {
 	// These are described in group.Cluster.
 	KnowsAllMembers() bool
 	CanLendTo(node message.NodeID) bool
-	IsSettledHere(id message.SessionID) bool
+	IsSettledHere(id message.SessionID, exceptSources bool) bool
 }
 
 // Attach gives the router the parts that need it themselves. It has to precede any other call.
@@ -75,7 +75,9 @@ func (r *Router) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, a
 		})
 		return true
 	}
-	return r.cfg.Links.SendEnvelope(node, peer.Envelope{Header: o.AppendHeader(make([]byte, 0, 160)), Message: o.Message, Waker: w}, reply) == nil
+	// Most messages for clean sessions pass no outbox, and wait in the link.
+	f := peer.Envelope{Header: o.AppendHeader(make([]byte, 0, 160)), Message: o.Message, KeepsPlace: o.Kind == outbox.ToCleanSessions, Waker: w}
+	return r.cfg.Links.SendEnvelope(node, f, reply) == nil
 }
 
 type offerReply func(outbox.Answer, wake.Waker)
@@ -146,4 +148,6 @@ func (r *Router) KnowsAllMembers() bool {
 func (r *Router) HasCurrentView() bool { return r.IsReady() && r.cfg.Cluster.HasCurrentView() }
 
 // IsSettledHere implements group.Cluster.
-func (r *Router) IsSettledHere(id message.SessionID) bool { return r.cfg.Cluster.IsSettledHere(id) }
+func (r *Router) IsSettledHere(id message.SessionID, exceptSources bool) bool {
+	return r.cfg.Cluster.IsSettledHere(id, exceptSources)
+}
