@@ -25,6 +25,8 @@ const (
 	updateEvery  = 100 * time.Millisecond
 	trimEvery    = time.Second
 	barrierLimit = 5 * time.Second
+	// stuckAfter is how long a member may lag without progress, for example with a full disk, before its lease is no longer extended.
+	stuckAfter = 2 * time.Second
 	// replaceVoterAfter is how long a voter may be silent before a non-voter takes its place.
 	replaceVoterAfter = 5 * time.Second
 )
@@ -34,6 +36,7 @@ const (
 type memberProgress struct {
 	validUntil   time.Time // end of the lease
 	reportedAt   time.Time // time of the last report, or when the leader first listed the member
+	advancedAt   time.Time // time of the last report with progress, or with nothing left to apply
 	applied      uint64
 	lateCommands uint64
 	// reported: the member has sent a report to this leader. requested: it asked for a lease, so it
@@ -241,7 +244,7 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 // onReport records the report of a member and returns whether it holds a lease. A member that has
 // lost its lease gets it back once it has applied the visible index.
 func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
-	visible := l.store.indexes.visible.load()
+	visible, applied := l.store.indexes.visible.load(), l.store.indexes.applied.load()
 	now := time.Now()
 	granting := now.Sub(l.node.lastMajorityContact(now)) < grantWithin
 	l.mu.Lock()
@@ -250,6 +253,9 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 		l.mu.Unlock()
 		return false
 	}
+	if !pr.reported || r.GetApplied() != pr.applied || r.GetApplied() >= applied {
+		pr.advancedAt = now
+	}
 	pr.applied, pr.lateCommands, pr.requested, pr.reportedAt = r.GetApplied(), r.GetOverlay(), r.GetSent() != 0, now
 	pr.retainedStored = r.GetSettled()
 	holds := pr.requested && (pr.applied >= visible || pr.reported && pr.validUntil.After(now))
@@ -257,7 +263,7 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	switch {
 	case !holds:
 		pr.validUntil = now
-	case granting:
+	case granting && now.Sub(pr.advancedAt) < stuckAfter:
 		pr.validUntil = now.Add(memberLease)
 	default: // the present lease is not extended
 		holds = false

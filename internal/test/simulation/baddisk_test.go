@@ -52,3 +52,20 @@ func TestFailedOpenKeepsTheFormerQueue(t *testing.T) {
 		expectOnly(c, sub, sent...)
 	})
 }
+
+// The node still reports to the leader, but cannot apply any change.
+func TestFollowerWithAFullDiskDoesNotBlockTheOthers(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		cl := connect(c, "c", 5, false, c.Nodes[0])
+		c.Nodes[2].FillDisk()
+		began := time.Now()
+		publish(c, cl, "state", "on", 1, true)
+		subscribe(c, cl, "state", 1)
+		if expect(c, cl, "on"); time.Since(began) > 5*time.Second {
+			c.T.Errorf("the client has waited for %v", time.Since(began))
+		}
+		c.Nodes[2].EmptyDisk()
+		c.AwaitSettled()
+	})
+}
