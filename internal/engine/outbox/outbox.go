@@ -53,7 +53,8 @@ type Config struct {
 type Manager struct {
 	cfg Config
 	counters
-	woken chan struct{}
+	woken         chan struct{}
+	hasOldEntries bool // a previous process has left entries
 	// waitingForClean counts the outboxes of the kind ToCleanSessions that have unsent entries.
 	waitingForClean atomic.Int32
 
@@ -83,6 +84,7 @@ func New(cfg Config) (*Manager, error) {
 	if err = errors.Join(err, failure); err != nil {
 		return nil, fmt.Errorf("could not read the messages that wait for other nodes: %w", err)
 	}
+	m.hasOldEntries = len(m.busy) > 0
 	return m, nil
 }
 
@@ -174,6 +176,9 @@ const (
 
 // Run sends the outboxes until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
+	if m.hasOldEntries && !cadence.Await(ctx, maxPause, func() bool { return m.cfg.Txns.ConfirmStore(ctx) == nil }) {
+		return
+	}
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
 	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
 	for cleanedAt := time.Now(); ctx.Err() == nil; {

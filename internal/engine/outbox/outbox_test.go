@@ -270,3 +270,16 @@ func FuzzDecodeOffer(f *testing.F) {
 		}
 	})
 }
+
+// The node may still have to drop the last batch of its previous process.
+func TestOldEntriesWaitForTheReplica(t *testing.T) {
+	withRig(t, func(_ *testing.T, r *rig) {
+		r.add(sessionTarget(), true)
+		r.expect("offer 1 to 1")
+		resume := r.replica.Stall()
+		r.restart()
+		r.expect()
+		resume()
+		r.expect("offer 1 to 1 in doubt")
+	})
+}

@@ -120,7 +120,7 @@ func (q *Queue) reopen(r OpenRequest) error {
 	if q.saveRecord(); r.IsReturning { // a node that cannot write could not merge the later stays
 		return q.flush(context.Background())
 	}
-	return nil
+	return q.m.cfg.Txns.ConfirmStore(context.Background())
 }
 
 // SetEpoch sets the epoch of a session that was registered again without a new connection.

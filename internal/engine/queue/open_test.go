@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 // haltedStore fails like the store of a node that is about to restart.
@@ -48,6 +50,19 @@ func TestStayOutlastsItsRegistrations(t *testing.T) {
 			if got := one.m.HasStayedSince(sid, stamp); got != want {
 				t.Errorf("since %d: %v", stamp, got)
 			}
+		}
+	})
+}
+
+// The node may still have to drop the last batch of its previous process.
+func TestFirstOpenWaitsForTheReplica(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, r, _ *rig) {
+		r.reopen(OpenRequest{})
+		r.restart()
+		began := time.Now()
+		time.AfterFunc(time.Second, storetest.Attach(r.store).Stall())
+		if r.reopen(OpenRequest{}); time.Since(began) < time.Second {
+			t.Error("the queue was opened before the replica had answered")
 		}
 	})
 }

@@ -40,6 +40,7 @@ type Manager struct {
 	overdue    []func(*Tx)
 	willRetry  bool
 	hasOverdue atomic.Bool // may be read without the lock
+	hasStored  atomic.Bool // a batch has succeeded
 }
 
 // New returns a Manager with a new run. With a nil store, transactions must not write.
@@ -97,6 +98,15 @@ func (m *Manager) Flush(ctx context.Context) error {
 	return m.DoAndWait(ctx, func(*Tx) error { return nil })
 }
 
+// ConfirmStore waits until the entries of the previous process count as durable. Its last batch may be missing from the replica, and
+// the node can still drop that batch until one of its own has succeeded.
+func (m *Manager) ConfirmStore(ctx context.Context) error {
+	if m.hasStored.Load() {
+		return nil
+	}
+	return m.Flush(ctx)
+}
+
 // Observe makes all further tickets later than a time of another node, and returns the time that this node has reached.
 func (m *Manager) Observe(t ticket.Time) ticket.Time {
 	m.mu.Lock()
@@ -109,6 +119,9 @@ const retryPause = 500 * time.Millisecond
 
 // onStored runs the callbacks of a transaction whose batch the store has answered.
 func (m *Manager) onStored(stored *Tx, err error) {
+	if err == nil && !m.hasStored.Load() {
+		m.hasStored.Store(true)
+	}
 	if len(stored.onDurable) > 0 || m.hasOverdue.Load() {
 		m.runOnDurable(stored, err)
 	}
