@@ -213,7 +213,7 @@ func New(cfg Config) *Cluster {
 	c.initHandover()
 	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	c.jobsHeld = make(chan struct{}, 1)
-	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountLoans() > 0 {
+	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountLoans() > 0 || c.hasGroupMembers() { // other nodes may still offer jobs for them
 		c.keepJobs()
 	}
 	return c

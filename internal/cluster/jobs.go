@@ -47,8 +47,8 @@ func (c *Cluster) CanLendTo(node message.NodeID) bool {
 }
 
 // IsSettledHere implements router.Cluster.
-func (c *Cluster) IsSettledHere(id message.SessionID) bool {
-	return !c.HasMoved(id) && !c.IsCatchingUp() && !c.holdsOldMessages() && !c.awaitsSource(id)
+func (c *Cluster) IsSettledHere(id message.SessionID, exceptSources bool) bool {
+	return !c.HasMoved(id) && !c.IsCatchingUp() && (exceptSources || !c.holdsOldMessages() && !c.awaitsSource(id))
 }
 
 func (c *Cluster) awaitsSource(id message.SessionID) bool {
@@ -121,6 +121,10 @@ func (c *Cluster) hasGroupMembers() bool {
 
 // HoldJobs stops lending the stored jobs until the holder of this node's replica has reported which of them it has lent.
 func (c *Cluster) HoldJobs() {
+	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
+	if _, _, isHeld := c.cfg.Groups.ListLanes(); isHeld && !c.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
+		return
+	}
 	c.cfg.Groups.Hold()
 	latch.Signal(c.jobsHeld)
 }

@@ -16,7 +16,8 @@ type Groups interface {
 	// the message of a completed job.
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, o Outcome)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
-	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string) bool
+	// knowsDoubts says that the queue knows of a missing former owner, and keeps the jobs which that may have delivered.
+	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, knowsDoubts bool) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.
 	OnCapacityChanged(member message.SessionID)
 	// CountWaiting returns the number of jobs that no member holds.
@@ -263,7 +264,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 		}
 		hasLeft := false
 		err := q.takeJobs(func(g groupKey) bool {
-			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter)
+			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.move.missing != 0)
 			hasLeft = hasLeft || !isWanted
 			return isWanted
 		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })

@@ -23,7 +23,7 @@ func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, o Ou
 	g.finished[o] = append(g.finished[o], string(job.Message.Payload))
 }
 
-func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string) bool {
+func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool) bool {
 	return g.hasOtherMember
 }
 func (*fakeGroups) OnCapacityChanged(message.SessionID) {}

@@ -24,3 +24,22 @@ func TestJobInMemoryDoesNotOvertakeStoredOnes(t *testing.T) {
 		(&failover{c: c, sub: worker, sent: want}).check()
 	})
 }
+
+// The first message passes an outbox, because its packet identifier is stored. The second one does not.
+func TestCleanSubscriberKeepsItsOrderAcrossACut(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.copies", "1"), func(c *simulation.Cluster) {
+		pub, sub := connect(c, "pub", 5, true, c.Nodes[0]), connect(c, "sub", 5, false, c.Nodes[1])
+		subscribe(c, sub, "t", 1)
+		c.Net.SetLoss(0)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		pub.Publish("t", "1", 2, false)
+		time.Sleep(100 * time.Millisecond)
+		pub.Publish("t", "2", 1, false)
+		time.Sleep(2 * time.Second)
+		c.Heal()
+		if expectOnly(c, sub, "1", "2"); sub.Got()[0].Payload != "1" {
+			c.T.Error("the second message has arrived first")
+		}
+	})
+}

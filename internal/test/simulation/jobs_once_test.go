@@ -70,3 +70,40 @@ func TestRemovedNodeReturnsWithoutItsTakenJobs(t *testing.T) {
 		}
 	})
 }
+
+// The job is offered again to the restarted node, which no longer has any member.
+func TestJobOutlivesTheNodeOfItsOnlyMember(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2}, func(c *simulation.Cluster) {
+		lender, home := c.Nodes[0], c.Nodes[1]
+		pub, worker := connect(c, "pub", 5, false, lender), connect(c, "worker", 5, false, home)
+		subscribe(c, worker, "$share/g/jobs", 1)
+		publish(c, pub, "jobs", "first", 1, false)
+		time.Sleep(time.Second)
+		home.PowerOff()
+		publish(c, pub, "jobs", "kept", 1, false)
+		startNode(c, home)
+		c.AwaitSettled()
+		time.Sleep(5 * time.Second)
+		other := connect(c, "other", 5, false, lender)
+		subscribe(c, other, "$share/g/jobs", 1)
+		expect(c, other, "kept")
+	})
+}
+
+func TestJobReturnsFromAMemberWhoseFormerNodeIsDown(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.copies", "1"), func(c *simulation.Cluster) {
+		survivor, worker := c.Nodes[0], connect(c, "worker", 5, true, c.Nodes[1])
+		subscribe(c, worker, "$share/g/jobs", 1)
+		c.Nodes[1].Kill()
+		worker.Work = 5 * time.Second
+		reconnectAll(c, survivor, worker)
+		pub := connect(c, "pub", 5, false, survivor)
+		publish(c, pub, "jobs", "job", 1, false)
+		other := connect(c, "other", 5, false, survivor)
+		subscribe(c, other, "$share/g/jobs", 1)
+		worker.Drop()
+		expect(c, other, "job")
+	})
+}
