@@ -117,7 +117,7 @@ func (c *Cluster) removeUnreachable(ctx context.Context, target *state.Member, r
 	interval, timeout := r.GetSummaryInterval().AsDuration(), r.GetTimeout().AsDuration()
 	waiting, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	if !c.awaitLeader(waiting) {
+	if voters := c.cfg.Meta.Status().Voters; len(voters) == 2 && slices.Contains(voters, target.ID) || !c.awaitLeader(waiting) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("node %s cannot be reached, and the remaining "+
 			"nodes lack the majority needed to remove a member. Start that node again. "+
 			"If the node is permanently lost, force its removal: mqadmin cluster leave node=%s --accept-risk=quorum-loss", target.Name, target.Name))

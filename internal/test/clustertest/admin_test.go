@@ -108,6 +108,7 @@ func (s *adminScripts) run(t *testing.T, dir string) {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("PATH", bin()+string(os.PathListSeparator)+env.Getenv("PATH"))
 			env.Setenv("MQADMIN_SOCKET", s.nodes[0].Socket())
+			env.Setenv("MQADMIN_COMPLETION_TIMEOUT", "10s")
 			for i, n := range s.nodes {
 				env.Setenv(fmt.Sprintf("SOCKET%d", i+1), n.Socket())
 			}
