@@ -170,6 +170,7 @@ func scripts(t *testing.T, nodes []*realNode, vars map[string]string, list []str
 				env.Setenv(name, value)
 			}
 			env.Setenv("GORACE", quickEnd)
+			env.Setenv("MQADMIN_COMPLETION_TIMEOUT", "10s")
 			env.Setenv("MQADMIN_SOCKET", nodes[0].socket())
 			return nil
 		},

@@ -62,6 +62,7 @@ func TestScript(t *testing.T) {
 			env.Defer(func() { os.RemoveAll(dir) })
 			path := filepath.Join(dir, "s")
 			env.Setenv("GORACE", quickEnd)
+			env.Setenv("MQADMIN_COMPLETION_TIMEOUT", "10s")
 			env.Setenv("MQADMIN_SOCKET", path)
 			env.Setenv("SOCKET", path)
 			return serve(env, path)

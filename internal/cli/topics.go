@@ -90,6 +90,7 @@ func newEnvironment() *cobra.Command {
 			"key, like --token-file\n  " + command.TokenEnv + "       an API key\n  " + command.ContextEnv + "     name of a context, " +
 			"like --context\n" +
 			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
+			"  MQADMIN_COMPLETION_TIMEOUT\n                      time that shell completion waits for the broker (default 300ms)\n" +
 			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
 			"                      control whether --color=auto uses color",
 	}

@@ -36,11 +36,11 @@ type effectResponse interface {
 	GetEffect() *pb.Effect
 }
 
-// Peek makes one call for shell completion, limited by CompletionTimeout. It returns a nil response on any error.
+// Peek makes one call for shell completion, limited by CompletionContext. It returns a nil response on any error.
 func Peek[C, Req any, Resp proto.Message](ctx context.Context, f *Factory, newClient func(grpc.ClientConnInterface) C,
 	call func(C, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
 ) Resp {
-	ctx, cancel := context.WithTimeout(ctx, CompletionTimeout)
+	ctx, cancel := f.CompletionContext(ctx)
 	defer cancel()
 	resp, _ := Ask(ctx, f, newClient, call, req)
 	return resp

@@ -110,8 +110,14 @@ func (f *Factory) OutputFormat() output.Format {
 // DefaultTimeout bounds a call when --timeout is not given.
 const DefaultTimeout = 10 * time.Second
 
-// CompletionTimeout is how long a shell waits for candidates from the broker.
-const CompletionTimeout = 300 * time.Millisecond
+// CompletionContext limits how long a shell waits for candidates from the broker.
+func (f *Factory) CompletionContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	d, err := time.ParseDuration(f.Getenv("MQADMIN_COMPLETION_TIMEOUT"))
+	if err != nil { // a completion cannot report it
+		d = 300 * time.Millisecond
+	}
+	return context.WithTimeout(ctx, d)
+}
 
 // Context gives a call its deadline.
 func (f *Factory) Context(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -74,7 +74,7 @@ func (f *Factory) Members(ctx context.Context) ([]string, error) {
 // NodeNames completes the names of members.
 func (f *Factory) NodeNames() func(context.Context) []string {
 	return func(ctx context.Context) []string {
-		ctx, cancel := context.WithTimeout(ctx, CompletionTimeout)
+		ctx, cancel := f.CompletionContext(ctx)
 		defer cancel()
 		names, _ := f.Members(ctx) // without a broker there are no candidates
 		return names

@@ -206,7 +206,7 @@ func newDeleteExpired(f *command.Factory) *cobra.Command {
 // Topics completes topics that have a retained message.
 func Topics(f *command.Factory) func(context.Context, string) []string {
 	return func(ctx context.Context, typed string) []string {
-		ctx, cancel := context.WithTimeout(ctx, command.CompletionTimeout)
+		ctx, cancel := f.CompletionContext(ctx)
 		defer cancel()
 		conn, err := f.Conn(ctx)
 		if err != nil {

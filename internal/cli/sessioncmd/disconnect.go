@@ -91,7 +91,7 @@ func disconnect(ctx context.Context, f *command.Factory, o disconnectOptions) er
 // ClientIDs returns the completion of client ids by their beginning.
 func ClientIDs(f *command.Factory) func(context.Context, string) []string {
 	return func(ctx context.Context, typed string) []string {
-		ctx, cancel := context.WithTimeout(ctx, command.CompletionTimeout)
+		ctx, cancel := f.CompletionContext(ctx)
 		defer cancel()
 		conn, err := f.Conn(ctx)
 		if err != nil {
