@@ -184,7 +184,7 @@ func Summarize(g *pb.Group) string {
 	if len(g.GetVerdict()) == 0 {
 		return ""
 	}
-	kind := strings.ReplaceAll(g.GetVerdict()[0].GetKind(), "_", " ")
+	kind := strings.NewReplacer("no_members", "no members online", "_", " ").Replace(g.GetVerdict()[0].GetKind())
 	var forecast string
 	switch {
 	case g.GetFullInSeconds() > 0:
