@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
@@ -104,6 +105,9 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 				return nil
 			}
 		}
+		if _, err := n.Ended(); errors.Is(err, broker.ErrCopyUsed) && slices.Contains(via, n) { // the program would restart by itself
+			return errors.Join(simulation.ErrDown, w.startOnce(n))
+		}
 		return pick(rng, via...).Remove(n.FullName())
 	})
 	n.ShutOutClients(true)
@@ -128,7 +132,8 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 	}
 	if p, ok := alive[0].Inspect(); ok {
 		for n, holder := range holders {
-			if _, survives := p.Meta.Member(holder); survives {
+			m, isMember := p.Meta.Member(holder)
+			if isMember && !slices.ContainsFunc(dead, func(d *simulation.Node) bool { return d.FullName() == m.Name }) {
 				w.timeline.amend(s.kind, n, func(f *record.Fault) { f.Copied = append(f.Copied, n.Name) })
 			}
 		}
@@ -163,9 +168,12 @@ func findCurrentHolder(n *simulation.Node) message.NodeID {
 func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
 	for _, n := range dead {
 		w.repeat("giving up "+n.Name, func() error {
+			for _, other := range w.others(dead...) { // a recovery gives up every node that is down
+				if !other.Running() && (other == survivor || !hasQuorum(survivor)) {
+					return errors.Join(simulation.ErrDown, w.startOnce(other))
+				}
+			}
 			switch {
-			case !survivor.Running():
-				return errors.Join(simulation.ErrDown, w.startOnce(survivor))
 			case len(listedAs(n, survivor)) == 0:
 				return nil
 			case hasQuorum(survivor):

@@ -72,12 +72,17 @@ func (w *witness) recordPlacement(s *state.Session) {
 	defer e.mu.Unlock()
 	p := record.Placement{At: h.Now(), SeenBy: w.n.Name, Client: s.ID.ClientID, Owner: e.names[s.Owner], Forgotten: s.Forgotten}
 	for _, source := range s.Sources {
-		p.Sources = append(p.Sources, e.names[source.Node])
+		if p.Sources = append(p.Sources, e.names[source.Node]); !source.Copied && slices.ContainsFunc(s.Copied, func(q state.CopiedQueue) bool { return q.Node == source.Node }) {
+			p.Returned = append(p.Returned, e.names[source.Node])
+		}
 	}
 	for _, q := range s.Copied {
 		p.Copied = append(p.Copied, e.names[q.Node])
 	}
 	text := fmt.Sprintf("owner %s, sources %v, copied %v, forgotten %d", p.Owner, p.Sources, p.Copied, p.Forgotten)
+	if len(p.Returned) > 0 {
+		text += fmt.Sprintf(", returned %v", p.Returned)
+	}
 	if w.placed[p.Client] == text {
 		return
 	}
@@ -89,7 +94,7 @@ func (w *witness) recordPlacement(s *state.Session) {
 }
 
 func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
-	if w.host.dead.Load() {
+	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
@@ -100,7 +105,7 @@ func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
 }
 
 func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaiting bool) {
-	if w.host.dead.Load() {
+	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
@@ -112,7 +117,7 @@ func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaitin
 }
 
 func (w *witness) recordLoan(to lending.Member, m *message.Message) {
-	if w.host.dead.Load() {
+	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
@@ -123,7 +128,7 @@ func (w *witness) recordLoan(to lending.Member, m *message.Message) {
 }
 
 func (w *witness) recordDrop(x loss.Loss) {
-	if w.host.dead.Load() {
+	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History

@@ -35,6 +35,7 @@ func (n *Node) crash(how string, power bool) {
 	} else {
 		n.disk = n.disk.AfterKill(rng)
 	}
+	n.host.hasLostDisk.Store(true)
 	n.c.Net.kill(n.host, power)
 	n.running.Store(nil)
 	p.stop()

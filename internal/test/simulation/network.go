@@ -36,6 +36,8 @@ type direction struct{ from, to string }
 type endpoint struct {
 	host string
 	dead atomic.Bool
+	// hasLostDisk is set a moment after dead. Until then the writes of the process can still reach the next one.
+	hasLostDisk atomic.Bool
 }
 
 // NewNetwork returns a network with delays that depend on the seed.

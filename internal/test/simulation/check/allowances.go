@@ -37,6 +37,7 @@ func listAllowances() rules {
 			{allowFork, (*checker).wasInFlightAtReset},
 			{allowFork, (*checker).wasAcceptedOnBothSides},
 			{allowFork, (*checker).wasDeliveredOnBothSides},
+			{allowFork, (*checker).wasDeliveredUnnoticed},
 			{allowFork, func(k *checker, d duplicate) bool { return k.wasLentOnBothSides(d) && k.hadSecondVersion(d) }},
 			{allowDestroyed, (*checker).wasProgressLost},
 		},
@@ -44,12 +45,20 @@ func listAllowances() rules {
 			{allowUnanswered, (*checker).wasUnansweredInFault},
 			{allowLimit, func(k *checker, s swap) bool { return k.wasDroppedAtLimit(s.delivery) }},
 			{allowUnreachable, (*checker).wasHeldOnOrigin},
+			{allowUnreachable, (*checker).wasOnOtherSide},
+			{allowUnreachable, (*checker).wasOpenOnOtherSide},
+			{allowUnreachable, (*checker).wasHeldInPartition},
 			{allowUnreachable, func(k *checker, s swap) bool {
-				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s) || k.wasOvertakenEarlier(s))
+				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s) || k.hasWaitedForSource(s))
 			}},
 		},
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
+			{allowUnreachable, (*checker).hasWaitedForHolder},
+			{allowUnreachable, func(k *checker, d delay) bool { return k.wasDoubted(d.delivery, d.due-Patience, d.due) }},
+			{allowUnreachable, func(k *checker, d delay) bool {
+				return k.hasCarrier(d.delivery, d.due, func(n string) bool { return k.isHoldingBack(n, d.First().At, d.due-Patience, d.due) })
+			}},
 			{allowBoundJob, (*checker).wasSentToAbsentMember},
 			{allowBoundJob, (*checker).wasSentToHungMember},
 		},
@@ -69,6 +78,9 @@ func listAllowances() rules {
 			{allowMemory, func(k *checker, b imbalance) bool { return b.isWithin(k.wasWithCleanMemberInFault) }},
 			{allowDestroyed, (*checker).hasLostCounts},
 			{allowFork, (*checker).hasForked},
+			{allowFork, func(k *checker, b imbalance) bool {
+				return b.isWithin(func(d delivery) bool { return k.wasQueuedWithoutSource(d) || k.wasWithCleanMemberInFault(d) })
+			}},
 		},
 		will: []rule[willFault]{
 			{allowLimit, (*checker).wasWillDropped},
@@ -140,6 +152,9 @@ func (k *checker) wasOnlyInMemory(d delivery) bool {
 			if e.Client != s.ID || e.Node != c.Node || c.From > e.At {
 				return false
 			}
+			if e.At > d.Acknowledged+transit && k.areApart(d.Last().Node, c.Node, d.Last().At, e.At) && k.hasDrop(d.Payload, s.ID, "session_ended") {
+				return true
+			}
 			isStalled := k.areApart(c.Node, clients, e.At, until)
 			hasFailed := c.To > e.At-transit && k.isImpaired(c.Node, c.To, c.To+transit)
 			return c.To < until && hasFailed || isStalled && (hasFailed || k.hasDrop(d.Payload, s.ID, "session_ended"))
@@ -159,8 +174,16 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 			if entries := k.listEntries(d, t.From); len(entries) > 0 && !d.to.isGroup() { // it has left its publisher's node
 				carriers = append(k.listHosts(&s.Client, entries[0].At, t.From, entries[0].Node), entries[0].Node)
 			}
-			return slices.ContainsFunc(carriers, t.losesDisk) && k.findDue(d, s, transit) > t.From
+			return slices.ContainsFunc(carriers, func(n string) bool { return t.losesDisk(n) || k.hasLostCopy(t, n, s.ID) }) && k.findDue(d, s, transit) > t.From
 		})
+	})
+}
+
+// hasLostCopy reports whether a further node was removed before the queue of a client had been fetched from the copy of a lost disk.
+func (k *checker) hasLostCopy(first trouble, node, client string) bool {
+	return first.Has(record.DiskLost) && first.hits(node) && k.hasTrouble(first.From, record.Never, func(t trouble) bool {
+		return t.From > first.From && t.Has(record.Removed, record.Wiped) &&
+			!k.hasPlacement(client, first.From, t.From, func(p placement) bool { return slices.Contains(p.Copied, node) })
 	})
 }
 
@@ -182,111 +205,12 @@ func (k *checker) wasRoutedWithoutSession(d delivery) bool {
 	return k.hasMissedJoin(d.Last().Node, d.to[0].ID, d.Last().At)
 }
 
-func (k *checker) wasInFlightAtReset(d duplicate) bool {
-	return hasReset(&d.first.by.Client, d.first.At, min(d.second.At, findSettled(d.first)))
-}
-
-// wasResent reports whether the second copy can stem from a resent PUBLISH that matches, with the attempt before it.
-func (d duplicate) wasResent(match func(before, again record.Attempt) bool) bool {
-	// Each attempt explains one copy on a connection.
-	others := slices.DeleteFunc(slices.Clone(d.copies), func(a arrival) bool { return a.by != d.second.by || a.Connection != d.second.Connection })
-	for i, again := range d.Attempts[1:] {
-		if again.At < d.second.At && len(others) <= len(d.Attempts) && match(d.Attempts[i], again) {
-			return true
-		}
-	}
-	return false
-}
-
-// wasAlone reports whether a node ran without a current copy, or was cut off, because of a trouble during an interval. The time
-// in which it catches up after its own crash does not count.
-func (k *checker) wasAlone(node string, from, to record.Time) bool {
-	return k.hasTrouble(from, to, func(t trouble) bool {
-		until := min(to, t.To)
-		if t.Has(record.Down) && t.hits(node) && len(t.Nodes) == 1 {
-			until = min(to, t.From)
-		}
-		return t.Has(record.Cut) && t.touches(node) || k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, node, min(from, until), until)
-	})
-}
-
-// wasProgressLost reports whether a node was removed without a current copy, and only that node knew that the message had been
-// accepted, lent or delivered.
-func (k *checker) wasProgressLost(d duplicate) bool {
-	from, settled, loans := d.First().At, findSettled(d.first), k.listLoans(d.delivery, d.second.At)
-	isUncopied := func(n string) bool {
-		return k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled)
-	}
-	isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
-	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
-		if !t.Has(record.Removed) || t.Has(record.Wiped) || from >= t.From+transit {
-			return false
-		}
-		isLost := func(n string) bool { return t.hits(n) && !slices.Contains(t.Copied, n) }
-		isRepeated := d.first.Connection != d.second.Connection && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
-		return isRepeated && isLost(d.first.Node) && isUncopied(d.first.Node) || len(loans) > 1 && isLost(loans[0].Lender) && isUncopied(loans[0].Lender) ||
-			d.wasResent(func(before, again record.Attempt) bool { return isLost(before.Node) && again.At > t.From })
-	})
-}
-
-func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
-	return d.wasResent(func(before, again record.Attempt) bool {
-		isApart := k.skipsSources() || k.areApart(before.Node, again.Node, again.At-transit, again.At) && k.wasAlone(before.Node, before.At, again.At)
-		hasMoved := len(k.listHosts(&d.from.Client, before.At, again.At, again.Node)) > 1
-		return hasMoved && k.hadSecondVersion(d) && (isApart || k.hasOutage(record.NoDisk, before.Node, again.At-transit, again.At))
-	})
-}
-
-// wasFetchedFromCopy reports whether a session of the audience was fetched from the copy of a node that matches. The
-// node must have had the message, and its trouble must have begun before the first delivery was settled.
-func (k *checker) wasFetchedFromCopy(d duplicate, match func(node string) bool) bool {
-	// One connection gets both copies if they came from a queue and a spool, or if a former node was fetched in between.
-	isFetching := func(p placement) bool { return p.SeenBy == d.second.Node && len(p.Sources) > 0 }
-	hasFetched := d.second.At > d.first.Completed && k.hasPlacement(d.second.by.ID, d.first.At, d.second.At, isFetching)
-	if d.first.by == d.second.by && d.first.Connection == d.second.Connection && !hasFetched && !k.wasInTransitAtTrouble(d.delivery) {
-		return false
-	}
-	from, settled := d.First().At, findSettled(d.first)
-	return slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
-		return slices.ContainsFunc(k.listHosts(&s.Client, from, d.second.At, listOrigins(d.Message)...), func(node string) bool {
-			isCopied := func(p placement) bool { return p.At >= from && slices.Contains(p.Copied, node) }
-			return k.hasPlacement(s.ID, from, d.second.At, isCopied) && match(node) &&
-				(k.isImpaired(node, from, settled) || k.wasStopped(node, from, settled) ||
-					k.hasOutage(record.NoCopy, node, from, settled) && k.hasSuffered(record.Removed, node, from, d.second.At))
-		})
-	})
-}
-
-// wasInTransitAtTrouble reports whether a trouble of one of its carriers began while a message was being accepted.
-func (k *checker) wasInTransitAtTrouble(d delivery) bool {
-	from := d.First().At
-	return k.hasTrouble(from, d.Acknowledged, func(t trouble) bool { return t.From >= from-transit && k.hasCarrier(d, t.From, t.touches) })
-}
-
-// hadSecondVersion reports whether the message has entered two queues, one of them on the node that has repeated it.
-func (k *checker) hadSecondVersion(d duplicate) bool {
-	var nodes []string
-	for _, e := range k.listEntries(d.delivery, d.second.At) {
-		nodes = append(nodes, e.Node)
-	}
-	for _, m := range k.Merges {
-		if m.Payload == d.Payload && (m.Client == d.first.by.ID || m.Client == d.second.by.ID) && !m.IsWaiting && m.At <= d.second.At {
-			nodes = append(nodes, m.Node)
-		}
-	}
-	return len(nodes) > 1 && slices.Contains(nodes, d.second.Node)
-}
-
-func (k *checker) wasDeliveredOnBothSides(d duplicate) bool {
-	hasMoved := d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1
-	return hasMoved && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
-		k.wasFetchedFromCopy(d, func(node string) bool { return k.wasAlone(node, d.first.At, d.second.At) })
-}
-
 // wasUnansweredInFault reports whether the message was refused, or reached its queue only when it was resent.
 func (k *checker) wasUnansweredInFault(s swap) bool {
 	from, to := s.First().At, s.copies[0].At
-	return s.QoS > 0 && (s.Acknowledged == record.Never || s.Last().At >= s.later.First().At && len(s.Attempts) > 1) && k.wasQueuedLate(s) &&
+	isOpen := s.Acknowledged == record.Never || s.Last().At >= s.later.First().At && len(s.Attempts) > 1
+	isAbandoned := s.Acknowledged == record.Never && s.Last().Node != s.later.First().Node
+	return s.QoS > 0 && (isAbandoned || isOpen && k.wasQueuedLate(s)) &&
 		(k.hasSmallBuffers() || k.hasCarrier(s.delivery, to, func(n string) bool { return k.isImpaired(n, from, to) }))
 }
 
@@ -299,7 +223,9 @@ func (k *checker) wasResetAnnounced(r reset) bool {
 		}
 	}
 	return k.hasPlacement(r.client.ID, since, r.Accepted, func(p placement) bool {
-		isApart := func(n string) bool { return k.skipsSources() || k.areApart(n, p.Owner, p.At-transit, p.At) }
+		isApart := func(n string) bool {
+			return k.skipsSources() || k.areApart(n, p.Owner, p.At-transit, p.At) || k.hasSuffered(record.Removed, n, 0, p.At)
+		}
 		return p.Forgotten != 0 && slices.ContainsFunc(p.Sources, isApart)
 	})
 }
@@ -322,7 +248,15 @@ func (k *checker) wasWillDropped(w willFault) bool {
 func (k *checker) wasWillInDoubt(w willFault) bool {
 	if w.kind == record.KindWillTwice {
 		first := w.copies[0]
-		return k.isImpaired(w.Node, min(w.Ended, first.At), first.At+WillMargin) || k.isImpaired(first.Node, min(w.Ended, first.At), findSettled(first))
+		isInDoubt := func(node string, known record.Time) bool {
+			for _, o := range k.Outages { // without a quorum, only the node itself knows of the publication
+				if o.Lack == record.NoQuorum && o.Node == node && o.Overlaps(min(w.Ended, first.At), first.At) {
+					known = max(known, o.To)
+				}
+			}
+			return k.isImpaired(node, min(w.Ended, first.At), known)
+		}
+		return isInDoubt(w.Node, first.At+WillMargin) || isInDoubt(first.Node, k.findSettled(first))
 	}
 	return w.kind == record.KindWillUnwanted && !w.isAfterReturn() && k.isImpaired(w.Node, w.Began, w.Ended+WillMargin)
 }

@@ -66,3 +66,13 @@ func (k *checker) hasForked(b imbalance) bool {
 			})
 	})
 }
+
+// wasQueuedWithoutSource reports whether a QoS 1 job has reached a member again, on a node that lacked the state of a former owner.
+func (k *checker) wasQueuedWithoutSource(d delivery) bool {
+	return !d.isAtMostOnce() && slices.ContainsFunc(k.listEntries(d, k.End), func(first entry) bool {
+		isSecond := func(e record.Entry) bool {
+			return e.Payload == d.Payload && e.Client == first.Client && e.Node != first.Node && e.At >= first.At && k.lacksSource(e.Client, e.Node, e.At, e.At+transit)
+		}
+		return slices.ContainsFunc(k.Entries, isSecond) || slices.ContainsFunc(k.Merges, func(m record.Merge) bool { return isSecond(m.Entry) })
+	})
+}

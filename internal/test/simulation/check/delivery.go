@@ -131,10 +131,8 @@ func (d delivery) isAtMostOnce() bool { return min(d.QoS, d.to[0].QoS) != 1 }
 func (k *checker) checkDuplicates(d delivery) {
 	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
 		var excuse Allowance
-		if twice := (duplicate{d, d.copies[i-1], d.copies[i]}); d.QoS == 2 {
-			excuse = findExcuse(k, twice, k.allowed.twice)
-		} else if k.wasLentOnBothSides(twice) {
-			excuse = allowFork
+		if d.QoS == 2 || len(k.listLoans(d, d.copies[i].At)) > 1 {
+			excuse = findExcuse(k, duplicate{d, d.copies[i-1], d.copies[i]}, k.allowed.twice)
 		}
 		k.judge(excuse, d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, d.copies[i].At.Seconds()))
 	}

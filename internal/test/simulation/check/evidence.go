@@ -118,7 +118,7 @@ func indexPlacements(r *record.Run) map[string][]placement {
 // findCrash returns the time at which a node next ended abruptly, or record.Never.
 func findCrash(r *record.Run, node string, after record.Time) record.Time {
 	for _, f := range r.Faults {
-		if f.From > after && f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout"}, f.Kind) && slices.Contains(f.Nodes, node) {
+		if f.From > after && isCrash(f) && slices.Contains(f.Nodes, node) {
 			return f.From
 		}
 	}
@@ -179,9 +179,9 @@ func hasReset(c *record.Client, from, to record.Time) bool {
 
 // findSettled returns the time by which the subscriber's node knew that an exchange was complete. If the connection
 // ended first, the exchange continues on a later one.
-func findSettled(a arrival) record.Time {
+func (k *checker) findSettled(a arrival) record.Time {
 	for _, c := range a.by.Connections[a.Connection:] {
-		if at := max(a.Completed, c.Accepted) + transit; at < c.To {
+		if at := max(a.Completed, c.Accepted) + transit; at < min(c.To, findCrash(k.Run, c.Node, c.From)) {
 			return at
 		}
 	}
@@ -202,4 +202,25 @@ func (k *checker) wasStopped(node string, from, to record.Time) bool {
 	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
 		return len(f.Effects) == 0 && f.Overlaps(from, to) && slices.Contains(f.Nodes, node)
 	})
+}
+
+// isRunning reports whether a node has neither failed nor been stopped during an interval.
+func (k *checker) isRunning(node string, from, to record.Time) bool {
+	return !k.hasSuffered(record.Down, node, from, to) && !k.wasStopped(node, from, to)
+}
+
+// isHoldingBack reports whether a node had started after a planned stop, and had not had a quorum since, at some time in an interval.
+// It cannot know then which of the messages from before its start were delivered from its copy.
+func (k *checker) isHoldingBack(node string, published, from, to record.Time) bool {
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return published < f.To && slices.Contains(f.Nodes, node) && !isCrash(f) && !f.Has(record.Cut, record.BadDisk, record.ClockStep) &&
+			slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
+				isSinceStart := o.Lack == record.NoQuorum && o.Node == node && o.From > f.From && o.From <= f.To+transit
+				return isSinceStart && (len(f.Nodes) > 1 || o.To > o.From+transit) && o.Overlaps(from-transit, to)
+			})
+	})
+}
+
+func isCrash(f record.Fault) bool {
+	return f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout"}, f.Kind)
 }

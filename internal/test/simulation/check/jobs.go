@@ -81,6 +81,8 @@ func (k *checker) wasLostWithCleanMember(d delivery) bool {
 	switch {
 	case member == nil || member.Durable:
 		return false
+	case k.hasEndedWithMembers(d) && k.areApart(l.Lender, l.Node, l.At, l.At+Patience):
+		return true
 	case d.isAtMostOnce():
 		return slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
 			return x.Payload == d.Payload && x.Client == l.Client && x.Reason == "session_ended" && k.areApart(l.Lender, l.Node, l.At, x.At)
@@ -103,4 +105,41 @@ func (k *checker) wasSentToHungMember(d delay) bool {
 			return next.From >= c.To && next.Accepted < from && !k.areApart(next.Node, c.Node, from, d.due)
 		})
 	})
+}
+
+// wasHeldInPartition reports whether a node has lent the later job first, while it could not ask another node whether that had lent the
+// earlier one from its copy.
+func (k *checker) wasHeldInPartition(s swap) bool {
+	own, later := k.listLoans(s.delivery, k.End), k.listLoans(s.later, k.End)
+	return len(own) > 0 && len(later) > 0 && own[0].At > later[0].At && slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
+		return o.Node == own[0].Lender && o.Overlaps(s.First().At, later[0].At) && k.hasTrouble(o.From, o.To, func(trouble) bool { return true })
+	})
+}
+
+// hasEndedWithMembers reports whether a job was dropped with its undeclared group, which was set not to wait for its clean members.
+func (k *checker) hasEndedWithMembers(d delivery) bool {
+	return !k.Counts.IsDeclared && k.IsSet("message_store.reassign_after", "0", "3s") && k.hasDrop(d.Payload, "", "no_member") &&
+		!slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.Durable })
+}
+
+// belongsToOther reports whether by_topic had assigned the topic of a job to another member while the job was waiting.
+func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due record.Time) bool {
+	return k.IsSet("shared_subscription_policy", "by_topic") && (member != d.copies[0].by || slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
+		return s != member && slices.ContainsFunc(s.Receipts, func(r record.Receipt) bool {
+			return strings.Contains(r.Payload, ":"+d.Topic+":") && r.At > due-Patience && r.At < due
+		})
+	}))
+}
+
+// hasWaitedForHolder reports whether a job was in the partition of a node that had failed, and that then lacked its copy. The holder of
+// the copy may have lent the job.
+func (k *checker) hasWaitedForHolder(d delay) bool {
+	loans := k.listLoans(d.delivery, d.copies[0].At)
+	if len(loans) == 0 {
+		return false
+	}
+	lender, from := loans[len(loans)-1].Lender, d.due-Patience
+	hasFailed := k.hasSuffered(record.Down, lender, d.First().At, d.due) || k.hasOutage(record.NoQuorum, lender, d.First().At, d.due)
+	return (hasFailed || k.wasStopped(lender, d.First().At, d.due)) && !k.servesAlone() && k.hasOutage(record.NoCopy, lender, from+transit, d.due) &&
+		k.hasTrouble(from, d.due, func(trouble) bool { return true })
 }

@@ -69,9 +69,13 @@ func (k *checker) wasHeldOnOrigin(s swap) bool {
 	from, to := s.First().At, s.later.copies[0].At
 	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
 	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)
-	return k.wasQueuedLate(s) && (len(origins) > 1 || len(hosts) > 1) && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
-		isInOutbox := len(k.listEntries(s.delivery, to)) == 0
-		return isInOutbox && k.areApart(a.Node, s.later.copies[0].Node, to, to) ||
+	hasTwoPaths := len(origins) > 1 || len(hosts) > 1 || k.hasSuffered(record.Removed, origins[0], from, s.later.Last().At)
+	return k.wasQueuedLate(s) && hasTwoPaths && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
+		isInOutbox := len(k.listEntries(s.delivery, max(k.listPaths(s.later)[0].At, to-transit/4))) == 0
+		isBlocked := k.areApart(a.Node, s.later.copies[0].Node, to, to) || k.isSuspended(a.Node, s.later.First().At-transit, to) ||
+			k.isSuspended(s.later.copies[0].Node, s.later.First().At, to) ||
+			slices.ContainsFunc(hosts, func(n string) bool { return k.wasStopped(n, a.At, a.At) && k.areApart(a.Node, n, a.At, s.copies[0].At) })
+		return isInOutbox && isBlocked ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
 	})
 }
@@ -173,19 +177,56 @@ func (k *checker) wasReleasedByMerge(s swap) bool {
 	})
 }
 
-// wasOvertakenEarlier reports whether the later message was first sent on an earlier connection, on which this one had to wait
-// for a missing former owner. A message in flight is always resent first [MQTT-4.4.0-1].
-func (k *checker) wasOvertakenEarlier(s swap) bool {
-	overtaken := s.later.copies[0]
-	return overtaken.Dup && slices.ContainsFunc(k.Merges, func(m record.Merge) bool {
-		if !m.IsWaiting || m.Payload != s.Payload || m.Client != overtaken.by.ID || m.At > overtaken.At {
+// hasWaitedForSource reports whether an owner has held the message back for a former owner that it could not reach, or has fetched it
+// from there when the later message was in flight already. A message in flight is always resent first [MQTT-4.4.0-1].
+func (k *checker) hasWaitedForSource(s swap) bool {
+	overtaken, later := s.later.copies[0], k.listPaths(s.later)[0]
+	return k.wasDoubted(s.delivery, 0, overtaken.At) || overtaken.Dup && slices.ContainsFunc(k.Merges, func(m record.Merge) bool {
+		return m.Payload == s.Payload && m.Client == overtaken.by.ID && later.Node == m.Node && later.At < m.At && m.At <= overtaken.At &&
+			k.lacksSource(m.Client, m.Node, later.At, later.At)
+	})
+}
+
+// wasDoubted reports whether a fault on the path of a message made an owner hold it back, for a node that was still out of reach at some
+// time in an interval.
+func (k *checker) wasDoubted(d delivery, from, to record.Time) bool {
+	return slices.ContainsFunc(k.Merges, func(m record.Merge) bool {
+		if !m.IsWaiting || m.Payload != d.Payload || m.At > to || !slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.ID == m.Client }) {
 			return false
 		}
-		return slices.ContainsFunc(k.listCarriers(s.delivery, overtaken.by, m.At), func(source string) bool {
-			isMissing := func(p placement) bool { return p.SeenBy == m.Node && p.awaits(source) }
-			return k.hasPlacement(m.Client, m.At, m.At, isMissing) && k.cannotFetch(m.Node, source, m.At-transit, m.At)
+		isDisturbed := func(n string) bool {
+			return k.isImpaired(n, d.First().At, m.At) || k.cannotFetch(m.Node, n, d.First().At, m.At)
+		}
+		return k.isHoldingBack(m.Node, d.First().At, max(from, m.At), to) ||
+			k.hasCarrier(d, m.At, isDisturbed) && k.lacksSource(m.Client, m.Node, max(from, m.At), to)
+	})
+}
+
+// lacksSource reports whether an owner could not fetch the queue of a client from a former owner, at some time in an interval.
+func (k *checker) lacksSource(client, owner string, from, to record.Time) bool {
+	return k.hasPlacement(client, from, to, func(p placement) bool {
+		return p.SeenBy == owner && slices.ContainsFunc(p.Sources, func(source string) bool {
+			return p.awaits(source) && k.cannotFetch(owner, source, max(p.From, from-Patience)-transit, min(p.To, to))
 		})
 	})
+}
+
+// wasOnOtherSide reports whether the message was only on nodes that had accepted it alone, and were out of reach when it was overtaken.
+func (k *checker) wasOnOtherSide(s swap) bool {
+	overtaken := s.later.copies[0]
+	entries := k.listEntries(s.delivery, overtaken.At)
+	return len(entries) > 0 && s.copies[0].At > overtaken.At+k.Delay && !slices.ContainsFunc(entries, func(e entry) bool {
+		return e.Node == overtaken.Node || !k.wasAlone(e.Node, e.At, e.At) || !k.areApart(e.Node, overtaken.Node, overtaken.At, overtaken.At)
+	})
+}
+
+// wasOpenOnOtherSide reports whether the message arrived in order, but its PUBREL had to come from a node that was out of reach.
+func (k *checker) wasOpenOnOtherSide(s swap) bool {
+	arrived, overtaken := s.copies[0], s.later.copies[0]
+	return arrived.At < overtaken.At && k.areApart(arrived.Node, overtaken.Node, overtaken.At, overtaken.At) &&
+		k.hasPlacement(arrived.by.ID, overtaken.At, overtaken.At, func(p placement) bool {
+			return p.SeenBy == overtaken.Node && p.awaits(arrived.Node)
+		})
 }
 
 // cannotFetch reports whether a setting or a trouble kept an owner from reading a queue. A planned stop of the source does so only
@@ -198,7 +239,7 @@ func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
 
 // awaits reports whether the owner has merged neither a former owner nor its copy.
 func (p placement) awaits(node string) bool {
-	return node != p.Owner && slices.Contains(p.Sources, node) && !slices.Contains(p.Copied, node)
+	return node != p.Owner && slices.Contains(p.Sources, node) && (!slices.Contains(p.Copied, node) || slices.Contains(p.Returned, node))
 }
 
 // haveParted reports whether the two messages did not wait side by side and in order in the queue that delivered them.
@@ -208,14 +249,14 @@ func (k *checker) haveParted(s swap) bool {
 		return true
 	}
 	from := k.listPaths(s.later)[0].At
-	listMerges := func(payload string) (list []record.Merge) {
+	listMerges := func(payload string, until record.Time) (list []record.Merge) {
 		for _, m := range k.Merges {
-			if m.Payload == payload && m.Client == arrived.by.ID && (m.At >= from || m.IsWaiting) && m.At <= arrived.Completed {
+			if m.Payload == payload && m.Client == arrived.by.ID && (m.At >= from || m.IsWaiting) && m.At <= until {
 				m.Payload = ""
 				list = append(list, m)
 			}
 		}
 		return list
 	}
-	return !slices.Equal(listMerges(s.Payload), listMerges(s.later.Payload))
+	return !slices.Equal(listMerges(s.Payload, arrived.Completed), listMerges(s.later.Payload, overtaken.Completed))
 }

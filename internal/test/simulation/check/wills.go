@@ -52,6 +52,7 @@ func (k *checker) checkWill(d *record.Device) {
 	case isPublished && d.Refused:
 		report(record.KindWillUnwanted, "was refused, but its will was published")
 	case !d.Accepted: // without a CONNACK the device does not know whether it was accepted
+	case d.Fate == record.Disconnects && k.hasBegunToStop(d.Node, d.Ended): // the broker may have closed the connection first
 	case isPublished && d.Fate == record.Disconnects:
 		report(record.KindWillUnwanted, "had its will published")
 	case isPublished && k.hasResumedInTime(d):
@@ -106,4 +107,10 @@ func (k *checker) isWillLate(d *record.Device) bool {
 	isWatched := slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool { return s.Connections[0].Node != d.Node })
 	arrivals := k.arrivals[d.Will]
 	return death.To > deadline && isWatched && !slices.ContainsFunc(k.Faults, isOther) && (len(arrivals) == 0 || arrivals[0].At > deadline)
+}
+
+// hasBegunToStop reports whether a planned stop began while a packet that was sent at some time, or the end of its connection, was on
+// its way.
+func (k *checker) hasBegunToStop(node string, at record.Time) bool {
+	return k.wasStopped(node, at, at+transit/4) && !k.wasStopped(node, at-transit, at-transit)
 }

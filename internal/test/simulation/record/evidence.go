@@ -86,6 +86,8 @@ type Placement struct {
 	Copied []string
 	// Forgotten changes when the cluster decides to tell the client to discard its messages in flight.
 	Forgotten uint64
+	// Returned are those of Copied that have owned the session again since.
+	Returned []string
 }
 
 // Lack is something that a running node is without.
