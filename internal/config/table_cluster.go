@@ -205,7 +205,8 @@ func storeSettings() []Setting {
 			Key: "message_store.reassign_after", Type: TypeDuration, Default: "10m", Runtime: true,
 			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
 				"messages on two disks again. A client that reconnects gets its messages immediately. " +
-				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too.",
+				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too. " +
+				"So do the old jobs and QoS 2 messages of a node that starts after a planned stop and finds no majority.",
 		},
 		{
 			Key: "message_store.copy_rate", Type: TypeBytes, Default: "50MB", Runtime: true,
