@@ -19,11 +19,18 @@ type move struct {
 	// formerEnd is above the sequence numbers from earlier stays on this node. After a restart, any stored entry may be one of them.
 	formerEnd uint64
 	missing   uint64 // see SetMissing
+	// isFetching: the former owners are being asked for the first time.
+	isFetching bool
 }
 
 // isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
-func (v move) isDoubtful(e *entry) bool {
-	return v.missing != 0 && e.qos == 2 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || e.seq < v.formerEnd)
+func (v move) isDoubtful(e *entry) bool { return e.qos == 2 && v.mayBeDelivered(e) }
+
+// keepsJob reports whether a job must not return to its group yet. A merge would not recognize it under its new ticket.
+func (v move) keepsJob(e *entry) bool { return (e.qos == 2 || v.isFetching) && v.mayBeDelivered(e) }
+
+func (v move) mayBeDelivered(e *entry) bool {
+	return v.missing != 0 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || e.seq < v.formerEnd)
 }
 
 // HasStayedSince reports whether a session is known to have had no other owner since the registration with a stamp. No former owner
@@ -84,6 +91,7 @@ func (m *Manager) SetMissing(id message.SessionID, latest uint64, isCurrent func
 
 func (q *Queue) releaseDoubtful(latest uint64, isCurrent func() bool) {
 	q.lock()
+	q.move.isFetching = q.move.isFetching && !isCurrent()
 	if latest < q.move.missing && isCurrent() {
 		if q.move.missing = latest; latest == 0 {
 			q.move.formerEnd = 0

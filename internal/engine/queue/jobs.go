@@ -276,7 +276,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 
 // decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
 func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
-	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || q.move.isDoubtful(e) {
+	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || q.move.keepsJob(e) {
 		return jobOpen
 	}
 	o := q.findObstacle(e.msg, e.group, e.filter)

@@ -128,3 +128,22 @@ func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
 		r.same([]string{"job"}, g.finished[JobRejected])
 	})
 }
+
+// A job that returns gets a new ticket, so the merge could no longer show that the former owner has completed it.
+func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, g := newRig(t, true), &fakeGroups{hasOtherMember: true, finished: map[Outcome][]string{}}
+		defer r.stop()
+		r.m.SetGroups(g)
+		r.reopen(OpenRequest{HasSources: true})
+		for i := 1; i <= 2; i++ {
+			d := offerOf(i)
+			d.QoS, d.Group, d.Filter, d.Job.Since, d.InDoubt = 1, "g", "t", 1, i == 1
+			r.must(r.enqueue(d))
+		}
+		r.m.ReturnJobs()
+		r.same([]string{"2"}, g.finished[JobReturned])
+		r.m.SetMissing(sid, AnyStay, alwaysTheirs)
+		r.same([]string{"2", "1"}, g.finished[JobReturned])
+	})
+}

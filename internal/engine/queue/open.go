@@ -24,7 +24,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 	}
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
 	if q.move.stamp, q.move.token, q.move.missing = r.Stamp, 0, 0; r.HasSources || r.MayHaveSources {
-		q.move.missing = AnyStay
+		q.move.missing, q.move.isFetching = AnyStay, !r.MayHaveSources
 	}
 	q.absence.hasDefaultExpiry = false
 	if r.HasSources {
