@@ -35,8 +35,6 @@ type publisher struct {
 	mu      sync.Mutex // guards the fields below
 	acked   []bool     // by number, of all that were sent
 	refused int
-	// resent has the numbers that were published again on a later connection.
-	resent map[int]bool
 	// longestPause is the longest time between two acknowledgements, and lastAck is the time of the latest one.
 	longestPause time.Duration
 	lastAck      time.Time
@@ -73,21 +71,6 @@ func (p *publisher) sent() int {
 	return len(p.acked)
 }
 
-func (p *publisher) wasResent(n int) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.resent[n]
-}
-
-func (p *publisher) markResent(n int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.resent == nil {
-		p.resent = map[int]bool{}
-	}
-	p.resent[n] = true
-}
-
 // run publishes until stop is set and everything is acknowledged.
 func (p *publisher) run(ctx context.Context) error {
 	for {
@@ -115,7 +98,6 @@ func (p *publisher) session(c *conn) (done bool, err error) {
 			continue
 		}
 		p.h.add("%s sends PUBLISH %d (%d) again", p.id, s.n, s.pid)
-		p.markResent(s.n)
 		_ = c.send(&packet.Publish{Topic: p.topic(), Payload: p.payload(s.n), QoS: p.qos, PacketID: s.pid, Dup: true})
 	}
 	for {

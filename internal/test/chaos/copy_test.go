@@ -122,7 +122,7 @@ func loseDiskOfTwo(ctx context.Context, t *testing.T, seed uint64) outcome {
 	queue.fetch(ctx)
 	live.advance(ctx)
 	o := combine(live.staying.finish(ctx), live.moving.finish(ctx), queue.finish(ctx))
-	r.expectCounted(ctx, o, survivor)
+	r.expectExact(o)
 	return o
 }
 
@@ -328,14 +328,14 @@ func killHolder(ctx context.Context, t *testing.T, seed uint64) outcome {
 
 // copyTable has a row for each fault of TestCopies.
 func copyTable(results map[string]outcome) table {
-	b := table{name: "copies", columns: []string{"situation", "runs", "sent", "acked", "lost", "QoS 2 twice, resent", "QoS 2 twice, other", "out of order", "longest time"}}
+	b := table{name: "copies", columns: []string{"situation", "runs", "sent", "acked", "lost", "QoS 2 twice", "out of order", "longest time"}}
 	for _, f := range copyFaults() {
 		o, longest := results[f.name], "–"
 		if f.timed != "" {
 			longest = fmt.Sprintf("%v %s", o.Slowest.Round(time.Millisecond), f.timed)
 		}
 		row := []string{f.name}
-		for _, n := range []int{o.Runs, o.Sent, o.Acked, o.Lost, o.Resent, o.Twice - o.Resent + o.Forgotten, o.Disordered} {
+		for _, n := range []int{o.Runs, o.Sent, o.Acked, o.Lost, o.Twice + o.Forgotten, o.Disordered} {
 			row = append(row, fmt.Sprint(n))
 		}
 		b.rows = append(b.rows, append(row, longest))

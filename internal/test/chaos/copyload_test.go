@@ -213,10 +213,10 @@ func (r *ring) sumCounter(ctx context.Context, name string, nodes ...*clustertes
 	return sum
 }
 
-// expectExact fails the test if a message was lost, or if a QoS 2 message arrived twice although its publisher sent it once.
+// expectExact fails the test if a message was lost, or if a QoS 2 message arrived twice.
 func (r *ring) expectExact(o outcome) outcome {
 	r.t.Helper()
-	if o.Lost > 0 || o.Twice > o.Resent || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice > 0 || o.Acked == 0 {
 		r.t.Errorf("a message was lost or repeated: %+v", o)
 	}
 	return o
@@ -235,7 +235,7 @@ func (r *ring) expectOrdered(o outcome) outcome {
 func (r *ring) expectCounted(ctx context.Context, o outcome, nodes ...*clustertest.Node) {
 	r.t.Helper()
 	uncertain := r.sumCounter(ctx, "cluster_messages_from_copy_uncertain", nodes...)
-	if o.Lost > 0 || o.Twice-o.Resent+o.Forgotten > uncertain || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice+o.Forgotten > uncertain || o.Acked == 0 {
 		r.t.Errorf("a message was lost, or more than %d were repeated: %+v", uncertain, o)
 	}
 }

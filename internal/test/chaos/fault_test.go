@@ -16,16 +16,11 @@ type fault struct {
 	// parts: the former owner of a session is dead when that moves, so that only
 	// the parts of its queue have their order.
 	parts bool
-	// resent: QoS 2 is at least once. That is promised for messages that a client had in flight to
-	// a dead node.
-	resent bool
 }
 
 // outcome is the result of a fault.
 type outcome struct {
 	Runs, Faults, Sent, Acked, Lost, Twice, Refused, Disordered, Forgotten int
-	// Resent counts those of Twice that their publisher had sent again.
-	Resent int
 	// Slowest is the longest time from CONNECT to the last message that waited.
 	Slowest time.Duration
 	Wrong   string // the first broken promise
@@ -38,7 +33,6 @@ func (o *outcome) add(p outcome) {
 	o.Acked += p.Acked
 	o.Lost += p.Lost
 	o.Twice += p.Twice
-	o.Resent += p.Resent
 	o.Forgotten += p.Forgotten
 	o.Refused += p.Refused
 	o.Disordered += p.Disordered
@@ -48,7 +42,7 @@ func (o *outcome) add(p outcome) {
 func faults() []fault {
 	return []fault{
 		{name: "`kill -9` of the subscriber's node", inject: subscriberNode, parts: true},
-		{name: "`kill -9` of the publisher's node", inject: publisherNode, resent: true},
+		{name: "`kill -9` of the publisher's node", inject: publisherNode},
 		{name: "`kill -9` of the leader, clients on the others", inject: leaderNode},
 		{name: "`kill -9` of the node of one member of a shared group", inject: memberNode},
 		{name: "a session with 1,000 queued messages moves", inject: func(ctx context.Context, r *ring) outcome { return move(ctx, r, 1000, false) }},
@@ -73,7 +67,7 @@ func TestFaults(t *testing.T) {
 		for i := range repeat(*runs) {
 			o := f.inject(ctx, r)
 			sum.add(o)
-			if o.Lost > 0 || o.Twice > 0 && !f.resent || o.Disordered > 0 && !f.parts {
+			if o.Lost > 0 || o.Twice > 0 || o.Disordered > 0 && !f.parts {
 				t.Errorf("%s, run %d: %+v\n%s", f.name, i+1, o, o.Wrong)
 			}
 			r.whole(ctx)

@@ -89,7 +89,7 @@ func TestNetworkFaults(t *testing.T) {
 func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	ctx, cancel := context.WithTimeout(l.t.Context(), 10*patience)
 	defer cancel()
-	uncertain := l.countUncertain(ctx)
+	countUncertain := l.watchUncertain(ctx)
 	f := l.traffic(false)
 	for _, n := range l.nodes {
 		f.subscriber(ctx, n).addrs = addresses{n.MQTT}
@@ -120,18 +120,31 @@ func (l *lab) underLoad(name string, disturb func(context.Context)) outcome {
 	settle()
 	o := f.end(ctx)
 	l.t.Logf("%s: %d acknowledged, %d lost, %d twice", name, o.Acked, o.Lost, o.Twice)
-	if o.Lost > 0 || o.Twice > l.countUncertain(ctx)-uncertain || o.Acked == 0 {
+	if o.Lost > 0 || o.Twice > countUncertain() || o.Acked == 0 {
 		l.t.Errorf("%s: %+v", name, o)
 	}
 	return o
 }
 
-// countUncertain returns the number of messages so far that were fetched from the copy of a node that may have continued alone.
-func (l *lab) countUncertain(ctx context.Context) int {
-	if len(l.nodes) > 2 {
-		return 0
+// watchUncertain returns a function that counts the messages fetched since then from the copy of a node that may have continued alone.
+func (l *lab) watchUncertain(ctx context.Context) (count func() int) {
+	const counter = "cluster_messages_from_copy_uncertain"
+	starts := map[*clustertest.Node]int{}
+	if len(l.nodes) == 2 {
+		for _, n := range l.nodes {
+			starts[n] = l.sumCounter(ctx, counter, n)
+		}
 	}
-	return l.sumCounter(ctx, "cluster_messages_from_copy_uncertain", l.nodes...)
+	return func() (sum int) {
+		for n, start := range starts {
+			now := l.sumCounter(ctx, counter, n)
+			if now < start { // the node has restarted by itself, because its copy was used
+				start = 0
+			}
+			sum += now - start
+		}
+		return sum
+	}
 }
 
 // hop connects a subscriber to one random node after the other, until ctx ends.

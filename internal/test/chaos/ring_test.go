@@ -263,7 +263,7 @@ func (f *traffic) count() (o outcome) {
 			}
 			v := judge(p, group...)
 			o.Lost, o.Twice, o.Disordered = o.Lost+v.lost, o.Twice+v.twice, o.Disordered+v.disordered
-			o.Forgotten, o.Resent = o.Forgotten+v.forgotten, o.Resent+v.resent
+			o.Forgotten += v.forgotten
 			if v.wrong != "" && o.Wrong == "" {
 				o.Wrong = v.wrong + "\nwhat happened to it:\n" + f.h.about(v.about)
 			}

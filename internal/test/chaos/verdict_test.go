@@ -8,8 +8,6 @@ import (
 // verdict is the difference between acknowledged and received messages.
 type verdict struct {
 	lost, twice, disordered int
-	// resent counts those of twice that their publisher had sent again.
-	resent int
 	// forgotten counts QoS 2 messages that came again after session present = 0.
 	forgotten int
 	// wrong describes the first difference that breaks a promise, about names
@@ -38,9 +36,6 @@ func judge(p *publisher, group ...*subscriber) (v verdict) {
 				v.forgotten++
 			case seen[n] > 0 && p.qos == 2:
 				v.twice++
-				if p.wasResent(n) {
-					v.resent++
-				}
 				v.note(m, "%s got %q twice", s.id, m)
 			case seen[n] == 0 && n < last && len(group) == 1:
 				v.disordered++
@@ -67,7 +62,7 @@ func (v *verdict) note(about, format string, args ...any) {
 }
 
 func TestJudge(t *testing.T) {
-	p := &publisher{id: "p", qos: 2, acked: []bool{true, true, true, false, true}, resent: map[int]bool{2: true}}
+	p := &publisher{id: "p", qos: 2, acked: []bool{true, true, true, false, true}}
 	got := func(id string, numbers ...int) *subscriber {
 		s := newSubscriber(id, 5, nil, nil)
 		for _, n := range numbers {
@@ -83,7 +78,6 @@ func TestJudge(t *testing.T) {
 		"unacked too":  {[]*subscriber{got("a", 0, 1, 2, 3, 4)}, verdict{}},
 		"lost":         {[]*subscriber{got("a", 0, 2, 4)}, verdict{lost: 1}},
 		"twice":        {[]*subscriber{got("a", 0, 1, 2, 1, 4)}, verdict{twice: 1}},
-		"resent":       {[]*subscriber{got("a", 0, 1, 2, 2, 4)}, verdict{twice: 1, resent: 1}},
 		"out of order": {[]*subscriber{got("a", 1, 0, 2, 4)}, verdict{disordered: 1}},
 		"shared":       {[]*subscriber{got("a", 1, 4), got("b", 0, 2)}, verdict{}},
 		"shared twice": {[]*subscriber{got("a", 1, 4), got("b", 0, 2, 4)}, verdict{twice: 1}},
