@@ -128,10 +128,11 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat.
 func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) != 1 }
 
-// TakeBack handles a job whose member has ended without reporting on it. It is outbox.Config.OnJobUndelivered.
+// TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
+// It is outbox.Config.OnJobUndelivered.
 func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	p := m.findPartition(keyOf(job))
-	if mayHaveArrived && IsBound(job) {
+	if isLent := job.Entry.To.ClientID != ""; isLent && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()
 		p.bury(tx, job.Entry.To.ClientID, job, queue.JobAbandoned)
 		return

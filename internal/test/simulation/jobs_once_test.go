@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -105,5 +106,33 @@ func TestJobReturnsFromAMemberWhoseFormerNodeIsDown(t *testing.T) {
 		subscribe(c, other, "$share/g/jobs", 1)
 		worker.Drop()
 		expect(c, other, "job")
+	})
+}
+
+// The stopping node passes its jobs on to a node that never gets them, and that has another id after the wipe.
+func TestJobsForAVanishedPartitionReturn(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.copies", "1"), func(c *simulation.Cluster) {
+		lender, home := c.Nodes[0], c.Nodes[1]
+		worker := connect(c, "worker", 5, true, home)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		worker.Work = time.Second
+		pub, jobs := connect(c, "pub", 5, false, lender), strings.Split("abcdefghijklmnopqrstuvwxyz", "")
+		for _, job := range jobs {
+			publish(c, pub, "jobs", job, 2, false)
+		}
+		home.FillDisk()
+		time.Sleep(3 * time.Second)
+		lender.Stop()
+		home.EmptyDisk()
+		home.Stop()
+		for _, step := range []func() error{lender.WipeMetadata, home.WipeMetadata, lender.Start, home.Start, func() error { return lender.Join(home) }} {
+			time.Sleep(10 * time.Second)
+			if err := step(); err != nil {
+				c.T.Fatal(err)
+			}
+		}
+		reconnectAll(c, home, worker)
+		expect(c, worker, jobs...)
 	})
 }
