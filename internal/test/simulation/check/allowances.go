@@ -31,6 +31,7 @@ func listAllowances() rules {
 			{allowFork, (*checker).wasDiscardedAtReset},
 			{allowMemory, (*checker).wasOnlyInMemory},
 			{allowDestroyed, (*checker).wasOnLostDisk},
+			{allowDestroyed, (*checker).wasLentToLostDisk},
 			{allowDestroyed, (*checker).wasRoutedWithoutSession},
 		},
 		twice: []rule[duplicate]{
@@ -176,6 +177,19 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 			}
 			return slices.ContainsFunc(carriers, func(n string) bool { return t.losesDisk(n) || k.hasLostCopy(t, n, s.ID) }) && k.findDue(d, s, transit) > t.From
 		})
+	})
+}
+
+// wasLentToLostDisk reports whether the node of a member failed with a job that had no copy, and lost its disk without serving in between.
+func (k *checker) wasLentToLostDisk(d delivery) bool {
+	loans := k.loans[d.Payload]
+	if len(loans) == 0 {
+		return false
+	}
+	l := loans[len(loans)-1]
+	return k.hasOutage(record.NoCopy, l.Node, l.At, l.At) && k.hasTrouble(l.At, l.At+transit, func(crash trouble) bool {
+		return isCrash(crash.Fault) && crash.hits(l.Node) &&
+			k.hasTrouble(l.At, crash.repaired+transit, func(t trouble) bool { return t.losesDisk(l.Node) })
 	})
 }
 

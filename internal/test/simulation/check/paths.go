@@ -73,7 +73,7 @@ func (k *checker) wasHeldOnOrigin(s swap) bool {
 	return k.wasQueuedLate(s) && hasTwoPaths && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
 		isInOutbox := len(k.listEntries(s.delivery, max(k.listPaths(s.later)[0].At, to-transit/4))) == 0
 		isBlocked := k.areApart(a.Node, s.later.copies[0].Node, to, to) || k.isSuspended(a.Node, s.later.First().At-transit, to) ||
-			k.isSuspended(s.later.copies[0].Node, s.later.First().At, to) ||
+			k.isSuspended(s.later.copies[0].Node, s.later.First().At-transit, to) ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.wasStopped(n, a.At, a.At) && k.areApart(a.Node, n, a.At, s.copies[0].At) })
 		return isInOutbox && isBlocked ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
