@@ -45,6 +45,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -319,11 +320,12 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Budget:    b.budget,
-		Defaults:  func() queue.Options { return b.settings.load().Options },
-		MayExpire: func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
-		HasMoved:  func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
-		HasForked: func(id message.SessionID) bool { return b.cluster.HasForked(id) },
+		Budget:     b.budget,
+		Defaults:   func() queue.Options { return b.settings.load().Options },
+		MayExpire:  func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
+		HasMoved:   func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
+		HasForked:  func(id message.SessionID) bool { return b.cluster.HasForked(id) },
+		WasFetched: func(job ticket.ID) bool { return b.cluster.WasFetched(job) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // This file keeps the sessions of a node that is down in service when its message store has a replica. A client that
@@ -52,6 +53,12 @@ func (c *Cluster) HasForked(id message.SessionID) bool {
 	}
 	q, isCopied := s.CopiedFrom(c.cfg.Self)
 	return isCopied && (!q.Exact || c.catchUp.hasAcceptedAlone.Load())
+}
+
+// WasFetched is queue.Config.WasFetched.
+func (c *Cluster) WasFetched(job ticket.ID) bool {
+	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
+	return r.FetchedJobs.Has(job)
 }
 
 // countAtRisk returns the number of durable sessions that may have messages on no other disk than that of a node.

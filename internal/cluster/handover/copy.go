@@ -66,11 +66,12 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 	if err := r.copyPulls.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	last, _, err := r.mergePages(ctx, s, node, holder)
+	merged, err := r.mergePages(ctx, s, node, holder)
 	if r.copyPulls.Release(1); err != nil {
 		return err
 	}
-	q := state.CopiedQueue{Node: node, Store: last.GetStore(), Log: last.GetLog(), Position: last.GetPosition(), Exact: last.GetExact()}
+	last, jobs := merged.last, state.NewJobSet(merged.jobs...)
+	q := state.CopiedQueue{Node: node, Store: last.GetStore(), Log: last.GetLog(), Exact: last.GetExact(), Jobs: jobs}
 	if err := r.cfg.Metadata.CopySource(ctx, s.ID, lastStay(s, node).Epoch, q); err != nil {
 		return fmt.Errorf("could not record in the metadata that a queue was fetched from its second copy: %w", err)
 	}

@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,47 +88,54 @@ func (t *transfer) pullWhileUp(ctx context.Context, s *state.Session, node messa
 // pullQueue merges the queue on a source, has the source delete it, and removes the source from the session.
 func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
 	r := t.r
-	last, token, err := r.mergePages(ctx, s, node, node)
+	q, err := r.mergePages(ctx, s, node, node)
 	switch {
 	case err != nil:
 		return missing, err
-	case last.GetEnded() && !r.hasContinuedWithout(s.ID, lastStay(s, node)):
+	case q.last.GetEnded() && !r.hasContinuedWithout(s.ID, lastStay(s, node)):
 		return ended, nil
 	}
 	t.markDrained(node)
-	if _, err := r.cfg.Client(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: token}); err != nil {
+	if _, err := r.cfg.Client(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: q.token}); err != nil {
 		return missing, err
 	}
 	return deleted, r.removeSource(ctx, s, node)
 }
 
+// mergedQueue is the result of mergePages.
+type mergedQueue struct {
+	last  *clusterpb.ReadQueueResponse
+	token uint64
+	jobs  []ticket.ID
+}
+
 // mergePages merges all pages of the queue on a source. server is the source itself, or the holder of its replica.
-func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (last *clusterpb.ReadQueueResponse, token uint64, err error) {
+func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (q mergedQueue, err error) {
 	req := &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(r.cfg.PageEntries)}
 	if server != source {
 		req.ReplicaOf = uint64(source)
 	}
-	for page := (queue.Page{}); !page.IsLast; req.After, token = uint64(page.Span.Until), page.Token {
-		if last, err = r.requestPage(ctx, server, req); err != nil || last.GetEnded() {
-			return last, 0, err
+	for page := (queue.Page{}); !page.IsLast && err == nil; req.After, q.token = uint64(page.Span.Until), page.Token {
+		if q.last, err = r.requestPage(ctx, server, req); err != nil || q.last.GetEnded() {
+			return mergedQueue{last: q.last}, err
 		}
-		if page, err = DecodePage(last.GetPage()); err != nil {
-			return nil, 0, err
+		if page, err = DecodePage(q.last.GetPage()); err != nil || q.token != 0 && q.token != page.Token {
+			return q, cmp.Or(err, queue.ErrChanged)
 		}
-		if token != 0 && token != page.Token {
-			return nil, 0, queue.ErrChanged
-		}
-		if r.cfg.Txns.Observe(ticket.Time(last.GetClock())); server != source {
+		if r.cfg.Txns.Observe(ticket.Time(q.last.GetClock())); server != source {
 			r.copied.Add(len(page.Entries))
-			if page.IsForked = !last.GetExact(); page.IsForked {
+			if page.IsForked = !q.last.GetExact(); page.IsForked {
 				r.uncertain.Add(len(page.Entries))
 			}
 		}
-		if err := r.mergePage(ctx, s, source, page); err != nil {
-			return nil, 0, err
+		for i := range page.Entries {
+			if e := &page.Entries[i].Entry; !e.Job.Loan.IsZero() {
+				q.jobs = append(q.jobs, e.Ticket.ID)
+			}
 		}
+		err = r.mergePage(ctx, s, source, page)
 	}
-	return last, token, nil
+	return q, err
 }
 
 // requestPage calls again if the connection had failed unnoticed.

@@ -40,6 +40,7 @@ func (s *Store) Replicas() []state.Replica {
 
 // PutReplica replaces the record of this node. It needs a quorum.
 func (s *Store) PutReplica(ctx context.Context, r state.Replica) error {
+	r.FetchedJobs = "" // the state machine keeps them
 	_, err := s.propose(ctx, &metapb.PutReplica{Replica: state.ReplicaToPB(r)}, Options{})
 	return err
 }

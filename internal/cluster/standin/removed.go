@@ -1,12 +1,16 @@
 package standin
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -35,8 +39,11 @@ func (s *Service) finishRemoved(emptied map[state.Replica]bool) {
 		isLost := !hasHolder || errors.Is(err, errNoReplica)
 		if emptied[r] = err == nil; isLost && r.FormerHolder != 0 {
 			err = s.cfg.Meta.ReturnReplica(s.ctx, r)
-		} else if isLost || err == nil && !s.isNeeded(r) {
+		} else if isLost {
 			err = s.cfg.Meta.DropReplica(s.ctx, r)
+		} else if err == nil && !s.isNeeded(r) {
+			err = s.dropReplica(r.Node)
+			emptied[r] = err == nil
 		}
 		if err != nil && s.ctx.Err() == nil {
 			s.cfg.Logger.Warn("could not deliver all messages from the second copy of a removed node; retrying", "node", r.Node.String(), "error", err)
@@ -84,4 +91,32 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 		return in.ctx.Err()
 	}
 	return s.cfg.Txns.Flush(in.ctx)
+}
+
+// dropReplica deletes the queues whose sessions have ended, as their node would have done at its return, and then drops the record.
+func (s *Service) dropReplica(node message.NodeID) error {
+	in, record, err := s.find(s.ctx, node)
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	for q := range in.queues.Each {
+		if now, ok := s.cfg.Meta.Session(q.ID); !ok || now.CleanStartStamp != 0 && !now.HasSource(node) {
+			in.queues.Delete(q.ID)
+		}
+	}
+	if err := cmp.Or(in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {
+		return err
+	}
+	return s.cfg.Meta.DropReplica(s.ctx, record)
+}
+
+// heirs passes the jobs of those queues to the groups of this node.
+type heirs struct {
+	*group.Manager
+	txns *txn.Manager
+}
+
+func (h heirs) FinishJob(_ *txn.Tx, member message.SessionID, job *queue.Stored, o queue.Outcome) {
+	h.txns.Do(func(tx *txn.Tx) { h.Manager.FinishJob(tx, member, job, o) })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -101,17 +102,25 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 		return err
 	}
 	in.txns = txn.New(in.store)
-	in.queues, err = queue.New(queue.Config{Store: in.store, Txns: in.txns, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log})
+	in.queues, err = queue.New(queue.Config{
+		Store: in.store, Txns: in.txns, WasFetched: in.wasFetched, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log,
+	})
 	if err != nil {
 		return err
 	}
 	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, OnJobUndelivered: in.takeBack, Metrics: metrics.New(), Logger: log}
 	if in.isRemoved {
 		boxes.Losses = cfg.Losses
+		in.queues.SetGroups(heirs{cfg.Groups, cfg.Txns})
 	}
 	in.outboxes, err = outbox.New(boxes)
 	cfg.Txns.Observe(in.txns.Observe(0))
 	return err
+}
+
+func (in *standIn) wasFetched(job ticket.ID) bool {
+	r, _ := in.s.cfg.Meta.Replica(in.node)
+	return r.FetchedJobs.Has(job)
 }
 
 // takeBack handles a job whose member has ended. A QoS 2 job is left to the node, unless that was removed.

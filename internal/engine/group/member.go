@@ -117,6 +117,7 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 	case queue.JobReturned:
 		m.returned.Inc()
 		p.addStored(tx, classReturned, job)
+	case queue.JobFetched:
 	case queue.JobDropped:
 		p.count(tx).Dropped++
 	default:

@@ -50,6 +50,8 @@ const (
 	JobGivenUp
 	// JobTooLarge: the client does not accept a packet of this size. The loss is reported.
 	JobTooLarge
+	// JobFetched: another node accounts for the job; see Config.WasFetched.
+	JobFetched
 )
 
 // jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.
@@ -220,6 +222,8 @@ func (end ending) finishJobs() {
 	q := end.q
 	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
 		switch {
+		case q.stored && q.m.cfg.WasFetched != nil && q.m.cfg.WasFetched(e.ticket.ID):
+			return JobFetched
 		case e.state == entryReceived:
 			return JobUnconfirmed
 		case e.qos == 2 && e.state == entrySent || q.move.isDoubtful(e):

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -32,6 +33,9 @@ type Config struct {
 	// HasForked reports whether a session was fetched from a replica of this store that may have been outdated. It is called
 	// under the lock of the queue; may be nil.
 	HasForked func(id message.SessionID) bool
+	// WasFetched reports whether another node has fetched a job from the replica before its session ended, and so accounts for it.
+	// It is called under the lock of the queue; may be nil.
+	WasFetched func(job ticket.ID) bool
 	// OnExpired is called after a durable session has been deleted because its
 	// expiry passed, from a goroutine of its own.
 	OnExpired func(id message.SessionID, epoch message.Epoch)

@@ -4278,6 +4278,7 @@ type Replica struct {
 	MayGoAlone    bool                   `protobuf:"varint,7,opt,name=may_go_alone,json=mayGoAlone,proto3" json:"may_go_alone,omitempty"`
 	FormerHolder  uint64                 `protobuf:"fixed64,12,opt,name=former_holder,json=formerHolder,proto3" json:"former_holder,omitempty"`
 	Fenced        uint64                 `protobuf:"varint,13,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	FetchedJobs   []byte                 `protobuf:"bytes,14,opt,name=fetched_jobs,json=fetchedJobs,proto3" json:"fetched_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4373,6 +4374,13 @@ func (x *Replica) GetFenced() uint64 {
 		return x.Fenced
 	}
 	return 0
+}
+
+func (x *Replica) GetFetchedJobs() []byte {
+	if x != nil {
+		return x.FetchedJobs
+	}
+	return nil
 }
 
 // PutReplica replaces the record of the proposing node.
@@ -4552,6 +4560,7 @@ type CopiedQueue struct {
 	Position      uint64                 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	Exact         bool                   `protobuf:"varint,5,opt,name=exact,proto3" json:"exact,omitempty"`
 	Spools        []*CopiedQueue_Spool   `protobuf:"bytes,6,rep,name=spools,proto3" json:"spools,omitempty"`
+	Jobs          []byte                 `protobuf:"bytes,7,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4624,6 +4633,13 @@ func (x *CopiedQueue) GetExact() bool {
 func (x *CopiedQueue) GetSpools() []*CopiedQueue_Spool {
 	if x != nil {
 		return x.Spools
+	}
+	return nil
+}
+
+func (x *CopiedQueue) GetJobs() []byte {
+	if x != nil {
+		return x.Jobs
 	}
 	return nil
 }
@@ -5124,7 +5140,7 @@ const file_command_proto_rawDesc = "" +
 	"\rreset_pending\x18\x1f \x01(\bR\fresetPending\x121\n" +
 	"\x06copied\x18  \x03(\v2\x19.mqadmin.meta.CopiedQueueR\x06copied\x121\n" +
 	"\n" +
-	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\xec\x01\n" +
+	"last_login\x18( \x01(\v2\x12.mqadmin.meta.UserR\tlastLogin\"\x8f\x02\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\x06R\x06holder\x12\x14\n" +
@@ -5135,7 +5151,8 @@ const file_command_proto_rawDesc = "" +
 	"\fmay_go_alone\x18\a \x01(\bR\n" +
 	"mayGoAlone\x12#\n" +
 	"\rformer_holder\x18\f \x01(\x06R\fformerHolder\x12\x16\n" +
-	"\x06fenced\x18\r \x01(\x04R\x06fenced\"=\n" +
+	"\x06fenced\x18\r \x01(\x04R\x06fenced\x12!\n" +
+	"\ffetched_jobs\x18\x0e \x01(\fR\vfetchedJobs\"=\n" +
 	"\n" +
 	"PutReplica\x12/\n" +
 	"\areplica\x18\x01 \x01(\v2\x15.mqadmin.meta.ReplicaR\areplica\"P\n" +
@@ -5146,14 +5163,15 @@ const file_command_proto_rawDesc = "" +
 	"\vDropReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\x06R\x03log\x12!\n" +
-	"\fempty_holder\x18\x03 \x01(\x06R\vemptyHolder\"\xf1\x01\n" +
+	"\fempty_holder\x18\x03 \x01(\x06R\vemptyHolder\"\x85\x02\n" +
 	"\vCopiedQueue\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x1a\n" +
 	"\bposition\x18\x04 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05exact\x18\x05 \x01(\bR\x05exact\x127\n" +
-	"\x06spools\x18\x06 \x03(\v2\x1f.mqadmin.meta.CopiedQueue.SpoolR\x06spools\x1a;\n" +
+	"\x06spools\x18\x06 \x03(\v2\x1f.mqadmin.meta.CopiedQueue.SpoolR\x06spools\x12\x12\n" +
+	"\x04jobs\x18\a \x01(\fR\x04jobs\x1a;\n" +
 	"\x05Spool\x12\x16\n" +
 	"\x06sender\x18\x01 \x01(\x06R\x06sender\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\xa0\x01\n" +

@@ -25,6 +25,9 @@ type Replica struct {
 	Behind bool
 	// MayGoAlone: the node does so without setting Behind if it cannot reach a majority.
 	MayGoAlone bool
+	// FetchedJobs has the CopiedQueue.Jobs of sessions that have ended since. The node and its replica still have these jobs, and must
+	// not return them to their groups. Only the state machine sets it.
+	FetchedJobs JobSet
 }
 
 // IsExact reports whether the replica has everything that its node has acknowledged.
@@ -40,6 +43,8 @@ type CopiedQueue struct {
 	Exact bool
 	// Spools are the spools for Node whose messages were fetched too. Only versions without tickets set them.
 	Spools []CopiedSpool
+	// Jobs are the jobs of shared groups among the messages.
+	Jobs JobSet
 }
 
 // CopiedSpool stands for the frames in the spool of Sender up to and including Sequence.
@@ -103,13 +108,14 @@ func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelRepli
 func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) Result {
 	r := replicaFromPB(p)
 	r.Node = message.NodeID(c.GetOrigin())
-	if old, _ := s.replicas.Get(r.Node); old.Fenced != 0 && old.Fenced != r.Fenced {
+	old, _ := s.replicas.Get(r.Node)
+	if old.Fenced != 0 && old.Fenced != r.Fenced {
 		return Result{Err: ErrSuperseded}
 	}
 	if r.Behind {
 		r.Fenced = 0
 	}
-	r.FormerHolder = s.chooseFormerHolder(r)
+	r.FormerHolder, r.FetchedJobs = s.chooseFormerHolder(r), old.FetchedJobs
 	s.replicas.Set(r.Node, r)
 	return Result{}
 }
@@ -192,6 +198,9 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 			}
 		}
 	}
+	if s.level < LevelSeals { // some member would not store them
+		q.Jobs = ""
+	}
 	n := *cur
 	n.Copied, n.Sources = append(withoutNode(cur.Copied, q.Node), q), slices.Clone(cur.Sources)
 	last := slices.IndexFunc(n.Sources, func(src Source) bool { return src.Node == q.Node && src.Epoch == epochFromPB(r.GetEpoch()) })
@@ -206,7 +215,7 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 func ReplicaToPB(r Replica) *metapb.Replica {
 	return &metapb.Replica{
 		Node: uint64(r.Node), Holder: uint64(r.Holder), Store: r.Store, Log: r.Log, Copied: r.Copied, Behind: r.Behind, MayGoAlone: r.MayGoAlone,
-		FormerHolder: uint64(r.FormerHolder), Fenced: r.Fenced,
+		FormerHolder: uint64(r.FormerHolder), Fenced: r.Fenced, FetchedJobs: []byte(r.FetchedJobs),
 	}
 }
 
@@ -214,6 +223,7 @@ func replicaFromPB(p *metapb.Replica) Replica {
 	return Replica{
 		Node: message.NodeID(p.GetNode()), Holder: message.NodeID(p.GetHolder()), Store: p.GetStore(), Log: p.GetLog(), Copied: p.GetCopied(),
 		Behind: p.GetBehind(), MayGoAlone: p.GetMayGoAlone(), FormerHolder: message.NodeID(p.GetFormerHolder()), Fenced: p.GetFenced(),
+		FetchedJobs: JobSet(p.GetFetchedJobs()),
 	}
 }
 
@@ -223,7 +233,7 @@ func NewCopySource(id message.SessionID, stay message.Epoch, q CopiedQueue) *met
 }
 
 func copiedToPB(q CopiedQueue) *metapb.CopiedQueue {
-	p := &metapb.CopiedQueue{Node: uint64(q.Node), Store: q.Store, Log: q.Log, Position: q.Position, Exact: q.Exact}
+	p := &metapb.CopiedQueue{Node: uint64(q.Node), Store: q.Store, Log: q.Log, Position: q.Position, Exact: q.Exact, Jobs: []byte(q.Jobs)}
 	for _, s := range q.Spools {
 		p.Spools = append(p.Spools, &metapb.CopiedQueue_Spool{Sender: uint64(s.Sender), Sequence: s.Sequence})
 	}
@@ -231,7 +241,9 @@ func copiedToPB(q CopiedQueue) *metapb.CopiedQueue {
 }
 
 func copiedFromPB(p *metapb.CopiedQueue) CopiedQueue {
-	q := CopiedQueue{Node: message.NodeID(p.GetNode()), Store: p.GetStore(), Log: p.GetLog(), Position: p.GetPosition(), Exact: p.GetExact()}
+	q := CopiedQueue{
+		Node: message.NodeID(p.GetNode()), Store: p.GetStore(), Log: p.GetLog(), Position: p.GetPosition(), Exact: p.GetExact(), Jobs: JobSet(p.GetJobs()),
+	}
 	for _, s := range p.GetSpools() {
 		q.Spools = append(q.Spools, CopiedSpool{message.NodeID(s.GetSender()), s.GetSequence()})
 	}

@@ -72,6 +72,9 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	if !n.Present {
 		n.User = s.firstUser(r)
 	}
+	if old != nil && !n.Present {
+		s.keepFetchedJobs(old)
+	}
 	s.setLogin(n, chooseLogin(r, old))
 	s.leaveGroups(id)
 	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
@@ -191,6 +194,7 @@ func (s *State) deleteSession(c *metapb.Command, r *metapb.DeleteSession) Result
 func (s *State) removeSession(cur *Session, st Stamp) {
 	s.dropSubs(cur, slices.Collect(s.subsOf(cur.ID)))
 	s.leaveGroups(cur.ID)
+	s.keepFetchedJobs(cur)
 	s.sessions.Delete(cur.ID.Key())
 	s.addTombstone(tombSession, cur.ID.Key(), st)
 	if cur.Epoch.Index == s.index {

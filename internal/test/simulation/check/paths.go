@@ -198,7 +198,7 @@ func (k *checker) wasDoubted(d delivery, from, to record.Time) bool {
 			return k.isImpaired(n, d.First().At, m.At) || k.cannotFetch(m.Node, n, d.First().At, m.At)
 		}
 		return k.isHoldingBack(m.Node, d.First().At, max(from, m.At), to) ||
-			k.hasCarrier(d, m.At, isDisturbed) && k.lacksSource(m.Client, m.Node, max(from, m.At), to)
+			k.hasCarrier(d, m.At, isDisturbed) && (k.lacksSource(m.Client, m.Node, max(from, m.At), to) || k.isHoldingBack(m.Node, 0, max(from, m.At), to))
 	})
 }
 
