@@ -172,3 +172,27 @@ func TestSeparateCopiesSurviveAMove(t *testing.T) {
 		expect(c, sub, "0", "0", "0", "1", "1", "1")
 	})
 }
+
+// The returning node has reached the survivor and has outdated its copy, but the link in the other direction is late.
+func TestClientWaitsForANodeThatIsHeard(t *testing.T) {
+	t.Parallel()
+	for outage := 3600 * time.Millisecond; outage < 4700*time.Millisecond; outage += 200 * time.Millisecond {
+		bubble(t, pairWith(), func(c *simulation.Cluster) {
+			f, received := newFailover(c, c.Nodes[0]), make(chan int)
+			f.home.PowerOff()
+			c.Split(c.Nodes[:1], c.Nodes[1:]) // the host refuses no connection
+			go func() {
+				_, _ = f.sub.Connect(c.Nodes[1])
+				time.Sleep(30 * time.Millisecond)
+				received <- len(f.sub.Got())
+			}()
+			time.Sleep(outage)
+			c.Net.SetLoss(0)
+			c.Nodes[1].DelayDials(time.Second)
+			time.AfterFunc(time.Millisecond, c.Heal)
+			if startNode(c, f.home); <-received != len(f.sent) {
+				c.T.Errorf("after an outage of %v, the client was served without its messages\n%s", outage, c.History.About(12))
+			}
+		})
+	}
+}
