@@ -86,6 +86,8 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 		}
 		c.cfg.Sessions.Disconnect(e.New.ID, session.DisconnectOptions{Reason: takenOver, Only: isSuperseded})
 		c.addTask(func() { c.deleteMovedQueue(e.New) })
+	case e.New.Owner != c.cfg.Self && e.Old.HasSource(c.cfg.Self) && e.New.CleanStartStamp > e.Old.CleanStartStamp:
+		c.addTask(func() { c.deleteMovedQueue(e.New) })
 	}
 }
 

@@ -408,3 +408,17 @@ func TestUnconfirmedRegistrationGetsNoQueue(t *testing.T) {
 		}
 	})
 }
+
+// The client returns before the first node has deleted the queue of its former session.
+func TestQueueOfAnEndedSessionIsNotResumed(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	a.deliver("1")
+	w.register(b)
+	reg := w.register(a)
+	reg.Sources, reg.CleanStartStamp = reg.Sources[1:], 1
+	if q, err := a.receiver.openQueue(openRequest(), reg); err != nil || q.Info().Pending+q.Info().Inflight > 0 {
+		t.Errorf("the new session has the old message: %v", err)
+	}
+}

@@ -144,8 +144,7 @@ func (r *Receiver) isRegistering(id message.SessionID) bool {
 // isOpen reports whether a session of this node has a queue for its present stay.
 func (r *Receiver) isOpen(s *state.Session) bool {
 	q, ok := r.cfg.Queues.Info(s.ID)
-	isComparable := q.Epoch.Cluster == s.Epoch.Cluster && q.Epoch.Generation == s.Epoch.Generation
-	return ok && q.State != queue.Drain && (!s.HasSource(r.cfg.Self) || !isComparable || q.Epoch.Index >= s.Since)
+	return ok && q.State != queue.Drain && !(s.HasSource(r.cfg.Self) && isOfFormerStay(q, s))
 }
 
 // reopenPause is the pause after the queue of an expected session could not be opened.
@@ -204,7 +203,7 @@ func (r *Receiver) openOffline(s *state.Session) error {
 
 // openQueue opens the queue of a registered session. The caller sets ID, Durable, Expiry and Options of o.
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
-	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present
+	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present || r.hasEndedQueue(reg)
 	o.HasSources, o.IsReturning, o.Stamp, o.Since = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time, reg.Since
 	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
@@ -223,6 +222,19 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 		err = q.ResetInFlight() // in flight during the earlier stay on this node
 	}
 	return q, err
+}
+
+// hasEndedQueue reports whether a session comes from another node, and this one has not yet deleted the queue of its predecessor.
+func (r *Receiver) hasEndedQueue(reg state.Registration) bool {
+	if reg.CleanStartStamp == 0 || reg.Previous == 0 || reg.Previous == r.cfg.Self || reg.HasSource(r.cfg.Self) {
+		return false
+	}
+	q, ok := r.cfg.Queues.Info(reg.ID)
+	return ok && isOfFormerStay(q, &reg.Session)
+}
+
+func isOfFormerStay(q queue.Info, s *state.Session) bool {
+	return q.Epoch.Cluster == s.Epoch.Cluster && q.Epoch.Generation == s.Epoch.Generation && q.Epoch.Index < s.Since
 }
 
 // FetchAll opens the queues of the sessions of this node that have none, and starts to fetch the messages of

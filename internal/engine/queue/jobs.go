@@ -226,7 +226,7 @@ func (end ending) finishJobs() {
 			return JobFetched
 		case e.state == entryReceived:
 			return JobUnconfirmed
-		case e.qos == 2 && e.state == entrySent || q.move.isDoubtful(e):
+		case e.qos == 2 && (e.state == entrySent || q.isBeingDrained()) || q.move.isDoubtful(e): // the next owner may have sent it
 			q.m.sharedLost.Inc()
 			return JobAbandoned
 		}

@@ -217,3 +217,22 @@ func TestConnectedSessionDoesNotExpire(t *testing.T) {
 		expectKept(c, cl, []string{"acknowledged"})
 	})
 }
+
+// The first node is still a source of the session when the client begins a new one.
+func TestCleanStartDeletesTheQueueOnASource(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		f, next := newFailover(c, c.Nodes[2]), c.Nodes[1]
+		f.home.FailStore(0, 100) // it cannot hand the queue over
+		reconnectAll(c, next, f.sub)
+		f.sub.CleanStart = true
+		reconnectAll(c, next, f.sub)
+		f.home.FailStore(0, 0)
+		if time.Sleep(20 * time.Second); f.home.Parts().Queues.HasQueue(message.SessionID{ClientID: f.sub.ID}) {
+			c.T.Error("the source has kept the queue")
+		}
+		f.sub.CleanStart = false
+		reconnectAll(c, f.home, f.sub)
+		expect(c, f.sub)
+	})
+}
