@@ -72,7 +72,8 @@ func (w *witness) recordPlacement(s *state.Session) {
 	defer e.mu.Unlock()
 	p := record.Placement{At: h.Now(), SeenBy: w.n.Name, Client: s.ID.ClientID, Owner: e.names[s.Owner], Forgotten: s.Forgotten}
 	for _, source := range s.Sources {
-		if p.Sources = append(p.Sources, e.names[source.Node]); !source.Copied && slices.ContainsFunc(s.Copied, func(q state.CopiedQueue) bool { return q.Node == source.Node }) {
+		hasSameName := func(q state.CopiedQueue) bool { return e.names[q.Node] == e.names[source.Node] } // a replacement has another id
+		if p.Sources = append(p.Sources, e.names[source.Node]); !source.Copied && slices.ContainsFunc(s.Copied, hasSameName) {
 			p.Returned = append(p.Returned, e.names[source.Node])
 		}
 	}

@@ -93,10 +93,9 @@ func (k *checker) hasReturnedAfterRemoval(a record.Attempt, until record.Time) b
 
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
-	isMissing := func(p placement) bool { return p.SeenBy == again.Node && slices.ContainsFunc(p.Sources, p.awaits) }
-	return k.hasPlacement(publisher, again.At-transit, again.At, isMissing) && k.hasTrouble(again.At-transit, again.At, func(t trouble) bool {
+	return k.lacksSource(publisher, again.Node, again.At-transit, again.At) && k.hasTrouble(again.At-transit, again.At, func(t trouble) bool {
 		return !t.Has(record.Down) || !slices.Equal(t.Nodes, []string{before.Node})
-	}) && k.cannotFetch(again.Node, before.Node, again.At-transit, again.At)
+	})
 }
 
 // haveOwnViews reports whether one of two nodes has accepted a publisher without a quorum, so that the other could not know its owner.

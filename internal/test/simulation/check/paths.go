@@ -66,14 +66,23 @@ func (k *checker) isBehind(s swap, own, other entry) bool {
 
 // wasHeldOnOrigin reports whether the publisher's node could not pass the message on, and the later one took another path.
 func (k *checker) wasHeldOnOrigin(s swap) bool {
-	from, to := s.First().At, s.later.copies[0].At
+	overtaken := s.later.copies[0] // with DUP, it was in flight on an earlier connection, and is resent first [MQTT-4.4.0-1]
+	if e := k.listPaths(s.later)[0]; overtaken.Dup && e.Node != "" && k.wasHeldUntil(s, e.Node, e.At) {
+		return true
+	}
+	return k.wasHeldUntil(s, overtaken.Node, overtaken.At)
+}
+
+// wasHeldUntil is wasHeldOnOrigin for the node and the time at which the later message was sent.
+func (k *checker) wasHeldUntil(s swap, node string, to record.Time) bool {
+	from := s.First().At
 	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
 	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)
 	hasTwoPaths := len(origins) > 1 || len(hosts) > 1 || k.hasSuffered(record.Removed, origins[0], from, s.later.Last().At)
 	return k.wasQueuedLate(s) && hasTwoPaths && slices.ContainsFunc(s.Attempts, func(a record.Attempt) bool {
 		isInOutbox := len(k.listEntries(s.delivery, max(k.listPaths(s.later)[0].At, to-transit/4))) == 0
-		isBlocked := k.areApart(a.Node, s.later.copies[0].Node, to, to) || k.isSuspended(a.Node, s.later.First().At-transit, to) ||
-			k.isSuspended(s.later.copies[0].Node, s.later.First().At-transit, to) ||
+		isBlocked := k.areApart(a.Node, node, to, to) || k.isSuspended(a.Node, s.later.First().At-transit, to) ||
+			k.isSuspended(node, s.later.First().At-transit, to) ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.wasStopped(n, a.At, a.At) && k.areApart(a.Node, n, a.At, s.copies[0].At) })
 		return isInOutbox && isBlocked ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
