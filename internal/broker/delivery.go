@@ -27,6 +27,7 @@ func (b *Broker) openDelivery() (err error) {
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
 		OnJobUndelivered: b.mixed.TakeBack,
+		KeepsJobsFor:     func(t outbox.Target) bool { return b.cluster.KeepsJobsFor(t) },
 		Drops:            b.dropsWhenSpoolIsFull,
 		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})

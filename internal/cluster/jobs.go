@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -148,7 +149,7 @@ func (c *Cluster) releaseJobs() {
 // collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
 func (c *Cluster) collectTaken() bool {
 	lanes, edition, isHeld := c.cfg.Groups.ListLanes()
-	if !isHeld {
+	if !isHeld && c.hasCollected.Load() {
 		return true
 	}
 	if c.isInJoin.Load() || c.isJoining(c.cfg.Self) { // it has no links to some members yet
@@ -159,6 +160,7 @@ func (c *Cluster) collectTaken() bool {
 	var hasFailed, hasHeardHolder atomic.Bool
 	c.callLinked(c.ctx, func(ctx context.Context, node message.NodeID) {
 		resp, err := c.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: lanes.AppendBinary(nil)})
+		c.cfg.Groups.RecordArrivals(node, resp.GetArrivals())
 		taken, malformed := group.DecodeLanes(resp.GetLanes())
 		if err != nil || malformed != nil {
 			hasFailed.Store(true)
@@ -167,6 +169,9 @@ func (c *Cluster) collectTaken() bool {
 		c.cfg.Groups.DeleteTaken(taken)
 		hasHeardHolder.CompareAndSwap(false, node == r.Holder)
 	})
+	if !hasFailed.Load() {
+		c.hasCollected.Store(true)
+	}
 	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && (!r.MayGoAlone || c.holdsOldMessages()) || c.cfg.Meta.HasGivenUpView() {
 		return false
 	}
@@ -179,10 +184,23 @@ func (c *Cluster) collectTaken() bool {
 	return true
 }
 
-// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions.
+// KeepsJobsFor is outbox.Config.KeepsJobsFor. The members know which jobs of the previous process have reached their sessions, and the
+// replica of a removed node knows which ones that node has settled.
+func (c *Cluster) KeepsJobsFor(t outbox.Target) bool {
+	if t.Kind == outbox.ToSession {
+		return !c.hasCollected.Load()
+	}
+	r, _ := c.cfg.Meta.Replica(t.Node)
+	_, isMember := c.cfg.Meta.Member(t.Node)
+	return !isMember && r.Holder == c.cfg.Self
+}
+
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions, and among those one whose
+// replica is here; see KeepsJobsFor.
 func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
-		if c.CanLendTo(node) && !c.hasPartitions(heir) {
+		r, _ := c.cfg.Meta.Replica(node)
+		if c.CanLendTo(node) && (!c.hasPartitions(heir) || c.hasPartitions(node) && r.Holder == c.cfg.Self) {
 			heir = node
 		}
 	}

@@ -106,7 +106,7 @@ func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportT
 	if err == nil {
 		lanes, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, lanes)
 	}
-	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, toStatus(err)
+	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil), Arrivals: s.c.cfg.Groups.ReportArrivals()}, toStatus(err)
 }
 
 func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.AnnounceClosingRequest) (*clusterpb.AnnounceClosingResponse, error) {

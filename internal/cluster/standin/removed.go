@@ -84,7 +84,7 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 	if err := in.lendJobs(); err != nil {
 		return err
 	}
-	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
+	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store, in.store); err != nil {
 		return err
 	}
 	if !cadence.Await(in.ctx, removedInterval/10, func() bool { return in.outboxes.FindWaiting() == 0 }) {

@@ -106,6 +106,7 @@ type Manager struct {
 	recent     *partition // the last result of findPartition, or nil
 	accounts   map[message.SessionID]map[Key]*account
 	intake     intake
+	arrivals   map[message.NodeID]arrivals      // by the node of the members
 	taken      map[message.SessionID]*takenJobs // by the name of a lane
 	mail       map[message.NodeID]*notes
 	hold       hold
@@ -127,6 +128,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
+		arrivals: map[message.NodeID]arrivals{cfg.Self: {}},
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {

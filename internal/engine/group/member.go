@@ -95,6 +95,8 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	if err != nil && isNew {
 		a.Close(d.Job.Loan, false, 0)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
+	} else if err == nil && !d.Ticket.IsZero() && !d.Job.Loan.IsZero() {
+		m.arrivals[m.cfg.Self].add(d.Job.Loan)
 	}
 	return err
 }
@@ -132,6 +134,9 @@ func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.
 // TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
 // It is outbox.Config.OnJobUndelivered.
 func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
+	if mayHaveArrived && m.hasArrived(job.Entry.Job.Loan) {
+		return
+	}
 	p := m.findPartition(keyOf(job))
 	if isLent := job.Entry.To.ClientID != ""; isLent && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()

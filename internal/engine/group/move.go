@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // movePoll is the pause while jobs cannot be read yet.
@@ -44,7 +46,12 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 }
 
 // EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
-func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
+func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64, from disklist.Store) error {
+	var settled ticket.Set
+	if err := from.Notes(message.SessionID{ClientID: nameIntake}, func(_ uint64, r *fields.Reader) { settled = ticket.ReadSet(r) }); err != nil {
+		return err
+	}
+	m.cfg.Txns.Do(func(tx *txn.Tx) { m.cfg.Outboxes.SettleAll(tx, node, settled) })
 	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
 	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
 		l.p.addStored(tx, classReturned, &it.Stored)

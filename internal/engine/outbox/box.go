@@ -31,6 +31,7 @@ type box struct {
 	answered                    uint64 // the entries up to this sequence number have been accepted or given up
 	failed                      []*disklist.Item
 	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
+	settled                     *ticket.Set        // nil before SettleAll
 
 	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
 	hasUnknownJobs bool                        // a previous process may have stored further ones
@@ -168,6 +169,9 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 		}
 		return false
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
+		if keeps := b.m.cfg.KeepsJobsFor; keeps != nil && it.Entry.Job.Since != 0 && it.Seq <= b.doubtSeq && b.settled == nil && keeps(b.target) {
+			return false
+		}
 		b.giveUp(tx, it)
 	case !isReachable || b.unanswered >= maxUnanswered || b.unansweredBytes >= maxUnansweredBytes || b.pause > 0 && b.unanswered > 0:
 		return false
@@ -192,11 +196,11 @@ func (b *box) isHeadObsolete() bool {
 func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 	b.list.Take(it)
 	b.answered = max(b.answered, it.Seq)
-	if it.Entry.Job.Since != 0 {
-		b.m.cfg.OnJobUndelivered(tx, &it.Stored, it.Seq <= b.doubtSeq)
-	} else {
+	if it.Entry.Job.Since == 0 {
 		b.m.recordLoss(loss.SessionEnded, b.target, it.Message)
 		b.m.ended.Inc()
+	} else if b.settled == nil || !b.settled.Has(it.Entry.Ticket.ID) {
+		b.m.cfg.OnJobUndelivered(tx, &it.Stored, it.Seq <= b.doubtSeq)
 	}
 	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
 		tx.Sync()

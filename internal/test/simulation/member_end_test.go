@@ -20,13 +20,8 @@ func eachEndOfAnOutage(t *testing.T, during func(q *workQueue, member *simulatio
 					q.produce(b, qos, numbered("j", 5)...)
 					q.expectFigures(groupFigures{inFlight: 5})
 					killFirst(q.Cluster)
-					if during(q, member); isRemoved {
-						q.must(b.GiveUp(a.FullName()))
-					} else {
-						startNode(q.Cluster, a)
-					}
-					time.Sleep(20 * time.Second)
-					q.expectFigures(figures)
+					during(q, member)
+					q.endOutage(isRemoved, figures)
 				})
 			})
 		}
@@ -45,4 +40,59 @@ func TestJobsOutliveACleanStartOnAnotherNode(t *testing.T) {
 	eachEndOfAnOutage(t, func(q *workQueue, member *simulation.Client) {
 		reconnectAll(q.Cluster, q.Nodes[1], q.newWorker(member.ID, false, 0))
 	}, map[byte]groupFigures{1: {waiting: 5}, 2: {dead: 5, letters: 5}})
+}
+
+// The lender fails before it has deleted the jobs from its outbox, and cannot offer them to the ended session again.
+func TestJobsOfAFailedLenderEndOnce(t *testing.T) {
+	t.Parallel()
+	for _, isRemoved := range []bool{false, true} {
+		t.Run(fmt.Sprint("removed=", isRemoved), func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.Net.SetLoss(0)
+				q.declare(groupRules{})
+				q.produce(a, 2, numbered("j", 5)...)
+				time.Sleep(time.Second)
+				member := q.join(q.newWorker("w", true, 0), b)
+				for member.Settled() < 5 {
+					time.Sleep(time.Millisecond)
+				}
+				a.Kill()
+				time.Sleep(10 * time.Second)
+				member.End()
+				q.endOutage(isRemoved, groupFigures{completed: 5})
+			})
+		})
+	}
+}
+
+// The first node has stored some jobs of the stopping node, and fails before that has deleted them.
+func TestJobsThatWerePassedOnAreNotTakenBack(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{})
+		q.produce(b, 2, numbered("j", 5)...)
+		q.Net.SetLoss(0)
+		q.Net.SetDelay(20 * time.Millisecond)
+		heir := a.Parts()
+		go func() { _ = b.Parts().Groups.PassOn(q.T.Context(), heir.Node, false) }()
+		for len(heir.Groups.Reports()) == 0 || heir.Groups.Reports()[0].Waiting == 0 {
+			time.Sleep(100 * time.Microsecond)
+		}
+		q.Net.Partition(b.Name, a.Name) // the jobs reach the copy, but the node does not learn of that
+		time.Sleep(100 * time.Millisecond)
+		a.Kill()
+		q.Heal()
+		time.Sleep(10 * time.Second)
+		q.endOutage(true, groupFigures{waiting: 5})
+	})
+}
+
+// endOutage starts or removes the first node.
+func (q *workQueue) endOutage(isRemoved bool, want groupFigures) {
+	if isRemoved {
+		q.must(q.Nodes[1].GiveUp(q.Nodes[0].FullName()))
+	} else {
+		startNode(q.Cluster, q.Nodes[0])
+	}
+	time.Sleep(20 * time.Second)
+	q.expectFigures(want)
 }

@@ -1,0 +1,146 @@
+package simulation_test
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+var turnoverSeeds = flag.Uint64("turnover-seeds", 4, "number of runs in which the members of a group come and go")
+
+// turnover is a declared group on two nodes. Its durable members move and end their sessions, while one node at a time is down.
+type turnover struct {
+	*workQueue
+	rng      *rand.Rand
+	producer *simulation.Client
+	members  []*simulation.Client
+	sent     []*simulation.Sending
+}
+
+// TestMemberTurnover has no forks and loses no copy, so it needs no allowance.
+func TestMemberTurnover(t *testing.T) {
+	runSeeds(t, *turnoverSeeds, *budget/5, func(t *testing.T, seed uint64) {
+		o := pairWith("shared_subscription_policy", "random", "shutdown_timeout", "30s")
+		o.Seed, o.LeaveTimeout, o.CollectsEvidence = seed, time.Minute, true
+		bubble(t, o, func(c *simulation.Cluster) {
+			q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+			w := &turnover{workQueue: q, rng: rand.New(rand.NewPCG(seed, 0)), producer: c.Client("producer", 5, true)}
+			q.declare(groupRules{})
+			for i, work := range []time.Duration{0, 50 * time.Millisecond, 700 * time.Millisecond} {
+				w.members = append(w.members, q.join(q.newWorker(fmt.Sprint("w", i), true, work), c.Nodes[i%2]))
+			}
+			w.runOutage(false)
+			w.runOutage(seed%3 == 0)
+			w.check()
+		})
+	})
+}
+
+func (w *turnover) chooseNode() *simulation.Node {
+	for {
+		if n := w.Nodes[w.rng.IntN(2)]; n.Running() {
+			return n
+		}
+	}
+}
+
+func (w *turnover) reconnect(cl *simulation.Client) {
+	w.Await(cl.ID+" connects", func() error {
+		w.reopenFenced()
+		_, err := cl.Connect(w.chooseNode())
+		if err == nil && cl != w.producer {
+			err = cl.Subscribe(w.key.Subscription(), 2)
+		}
+		return err
+	})
+	cl.CleanStart = false
+}
+
+// act publishes some jobs, and changes some members.
+func (w *turnover) act() {
+	for range 1 + w.rng.IntN(6) {
+		if w.producer.Connected() == nil || w.rng.IntN(4) == 0 {
+			w.reconnect(w.producer)
+		}
+		w.sent = append(w.sent, w.send(w.producer, 2, numbered(fmt.Sprint("j", len(w.sent), "-"), 8)...)...)
+		time.Sleep(time.Duration(w.rng.IntN(60)) * time.Millisecond)
+		switch m := w.members[w.rng.IntN(len(w.members))]; w.rng.IntN(6) {
+		case 0:
+			m.Drop()
+		case 1:
+			m.End()
+		case 2:
+			m.CleanStart = true
+			fallthrough
+		default:
+			w.reconnect(m)
+		}
+		time.Sleep(time.Millisecond << w.rng.IntN(12))
+	}
+}
+
+func (w *turnover) runOutage(isRemoved bool) {
+	awaitCopies(w.Cluster)
+	w.act()
+	n := w.chooseNode()
+	[]func(){n.Kill, n.PowerOff, n.Stop}[w.rng.IntN(3)]()
+	if w.act(); isRemoved {
+		w.Await("the removal", func() error { return w.chooseNode().GiveUp(n.FullName()) })
+		return
+	}
+	startNode(w.Cluster, n)
+	w.act()
+	w.Await("the return", func() error {
+		w.reopenFenced()
+		return w.CheckSettled()
+	})
+}
+
+// check requires that each job has arrived once or is a dead letter, and that the group has counted it once.
+func (w *turnover) check() {
+	for _, cl := range append(w.members, w.producer) {
+		w.reconnect(cl)
+	}
+	w.awaitAnswers(w.sent)
+	time.Sleep(40 * time.Second)
+	arrivals, letters := map[string]int{}, map[string]int{}
+	for _, m := range w.members {
+		for _, job := range payloads(m) {
+			arrivals[job]++
+		}
+	}
+	for _, n := range w.Nodes {
+		if n.Running() {
+			for _, d := range w.listDead(n, "") {
+				letters[string(d.Message.Payload)]++
+			}
+		}
+	}
+	for _, s := range w.sent {
+		if a, d := arrivals[s.Payload], letters[s.Payload]; a > 1 || d > 1 || a+d == 0 {
+			w.T.Errorf("%s has %d arrivals and %d dead letters", s.Payload, a, d)
+		}
+	}
+	if f, accepted := w.sumFigures(); accepted != len(w.sent) || f != (groupFigures{completed: accepted - f.dead, dead: f.dead, letters: f.dead}) {
+		w.T.Errorf("%d sent, %d accepted, %+v; dead letters: %v", len(w.sent), accepted, f, letters)
+	}
+	if w.T.Failed() {
+		w.T.Log(w.History.About(5000))
+	}
+}
+
+// reopenFenced restarts a node that has to continue from its copy, as the broker program does.
+func (w *turnover) reopenFenced() {
+	for _, n := range w.Nodes {
+		if _, err := n.Ended(); errors.Is(err, broker.ErrCopyUsed) {
+			startNode(w.Cluster, n)
+		}
+	}
+}
