@@ -49,20 +49,8 @@ func (c *Cluster) hasEnded(node message.NodeID) bool {
 // awaitSteady implements handover.Config.AwaitSteady.
 func (c *Cluster) awaitSteady(ctx context.Context, source message.NodeID) handover.Situation {
 	cadence.Await(ctx, stopPoll, func() bool { return !c.isStopping(source) || !c.cfg.Port.IsUp(source) })
-	c.awaitLink(ctx, source)
 	_ = c.AwaitCaughtUp(ctx) // the caller notices the end of ctx
 	return handover.Situation{IsSourceUp: c.cfg.Port.IsUp(source), CatchUps: c.catchUp.finished.Load()}
-}
-
-// linkTime is how long the link to a member may follow that member's link to this node, because of a lost SYN.
-const linkTime = 3 * time.Second
-
-// awaitLink waits for a member that has just returned. It has outdated its replica, and hands over no queue before the merge that
-// follows the link.
-func (c *Cluster) awaitLink(ctx context.Context, node message.NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, linkTime)
-	defer cancel()
-	cadence.Await(ctx, stopPoll, func() bool { return c.cfg.Port.IsUp(node) || !c.cfg.Port.IsHeard(node) || c.hasReplica(node) })
 }
 
 // restartService answers the calls of members that stop or return.

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -55,7 +56,22 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 	if !c.canApply(ctx, claim.GetEpoch()) {
 		return nil, status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node", c.cfg.Name)
 	}
+	c.awaitJournal(ctx, remote.Node, claim)
 	return c.sender.CheckClaim(ctx, remote.Node, claim)
+}
+
+// awaitJournal waits for a registration that the other of two members has made without a majority. Its call shows that the two reach
+// each other again, so the merge is about to begin. After a refusal it would serve its client without the queue.
+func (c *Cluster) awaitJournal(ctx context.Context, owner message.NodeID, claim *clusterpb.Claim) {
+	if claim.GetEpoch() < state.OverlayIndex(0) || len(c.cfg.Meta.Members()) != 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.DownAfter)
+	defer cancel()
+	cadence.Await(ctx, catchUpPoll, func() bool {
+		s, ok := c.cfg.Meta.Session(handover.SessionOf(claim))
+		return ok && s.Owner == owner
+	})
 }
 
 func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
@@ -106,7 +122,7 @@ func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportT
 	if err == nil {
 		lanes, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, lanes)
 	}
-	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil), Arrivals: s.c.cfg.Groups.ReportArrivals()}, toStatus(err)
+	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, toStatus(err)
 }
 
 func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.AnnounceClosingRequest) (*clusterpb.AnnounceClosingResponse, error) {

@@ -101,6 +101,3 @@ func (c *Cluster) countLosses(host *endpoint, ledger *loss.Ledger) {
 		}
 	})
 }
-
-// DelayDials makes the node's own attempts to connect take longer, as when a SYN is lost.
-func (n *Node) DelayDials(d time.Duration) { n.dialDelay.Store(int64(d)) }

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -43,8 +42,6 @@ type Node struct {
 	renumbered atomic.Int32
 	shutOut    atomic.Bool  // clients cannot connect
 	clockAhead atomic.Int64 // offset of the wall clock in nanoseconds
-
-	dialDelay atomic.Int64 // see DelayDials
 }
 
 // process is one run of a broker.
@@ -119,9 +116,6 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 			conn, err := n.c.Net.dial(ctx, host, address)
 			if err != nil {
 				return nil, err
-			}
-			if d := n.dialDelay.Load(); d > 0 {
-				cadence.Pause(ctx, time.Duration(d))
 			}
 			return conn, nil
 		},

@@ -173,26 +173,28 @@ func TestSeparateCopiesSurviveAMove(t *testing.T) {
 	})
 }
 
-// The returning node has reached the survivor and has outdated its copy, but the link in the other direction is late.
-func TestClientWaitsForANodeThatIsHeard(t *testing.T) {
+// The node returns as the survivor stops waiting for it. With some seeds it outdates its copy before the survivor's link is up.
+func TestClientWaitsForANodeThatIsReturning(t *testing.T) {
 	t.Parallel()
-	for outage := 3600 * time.Millisecond; outage < 4700*time.Millisecond; outage += 200 * time.Millisecond {
-		bubble(t, pairWith(), func(c *simulation.Cluster) {
-			f, received := newFailover(c, c.Nodes[0]), make(chan int)
+	runSeeds(t, 60, 0, func(t *testing.T, seed uint64) {
+		o := pairWith()
+		o.Seed = seed
+		bubble(t, o, func(c *simulation.Cluster) {
+			f, connected := newFailover(c, c.Nodes[0]), make(chan error, 1)
 			f.home.PowerOff()
 			c.Split(c.Nodes[:1], c.Nodes[1:]) // the host refuses no connection
 			go func() {
-				_, _ = f.sub.Connect(c.Nodes[1])
-				time.Sleep(30 * time.Millisecond)
-				received <- len(f.sub.Got())
+				time.Sleep(700 * time.Millisecond)
+				_, err := f.sub.Connect(c.Nodes[1])
+				connected <- err
 			}()
-			time.Sleep(outage)
-			c.Net.SetLoss(0)
-			c.Nodes[1].DelayDials(time.Second)
+			time.Sleep(4200*time.Millisecond + time.Duration(seed%8)*30*time.Millisecond)
+			c.Net.SetLoss(4)
 			time.AfterFunc(time.Millisecond, c.Heal)
-			if startNode(c, f.home); <-received != len(f.sent) {
-				c.T.Errorf("after an outage of %v, the client was served without its messages\n%s", outage, c.History.About(12))
+			startNode(c, f.home)
+			if err, failures := <-connected, c.History.About(1, "cannot be fetched"); err != nil || failures != "" {
+				c.T.Errorf("seed %d: the client was served without its messages: %v %s", seed, err, failures)
 			}
 		})
-	}
+	})
 }
