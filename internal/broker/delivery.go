@@ -26,10 +26,10 @@ func (b *Broker) openDelivery() (err error) {
 	})
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		OnJobUndelivered: b.mixed.TakeBack,
-		KeepsJobsFor:     func(t outbox.Target) bool { return b.cluster.KeepsJobsFor(t) },
-		Drops:            b.dropsWhenSpoolIsFull,
-		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
+		OnJobUndelivered:  b.mixed.TakeBack,
+		IsEmptyingReplica: func(node message.NodeID) bool { return b.cluster.IsEmptyingReplica(node) },
+		Drops:             b.dropsWhenSpoolIsFull,
+		Losses:            b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	if err != nil {
 		return err
@@ -40,6 +40,7 @@ func (b *Broker) openDelivery() (err error) {
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
 		OnLent:           b.sys.OnLent,
+		ListNodes:        func() []message.NodeID { return b.cluster.ListPartitionNodes() },
 		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
 		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
 	})

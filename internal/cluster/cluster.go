@@ -190,7 +190,6 @@ type Cluster struct {
 	// Restarts.
 	catchUp         catchUp
 	isSealUnchecked atomic.Bool      // see holdsOldMessages
-	hasCollected    atomic.Bool      // the reachable members have answered collectTaken once
 	stopping        sync.Map         // nodes that have announced their stop, until their link is up again
 	isInJoin        atomic.Bool      // Join is running
 	jobsHeld        chan struct{}    // see HoldJobs

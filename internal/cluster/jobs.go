@@ -16,7 +16,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -149,7 +148,7 @@ func (c *Cluster) releaseJobs() {
 // collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
 func (c *Cluster) collectTaken() bool {
 	lanes, edition, isHeld := c.cfg.Groups.ListLanes()
-	if !isHeld && c.hasCollected.Load() {
+	if !isHeld {
 		return true
 	}
 	if c.isInJoin.Load() || c.isJoining(c.cfg.Self) { // it has no links to some members yet
@@ -160,7 +159,6 @@ func (c *Cluster) collectTaken() bool {
 	var hasFailed, hasHeardHolder atomic.Bool
 	c.callLinked(c.ctx, func(ctx context.Context, node message.NodeID) {
 		resp, err := c.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: lanes.AppendBinary(nil)})
-		c.cfg.Groups.RecordArrivals(node, resp.GetArrivals())
 		taken, malformed := group.DecodeLanes(resp.GetLanes())
 		if err != nil || malformed != nil {
 			hasFailed.Store(true)
@@ -169,9 +167,7 @@ func (c *Cluster) collectTaken() bool {
 		c.cfg.Groups.DeleteTaken(taken)
 		hasHeardHolder.CompareAndSwap(false, node == r.Holder)
 	})
-	if !hasFailed.Load() {
-		c.hasCollected.Store(true)
-	}
+
 	if hasFailed.Load() || hasHolder && !hasHeardHolder.Load() && (!r.MayGoAlone || c.holdsOldMessages()) || c.cfg.Meta.HasGivenUpView() {
 		return false
 	}
@@ -184,19 +180,30 @@ func (c *Cluster) collectTaken() bool {
 	return true
 }
 
-// KeepsJobsFor is outbox.Config.KeepsJobsFor. The members know which jobs of the previous process have reached their sessions, and the
-// replica of a removed node knows which ones that node has settled.
-func (c *Cluster) KeepsJobsFor(t outbox.Target) bool {
-	if t.Kind == outbox.ToSession {
-		return !c.hasCollected.Load()
-	}
-	r, _ := c.cfg.Meta.Replica(t.Node)
-	_, isMember := c.cfg.Meta.Member(t.Node)
+// IsEmptyingReplica is outbox.Config.IsEmptyingReplica.
+func (c *Cluster) IsEmptyingReplica(node message.NodeID) bool {
+	r, _ := c.cfg.Meta.Replica(node)
+	_, isMember := c.cfg.Meta.Member(node)
 	return !isMember && r.Holder == c.cfg.Self
 }
 
+// ListPartitionNodes is group.Config.ListNodes.
+func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
+	for _, m := range c.cfg.Meta.Members() {
+		if c.hasPartitions(m.ID) {
+			nodes = append(nodes, m.ID)
+		}
+	}
+	for _, r := range c.cfg.Meta.Replicas() {
+		if c.IsEmptyingReplica(r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
 // findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions, and among those one whose
-// replica is here; see KeepsJobsFor.
+// replica is here, which shows what that member has taken if it fails.
 func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
 		r, _ := c.cfg.Meta.Replica(node)

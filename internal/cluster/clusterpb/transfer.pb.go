@@ -480,10 +480,8 @@ func (x *ReportTakenRequest) GetLanes() []byte {
 }
 
 type ReportTakenResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Lanes []byte                 `protobuf:"bytes,1,opt,name=lanes,proto3" json:"lanes,omitempty"`
-	// The result of group.Manager.ReportArrivals.
-	Arrivals      []byte `protobuf:"bytes,2,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lanes         []byte                 `protobuf:"bytes,1,opt,name=lanes,proto3" json:"lanes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,13 +519,6 @@ func (*ReportTakenResponse) Descriptor() ([]byte, []int) {
 func (x *ReportTakenResponse) GetLanes() []byte {
 	if x != nil {
 		return x.Lanes
-	}
-	return nil
-}
-
-func (x *ReportTakenResponse) GetArrivals() []byte {
-	if x != nil {
-		return x.Arrivals
 	}
 	return nil
 }
@@ -640,10 +631,9 @@ const file_transfer_proto_rawDesc = "" +
 	"hasBacklog\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x04R\x05clock\"*\n" +
 	"\x12ReportTakenRequest\x12\x14\n" +
-	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"G\n" +
+	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"+\n" +
 	"\x13ReportTakenResponse\x12\x14\n" +
-	"\x05lanes\x18\x01 \x01(\fR\x05lanes\x12\x1a\n" +
-	"\barrivals\x18\x02 \x01(\fR\barrivals\"\x18\n" +
+	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"\x18\n" +
 	"\x16AnnounceClosingRequest\"\x19\n" +
 	"\x17AnnounceClosingResponse2\xf7\x03\n" +
 	"\x0fTransferService\x12X\n" +

@@ -57,7 +57,7 @@ func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
 	if !isMember {
 		return r.cfg.Cluster.HasCurrentView()
 	}
-	isForPartition := t.Kind == outbox.ToGroups && to.ClientID == ""
+	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || group.IsVisiting(to))
 	return !m.Up && !isForPartition // clean sessions end when their node is declared down
 }
 

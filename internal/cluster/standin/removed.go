@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // This file empties the replica of a node that was removed from the cluster. Besides queues of sessions, its store may
@@ -84,7 +85,7 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 	if err := in.lendJobs(); err != nil {
 		return err
 	}
-	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store, in.store); err != nil {
+	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
 		return err
 	}
 	if !cadence.Await(in.ctx, removedInterval/10, func() bool { return in.outboxes.FindWaiting() == 0 }) {
@@ -105,7 +106,7 @@ func (s *Service) dropReplica(node message.NodeID) error {
 			in.queues.Delete(q.ID)
 		}
 	}
-	if err := cmp.Or(in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {
+	if err := cmp.Or(s.cfg.Groups.InheritTickets(node, in.store), in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {
 		return err
 	}
 	return s.cfg.Meta.DropReplica(s.ctx, record)
@@ -119,4 +120,8 @@ type heirs struct {
 
 func (h heirs) FinishJob(_ *txn.Tx, member message.SessionID, job *queue.Stored, o queue.Outcome) {
 	h.txns.Do(func(tx *txn.Tx) { h.Manager.FinishJob(tx, member, job, o) })
+}
+
+func (h heirs) EndMember(_ *txn.Tx, id message.SessionID, seen ticket.Set) {
+	h.txns.Do(func(tx *txn.Tx) { h.Manager.EndMember(tx, id, seen) })
 }

@@ -124,9 +124,9 @@ func (in *standIn) wasFetched(job ticket.ID) bool {
 }
 
 // takeBack handles a job whose member has ended. A QoS 2 job is left to the node, unless that was removed.
-func (in *standIn) takeBack(_ *txn.Tx, job *msgstore.Stored, _ bool) {
+func (in *standIn) takeBack(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stored, _ bool) {
 	if cfg := &in.s.cfg; in.isRemoved || !group.IsBound(job) {
-		cfg.Txns.Do(func(tx *txn.Tx) { cfg.Groups.TakeBack(tx, job, true) })
+		cfg.Txns.Do(func(tx *txn.Tx) { cfg.Groups.OnUndelivered(tx, kind, job, true) })
 	}
 }
 

@@ -82,6 +82,8 @@ type Config struct {
 	Settings func() Settings
 	// OnlineOnlyTopic is as in queue.Config.
 	OnlineOnlyTopic func(name string) bool
+	// ListNodes returns the nodes whose stores may have received a job. It may be nil.
+	ListNodes func() []message.NodeID
 	// OnLent lets tests record the path of each job. It may be nil.
 	OnLent func(member lending.Member, job *message.Message)
 	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
@@ -106,7 +108,7 @@ type Manager struct {
 	recent     *partition // the last result of findPartition, or nil
 	accounts   map[message.SessionID]map[Key]*account
 	intake     intake
-	arrivals   map[message.NodeID]arrivals      // by the node of the members
+	former     []formerMember                   // oldest first
 	taken      map[message.SessionID]*takenJobs // by the name of a lane
 	mail       map[message.NodeID]*notes
 	hold       hold
@@ -128,7 +130,6 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
-		arrivals: map[message.NodeID]arrivals{cfg.Self: {}},
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {

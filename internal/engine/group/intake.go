@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -42,8 +43,8 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 	case m.intake.settled.Has(e.Ticket.ID):
 	case e.To.ClientID == "":
 		m.findPartition(keyOf(job)).addStored(tx, classNew, job)
-	case e.To.Stamp != uint64(m.cfg.Txns.Run()): // the member has ended with a previous process
-		m.TakeBack(tx, job, e.InDoubt)
+	case e.To.Stamp != uint64(m.cfg.Txns.Run()): // the member has ended with a previous process, or the job is visiting
+		m.OnUndelivered(tx, outbox.ToGroups, job, e.InDoubt)
 	default:
 		d := queue.DeliveryOf(job.Message, e)
 		if d.Clean = true; m.Borrow(tx, from, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}, &d) == nil {

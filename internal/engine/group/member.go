@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -95,8 +96,6 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	if err != nil && isNew {
 		a.Close(d.Job.Loan, false, 0)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
-	} else if err == nil && !d.Ticket.IsZero() && !d.Job.Loan.IsZero() {
-		m.arrivals[m.cfg.Self].add(d.Job.Loan)
 	}
 	return err
 }
@@ -131,12 +130,19 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat.
 func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) != 1 }
 
-// TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
-// It is outbox.Config.OnJobUndelivered.
-func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-	if mayHaveArrived && m.hasArrived(job.Entry.Job.Loan) {
-		return
+// OnUndelivered is outbox.Config.OnJobUndelivered.
+func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+	needsTrace := kind == outbox.ToSession && mayHaveArrived || kind == outbox.ToGroups && IsVisiting(job.Entry.To)
+	if !needsTrace || m.cfg.ListNodes == nil {
+		m.TakeBack(tx, job, mayHaveArrived)
+	} else if !m.traceJob(tx, *job) {
+		job.Entry.Job.Refusers = nil
+		m.TakeBack(tx, job, true)
 	}
+}
+
+// TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
+func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	p := m.findPartition(keyOf(job))
 	if isLent := job.Entry.To.ClientID != ""; isLent && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -46,16 +47,22 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 }
 
 // EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
-func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64, from disklist.Store) error {
-	var settled ticket.Set
-	if err := from.Notes(message.SessionID{ClientID: nameIntake}, func(_ uint64, r *fields.Reader) { settled = ticket.ReadSet(r) }); err != nil {
-		return err
-	}
-	m.cfg.Txns.Do(func(tx *txn.Tx) { m.cfg.Outboxes.SettleAll(tx, node, settled) })
+func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
 	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
 	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
 		l.p.addStored(tx, classReturned, &it.Stored)
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
+}
+
+// InheritTickets reads from the replica of a removed node which jobs have reached it.
+func (m *Manager) InheritTickets(node message.NodeID, from disklist.Store) (err error) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		err = errors.Join(from.Notes(message.SessionID{ClientID: nameFormer}, func(_ uint64, r *fields.Reader) {
+			f := readFormerMember(r)
+			m.EndMember(tx, f.id, f.seen)
+		}), from.Notes(message.SessionID{ClientID: nameIntake}, func(_ uint64, r *fields.Reader) { m.cfg.Outboxes.SettleAll(tx, node, ticket.ReadSet(r)) }))
+	})
+	return err
 }
 
 // PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.

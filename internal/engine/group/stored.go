@@ -1,8 +1,10 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -17,6 +19,7 @@ const (
 	prefixCounters = "\x00group"  // group: a note with its counters
 	prefixTaken    = "\x00taken"  // name of a lane: a note with takenJobs
 	nameIntake     = "\x00intake" // a note with intake.settled
+	nameFormer     = "\x00former" // a note for each formerMember
 )
 
 func nameOf(prefix string, k Key) message.SessionID {
@@ -50,6 +53,7 @@ func (m *Manager) restore() (failure error) {
 		}
 		return failure == nil
 	})
+	slices.SortFunc(m.former, func(a, b formerMember) int { return cmp.Compare(a.number, b.number) })
 	return errors.Join(err, failure)
 }
 
@@ -58,6 +62,8 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p := m.findPartition(k)
 		p.isStored = true
 		p.counters, p.inherited = readCounters(r), readTallies(r)
+	} else if name.ClientID == nameFormer {
+		m.former = append(m.former, readFormerMember(r))
 	} else if name.ClientID == nameIntake {
 		all := ticket.ReadSet(r)
 		m.intake.settled = all[max(len(all)-keptRuns, 0):]

@@ -31,7 +31,7 @@ type box struct {
 	answered                    uint64 // the entries up to this sequence number have been accepted or given up
 	failed                      []*disklist.Item
 	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
-	settled                     *ticket.Set        // nil before SettleAll
+	settled                     ticket.Set         // see SettleAll
 
 	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
 	hasUnknownJobs bool                        // a previous process may have stored further ones
@@ -169,7 +169,7 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 		}
 		return false
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		if keeps := b.m.cfg.KeepsJobsFor; keeps != nil && it.Entry.Job.Since != 0 && it.Seq <= b.doubtSeq && b.settled == nil && keeps(b.target) {
+		if awaits := b.m.cfg.IsEmptyingReplica; b.target.Kind == ToGroups && awaits != nil && awaits(b.node) {
 			return false
 		}
 		b.giveUp(tx, it)
@@ -199,8 +199,8 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 	if it.Entry.Job.Since == 0 {
 		b.m.recordLoss(loss.SessionEnded, b.target, it.Message)
 		b.m.ended.Inc()
-	} else if b.settled == nil || !b.settled.Has(it.Entry.Ticket.ID) {
-		b.m.cfg.OnJobUndelivered(tx, &it.Stored, it.Seq <= b.doubtSeq)
+	} else if !b.settled.Has(it.Entry.Ticket.ID) {
+		b.m.cfg.OnJobUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq)
 	}
 	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
 		tx.Sync()

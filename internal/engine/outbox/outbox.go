@@ -39,9 +39,9 @@ type Config struct {
 	Store   disklist.Store
 	Network Network
 	// OnJobUndelivered takes back a job whose member no longer exists.
-	OnJobUndelivered func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool)
-	// KeepsJobsFor reports whether this node is about to learn which jobs have reached a receiver that has ended. It may be nil.
-	KeepsJobsFor func(Target) bool
+	OnJobUndelivered func(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
+	// IsEmptyingReplica reports whether SettleAll is about to be called for a removed node. It may be nil.
+	IsEmptyingReplica func(message.NodeID) bool
 	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
 	MaxBytes int64
 	// Drops reports whether messages beyond the limit are dropped instead of refused.
@@ -157,7 +157,7 @@ func (m *Manager) Settle(tx *txn.Tx, node message.NodeID, id ticket.ID) bool {
 // SettleAll is Settle for a removed node, with the tickets that its replica has.
 func (m *Manager) SettleAll(_ *txn.Tx, node message.NodeID, settled ticket.Set) {
 	if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
-		b.settled = &settled
+		b.settled = settled
 	}
 }
 

@@ -52,7 +52,7 @@ func (r *rig) restart() {
 	r.stop()
 	m, err := New(Config{
 		Txns: txn.New(r.store), Store: r.store, Network: r, MaxBytes: 1000, Drops: func() bool { return r.drops },
-		OnJobUndelivered: func(_ *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
+		OnJobUndelivered: func(_ *txn.Tx, _ Kind, job *msgstore.Stored, mayHaveArrived bool) {
 			r.events = append(r.events, fmt.Sprintf("back %d, may have arrived: %v", job.Message.ID.Sequence, mayHaveArrived))
 		},
 		Losses: loss.New(1), Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),

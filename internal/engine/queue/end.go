@@ -66,6 +66,9 @@ func (end ending) deleteSession() {
 			if q.stored {
 				tx.Batch().DeleteSession(q.id)
 			}
+			if groups := q.m.cfg.Groups; groups != nil && cause != endMoved && (q.subs.inGroups || q.jobs.isListed) && len(q.ledger.seen) > 0 {
+				groups.EndMember(tx, q.id, q.ledger.seen)
+			}
 		})
 	}
 	q.shared.Load().endConnQueues(q, reason, cause)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Groups owns the jobs of shared groups. Implemented by group.Manager.
@@ -15,6 +16,8 @@ type Groups interface {
 	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues, or keep
 	// the message of a completed job.
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, o Outcome)
+	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
+	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
 	// knowsDoubts says that the queue knows of a missing former owner, and keeps the jobs which that may have delivered.
 	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, knowsDoubts bool) bool
@@ -232,6 +235,17 @@ func (end ending) finishJobs() {
 		}
 		return JobReturned
 	}))
+}
+
+// HasSeen reports whether a queue on this node has or had an entry.
+func (m *Manager) HasSeen(id message.SessionID, entry ticket.ID) bool {
+	q := m.Get(id)
+	if q == nil {
+		return false
+	}
+	q.lock()
+	defer q.mu.Unlock()
+	return q.loadExtent() == nil && q.ledger.seen.Has(entry)
 }
 
 // offerJobsBack returns the jobs that the client cannot receive, now or as soon as another member is online.

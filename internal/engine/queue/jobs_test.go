@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // fakeGroups records the jobs that have left the queue.
@@ -26,8 +27,9 @@ func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, o Ou
 func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool) bool {
 	return g.hasOtherMember
 }
-func (*fakeGroups) OnCapacityChanged(message.SessionID) {}
-func (*fakeGroups) CountWaiting() int64                 { return 0 }
+func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}
+func (*fakeGroups) OnCapacityChanged(message.SessionID)              {}
+func (*fakeGroups) CountWaiting() int64                              { return 0 }
 
 // The member holds "1" in flight with QoS 1, "2" in flight with QoS 2, and "3" unsent. "4" is not a job.
 func TestJobsLeaveTheirMember(t *testing.T) {

@@ -162,8 +162,8 @@ func (a *Adapter) HasEnded(t outbox.Target, to msgstore.Address) bool {
 
 // TakeBack is outbox.Config.OnJobUndelivered. An old node does not settle its loans when it stops, so even a QoS 2 job that may have
 // reached its member is lent again.
-func (a *Adapter) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-	a.groups.TakeBack(tx, job, mayHaveArrived && job.Entry.To.Stamp != uint64(oldRun))
+func (a *Adapter) TakeBack(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+	a.groups.OnUndelivered(tx, kind, job, mayHaveArrived && job.Entry.To.Stamp != uint64(oldRun))
 }
 
 // KnowsAllMembers implements group.Cluster. An old node does not announce that it closes its connections, so a group without members

@@ -23,7 +23,9 @@ func Attach(t testing.TB, r Router, store *msgstore.Store, cfg group.Config) (*o
 	var groups *group.Manager
 	outboxes, err := outbox.New(outbox.Config{
 		Txns: cfg.Txns, Store: store, Network: r, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
-		OnJobUndelivered: func(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) { groups.TakeBack(tx, job, mayHaveArrived) },
+		OnJobUndelivered: func(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+			groups.OnUndelivered(tx, kind, job, mayHaveArrived)
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

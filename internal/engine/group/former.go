@@ -1,0 +1,67 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// A lender may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
+// ticket. So the tickets of a member have to outlive its session. The job then visits each node, until one has seen it.
+
+// formerMember has the tickets of a queue that has ended on this node.
+type formerMember struct {
+	number uint64
+	id     message.SessionID
+	seen   ticket.Set
+}
+
+// maxFormerMembers is the number that a node keeps. The job of an earlier one counts as unfinished.
+const maxFormerMembers = 4096
+
+func readFormerMember(r *fields.Reader) formerMember {
+	return formerMember{r.Number(), message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}, ticket.ReadSet(r)}
+}
+
+// EndMember implements queue.Groups.
+func (m *Manager) EndMember(tx *txn.Tx, id message.SessionID, seen ticket.Set) {
+	f := formerMember{id: id, seen: seen}
+	if n := len(m.former); n > 0 {
+		f.number, m.former = m.former[n-1].number+1, m.former[n/maxFormerMembers:]
+	}
+	m.former = append(m.former, f)
+	note := seen.AppendBinary(fields.AppendStrings(fields.AppendNumbers(nil, f.number), id.Mountpoint, id.ClientID))
+	tx.Batch().PutNote(message.SessionID{ClientID: nameFormer}, f.number%maxFormerMembers, note)
+}
+
+// IsVisiting reports whether an entry for the groups of a node is such a job. Its Job.Loan is the ticket that it had for its member.
+func IsVisiting(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == visitStamp }
+
+// visitStamp is not the run of any process.
+const visitStamp = 0
+
+// traceJob reports whether a job has reached its former member on this node, or has left for the next node. Job.Refusers has the nodes
+// that it has visited. A job that may repeat does not wait for a node that is down.
+func (m *Manager) traceJob(tx *txn.Tx, job msgstore.Stored) bool {
+	j, id := &job.Entry.Job, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
+	if !IsVisiting(job.Entry.To) {
+		j.Loan, j.Refusers, job.Entry.To.Stamp = job.Entry.Ticket.ID, []uint64{uint64(m.cfg.Self)}, visitStamp
+	}
+	if m.cfg.Queues.HasSeen(id, j.Loan) || slices.ContainsFunc(m.former, func(f formerMember) bool { return f.id == id && f.seen.Has(j.Loan) }) {
+		return true
+	}
+	for _, node := range m.cfg.ListNodes() {
+		if !slices.Contains(j.Refusers, uint64(node)) && (IsBound(&job) || m.cfg.Cluster.CanLendTo(node)) {
+			j.Refusers = append(slices.Clip(j.Refusers), uint64(node))
+			m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
+			return true
+		}
+	}
+	return false
+}
