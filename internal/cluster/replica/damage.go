@@ -2,7 +2,6 @@ package replica
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io/fs"
 	"slices"
@@ -115,10 +114,7 @@ func (h *Holder) Salvage(node message.NodeID) (f Frozen, err error) {
 		if replica.damage == nil {
 			return ErrNoReplica
 		}
-		if replica.frozen == nil {
-			replica.frozen, replica.thaw = context.WithCancel(context.Background())
-		}
-		f = Frozen{Dir: temporaryPath(&h.cfg, "standin"), Ended: replica.frozen.Done()}
+		f = Frozen{Dir: temporaryPath(&h.cfg, "standin"), Ended: replica.thawed.Next()}
 		isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(&h.cfg, node), f.Dir, h.cfg.Logger)
 		if f.IsIncomplete = !isComplete; err != nil {
 			return errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -23,11 +24,10 @@ type held struct {
 	// control orders the starts and stops of followers. It is taken before disk, which a follower takes for each write.
 	control  *semaphore.Weighted
 	follower atomic.Pointer[follower]
-	// At the last fence, the follower had endedLog and the replica had fencedLog; they differ during a snapshot. frozen ends
+	// At the last fence, the follower had endedLog and the replica had fencedLog; they differ during a snapshot. thawed is woken
 	// when another log begins. control guards them.
 	endedLog, fencedLog uint64
-	thaw                context.CancelFunc
-	frozen              context.Context
+	thawed              latch.Broadcast
 
 	disk    *semaphore.Weighted
 	damage  error             // why the replica cannot be opened until it is replaced
@@ -108,7 +108,7 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	if err := h.cfg.Store.Err(); err != nil {
 		return nil, err
 	}
-	h.endFreeze()
+	h.thawed.Wake()
 	h.stopFollower()
 	if err := h.followSeal(req); err != nil {
 		return nil, err
@@ -137,14 +137,6 @@ func (h *held) hasPosition(p msgstore.Position) bool {
 func (h *held) stopFollower() {
 	if f := h.follower.Swap(nil); f != nil {
 		f.stop()
-	}
-}
-
-// endFreeze tells the users of Freeze that their checkpoints are outdated. control is held.
-func (h *held) endFreeze() {
-	if h.frozen != nil {
-		h.thaw()
-		h.frozen = nil
 	}
 }
 
@@ -216,20 +208,23 @@ func (h *held) freeze(fence func() error) (Frozen, error) {
 	if err := h.open(); err != nil {
 		return Frozen{}, err
 	}
-	if h.frozen == nil {
-		h.frozen, h.thaw = context.WithCancel(context.Background())
+	dir, err := h.checkpoint("standin")
+	return Frozen{Dir: dir, Log: h.replica.Progress().Log, Position: h.replica.Position(), Ended: h.thawed.Next()}, err
+}
+
+// checkpoint copies the open replica to a new directory. disk is held.
+func (h *held) checkpoint(purpose string) (string, error) {
+	dir := temporaryPath(h.cfg, purpose)
+	if err := h.replica.Checkpoint(dir); err != nil {
+		return dir, errors.Join(err, h.cfg.FS.RemoveAll(dir))
 	}
-	f := Frozen{Dir: temporaryPath(h.cfg, "standin"), Log: h.replica.Progress().Log, Position: h.replica.Position(), Ended: h.frozen.Done()}
-	if err := h.replica.Checkpoint(f.Dir); err != nil {
-		return Frozen{}, errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))
-	}
-	return f, nil
+	return dir, nil
 }
 
 // close stops the follower and closes the replica.
 func (h *held) close() {
 	defer lock(h.control)()
-	h.endFreeze()
+	h.thawed.Wake()
 	h.stopFollower()
 	defer lock(h.disk)()
 	h.closeReplica()
@@ -241,7 +236,7 @@ func (h *held) removeIf(isUnused func() bool) error {
 	if !isUnused() {
 		return nil
 	}
-	h.endFreeze()
+	h.thawed.Wake()
 	h.stopFollower()
 	defer lock(h.disk)()
 	h.closeReplica()

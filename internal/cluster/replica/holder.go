@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -83,6 +84,20 @@ func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (f Froz
 		return err
 	})
 	return f, err
+}
+
+// Checkpoint copies the replica of a node's store to a directory that can be opened as a message store, and that the caller
+// deletes. Unlike Freeze, it does not end the log of the replica. It returns ErrNoReplica for the replica of another store.
+func (h *Holder) Checkpoint(node message.NodeID, store uint64) (dir string, err error) {
+	err = h.use(node, func(r *held) error {
+		defer lock(r.disk)()
+		if err := r.open(); err != nil || uint64(r.replica.Store()) != store {
+			return cmp.Or(err, ErrNoReplica)
+		}
+		dir, err = r.checkpoint("backup")
+		return err
+	})
+	return dir, err
 }
 
 // Run follows the logs of other nodes until ctx ends, and then closes the replicas.

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -28,30 +27,9 @@ func describeSnapshot(index uint64, size int64) *raft.SnapshotMeta {
 	}
 }
 
-// demoteLog returns a logger that writes every record at the debug level. Raft reports each failed request as an error,
-// and cannot name the nodes. The Owner logs the changes of state instead.
-func demoteLog(l *slog.Logger) *slog.Logger { return slog.New(debugHandler{l.Handler()}) }
-
-type debugHandler struct{ next slog.Handler }
-
-func (h debugHandler) Enabled(ctx context.Context, _ slog.Level) bool {
-	return h.next.Enabled(ctx, slog.LevelDebug)
-}
-
-func (h debugHandler) Handle(ctx context.Context, r slog.Record) error {
-	r.Level = slog.LevelDebug
-	return h.next.Handle(ctx, r)
-}
-
-func (h debugHandler) WithAttrs(a []slog.Attr) slog.Handler { return debugHandler{h.next.WithAttrs(a)} }
-
-func (h debugHandler) WithGroup(name string) slog.Handler {
-	return debugHandler{h.next.WithGroup(name)}
-}
-
 // newTransport returns Raft's own transport on the connections of a stream layer.
 func newTransport(layer raft.StreamLayer, logger *slog.Logger) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: layer, MaxPool: 1, MaxRPCsInFlight: 1, Timeout: requestTimeout, Logger: logging.HCLog(demoteLog(logger)),
+		Stream: layer, MaxPool: 1, MaxRPCsInFlight: 1, Timeout: requestTimeout, Logger: logging.DebugHCLog(logger),
 	})
 }

@@ -158,7 +158,7 @@ const (
 func startRaft(id raft.ServerID, log raft.LogStore, snapshots raft.SnapshotStore, t raft.Transport, logger *slog.Logger) (*raft.Raft, error) {
 	const never = 24 * time.Hour
 	c := raft.DefaultConfig()
-	c.LocalID, c.Logger = id, logging.HCLog(demoteLog(logger))
+	c.LocalID, c.Logger = id, logging.DebugHCLog(logger) // Raft cannot name the nodes, so the Owner logs the changes of state
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = never, never, never
 	c.SnapshotInterval, c.SnapshotThreshold, c.NoSnapshotRestoreOnStart = never, math.MaxInt64, true
 	c.CommitTimeout, c.MaxAppendEntries, c.BatchApplyCh, c.NoLegacyTelemetry = probeInterval, maxAppendEntries, true, true

@@ -12,19 +12,27 @@ import (
 
 // HCLog returns a logger for hashicorp libraries (raft.Config.Logger) that
 // writes to l.
-func HCLog(l *slog.Logger) hclog.Logger {
+func HCLog(l *slog.Logger) hclog.Logger { return newHCLog(&sink{log: l}) }
+
+// DebugHCLog is HCLog, but writes every record at the debug level.
+func DebugHCLog(l *slog.Logger) hclog.Logger { return newHCLog(&sink{log: l, isDebug: true}) }
+
+func newHCLog(s *sink) hclog.Logger {
 	h := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	h.RegisterSink(&sink{l})
+	h.RegisterSink(s)
 	return h
 }
 
 // sink receives the log of a hashicorp library.
-type sink struct{ log *slog.Logger }
+type sink struct {
+	log     *slog.Logger
+	isDebug bool
+}
 
 // Accept forwards one record.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	ctx, to := context.Background(), slogLevel(level)
-	if isRoutine(msg, args) {
+	if s.isDebug || isRoutine(msg, args) {
 		to = slog.LevelDebug
 	}
 	if !s.log.Enabled(ctx, to) {
