@@ -205,7 +205,9 @@ func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, er
 	case !ok:
 		return 0, nil
 	case old.Owner == c.cfg.Self:
-		c.receiver.StartOrRetry(old)
+		if len(old.Sources) > 0 {
+			c.receiver.Restart(old)
+		}
 		return 0, nil
 	case old.IsConnected() && c.cfg.Port.IsUp(old.Owner):
 		return 0, nil

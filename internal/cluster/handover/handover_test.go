@@ -208,7 +208,7 @@ func TestReplacedTransferHasFetchedNothing(t *testing.T) {
 	reg := w.register(b)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	replaced := &transfer{r: b.receiver, id: sid, epoch: reg.Epoch, asked: make(chan firstAnswers, 1)}
+	replaced := &transfer{r: b.receiver, id: sid, epoch: reg.Epoch, asked: make(chan firstAnswers, 1), answeredAt: map[message.NodeID]time.Time{}}
 	replaced.run(ctx)
 	if got := <-replaced.asked; len(got.missing) != 1 || got.missing[0] != a.id {
 		t.Errorf("missing: %v", got.missing)

@@ -51,9 +51,10 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 
 // fetchForClient fetches the messages of all sources, as long as the client waits.
 func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state.Registration) error {
+	began := time.Now()
 	t := r.Start(result.Queue.ID(), reg.Epoch)
 	missing, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
-	result.Wait = t.countWait()
+	result.Wait = t.countWait(began)
 	if err == nil && len(missing) > 0 {
 		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
 		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)

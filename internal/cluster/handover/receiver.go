@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -73,16 +72,6 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(missing[i]), id)
 	}
 	return err
-}
-
-// StartOrRetry is Start for a session without a running transfer. A running one asks its missing
-// sources at once.
-func (r *Receiver) StartOrRetry(s *state.Session) {
-	if t := r.findTransfer(s); t != nil {
-		latch.Signal(t.retry)
-	} else if len(s.Sources) > 0 {
-		r.Start(s.ID, s.Epoch)
-	}
 }
 
 // FetchFrom starts the transfers of all sessions of this node that have the given node as a source.

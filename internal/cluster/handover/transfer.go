@@ -35,12 +35,12 @@ type transfer struct {
 	epoch message.Epoch
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
-	retry chan struct{}     // capacity 1: ends the pause of this transfer only
 
 	// The fields below are guarded by Receiver.mu.
 
-	state    transferState
-	requests []request // to the sources while fetching, in the order of time
+	state transferState
+	// answeredAt has the sources that were asked. The time is zero until the answer.
+	answeredAt map[message.NodeID]time.Time
 	// drained are the sources that have handed over all their messages.
 	drained  []message.NodeID
 	hasAsked bool // every source was asked once
@@ -92,7 +92,7 @@ func (r *Receiver) findTransfer(s *state.Session) *transfer {
 // transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
-	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), retry: make(chan struct{}, 1), state: fetching}
+	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), answeredAt: map[message.NodeID]time.Time{}}
 	r.mu.Lock()
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
 		if old := r.transfers[id]; old != nil {
@@ -148,7 +148,7 @@ func (t *transfer) run(ctx context.Context) {
 		case <-time.After(pause):
 		case <-nodeBack: // the node may not be the missing source
 			pause = firstPause / 2
-		case <-t.retry:
+
 		case <-ctx.Done():
 			return
 		}
@@ -247,7 +247,8 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 
 // askWhenSteady is askSource, and has all sources asked again if this one has stopped or returned meanwhile.
 func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node message.NodeID, first bool) (sourceState, error) {
-	defer t.beginRequest(node)()
+	t.recordAnswer(node, time.Time{})
+	defer func() { t.recordAnswer(node, time.Now()) }()
 	cfg := &t.r.cfg
 	before := cfg.AwaitSteady(ctx, node)
 	result, err := t.askSource(ctx, s, node)

@@ -3,7 +3,6 @@ package handover
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -16,40 +15,20 @@ type Wait struct {
 	Node     string // name of the source that took longest
 }
 
-// request is a request to a source.
-type request struct {
-	node       message.NodeID
-	begin, end time.Time
-}
-
-// beginRequest records that a source is asked, if a client may be waiting.
-func (t *transfer) beginRequest(node message.NodeID) (end func()) {
+// recordAnswer sets answeredAt.
+func (t *transfer) recordAnswer(node message.NodeID, at time.Time) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	if t.state != fetching {
-		return func() {}
-	}
-	i := len(t.requests)
-	t.requests = append(t.requests, request{node: node, begin: time.Now()})
-	return func() {
-		t.r.mu.Lock()
-		defer t.r.mu.Unlock()
-		t.requests[i].end = time.Now()
-	}
+	t.answeredAt[node] = at
 }
 
 // countWait returns how long a client has waited for the sources until now, and counts the time for each.
-func (t *transfer) countWait() *Wait {
+func (t *transfer) countWait(since time.Time) *Wait {
 	t.r.mu.Lock()
-	requests := slices.Clone(t.requests)
+	w, answers := &Wait{}, maps.Clone(t.answeredAt)
 	t.r.mu.Unlock()
-	w, end := &Wait{}, time.Now()
-	byNode := map[message.NodeID]time.Duration{}
-	for _, q := range requests {
-		byNode[q.node] += cmp.Or(q.end, end).Sub(q.begin)
-	}
-	for _, node := range slices.Sorted(maps.Keys(byNode)) {
-		took, name := byNode[node], t.r.cfg.NameOf(node)
+	for node, at := range answers {
+		took, name := cmp.Or(at, time.Now()).Sub(since), t.r.cfg.NameOf(node)
 		if t.r.isMember(node) { // a removed one has no metrics any more
 			t.r.waitTimes(name).Observe(took.Microseconds())
 		}
