@@ -1,9 +1,5 @@
 package queue
 
-import (
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-)
-
 // contents are the parts of a Queue that hold messages. Their methods move messages between these parts, and know neither the
 // session nor the store. The contents take two thirds of a queue's memory, and are nearly empty while the session is offline.
 // The queue then keeps only their packed form. Guarded by Queue.mu.
@@ -14,10 +10,6 @@ type contents struct {
 	writes    writeLog
 	jobs      jobs
 	positions map[unstoredID]uint64 // see listUnstored
-
-	// oldSubscriptions are those of a session record that an older version has written. The next
-	// record is without them, so they are stored one by one with it.
-	oldSubscriptions []message.Subscription
 
 	// Memory that is used again.
 	spare       spareEntries

@@ -48,7 +48,7 @@ func (q *Queue) packIfIdle() {
 // isOnDiskOnly reports whether the contents have no messages, and no unfinished work.
 func (c *contents) isOnDiskOnly() bool {
 	return c.backlog.isOnDiskOnly() && c.inflight.isUnused() && c.inbound.len() == 0 && c.writes.list.Len() == 0 &&
-		len(c.jobs.stored)+len(c.jobs.finished) == 0 && len(c.oldSubscriptions) == 0
+		len(c.jobs.stored)+len(c.jobs.finished) == 0
 }
 
 // lengths are the numbers of messages in a queue.

@@ -1,12 +1,12 @@
 package queue
 
 import (
-	"slices"
 	"time"
 	"unique"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // saveRecord stores the record of the session.
@@ -29,8 +29,8 @@ func (q *Queue) onRecordSaved(*txn.Tx) {
 	q.packIfIdle()
 }
 
-// sessionRecord returns the record of the session without its messages. q.mu is held.
-func (q *Queue) sessionRecord() *message.SessionRecord {
+// putRecord adds the record of the session to b. q.mu is held.
+func (q *Queue) putRecord(b *msgstore.Batch) {
 	r := &message.SessionRecord{
 		ID: q.id, Epoch: q.epoch, Expiry: q.expiry, UpperHalf: q.inflight.upperHalf, InGroups: q.subs.inGroups,
 		HasDefaultExpiry: q.absence.hasDefaultExpiry, ResetPending: q.resetPending,
@@ -40,7 +40,7 @@ func (q *Queue) sessionRecord() *message.SessionRecord {
 	}
 	r.Dropped = q.drops.total()
 	q.drops.saved = r.Dropped
-	return r
+	b.PutSession(r)
 }
 
 // newStoredQueue returns the offline queue of a record. It reads its messages when they are needed.
@@ -55,7 +55,6 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
 	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
-	q.subs.inGroups, q.oldSubscriptions = r.InGroups || slices.ContainsFunc(r.Subscriptions, isInGroup), r.Subscriptions
-	q.jobs.isUnread = q.subs.inGroups
+	q.subs.inGroups, q.jobs.isUnread = r.InGroups, r.InGroups
 	return q
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // storedSubscriptions is the state of the copy that the message store has of the subscriptions of a
@@ -98,20 +97,13 @@ func (q *Queue) storeSubscriptions(changed []message.Subscription, removed []str
 			return
 		}
 		b := tx.Batch()
-		joins := !q.subs.inGroups && slices.ContainsFunc(changed, isInGroup)
-		if q.subs.inGroups = q.subs.inGroups || joins; joins || len(q.oldSubscriptions) > 0 {
+		if !q.subs.inGroups && slices.ContainsFunc(changed, isInGroup) {
+			q.subs.inGroups = true
 			q.putRecord(b)
 		}
 		b.PutSubscriptions(q.id, changed)
 		b.DeleteSubscriptions(q.id, removed)
 	})
-}
-
-// putRecord adds the session's record to b. q.mu is held.
-func (q *Queue) putRecord(b *msgstore.Batch) {
-	b.PutSubscriptions(q.id, q.oldSubscriptions)
-	q.oldSubscriptions = nil
-	b.PutSession(q.sessionRecord())
 }
 
 // isInGroup reports whether a subscription is shared.

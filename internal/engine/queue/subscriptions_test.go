@@ -113,38 +113,6 @@ func TestStoredSubscriptions(t *testing.T) {
 	s.check(t, "after a restart")
 }
 
-// The record of an older version has all subscriptions. They are kept when a newer one replaces it.
-func TestSubscriptionsOfAnOlderVersion(t *testing.T) {
-	for _, first := range []string{"connects", "subscribes", "is registered again"} {
-		s := &subscriber{rig: &rig{t: t, headPage: 8}, now: map[string]message.Subscription{}}
-		s.disk()
-		store, err := msgstore.Open(msgstore.Config{Dir: "s", FS: s.fs, MinFreeBytes: -1})
-		s.must(err)
-		for _, f := range []string{"$share/g/t", "x"} {
-			s.now[f] = message.Subscription{Filter: f, QoS: 2}
-		}
-		b, done := store.NewBatch(), make(chan error, 1)
-		b.PutSession(&message.SessionRecord{ID: sid, Expiry: message.NeverExpires, Subscriptions: s.list()})
-		store.Commit(b, func(err error) { done <- err })
-		s.must(<-done)
-		s.must(store.Close())
-		s.start()
-		if !s.m.Get(sid).subs.inGroups {
-			t.Error("nobody knows that the session is in a group")
-		}
-		switch first {
-		case "connects":
-			s.connect(false)
-		case "subscribes":
-			s.subscribe("new")
-		default:
-			s.m.SetEpoch(sid, message.Epoch{Cluster: 2})
-		}
-		s.check(t, first)
-		s.stop()
-	}
-}
-
 // A SUBSCRIBE, a CONNECT and the end of a connection write the same whether the session has ten
 // subscriptions or thousands.
 func TestWritesOfLargeSession(t *testing.T) {

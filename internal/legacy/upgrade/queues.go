@@ -32,6 +32,21 @@ func (c *converter) convertQueues() (failure error) {
 	return cmp.Or(failure, err)
 }
 
+// convertRecords gives each subscription that is inside the record of its session a record of its own.
+func (c *converter) convertRecords() (failure error) {
+	err := c.Store.Sessions(func(r *message.SessionRecord) bool {
+		if subs := r.Subscriptions; len(subs) > 0 {
+			r.InGroups = r.InGroups || slices.ContainsFunc(subs, func(s message.Subscription) bool { return topic.IsShared(s.Filter) })
+			r.Subscriptions = nil
+			c.batch.PutSubscriptions(r.ID, subs)
+			c.batch.PutSession(r)
+			failure = c.commitIfFull()
+		}
+		return failure == nil
+	})
+	return cmp.Or(failure, err)
+}
+
 // oldQueue is a queue during its conversion.
 type oldQueue struct {
 	c             *converter

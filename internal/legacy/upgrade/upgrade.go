@@ -90,7 +90,7 @@ func Convert(cfg Config) error {
 		return err
 	}
 	c := &converter{Config: cfg, batch: cfg.Store.NewBatch(), began: time.Now(), unrouted: map[message.ID]bool{}, accepted: map[group.Key]uint64{}}
-	for _, step := range []func() error{c.convertQueues, c.convertSpools, c.indexReceipts, c.finish} {
+	for _, step := range []func() error{c.convertQueues, c.convertRecords, c.convertSpools, c.indexReceipts, c.finish} {
 		err := step()
 		if err == nil {
 			err = c.commit()

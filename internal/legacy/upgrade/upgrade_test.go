@@ -309,3 +309,15 @@ func TestReceipts(t *testing.T) {
 	}
 	expect(t, got, places{"a": {1}, "ww": {1}, "g": {1}, "w": {2}})
 }
+
+func TestSubscriptionsLeaveTheSessionRecord(t *testing.T) {
+	want := []message.Subscription{{Filter: "$share/g/t", QoS: 2}, {Filter: "x", QoS: 1}}
+	s := openOld(t, vfs.NewMem(), func(b *msgstore.Batch) { b.PutSession(&message.SessionRecord{ID: sid("old"), Subscriptions: want}) })
+	convert(t, s, metadata{})
+	got, err := s.Subscriptions(sid("old"))
+	must(t, err)
+	expect(t, got, want)
+	r, err := s.Session(sid("old"))
+	must(t, err)
+	expect(t, r.InGroups, true)
+}
