@@ -325,6 +325,7 @@ func (b *Broker) openQueues() (err error) {
 		MayExpire:  func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
 		HasMoved:   func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
 		HasForked:  func(id message.SessionID) bool { return b.cluster.HasForked(id) },
+		IsSettled:  func(id message.SessionID, exceptSources bool) bool { return b.cluster.IsSettledHere(id, exceptSources) },
 		WasFetched: func(job ticket.ID) bool { return b.cluster.WasFetched(job) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })

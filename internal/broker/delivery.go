@@ -77,6 +77,3 @@ func (l lateCluster) HasCurrentView() bool { return l.b.cluster.HasCurrentView()
 
 func (l lateCluster) KnowsAllMembers() bool              { return l.b.cluster.KnowsAllMembers() }
 func (l lateCluster) CanLendTo(node message.NodeID) bool { return l.b.cluster.CanLendTo(node) }
-func (l lateCluster) IsSettledHere(id message.SessionID, exceptSources bool) bool {
-	return l.b.cluster.IsSettledHere(id, exceptSources)
-}

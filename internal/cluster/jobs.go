@@ -46,7 +46,7 @@ func (c *Cluster) CanLendTo(node message.NodeID) bool {
 	return c.cfg.Port.IsUp(node) && !c.isStopping(node)
 }
 
-// IsSettledHere implements router.Cluster.
+// IsSettledHere is queue.Config.IsSettled.
 func (c *Cluster) IsSettledHere(id message.SessionID, exceptSources bool) bool {
 	return !c.HasMoved(id) && !c.IsCatchingUp() && (exceptSources || !c.holdsOldMessages() && !c.awaitsSource(id))
 }

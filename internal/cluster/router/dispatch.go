@@ -1,8 +1,6 @@
 package router
 
 import (
-	"slices"
-
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -21,20 +19,21 @@ type dispatch struct {
 	policy  lending.Policy
 	isOwned bool // see scratch.isOwned
 
-	refused []*member
+	refused []string // client ids
 	anyFull bool
 }
 
 // run tries one member after the other. After a member on another node, the goroutine that gets the answer continues.
 func (d *dispatch) run(w wake.Waker) {
 	for m := d.chooseMember(); m != nil; m = d.chooseMember() {
-		if node := m.owner(); node != d.r.cfg.Self {
-			new(*d).sendToNode(node, m, w)
+		id := message.SessionID{Mountpoint: d.group.mountpoint, ClientID: m.ClientID}
+		if m.Node != d.r.cfg.Self {
+			new(*d).sendToNode(id, m, w)
 			return
 		}
-		t := newDelivery(d.message, &m.sub, m.ids)
+		t := newDelivery(d.message, &subOptions{qos: m.QoS, retainAsPublished: m.RetainAsPublished}, m.SubscriptionIDs)
 		t.Group, t.Filter, t.Waker, t.Owned = d.group.key.name, d.group.key.filter, w, d.isOwned && w.IsBatched()
-		err := d.r.cfg.Queues.DeliverUnstored(m.session, &t)
+		err := d.r.cfg.Queues.DeliverUnstored(id, &t)
 		if err == nil {
 			return
 		}
@@ -47,11 +46,11 @@ func (d *dispatch) run(w wake.Waker) {
 	}
 }
 
-func (d *dispatch) sendToNode(node message.NodeID, m *member, w wake.Waker) {
+func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) {
 	d.r.counters.matchesRemote.Inc()
-	d.r.cfg.Links.Send(node, &peer.Direct{
-		Message: d.message, Session: m.session, QoS: m.sub.qos, SubscriptionIDs: m.ids, Group: d.group.key.name, Filter: d.group.key.filter,
-		RefuseIfOffline: true, Clean: !m.durable, Waker: w,
+	d.r.cfg.Links.Send(m.Node, &peer.Direct{
+		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.name, Filter: d.group.key.filter,
+		RefuseIfOffline: true, Clean: !m.IsDurable, Waker: w,
 	}, func(code peer.Code, err error) {
 		switch {
 		case mayHaveArrived(err):
@@ -63,78 +62,18 @@ func (d *dispatch) sendToNode(node message.NodeID, m *member, w wake.Waker) {
 	})
 }
 
-func (d *dispatch) recordRefusal(m *member, code peer.Code) {
-	d.refused, d.anyFull = append(d.refused, m), d.anyFull || code == peer.CodeFull
+func (d *dispatch) recordRefusal(m *candidate, code peer.Code) {
+	d.refused, d.anyFull = append(d.refused, m.ClientID), d.anyFull || code == peer.CodeFull
 	d.r.groups.CountRefusal()
 	d.group.recordRefusal(m)
 }
 
-// The tier of a member is the sum of these. Members of lower tiers are tried first.
-const (
-	tierElsewhere = 1 << iota
-	tierRefused
-	tierNever
-)
-
-func (d *dispatch) tierOf(k rankKey) (tier int) {
-	isHere := k.node == d.r.cfg.Self
-	switch {
-	case !k.online || !isHere && (d.policy == lending.LocalOnly || !d.r.cfg.Links.IsUp(k.node)):
-		return tierNever
-	case d.policy == lending.ByTopic:
-		return 0
-	case !isHere && d.policy != lending.Random:
-		tier = tierElsewhere
-	}
-	if k.refusedRecently {
-		tier += tierRefused
-	}
-	return tier
-}
-
-func (d *dispatch) chooseMember() *member {
+func (d *dispatch) chooseMember() *candidate {
 	g := d.group
-	if d.r.tables.outdatedRanks.Load() > 0 {
-		g.updateRank(g.listMembers()...)
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.forgetRefusals()
-	g.turn++
-	for tier := range tierNever {
-		ranks, count := make([]*rank, 0, 16), 0
-		for _, r := range g.ranks {
-			if d.tierOf(r.rankKey) == tier {
-				ranks, count = append(ranks, r), count+len(r.members)
-			}
-		}
-		if m := d.chooseFrom(ranks, count); m != nil {
-			return m
-		}
-	}
-	return nil
-}
-
-// chooseFrom returns a member that has not refused: with ByTopic the one with the highest weight, otherwise the next in turn.
-func (d *dispatch) chooseFrom(ranks []*rank, count int) (chosen *member) {
-	var topic uint64
-	if d.policy == lending.ByTopic {
-		topic = lending.Hash(d.message.Topic)
-	}
-	for i := range count {
-		at, r := (d.group.turn+i)%count, 0
-		for ; at >= len(ranks[r].members); r++ {
-			at -= len(ranks[r].members)
-		}
-		switch m := ranks[r].members[at]; {
-		case slices.Contains(d.refused, m):
-		case d.policy != lending.ByTopic:
-			return m
-		case chosen == nil || lending.Weight(m.hash, topic) > lending.Weight(chosen.hash, topic):
-			chosen = m
-		}
-	}
-	return chosen
+	g.updateLineup()
+	return g.lineup.choose(d)
 }
 
 // receiveDirect delivers the message of another node's dispatch.

@@ -27,10 +27,9 @@ import (
 
 type fakeCluster struct{ links *fakeLinks }
 
-func (fakeCluster) HasCurrentView() bool                       { return true }
-func (fakeCluster) KnowsAllMembers() bool                      { return true }
-func (c fakeCluster) CanLendTo(node message.NodeID) bool       { return c.links.IsUp(node) }
-func (fakeCluster) IsSettledHere(message.SessionID, bool) bool { return true }
+func (fakeCluster) HasCurrentView() bool                 { return true }
+func (fakeCluster) KnowsAllMembers() bool                { return true }
+func (c fakeCluster) CanLendTo(node message.NodeID) bool { return c.links.IsUp(node) }
 
 func unlimited() queue.Options { return queue.Options{MaxOnline: -1, MaxOffline: -1} }
 

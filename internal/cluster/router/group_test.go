@@ -84,11 +84,10 @@ func TestMemberThatRefusedComesLast(t *testing.T) {
 	})
 }
 
-// A session may be in very many groups. When it connects or disconnects, Apply does not update
-// each of them, and each choice is right nevertheless.
+// A session may be in very many groups. Each of them sees when it connects or disconnects.
 func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 	w := newWorld(t, nil)
-	const groups = 5 * maxRankedAtOnce
+	const groups = 1280
 	id := clientID("worker")
 	w.connect(id, false)
 	w.settings.Policy = lending.PreferLocal
@@ -114,9 +113,6 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 				t.Fatalf("online %v, group %d: %d here, %d there", is, i, here, there)
 			}
 		}
-		w.wg.Wait() // until the ranks are updated
-		if n := w.tables.outdatedRanks.Load(); n != 0 {
-			t.Errorf("%d updates of ranks have not ended", n)
-		}
+
 	}
 }

@@ -67,8 +67,8 @@ func (l *ListedRoute) addNode(n message.NodeID) {
 // listGroup returns the route of a shared group; without nodes if the group has no members any more.
 func listGroup(g *roster) ListedRoute {
 	l := ListedRoute{Mountpoint: g.mountpoint, Filter: g.key.filter, Group: g.key.name}
-	for _, m := range g.listMembers() {
-		l.addNode(m.owner())
+	for _, m := range g.Members() {
+		l.addNode(m.Node)
 	}
 	return l
 }

@@ -93,10 +93,8 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 		return
 	}
 	t.groups.Match(m.Topic, func(_ groupKey, g *roster) {
-		if r.tables.outdatedRanks.Load() > 0 {
-			if g.updateRank(g.listMembers()...); g.isEmpty() {
-				return
-			}
+		if g.isEmpty() {
+			return
 		}
 		if s.groups = append(s.groups, g); g.Declaration() != nil {
 			s.groups[len(s.groups)-1], s.groups[s.declared] = s.groups[s.declared], g

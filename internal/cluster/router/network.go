@@ -21,7 +21,6 @@ type Cluster interface {
 	// These are described in group.Cluster.
 	KnowsAllMembers() bool
 	CanLendTo(node message.NodeID) bool
-	IsSettledHere(id message.SessionID, exceptSources bool) bool
 }
 
 // Attach gives the router the parts that need it themselves. It has to precede any other call.
@@ -112,8 +111,10 @@ func (onLost notesReply) Answer(_ peer.Code, err error, _ wake.Waker) {
 
 // FindRoster implements group.Cluster.
 func (r *Router) FindRoster(k group.Key) group.Roster {
-	if g := r.findGroup(k.Mountpoint, groupKey{k.Name, k.Filter}); g != nil {
-		return g
+	if t := r.tables.lookup(k.Mountpoint); t != nil {
+		if g, ok := t.groups.Get(k.Filter, groupKey{k.Name, k.Filter}); ok && !g.isEmpty() {
+			return g
+		}
 	}
 	return nil
 }
@@ -146,8 +147,3 @@ func (r *Router) KnowsAllMembers() bool {
 
 // HasCurrentView implements group.Cluster.
 func (r *Router) HasCurrentView() bool { return r.IsReady() && r.cfg.Cluster.HasCurrentView() }
-
-// IsSettledHere implements group.Cluster.
-func (r *Router) IsSettledHere(id message.SessionID, exceptSources bool) bool {
-	return r.cfg.Cluster.IsSettledHere(id, exceptSources)
-}

@@ -90,9 +90,9 @@ func (r *Router) Receivers(mountpoint, name string) []message.SessionID {
 		}
 	})
 	t.groups.Match(name, func(_ groupKey, g *roster) {
-		for _, m := range g.listMembers() {
-			if m.owner() == r.cfg.Self && !m.ended.Load() {
-				ids = append(ids, m.session)
+		for _, m := range g.Members() {
+			if m.Node == r.cfg.Self {
+				ids = append(ids, message.SessionID{Mountpoint: mountpoint, ClientID: m.ClientID})
 			}
 		}
 	})

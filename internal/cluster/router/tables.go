@@ -36,8 +36,6 @@ type tables struct {
 	registrations map[message.SessionID]*registration
 
 	retainedBytes atomic.Int64 // size of all retained messages
-	// outdatedRanks is the number of running updates of very many members (updateRanks).
-	outdatedRanks atomic.Int32
 }
 
 func (t *tables) init(self message.NodeID) {
@@ -128,7 +126,7 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 			r.tables.setDeclaration(cmp.Or(e.New, e.Old).Key, e.New)
 			r.groups.Wake()
 		case state.GroupsLeft:
-			r.onGroupsLeft(e.Session)
+			r.updatePresence(e.Session, nil)
 		case state.RetainedChanged:
 			r.retainedIndex.Store(index)
 			r.tables.setRetained(e.Mountpoint, e.Topic, e.Message)
@@ -144,7 +142,7 @@ func (r *Router) onSessionChanged(e state.SessionChanged) {
 		r.tables.deleteRegistration(e.Old.ID)
 		return
 	}
-	if r.updatePresence(e.New); e.Old != nil && e.Old.Durable && e.Old.Owner != e.New.Owner {
+	if r.updatePresence(e.New.ID, e.New); e.Old != nil && e.Old.Durable && e.Old.Owner != e.New.Owner {
 		r.outboxes.Wake()
 	}
 	r.tables.updateRegistration(e.New)

@@ -55,9 +55,6 @@ type Cluster interface {
 	KnowsAllMembers() bool
 	// HasCurrentView reports whether a declaration that this node lacks has been deleted.
 	HasCurrentView() bool
-	// IsSettledHere reports whether this node is certain to have the latest state of a session's queue. With exceptSources,
-	// former owners may still be missing.
-	IsSettledHere(id message.SessionID, exceptSources bool) bool
 }
 
 // Settings can change at any time.

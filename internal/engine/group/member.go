@@ -154,9 +154,8 @@ func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool
 }
 
 // WantsBack implements queue.Groups.
-func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string, knowsDoubts bool) bool {
-	return m.isRunning && m.hasOtherOnline(tx, member, Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}) &&
-		m.cfg.Cluster.IsSettledHere(member, knowsDoubts)
+func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string) bool {
+	return m.isRunning && m.hasOtherOnline(tx, member, Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter})
 }
 
 // HasOtherOnline reports whether a member other than the given one is online on a reachable node.

@@ -33,6 +33,11 @@ func (v move) mayBeDelivered(e *entry) bool {
 	return v.missing != 0 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || e.seq < v.formerEnd)
 }
 
+// isSettled reports whether the queue has the latest state of its entries, or knows which ones are doubtful. q.mu is held.
+func (q *Queue) isSettled() bool {
+	return q.m.cfg.IsSettled == nil || q.m.cfg.IsSettled(q.sessionID(), q.move.missing != 0)
+}
+
 // HasStayedSince reports whether a session is known to have had no other owner since the registration with a stamp. No former owner
 // can have an entry that was made for that registration.
 func (m *Manager) HasStayedSince(id message.SessionID, stamp uint64) bool {
@@ -91,8 +96,8 @@ func (m *Manager) SetMissing(id message.SessionID, latest uint64, isCurrent func
 
 func (q *Queue) releaseDoubtful(latest uint64, isCurrent func() bool) {
 	q.lock()
-	q.move.isFetching = q.move.isFetching && !isCurrent()
-	if latest < q.move.missing && isCurrent() {
+	applies := isCurrent()
+	if q.move.isFetching = q.move.isFetching && !applies; applies && latest < q.move.missing {
 		if q.move.missing = latest; latest == 0 {
 			q.move.formerEnd = 0
 		}

@@ -19,8 +19,7 @@ type Groups interface {
 	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
-	// knowsDoubts says that the queue knows of a missing former owner, and keeps the jobs which that may have delivered.
-	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, knowsDoubts bool) bool
+	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.
 	OnCapacityChanged(member message.SessionID)
 	// CountWaiting returns the number of jobs that no member holds.
@@ -282,7 +281,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 		}
 		hasLeft := false
 		err := q.takeJobs(func(g groupKey) bool {
-			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.move.missing != 0)
+			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter) && q.isSettled()
 			hasLeft = hasLeft || !isWanted
 			return isWanted
 		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })

@@ -24,7 +24,7 @@ func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, o Ou
 	g.finished[o] = append(g.finished[o], string(job.Message.Payload))
 }
 
-func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool) bool {
+func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string) bool {
 	return g.hasOtherMember
 }
 func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}

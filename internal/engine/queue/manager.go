@@ -30,6 +30,9 @@ type Config struct {
 	// HasMoved reports whether another node owns a session. It is called under the lock of the queue. nil means that
 	// no session moves.
 	HasMoved func(id message.SessionID) bool
+	// IsSettled reports whether this node is certain to have the latest state of a queue. With exceptSources, former owners may
+	// still be missing. It is called under the lock of the queue; nil is always certain.
+	IsSettled func(id message.SessionID, exceptSources bool) bool
 	// HasForked reports whether a session was fetched from a replica of this store that may have been outdated. It is called
 	// under the lock of the queue; may be nil.
 	HasForked func(id message.SessionID) bool
