@@ -343,9 +343,7 @@ type HoldRequest struct {
 	// The log that the caller will send. With 0 the call only compares.
 	Log uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
 	// If the log begins after the last group of the caller's previous process, the position of that group.
-	Seal uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
-	// The last position that a holder has confirmed to this process. A replica that lacks it needs a snapshot.
-	Accepted      uint64 `protobuf:"varint,10,opt,name=accepted,proto3" json:"accepted,omitempty"`
+	Seal          uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,23 +406,14 @@ func (x *HoldRequest) GetSeal() uint64 {
 	return 0
 }
 
-func (x *HoldRequest) GetAccepted() uint64 {
-	if x != nil {
-		return x.Accepted
-	}
-	return 0
-}
-
 type HoldResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If the replica is newer than the request, a position that the caller's store must know to have been copied.
 	// A store that still does not has lost messages.
 	Required uint64 `protobuf:"varint,1,opt,name=required,proto3" json:"required,omitempty"`
 	// A stand-in has used the replica since the log began, so the caller has to begin another log.
-	LogEnded bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
-	Fence    *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
-	// The holder also accepts groups of this log outside Raft.
-	Shortcut      bool `protobuf:"varint,4,opt,name=shortcut,proto3" json:"shortcut,omitempty"`
+	LogEnded      bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	Fence         *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,13 +467,6 @@ func (x *HoldResponse) GetFence() *Fence {
 		return x.Fence
 	}
 	return nil
-}
-
-func (x *HoldResponse) GetShortcut() bool {
-	if x != nil {
-		return x.Shortcut
-	}
-	return false
 }
 
 type FetchReplicaRequest struct {
@@ -944,19 +926,17 @@ const file_replica_proto_rawDesc = "" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"}\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"g\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x12\n" +
-	"\x04seal\x18\t \x01(\x04R\x04seal\x12\x1a\n" +
-	"\baccepted\x18\n" +
-	" \x01(\x04R\baccepted\"\x94\x01\n" +
+	"\x04seal\x18\t \x01(\x04R\x04sealJ\x04\b\n" +
+	"\x10\v\"~\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
-	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12\x1a\n" +
-	"\bshortcut\x18\x04 \x01(\bR\bshortcut\"F\n" +
+	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fenceJ\x04\b\x04\x10\x05\"F\n" +
 	"\x13FetchReplicaRequest\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +

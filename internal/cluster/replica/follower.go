@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -20,8 +19,6 @@ type follower struct {
 	layer     *layer
 	transport *raft.NetworkTransport
 	raft      *raft.Raft
-	// applying is held while a group of the shortcut is written.
-	applying *semaphore.Weighted
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
 	// copied is the Lineage.Copied that the owner has reported when the log began.
@@ -29,7 +26,7 @@ type follower struct {
 }
 
 func startFollower(h *held, id, last uint64, copied msgstore.Position) (f *follower, err error) {
-	f = &follower{held: h, id: id, layer: newLayer(holderID, nil), copied: copied, applying: semaphore.NewWeighted(1)}
+	f = &follower{held: h, id: id, layer: newLayer(holderID, nil), copied: copied}
 	f.last.Store(last)
 	f.transport = newTransport(f.layer, h.cfg.Logger)
 	if f.raft, err = startRaft(holderID, f, f, f.transport, h.cfg.Logger); err != nil {
@@ -41,7 +38,6 @@ func startFollower(h *held, id, last uint64, copied msgstore.Position) (f *follo
 // stop returns when the follower no longer changes the replica.
 func (f *follower) stop() {
 	_ = errors.Join(f.transport.Close(), f.raft.Shutdown().Error()) // the replica has everything that was accepted
-	lock(f.applying)()
 }
 
 // FirstIndex implements raft.LogStore. To Raft, all entries are in the snapshot.

@@ -46,21 +46,18 @@ func (g *gate) Begin() (copied msgstore.Position, refuses bool) {
 func (g *gate) Append(c msgstore.Changes) {
 	g.mu.Lock()
 	g.appended = c.Position()
-	s, isInStep := g.stream, !g.isOpen && g.accepted == c.Previous()
+	s := g.stream
 	g.mu.Unlock()
 	if s != nil {
-		s.append(c, isInStep)
+		s.append(c)
 	}
 }
 
 // Await implements msgstore.Log.
 func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 	g.mu.Lock()
-	s, limit, began := g.stream, g.timeout, time.Now()
+	limit := g.timeout
 	g.mu.Unlock()
-	if s != nil {
-		s.awaitShortcut(limit)
-	}
 	var timeout <-chan time.Time
 	for {
 		changed, err := g.check(p)
@@ -68,7 +65,7 @@ func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 			return err
 		}
 		if timeout == nil {
-			timeout = time.After(limit - time.Since(began))
+			timeout = time.After(limit)
 		}
 		select {
 		case <-changed:

@@ -116,7 +116,7 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	if _, progress, err = h.describe(); err != nil { // the former follower may have advanced meanwhile
 		return nil, err
 	}
-	if progress.Log == req.GetLog() && h.hasPosition(msgstore.Position(req.GetAccepted())) {
+	if progress.Log == req.GetLog() {
 		h.recordContact(progress.Log)
 	} else {
 		progress.Index = 0
@@ -124,13 +124,7 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	f, err := startFollower(h, req.GetLog(), progress.Index, copied)
 	h.follower.Store(f)
 	h.isRemoved.Store(false)
-	return &clusterpb.HoldResponse{Fence: fence, Shortcut: true}, err
-}
-
-// hasPosition reports whether the replica has a group. The index of Raft does not show the loss of groups that took the shortcut.
-func (h *held) hasPosition(p msgstore.Position) bool {
-	defer lock(h.disk)()
-	return h.replica != nil && h.replica.Position() >= p
+	return &clusterpb.HoldResponse{Fence: fence}, err
 }
 
 // stopFollower stops the follower, if there is one. control is held.

@@ -139,12 +139,8 @@ func (h *Holder) dispatchConn(ctx context.Context, c net.Conn) {
 	if replica == nil {
 		return
 	}
-	switch f, id := replica.follower.Load(), binary.BigEndian.Uint64(log[:]); {
-	case f == nil:
-	case id == f.id && keepOpen():
+	if f := replica.follower.Load(); f != nil && f.id == binary.BigEndian.Uint64(log[:]) && keepOpen() {
 		f.layer.offer(c)
-	case id == shortcutID(f.id) && keepOpen():
-		f.serveShortcut(c)
 	}
 }
 

@@ -8,7 +8,6 @@
 //	owner.go, placement.go   which node holds the replica, and what the metadata says about it
 //	gate.go, alone.go        when a batch is answered
 //	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
-//	shortcut.go              small groups for a holder that has caught up
 //	holder.go, follower.go   the other side, with directory.go
 //	seal.go, fence.go        a planned restart, and whether a replica may be used
 //	tail.go                  the store continues from a replica that was used

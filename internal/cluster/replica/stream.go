@@ -35,7 +35,6 @@ type stream struct {
 	transport *transport
 	raft      *raft.Raft
 	log       *ownerLog
-	shortcut  shortcut
 	archiving sync.WaitGroup
 
 	// last is the position of the last changes. Only the committer uses it.
@@ -78,21 +77,19 @@ func (s *stream) stop() {
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
-func (s *stream) dial(ctx context.Context) (net.Conn, error) { return s.dialWithID(ctx, s.id) }
-
-func (s *stream) dialWithID(ctx context.Context, id uint64) (net.Conn, error) {
+func (s *stream) dial(ctx context.Context) (net.Conn, error) {
 	c, err := s.cfg.Port.DialReplica(ctx, s.holder)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.Write(binary.BigEndian.AppendUint64(nil, id)); err != nil {
+	if _, err := c.Write(binary.BigEndian.AppendUint64(nil, s.id)); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// append adds the changes of a group to the log. isInStep says that the holder has all earlier groups, and is waited for.
-func (s *stream) append(c msgstore.Changes, isInStep bool) {
+// append adds the changes of a group to the log.
+func (s *stream) append(c msgstore.Changes) {
 	if s.last != 0 && c.Previous() != s.last { // the store was opened again after an error
 		s.end()
 	}
@@ -100,9 +97,6 @@ func (s *stream) append(c msgstore.Changes, isInStep bool) {
 		return
 	}
 	s.last = c.Position()
-	if isInStep && s.sendShortcut(c) {
-		return
-	}
 	s.raft.Apply(c, 0) // the transport reports when the holder has the entry
 	s.begun.Close()
 }

@@ -155,9 +155,7 @@ func (t *transport) awaitHolder() error {
 			s.fences.record(cmp.Or(resp.GetFence(), &clusterpb.Fence{Log: s.id})) // an older holder names no position
 			s.end()
 		case resp.GetRequired() == 0: // otherwise the request was overtaken by the log
-			if t.isHeld.Store(true); resp.GetShortcut() {
-				s.dialShortcut()
-			}
+			t.isHeld.Store(true)
 		}
 	}
 	return ctx.Err()
@@ -177,7 +175,5 @@ func (s *stream) callHold(ctx context.Context) (*clusterpb.HoldResponse, error) 
 		return nil, err
 	}
 	l := s.cfg.Store.Lineage()
-	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{
-		Store: uint64(l.Store), Copied: uint64(l.Copied), Log: s.id, Seal: uint64(s.seal), Accepted: uint64(s.gate.state().accepted),
-	})
+	return clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied), Log: s.id, Seal: uint64(s.seal)})
 }

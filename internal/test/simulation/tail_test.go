@@ -195,7 +195,6 @@ func TestFenceExcludesBehind(t *testing.T) {
 	})
 }
 
-// The lost groups have not passed Raft, so the index of the log does not show the loss.
 func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
