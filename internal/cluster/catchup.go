@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -37,6 +38,7 @@ type catchUp struct {
 	// hasAcceptedAlone: this process has accepted a client without a quorum, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
 	isAside          atomic.Bool // see StepAside
+	awaitsTasks      atomic.Bool // the journals are merged
 
 	mu sync.Mutex // guards the fields below; no other lock of the node is taken under it
 	// merged has the members that have reported an empty journal since the last loss of contact.
@@ -125,6 +127,14 @@ func (c *Cluster) awaitSessionKnown(ctx context.Context, id message.SessionID) e
 		return c.AwaitCaughtUp(ctx)
 	}
 	return nil
+}
+
+// awaitFetchedJobs precedes the deletion of a queue on a node that is catching up. A journal may still show that another node has fetched
+// the jobs in it. AwaitCaughtUp would wait for this very task.
+func (c *Cluster) awaitFetchedJobs(id message.SessionID) {
+	if q, _ := c.cfg.Queues.Info(id); q.Durable && q.State != queue.Online && q.Pending+q.Inflight > 0 {
+		cadence.Await(c.ctx, catchUpPoll, func() bool { return !c.HoldsAllClients() || c.catchUp.awaitsTasks.Load() })
+	}
 }
 
 // AwaitCaughtUp waits while IsCatchingUp is true.
@@ -290,6 +300,8 @@ func (c *Cluster) askForJournal(node message.NodeID) *clusterpb.DescribeJournalR
 
 // awaitTasks waits until the queues and connections of this node agree with the metadata that it has applied.
 func (c *Cluster) awaitTasks() {
+	c.catchUp.awaitsTasks.Store(true)
+	defer c.catchUp.awaitsTasks.Store(false)
 	c.cfg.Meta.AwaitObserved()
 	done := make(chan struct{})
 	c.addTask(func() { close(done) })

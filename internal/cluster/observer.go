@@ -94,6 +94,7 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 // deleteSession deletes the queue and the connection of a deleted session, unless its client has
 // started a new session since.
 func (c *Cluster) deleteSession(s *state.Session) {
+	c.awaitFetchedJobs(s.ID)
 	if now, ok := c.cfg.Meta.Session(s.ID); ok && now.Owner == c.cfg.Self {
 		return // registered again meanwhile
 	}
@@ -174,6 +175,7 @@ func (c *Cluster) reconcileLater() {
 // Otherwise the metadata directory was wiped, the node has joined another cluster, or a forced recovery has dropped the
 // registration; then the session is registered again, so that no queued message is lost.
 func (c *Cluster) resolveStored(id message.SessionID) error {
+	c.awaitFetchedJobs(id)
 	rec, err := c.cfg.Records.Session(id)
 	if err != nil {
 		return fmt.Errorf("reading the session %s: %w", id, err)

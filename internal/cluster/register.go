@@ -155,6 +155,9 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 			case <-c.ctx.Done():
 			}
 		}
+		if e.Durable && !kept { // otherwise a survivor could adopt the queue in the replica, before it learns of the end
+			_ = c.cfg.Txns.Flush(c.ctx) // the store repeats a batch that has failed
+		}
 		_, err := c.cfg.Meta.EndRegistration(c.ctx, meta.EndRegistrationRequest{ID: e.ID, Epoch: e.Epoch, Durable: kept, Expiry: e.Expiry, At: e.At})
 		onRecorded(errors.Is(err, state.ErrStaleEpoch))
 		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {

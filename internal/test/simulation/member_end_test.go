@@ -92,7 +92,35 @@ func (q *workQueue) endOutage(isRemoved bool, want groupFigures) {
 		q.must(q.Nodes[1].GiveUp(q.Nodes[0].FullName()))
 	} else {
 		startNode(q.Cluster, q.Nodes[0])
+		q.AwaitSettled()
 	}
 	time.Sleep(20 * time.Second)
 	q.expectFigures(want)
+}
+
+// The node loses its power while the end of the session is on its way to the replica and to the metadata.
+func TestMemberEndsAsItsNodeFails(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*workQueue, *simulation.Client){
+		"disconnect":  func(_ *workQueue, m *simulation.Client) { m.End() },
+		"clean start": func(q *workQueue, m *simulation.Client) { _, _ = q.newWorker(m.ID, false, 0).Connect(q.Nodes[0]) },
+	} {
+		for delay := time.Millisecond / 2; delay < 4*time.Millisecond; delay += time.Millisecond / 3 {
+			t.Run(fmt.Sprint(name, ",", delay), func(t *testing.T) {
+				runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+					q.Net.SetLoss(0)
+					q.declare(groupRules{})
+					member := q.join(q.newWorker("w", true, -1), a)
+					q.produce(b, 1, numbered("j", 5)...)
+					q.expectFigures(groupFigures{inFlight: 5})
+					q.join(q.newWorker("other", true, 0), b)
+					go end(q, member)
+					time.Sleep(delay)
+					a.PowerOff()
+					time.Sleep(10 * time.Second)
+					q.endOutage(false, groupFigures{completed: 5})
+				})
+			})
+		}
+	}
 }

@@ -15,7 +15,7 @@ import (
 
 var turnoverSeeds = flag.Uint64("turnover-seeds", 4, "number of runs in which the members of a group come and go")
 
-// turnover is a declared group on two nodes. Its durable members move and end their sessions, while one node at a time is down.
+// turnover is a declared group on two or three nodes. Its durable members move and end their sessions, while one node at a time is down.
 type turnover struct {
 	*workQueue
 	rng      *rand.Rand
@@ -28,13 +28,18 @@ type turnover struct {
 func TestMemberTurnover(t *testing.T) {
 	runSeeds(t, *turnoverSeeds, *budget/5, func(t *testing.T, seed uint64) {
 		o := pairWith("shared_subscription_policy", "random", "shutdown_timeout", "30s")
+		if seed%4 == 0 {
+			o.Nodes, o.Settings = 3, map[string]string{"shutdown_timeout": "30s"}
+		}
 		o.Seed, o.LeaveTimeout, o.CollectsEvidence = seed, time.Minute, true
 		bubble(t, o, func(c *simulation.Cluster) {
 			q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
 			w := &turnover{workQueue: q, rng: rand.New(rand.NewPCG(seed, 0)), producer: c.Client("producer", 5, true)}
 			q.declare(groupRules{})
 			for i, work := range []time.Duration{0, 50 * time.Millisecond, 700 * time.Millisecond} {
-				w.members = append(w.members, q.join(q.newWorker(fmt.Sprint("w", i), true, work), c.Nodes[i%2]))
+				m := q.newWorker(fmt.Sprint("w", i), true, work)
+				m.Window, m.DeliversAtRelease = []uint16{1, 4, 1000}[w.rng.IntN(3)], w.rng.IntN(2) == 0
+				w.members = append(w.members, q.join(m, c.Nodes[i%2]))
 			}
 			w.runOutage(false)
 			w.runOutage(seed%3 == 0)
@@ -45,7 +50,7 @@ func TestMemberTurnover(t *testing.T) {
 
 func (w *turnover) chooseNode() *simulation.Node {
 	for {
-		if n := w.Nodes[w.rng.IntN(2)]; n.Running() {
+		if n := w.Nodes[w.rng.IntN(len(w.Nodes))]; n.Running() {
 			return n
 		}
 	}
@@ -71,12 +76,14 @@ func (w *turnover) act() {
 		}
 		w.sent = append(w.sent, w.send(w.producer, 2, numbered(fmt.Sprint("j", len(w.sent), "-"), 8)...)...)
 		time.Sleep(time.Duration(w.rng.IntN(60)) * time.Millisecond)
-		switch m := w.members[w.rng.IntN(len(w.members))]; w.rng.IntN(6) {
+		switch m := w.members[w.rng.IntN(len(w.members))]; w.rng.IntN(7) {
 		case 0:
 			m.Drop()
 		case 1:
 			m.End()
 		case 2:
+			_, _ = m.Unsubscribe(w.key.Subscription()) // it may not be connected
+		case 3:
 			m.CleanStart = true
 			fallthrough
 		default:
@@ -92,7 +99,13 @@ func (w *turnover) runOutage(isRemoved bool) {
 	n := w.chooseNode()
 	[]func(){n.Kill, n.PowerOff, n.Stop}[w.rng.IntN(3)]()
 	if w.act(); isRemoved {
-		w.Await("the removal", func() error { return w.chooseNode().GiveUp(n.FullName()) })
+		w.Await("the removal", func() error {
+			if len(w.Nodes) > 2 {
+				return w.chooseNode().Remove(n.FullName())
+			}
+			return w.chooseNode().GiveUp(n.FullName())
+		})
+		w.act()
 		return
 	}
 	startNode(w.Cluster, n)
@@ -109,7 +122,12 @@ func (w *turnover) check() {
 		w.reconnect(cl)
 	}
 	w.awaitAnswers(w.sent)
-	time.Sleep(40 * time.Second)
+	for range 12 { // the slow member also finishes the jobs of its former sessions
+		time.Sleep(10 * time.Second)
+		if f, _ := w.sumFigures(); f.waiting+f.inFlight == 0 {
+			break
+		}
+	}
 	arrivals, letters := map[string]int{}, map[string]int{}
 	for _, m := range w.members {
 		for _, job := range payloads(m) {

@@ -38,10 +38,16 @@ func (s JobSet) Has(id ticket.ID) bool {
 // the only version of a job.
 func (s *State) keepFetchedJobs(ended *Session) {
 	for _, q := range ended.Copied {
-		if r, ok := s.replicas.Get(q.Node); ok && q.Jobs != "" && !ended.AwaitsNode(q.Node) {
-			all := r.FetchedJobs + q.Jobs
-			r.FetchedJobs = all[max(len(all)-maxFetchedJobs*ticketBytes, 0):]
-			s.replicas.Set(r.Node, r)
+		if !ended.AwaitsNode(q.Node) {
+			s.addFetchedJobs(q)
 		}
+	}
+}
+
+func (s *State) addFetchedJobs(q CopiedQueue) {
+	if r, ok := s.replicas.Get(q.Node); ok && q.Jobs != "" {
+		all := r.FetchedJobs + q.Jobs
+		r.FetchedJobs = all[max(len(all)-maxFetchedJobs*ticketBytes, 0):]
+		s.replicas.Set(r.Node, r)
 	}
 }

@@ -181,13 +181,20 @@ func (s *State) outdateReplica(node message.NodeID) {
 // node of the replica may be the owner again. The record still applies, provided that the messages will reach the owner.
 func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
+	q, origin := copiedFromPB(r.GetQueue()), message.NodeID(c.GetOrigin())
+	if s.level < LevelSeals { // some member would not store them
+		q.Jobs = ""
+	}
 	cur, ok := s.sessions.Get(id.Key())
 	if !ok {
+		s.addFetchedJobs(q) // the session has ended, but the origin did not know that
 		return Result{Err: ErrNoSession}
 	}
-	q, origin := copiedFromPB(r.GetQueue()), message.NodeID(c.GetOrigin())
 	isInvolved := func(node message.NodeID) bool { return cur.Owner == node || cur.HasSource(node) }
 	if !isInvolved(origin) || !isInvolved(q.Node) || s.isOverlayMerge(c) && c.GetStamp() < cur.CleanStartStamp {
+		if !cur.Present { // likewise
+			s.addFetchedJobs(q)
+		}
 		return Result{Err: ErrSuperseded}
 	}
 	if old, ok := cur.CopiedFrom(q.Node); ok && old.Store == q.Store {
@@ -197,9 +204,6 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 				q.Spools = append(q.Spools, spool)
 			}
 		}
-	}
-	if s.level < LevelSeals { // some member would not store them
-		q.Jobs = ""
 	}
 	n := *cur
 	n.Copied, n.Sources = append(withoutNode(cur.Copied, q.Node), q), slices.Clone(cur.Sources)
