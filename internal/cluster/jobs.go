@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -131,9 +132,13 @@ func (c *Cluster) HoldJobs() {
 
 // releaseJobs ends each HoldJobs, and the one with which the node starts.
 func (c *Cluster) releaseJobs() {
+	var holder message.NodeID // when the jobs were held
 	for c.AwaitCaughtUp(c.ctx) == nil && c.ctx.Err() == nil {
 		var again <-chan time.Time
-		if !c.collectTaken() {
+		r, _ := c.cfg.Meta.Replica(c.cfg.Self)
+		if holder = cmp.Or(holder, r.Holder); !c.isBeingEmptied(holder) && c.collectTaken() {
+			holder = 0
+		} else {
 			c.cfg.Groups.BypassHeld()
 			again = time.After(idleCatchUpPoll)
 		}
@@ -143,6 +148,12 @@ func (c *Cluster) releaseJobs() {
 		case <-c.ctx.Done():
 		}
 	}
+}
+
+// isBeingEmptied reports whether a node was removed, and no member has inherited the records in its replica yet.
+func (c *Cluster) isBeingEmptied(node message.NodeID) bool {
+	_, isMember := c.cfg.Meta.Member(node)
+	return !isMember && c.hasReplica(node)
 }
 
 // collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
@@ -156,6 +167,11 @@ func (c *Cluster) collectTaken() bool {
 	}
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
 	_, hasHolder := c.cfg.Meta.Member(r.Holder)
+	inherited, err := c.cfg.Groups.ReportTaken(c.ctx, c.cfg.Self, lanes)
+	if err != nil {
+		return false
+	}
+	c.cfg.Groups.DeleteTaken(inherited)
 	var hasFailed, hasHeardHolder atomic.Bool
 	c.callLinked(c.ctx, func(ctx context.Context, node message.NodeID) {
 		resp, err := c.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: lanes.AppendBinary(nil)})
@@ -183,8 +199,7 @@ func (c *Cluster) collectTaken() bool {
 // IsEmptyingReplica is outbox.Config.IsEmptyingReplica.
 func (c *Cluster) IsEmptyingReplica(node message.NodeID) bool {
 	r, _ := c.cfg.Meta.Replica(node)
-	_, isMember := c.cfg.Meta.Member(node)
-	return !isMember && r.Holder == c.cfg.Self
+	return r.Holder == c.cfg.Self && c.isBeingEmptied(node)
 }
 
 // ListPartitionNodes is group.Config.ListNodes.

@@ -106,7 +106,7 @@ func (s *Service) dropReplica(node message.NodeID) error {
 			in.queues.Delete(q.ID)
 		}
 	}
-	if err := cmp.Or(s.cfg.Groups.InheritTickets(node, in.store), in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {
+	if err := cmp.Or(s.cfg.Groups.InheritNotes(node, in.store), in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {
 		return err
 	}
 	return s.cfg.Meta.DropReplica(s.ctx, record)

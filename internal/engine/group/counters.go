@@ -2,7 +2,6 @@ package group
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -57,22 +56,6 @@ func readTallies(r *fields.Reader) (t tallies) {
 
 // ownTally is the key for the counters that move with a store, which are those of its node and of the nodes that have left.
 const ownTally = 0
-
-// readAllCounters returns the counters in the store of another node.
-func readAllCounters(store disklist.Store) (all map[Key]tallies, failure error) {
-	all = map[Key]tallies{}
-	err := store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
-		if k, ok := parseName(prefixCounters, name); ok {
-			failure = store.Notes(name, func(_ uint64, r *fields.Reader) {
-				own, t := readCounters(r), readTallies(r)
-				t.set(ownTally, addCounters(t[ownTally], own))
-				all[k] = t
-			})
-		}
-		return failure == nil
-	})
-	return all, errors.Join(err, failure)
-}
 
 // save adds the counters to the transaction, if they have changed.
 func (p *partition) save(tx *txn.Tx) {

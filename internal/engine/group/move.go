@@ -3,7 +3,6 @@ package group
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -54,13 +53,20 @@ func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store u
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
 }
 
-// InheritTickets reads from the replica of a removed node which jobs have reached it.
-func (m *Manager) InheritTickets(node message.NodeID, from disklist.Store) (err error) {
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		err = errors.Join(from.Notes(message.SessionID{ClientID: nameFormer}, func(_ uint64, r *fields.Reader) {
-			f := readFormerMember(r)
-			m.EndMember(tx, f.id, f.seen)
-		}), from.Notes(message.SessionID{ClientID: nameIntake}, func(_ uint64, r *fields.Reader) { m.cfg.Outboxes.SettleAll(tx, node, ticket.ReadSet(r)) }))
+// InheritNotes reads from the replica of a removed node which jobs have reached it, and which ones it has taken from other replicas.
+func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
+	_, err := readStore(from, func(name message.SessionID, r *fields.Reader) {
+		m.cfg.Txns.Do(func(tx *txn.Tx) {
+			switch lane, isTaken := parseTaken(name); {
+			case name.ClientID == nameIntake:
+				m.cfg.Outboxes.SettleAll(tx, node, ticket.ReadSet(r))
+			case name.ClientID == nameFormer:
+				f := readFormerMember(r)
+				m.EndMember(tx, f.id, f.seen)
+			case isTaken:
+				m.addTaken(lane, r).save(tx, lane)
+			}
+		})
 	})
 	return err
 }

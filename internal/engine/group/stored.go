@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -44,17 +45,28 @@ func nameLane(k Key, c class, id ticket.ID) message.SessionID {
 // ParseLane returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
 func ParseLane(name message.SessionID) (Key, bool) { return parseName(prefixLane, name) }
 
-func (m *Manager) restore() (failure error) {
-	err := m.cfg.Store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
-		if k, ok := ParseLane(name); ok {
-			m.findPartition(k).addLane(m.cfg.Store, name, on).isHeld = true
-		} else if strings.HasPrefix(name.ClientID, "\x00") {
-			failure = m.cfg.Store.Notes(name, func(_ uint64, r *fields.Reader) { m.restoreNote(name, r) })
+// readStore returns the lanes in a store, and calls onNote for the notes of its other internal records.
+func readStore(store disklist.Store, onNote func(message.SessionID, *fields.Reader)) (lanes map[message.SessionID]msgstore.QueueInfo, failure error) {
+	lanes = map[message.SessionID]msgstore.QueueInfo{}
+	err := store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
+		if _, ok := ParseLane(name); ok {
+			lanes[name] = on
+		} else if msgstore.IsInternal(name) {
+			failure = store.Notes(name, func(_ uint64, r *fields.Reader) { onNote(name, r) })
 		}
 		return failure == nil
 	})
+	return lanes, errors.Join(err, failure)
+}
+
+func (m *Manager) restore() error {
+	lanes, err := readStore(m.cfg.Store, m.restoreNote)
+	for name, on := range lanes {
+		k, _ := ParseLane(name)
+		m.findPartition(k).addLane(m.cfg.Store, name, on).isHeld = true
+	}
 	slices.SortFunc(m.former, func(a, b formerMember) int { return cmp.Compare(a.number, b.number) })
-	return errors.Join(err, failure)
+	return err
 }
 
 func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
@@ -67,7 +79,7 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 	} else if name.ClientID == nameIntake {
 		all := ticket.ReadSet(r)
 		m.intake.settled = all[max(len(all)-keptRuns, 0):]
-	} else if name.ClientID, ok = strings.CutPrefix(name.ClientID, prefixTaken); ok {
-		m.taken[name] = &takenJobs{message.NodeID(r.Number()), ticket.ReadSpans(r)}
+	} else if lane, ok := parseTaken(name); ok {
+		m.addTaken(lane, r)
 	}
 }

@@ -3,7 +3,9 @@ package group
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -27,6 +29,21 @@ func nameTaken(lane message.SessionID) message.SessionID {
 	return lane
 }
 
+func parseTaken(name message.SessionID) (_ message.SessionID, ok bool) {
+	name.ClientID, ok = strings.CutPrefix(name.ClientID, prefixTaken)
+	return name, ok
+}
+
+// addTaken adds a stored record to that of a lane.
+func (m *Manager) addTaken(lane message.SessionID, r *fields.Reader) *takenJobs {
+	t := cmp.Or(m.taken[lane], &takenJobs{node: message.NodeID(r.Number())})
+	for _, span := range ticket.ReadSpans(r) {
+		t.seqs.Add(span)
+	}
+	m.taken[lane] = t
+	return t
+}
+
 func (t *takenJobs) save(tx *txn.Tx, lane message.SessionID) {
 	tx.Batch().PutNote(nameTaken(lane), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
 }
@@ -34,16 +51,15 @@ func (t *takenJobs) save(tx *txn.Tx, lane message.SessionID) {
 // AdoptReplica lends the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
 // is taken after the node has asked.
 func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown func() bool) error {
-	lanes := map[message.SessionID]msgstore.QueueInfo{}
-	if err := store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
-		if _, ok := ParseLane(name); ok && on.Messages > 0 {
-			lanes[name] = on
+	counters := map[Key]tallies{}
+	lanes, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
+		if k, ok := parseName(prefixCounters, name); ok {
+			own, t := readCounters(r), readTallies(r)
+			t.set(ownTally, addCounters(t[ownTally], own))
+			counters[k] = t
 		}
-		return true
-	}); err != nil {
-		return err
-	}
-	counters, err := readAllCounters(store)
+	})
+	maps.DeleteFunc(lanes, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
 	if err != nil {
 		return err
 	}

@@ -136,3 +136,29 @@ func TestJobsForAVanishedPartitionReturn(t *testing.T) {
 		expect(c, worker, jobs...)
 	})
 }
+
+// Only the replica of the holder still shows which jobs it has lent.
+func TestJobsTakenByARemovedHolderAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+		declareJobs(c)
+		var home, holder, third *simulation.Node
+		for _, home = range c.Nodes {
+			if holder, third = holderOf(c, home); findCurrentHolder(holder) == third.Parts().Node {
+				break
+			}
+		}
+		publish(c, connect(c, "pub", 5, false, home), "jobs", "once", 2, false)
+		home.Kill()
+		time.Sleep(10 * time.Second)
+		worker := connect(c, "worker", 5, true, third)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		expect(c, worker, "once")
+		holder.Kill()
+		startNode(c, home)
+		time.Sleep(10 * time.Second)
+		c.Await("the removal", func() error { return third.Remove(holder.FullName()) })
+		reconnectAll(c, third, worker)
+		expect(c, worker, "once")
+	})
+}
