@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/broker"
@@ -125,8 +126,7 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 	w.stir()
 	alive := w.others(dead...)
 	if s.kind == actionRecover || s.kind == actionRecoverEmpty {
-		alive = []*simulation.Node{pick(rng, alive...)}
-		w.giveUp(dead, alive[0])
+		alive = []*simulation.Node{w.giveUp(dead, pick(rng, alive...))}
 	} else {
 		w.remove(dead[0], alive, rng)
 	}
@@ -165,12 +165,17 @@ func findCurrentHolder(n *simulation.Node) message.NodeID {
 }
 
 // giveUp lets a survivor continue without the dead nodes. A majority of the voters may have survived.
-func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
+// It returns a member of the recovered cluster.
+func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) *simulation.Node {
+	var mayBeRunning bool // a recovery has got no answer
 	for _, n := range dead {
 		w.repeat("giving up "+n.Name, func() error {
 			for _, other := range w.others(dead...) { // a recovery gives up every node that is down
 				if !other.Running() && (other == survivor || !hasQuorum(survivor)) {
 					return errors.Join(simulation.ErrDown, w.startOnce(other))
+				}
+				if readGeneration(other) > readGeneration(survivor) && survivor.Running() {
+					survivor = other
 				}
 			}
 			switch {
@@ -178,13 +183,22 @@ func (w *workload) giveUp(dead []*simulation.Node, survivor *simulation.Node) {
 				return nil
 			case hasQuorum(survivor):
 				return survivor.Remove(n.FullName())
-			case slices.ContainsFunc(w.others(dead...), func(o *simulation.Node) bool { return readGeneration(o) > readGeneration(survivor) }):
-				return errors.New("another node has recovered the cluster, and a second recovery would split it")
-			default:
-				return survivor.GiveUp(n.FullName())
+			case mayBeRunning && countLinks(survivor) < len(w.others(dead...))-1:
+				return errors.New("another node may be recovering the cluster, and a second recovery would split it")
 			}
+			err := survivor.GiveUp(n.FullName())
+			mayBeRunning = err != nil && strings.Contains(err.Error(), "does not answer")
+			return err
 		})
 	}
+	return survivor
+}
+
+func countLinks(n *simulation.Node) int {
+	if p, ok := n.Inspect(); ok {
+		return len(p.Port.Linked())
+	}
+	return 0
 }
 
 // readGeneration returns the number of forced recoveries that a running node knows of.

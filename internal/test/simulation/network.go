@@ -138,12 +138,13 @@ func (n *Network) reopen(selected func(direction) bool) {
 }
 
 // Tear breaks the connections between two hosts: each in the middle of the
-// next thing that is written to it.
+// next thing that is written to it, or after half a second.
 func (n *Network) Tear(a, b string) {
 	for c := range n.between(a, b) {
 		c.out.mu.Lock()
 		c.out.tear = true
 		c.out.mu.Unlock()
+		time.AfterFunc(time.Second/2, c.reset)
 	}
 }
 

@@ -181,6 +181,9 @@ func (k *checker) checkOrder(flow []delivery) {
 			earliest = d
 			continue
 		}
+		if slices.ContainsFunc(d.copies, func(a arrival) bool { return a.by == d.copies[0].by && a.Position < earliest.copies[0].Position }) {
+			continue // a client that delivers at PUBREL has got a duplicate late, which checkDuplicates judges
+		}
 		f := d.describe(record.KindOrder, "%s got %s after %s", d.copies[0].by.ID, d.Payload, earliest.Payload)
 		f.Payloads = append(f.Payloads, earliest.Payload)
 		k.judge(findExcuse(k, swap{d, earliest}, k.allowed.order), f)

@@ -220,13 +220,26 @@ func (k *checker) lacksSource(client, owner string, from, to record.Time) bool {
 	})
 }
 
-// wasOnOtherSide reports whether the message was only on nodes that had accepted it alone, and were out of reach when it was overtaken.
+// wasOnOtherSide reports whether the latest version of the message was on another node when it was overtaken, and a cut or the lack of
+// a copy kept that version out of reach.
 func (k *checker) wasOnOtherSide(s swap) bool {
 	overtaken := s.later.copies[0]
-	entries := k.listEntries(s.delivery, overtaken.At)
-	return len(entries) > 0 && s.copies[0].At > overtaken.At+k.Delay && !slices.ContainsFunc(entries, func(e entry) bool {
-		return e.Node == overtaken.Node || !k.wasAlone(e.Node, e.At, e.At) || !k.areApart(e.Node, overtaken.Node, overtaken.At, overtaken.At)
-	})
+	sender, sent := overtaken.Node, overtaken.At
+	if e := k.listPaths(s.later)[0]; overtaken.Dup && e.Node != "" { // it was first sent on an earlier connection
+		sender, sent = e.Node, e.At
+	}
+	last := record.Entry{Node: s.Last().Node, At: s.First().At}
+	for _, e := range k.listEntries(s.delivery, sent) {
+		last = e.Entry
+	}
+	for _, m := range k.Merges {
+		if m.Payload == s.Payload && m.Client == overtaken.by.ID && m.At >= last.At && m.At <= sent {
+			last = m.Entry
+		}
+	}
+
+	return s.QoS > 0 && last.Node != sender && max(s.copies[0].At, s.copies[0].Completed) > sent+k.Delay &&
+		k.wasAlone(last.Node, last.At, sent) && k.areApart(last.Node, sender, sent, sent)
 }
 
 // wasOpenOnOtherSide reports whether the message arrived in order, but its PUBREL had to come from a node that was out of reach.
