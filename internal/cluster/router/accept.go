@@ -183,13 +183,14 @@ func (a *acceptance) deliverCleanAfter(tx *txn.Tx) {
 	r, m, hits := a.r, a.m, slices.Clone(a.hits)
 	a.p.matched += len(hits)
 	r.counters.matchesLocal.Add(len(hits))
-	tx.Answer(func(_ error, w wake.Waker) {
+	deliver := func(_ error, w wake.Waker) {
 		for _, h := range hits {
 			d := newDelivery(m, &h.sub, h.ids)
 			d.Clean, d.Waker = true, w
 			r.cfg.Queues.Deliver(h.id, d, func(error) {}) // the queue counts a loss
 		}
-	})
+	}
+	tx.OnDurable(func(tx *txn.Tx) { tx.Reply(deliver) })
 }
 
 // sendUnstored sends the message to the destinations that need no transaction. d is empty memory for the deliveries.

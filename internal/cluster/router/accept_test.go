@@ -219,3 +219,15 @@ func TestStoppingNodeAcceptsNothing(t *testing.T) {
 		}
 	})
 }
+
+// If the node fails before the batch is durable, the publisher sends the message again as a new one.
+func TestCleanSessionWaitsForAFailedBatch(t *testing.T) {
+	withPair(t, func(t *testing.T, p *pair) {
+		expect := p.subscribeAll(t)
+		p.here.replica.Fails.Store(true)
+		<-p.here.send(1, session.PublishOptions{Inbound: storedID{}})
+		expect()
+		p.here.replica.Fails.Store(false)
+		expect(1)
+	})
+}
