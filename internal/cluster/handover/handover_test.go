@@ -422,3 +422,42 @@ func TestQueueOfAnEndedSessionIsNotResumed(t *testing.T) {
 		t.Errorf("the new session has the old message: %v", err)
 	}
 }
+
+// Node 1 is down, and the message has arrived on node 2 after that stay. The session then returns to node 2.
+func TestMessageOfAnOwnStayDoesNotWaitForAnEarlierOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		owner := w.nodes[2]
+		w.register(w.nodes[1])
+		w.setDown(w.nodes[1], true)
+		owner.connect()
+		owner.deliver("1")
+		w.register(w.nodes[3])
+		_, att, c := owner.connect()
+		owner.deliver("2")
+		if got := c.receive(t, att, 1); got[0] != "1" {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+// The client has the identifier of a removed node, and completes the message under another one.
+func TestSourceThatWasSkippedReleasesItsIdentifiers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		d := queue.Delivery{Message: &message.Message{ID: message.ID{Origin: 8}, Topic: "t", QoS: 2}, QoS: 2, Ticket: ticket.Ticket{ID: ticket.ID{Run: 8, Time: 1}}}
+		_, att, first := a.connect()
+		a.queues.Deliver(sid, d, func(error) {})
+		first.receive(t, att, 1)
+		w.setDown(a, true)
+		_, att, second := b.connect()
+		b.queues.Deliver(sid, d, func(error) {})
+		second.receive(t, att, 1)
+		w.setDown(a, false)
+		b.await(complete)
+		if got := att.Pull(nil, 10); len(got) != 1 || !got[0].Pubrel || got[0].PacketID != first.lastID {
+			t.Errorf("got %+v, want PUBREL %d", got, first.lastID)
+		}
+	})
+}

@@ -155,10 +155,11 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	if !ok || !now.HasEpoch(s.Epoch) {
 		return queue.ErrNotOwner
 	}
-	isForgotten := now.HasForgotten(lastStay(s, source))
+	stay := lastStay(s, source)
+	isForgotten, wasSkipped := now.HasForgotten(stay), !stay.Copied && now.UpperHalf != stay.UpperHalf
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
-	page.MayBeForked = own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
+	page.MayBeForked = wasSkipped || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
 	for i := range page.Entries {
 		e := &page.Entries[i].Entry
 		if markDoubt(e, s, source); isForgotten {

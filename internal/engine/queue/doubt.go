@@ -18,7 +18,9 @@ type move struct {
 	stay, firstStamp uint64
 	// formerEnd is above the sequence numbers from earlier stays on this node. After a restart, any stored entry may be one of them.
 	formerEnd uint64
-	missing   uint64 // see SetMissing
+	// Those from lastStart on have arrived during lastStay, which is 0 if that is not known.
+	lastStart, lastStay uint64
+	missing             uint64 // see SetMissing
 	// isFetching: the former owners are being asked for the first time.
 	isFetching bool
 }
@@ -30,7 +32,8 @@ func (v move) isDoubtful(e *entry) bool { return e.qos == 2 && v.mayBeDelivered(
 func (v move) keepsJob(e *entry) bool { return (e.qos == 2 || v.isFetching) && v.mayBeDelivered(e) }
 
 func (v move) mayBeDelivered(e *entry) bool {
-	return v.missing != 0 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || e.seq < v.formerEnd)
+	isFormer := e.seq < v.formerEnd && (e.seq < v.lastStart || v.lastStay < v.missing)
+	return v.missing != 0 && e.seq != 0 && (e.isInDoubt && e.foundIn < v.missing || isFormer)
 }
 
 // isSettled reports whether the queue has the latest state of its entries, or knows which ones are doubtful. q.mu is held.
@@ -66,7 +69,11 @@ func (q *Queue) recordReturn(r OpenRequest) error {
 	case !r.IsReturning && !r.MayHaveSources:
 		q.move.formerEnd = 0
 	case r.IsReturning && (r.IsNewStay || r.Since > cmp.Or(q.move.stay, q.epoch.Index) || q.isBeingDrained()):
-		q.move.formerEnd = q.ledger.endSeq()
+		v := &q.move
+		v.lastStart, v.lastStay, v.formerEnd = v.formerEnd, v.stay, q.ledger.endSeq()
+		if r.Epoch.Cluster != q.epoch.Cluster || r.Epoch.Generation != q.epoch.Generation {
+			v.lastStay = 0
+		}
 	}
 	if r.IsReturning {
 		q.subs.edition = 0 // the client may have changed them
