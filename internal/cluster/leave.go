@@ -290,6 +290,10 @@ func (c *Cluster) changeRunningError() error {
 func (c *Cluster) closeConnections(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	draining, stop := context.WithTimeout(ctx, min(timeout/3, maxDrainTime))
+	defer stop()
+	resume := c.cfg.Groups.DrainMembers(draining)
+	defer resume()
 	done := make(chan error, 1)
 	go func() { done <- c.cfg.Sessions.CloseAll(ctx, useAnotherServer, c.serverReference()) }()
 	report := func() (online int) {
@@ -310,6 +314,9 @@ func (c *Cluster) closeConnections(ctx context.Context, interval, timeout time.D
 		}
 	}
 }
+
+// maxDrainTime is how long a leave waits for workers with clean sessions, whose unfinished QoS 2 jobs become dead letters.
+const maxDrainTime = 10 * time.Second
 
 // serverReference returns the hosts of the other members, for MQTT 5 clients (MQTT 5.0 §4.11).
 func (c *Cluster) serverReference() string {

@@ -110,6 +110,7 @@ type Manager struct {
 	mail       map[message.NodeID]*notes
 	hold       hold
 	isRunning  bool
+	isDraining bool // see DrainMembers
 
 	// The work for the end of the transaction.
 	duePartitions       []*partition

@@ -92,7 +92,10 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	if d.Job.Window = 0; limits.Fixed > 0 || a.Len() > a.Window(limits) {
 		d.Job.Window = uint16(a.Window(limits))
 	}
-	err := m.cfg.Queues.Enqueue(tx, &a.place, id, d)
+	err := queue.ErrNoSession
+	if !m.isDraining || !d.Clean {
+		err = m.cfg.Queues.Enqueue(tx, &a.place, id, d)
+	}
 	if err != nil && isNew {
 		a.Close(d.Job.Loan, false, 0)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)

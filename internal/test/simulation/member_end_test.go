@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -123,4 +124,20 @@ func TestMemberEndsAsItsNodeFails(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestCleanMemberFinishesItsJobsBeforeALeave(t *testing.T) {
+	t.Parallel()
+	o := pairWith()
+	o.LeaveTimeout = time.Minute
+	bubble(t, o, func(c *simulation.Cluster) {
+		q, a, b := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}, c.Nodes[0], c.Nodes[1]
+		q.declare(groupRules{})
+		q.join(q.newWorker("w", false, 200*time.Millisecond), a)
+		q.produce(a, 2, numbered("a", 50)...)
+		q.produce(b, 2, numbered("b", 50)...)
+		q.must(b.Leave(a.FullName()))
+		q.join(q.newWorker("w", false, 0), b)
+		q.expectFigures(groupFigures{completed: 100})
+	})
 }
