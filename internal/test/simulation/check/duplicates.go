@@ -53,8 +53,8 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 	}
 	isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
 	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
-		if t.Has(record.Wiped) { // only the copy had the PUBLISH, and the metadata had the record of that copy
-			return d.wasResent(func(before, again record.Attempt) bool {
+		if t.Has(record.Wiped) { // the metadata had the record of the copy that has lent the job, or that alone had the PUBLISH
+			return len(loans) > 1 && loans[0].Lender != d.First().Node && loans[0].At < t.repaired && loans[1].At > t.From || d.wasResent(func(before, again record.Attempt) bool {
 				return before.At < t.From && again.At > t.From && isUncopied(before.Node)
 			})
 		}

@@ -89,7 +89,8 @@ func (k *checker) wasLostWithCleanMember(d delivery) bool {
 		})
 	}
 	until := k.addWork(member, l.At, transit)
-	if k.areApart(l.Node, clients, l.At, until) {
+	isHung := slices.ContainsFunc(member.Connections, func(c record.Connection) bool { return c.IsAbandoned && c.Node == l.Node && c.To < until })
+	if isHung || k.areApart(l.Node, clients, l.At, until) {
 		until = k.findDue(d, member, transit)
 	}
 	return !k.Counts.IsDeclared && d.QoS == 1 && k.hasSuffered(record.Down, l.Lender, l.At, until)
