@@ -129,6 +129,8 @@ type Config struct {
 	JoinTimeout time.Duration
 	// QueueOptions returns the options for the queue of a session without a connection.
 	QueueOptions func() queue.Options
+	// StoreID identifies the message store, as in state.Replica.
+	StoreID uint64
 	// DownAfter is how long a link must be down before the leader declares the node down.
 	DownAfter time.Duration
 	// Seeds (cluster.seeds) are addresses of members, or of the nodes that are to form a cluster.

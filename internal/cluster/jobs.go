@@ -136,7 +136,7 @@ func (c *Cluster) releaseJobs() {
 	for c.AwaitCaughtUp(c.ctx) == nil && c.ctx.Err() == nil {
 		var again <-chan time.Time
 		r, _ := c.cfg.Meta.Replica(c.cfg.Self)
-		if holder = cmp.Or(holder, r.Holder); !c.isBeingEmptied(holder) && c.collectTaken() {
+		if holder = cmp.Or(holder, r.Holder); c.collectTaken(holder) {
 			holder = 0
 		} else {
 			c.cfg.Groups.BypassHeld()
@@ -157,13 +157,18 @@ func (c *Cluster) isBeingEmptied(node message.NodeID) bool {
 }
 
 // collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
-func (c *Cluster) collectTaken() bool {
+func (c *Cluster) collectTaken(holder message.NodeID) bool {
 	lanes, edition, isHeld := c.cfg.Groups.ListLanes()
 	if !isHeld {
 		return true
 	}
 	if c.isInJoin.Load() || c.isJoining(c.cfg.Self) { // it has no links to some members yet
 		return false
+	}
+	for _, r := range c.cfg.Meta.Replicas() { // this node may have been removed under another id
+		if (r.Node == holder || r.Store == c.cfg.StoreID) && c.isBeingEmptied(r.Node) {
+			return false
+		}
 	}
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
 	_, hasHolder := c.cfg.Meta.Member(r.Holder)

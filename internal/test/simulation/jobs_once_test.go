@@ -1,10 +1,12 @@
 package simulation_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
@@ -159,6 +161,27 @@ func TestJobsTakenByARemovedHolderAreNotRepeated(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.Await("the removal", func() error { return third.Remove(holder.FullName()) })
 		reconnectAll(c, third, worker)
+		expect(c, worker, "once")
+	})
+}
+
+// The node is back under another id before its holder has begun to empty the replica.
+func TestRemovedNodeReturnsAtOnce(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 2, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+		declareJobs(c)
+		gone, other := c.Nodes[2], c.Nodes[0]
+		c.Net.SetLoss(0)
+		publish(c, connect(c, "pub", 5, false, gone), "jobs", "once", 2, false)
+		time.Sleep(cadence.Until(time.Second) + time.Millisecond)
+		gone.Stop()
+		c.Await("the removal", func() error { return other.Remove(gone.FullName()) })
+		if err := errors.Join(gone.WipeMetadata(), gone.Start(), gone.Join(other)); err != nil {
+			c.T.Fatal(err)
+		}
+		worker := connect(c, "worker", 5, true, other)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		time.Sleep(5 * time.Second)
 		expect(c, worker, "once")
 	})
 }
