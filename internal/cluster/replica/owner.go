@@ -53,6 +53,8 @@ type Owner struct {
 	// inStepLog is the log in inStepFile, or 0. isUnmarked says that the file is known not to exist.
 	inStepLog  uint64
 	isUnmarked bool
+	// firstPosition is that of the store when this process began.
+	firstPosition msgstore.Position
 	// sentLog is the last log that was current in this process.
 	sentLog uint64
 	// usedLog is the log of the last fence that was checked. unmatched is that fence if the node has to reopen because of it.
@@ -68,7 +70,7 @@ type Owner struct {
 
 // NewOwner returns an Owner. If the store has a replica, it answers no batch from now on until Run allows it.
 func NewOwner(cfg Config) *Owner {
-	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1)}
+	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1), firstPosition: cfg.Store.Lineage().Position}
 	o.gate.timeout, o.gate.wake = cfg.Settings().Timeout, o.Wake
 	if cfg.Store.NeedsRepair() {
 		o.markOutdated()

@@ -42,7 +42,7 @@ func (o *Owner) checkFence(record state.Replica) bool {
 		o.cfg.OnCopyUsed()
 	}
 	switch at := msgstore.Position(f.GetPosition()); {
-	case f.GetLog() != o.inStepLog: // the store may have been alone
+	case f.GetLog() != o.inStepLog && !o.precedesFence(record, f): // the store may have been alone
 	case at < max(o.cfg.Store.Lineage().Copied, o.gate.state().accepted): // the holder has lost groups that it had confirmed
 	case at == o.cfg.Store.OpenedAt() && f.GetLog() != o.sentLog:
 	default: // a process that was serving ends even without a tail, because requests may be waiting in its sockets
@@ -50,6 +50,12 @@ func (o *Owner) checkFence(record state.Replica) bool {
 		o.markOutdated()
 	}
 	return o.unmatched == nil
+}
+
+// precedesFence reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder
+// that has just reported the fence is sure to have the rest.
+func (o *Owner) precedesFence(record state.Replica, f *clusterpb.Fence) bool {
+	return !o.isUnmarked && record.Fenced == 0 && record.Log == f.GetLog() && uint64(o.firstPosition) < f.GetPosition() && o.cfg.Metadata.SupportsSeals()
 }
 
 // matchFence prepares the store for the next opening, and ends this one. The next process compares the positions again, so

@@ -76,6 +76,18 @@ func (r tailRun) killWithCopiedTail() {
 	r.expectKey("tail", true)
 }
 
+// The node was ready to go on alone, but has answered no batch.
+func TestStoreThatPrecedesItsCopyTakesTheTail(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		r := newTailRun(c)
+		if err := r.home.RemoveData("messages/replicas/in-step"); err != nil {
+			c.T.Fatal(err)
+		}
+		r.killWithCopiedTail()
+	})
+}
+
 func (r tailRun) pauseWithOwnTail() {
 	r.pause(true)
 	tail, waiting := r.write("tail", 1), r.write("waiting", 1)
