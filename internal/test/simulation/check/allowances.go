@@ -268,6 +268,11 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 					known = max(known, o.To)
 				}
 			}
+			for _, t := range k.troubles { // a failed disk delays the other deliveries, and the record of the publication
+				if t.Has(record.BadDisk) && t.Overlaps(first.At, first.At) {
+					known = max(known, t.To)
+				}
+			}
 			return k.isImpaired(node, min(w.Ended, first.At), known)
 		}
 		return isInDoubt(w.Node, first.At+WillMargin) || isInDoubt(first.Node, k.findSettled(first))

@@ -63,7 +63,8 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 		}
 		isLost := func(n string) bool { return t.hits(n) && !slices.Contains(t.Copied, n) }
 		isRepeated := !d.isOnOneConnection() && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
-		return isRepeated && isLost(d.first.Node) && isUncopied(d.first.Node) || len(loans) > 1 && slices.ContainsFunc(loans, func(l record.Loan) bool {
+		isLastCopy := func(n string) bool { return isLost(n) && isUncopied(n) }
+		return isRepeated && slices.ContainsFunc(append(k.listHosts(&d.first.by.Client, t.From, t.From, t.Nodes...), d.first.Node), isLastCopy) || len(loans) > 1 && slices.ContainsFunc(loans, func(l record.Loan) bool {
 			return l.At <= d.first.At && isLost(l.Lender) && (isUncopied(l.Lender) || k.hasSuffered(record.Down, d.First().Node, from, l.At))
 		}) ||
 			d.wasResent(func(before, again record.Attempt) bool { return isLost(before.Node) && again.At > t.From })

@@ -69,8 +69,8 @@ func (k *checker) wasSentToAbsentMember(d delay) bool {
 func (k *checker) wasLentOnBothSides(d duplicate) bool {
 	loans, from := k.listLoans(d.delivery, d.second.At), d.First().At
 	return (k.servesAlone() || k.Nodes == 2) && slices.ContainsFunc(loans, func(l record.Loan) bool {
-		first := loans[0].Lender
-		return l.Lender != first && k.wasAlone(first, from, l.At) && k.wasAlone(l.Lender, from, l.At)
+		first, until := loans[0].Lender, loans[len(loans)-1].At
+		return l.Lender != first && k.wasAlone(first, from, until) && k.wasAlone(l.Lender, from, until)
 	})
 }
 
