@@ -92,7 +92,8 @@ func (r *Receiver) findTransfer(s *state.Session) *transfer {
 // transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
-	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), answeredAt: map[message.NodeID]time.Time{}}
+	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
+	t.answeredAt = map[message.NodeID]time.Time{}
 	r.mu.Lock()
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
 		if old := r.transfers[id]; old != nil {
