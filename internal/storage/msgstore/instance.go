@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
@@ -126,7 +127,7 @@ func (in *instance) run() {
 		case <-in.db.Failed():
 			return
 		case <-in.s.pending.wake:
-			batches, more := in.s.pending.take()
+			batches, more := in.takeBatches()
 			if !more {
 				return
 			}
@@ -146,6 +147,17 @@ func (in *instance) run() {
 			in.purge()
 		}
 	}
+}
+
+// takeBatches is pending.take, except that an instance that was given up leaves the batches to its successor.
+func (in *instance) takeBatches() (batches []*Batch, more bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.disowned {
+		latch.Signal(in.s.pending.wake)
+		return nil, false
+	}
+	return in.s.pending.take()
 }
 
 // commit makes one group durable with one wait for the disk.

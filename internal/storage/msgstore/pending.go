@@ -92,7 +92,7 @@ func countUrgent(batches []*Batch) (n int) {
 func (p *pending) checkGathered() {
 	if p.expected > 0 && (p.urgent >= p.expected || p.closed) {
 		p.expected = 0
-		p.gathered <- struct{}{}
+		latch.Signal(p.gathered)
 	}
 }
 
@@ -125,8 +125,9 @@ func (p *pending) gather(answered int, syncTime time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.expected == 0 { // they came at the last moment
-		<-p.gathered
+	select { // must not block: the committer of a failed instance may be gathering too
+	case <-p.gathered: // the batches came at the last moment
+	default:
 	}
 	p.expected = 0
 }
