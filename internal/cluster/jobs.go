@@ -222,8 +222,8 @@ func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
 	return nodes
 }
 
-// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions, and among those one whose
-// replica is here, which shows what that member has taken if it fails.
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions, and among those a member
+// whose replica this node holds. If that member fails, this node can look up in the replica which jobs have arrived.
 func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
 		r, _ := c.cfg.Meta.Replica(node)

@@ -20,6 +20,7 @@ type lineup struct {
 
 type rank struct {
 	node    message.NodeID
+	tier    int // 0 or tierRefused
 	members []*candidate
 }
 
@@ -49,7 +50,7 @@ func (g *roster) updateLineup() {
 func (l *lineup) findRanks(node message.NodeID) []rank {
 	i := slices.IndexFunc(l.ranks, func(r rank) bool { return r.node == node })
 	if i < 0 {
-		i, l.ranks = len(l.ranks), append(l.ranks, rank{node: node}, rank{node: node})
+		i, l.ranks = len(l.ranks), append(l.ranks, rank{node: node}, rank{node: node, tier: tierRefused})
 	}
 	return l.ranks[i : i+2]
 }
@@ -78,9 +79,9 @@ func (l *lineup) tierOf(index int, d *dispatch) int {
 	case d.policy == lending.ByTopic:
 		return 0
 	case node != d.r.cfg.Self && d.policy != lending.Random:
-		return index%2*tierRefused + tierElsewhere
+		return l.ranks[index].tier + tierElsewhere
 	}
-	return index % 2 * tierRefused
+	return l.ranks[index].tier
 }
 
 func (l *lineup) choose(d *dispatch) (chosen *candidate) {

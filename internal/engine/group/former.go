@@ -33,14 +33,18 @@ func readFormerMember(r *fields.Reader) formerMember {
 func (m *Manager) EndMember(tx *txn.Tx, id message.SessionID, seen ticket.Set) {
 	f := formerMember{id: id, seen: seen}
 	if n := len(m.former); n > 0 {
-		f.number, m.former = m.former[n-1].number+1, m.former[n/maxFormerMembers:]
+		f.number = m.former[n-1].number + 1
+	}
+	if len(m.former) >= maxFormerMembers {
+		m.former = m.former[1:] // the new note overwrites the note of the oldest member
 	}
 	m.former = append(m.former, f)
 	note := seen.AppendBinary(fields.AppendStrings(fields.AppendNumbers(nil, f.number), id.Mountpoint, id.ClientID))
 	tx.Batch().PutNote(message.SessionID{ClientID: nameFormer}, f.number%maxFormerMembers, note)
 }
 
-// IsVisiting reports whether an entry for the groups of a node is such a job. Its Job.Loan is the ticket that it had for its member.
+// IsVisiting reports whether an entry for the groups of a node is a job that visits the nodes to look for its former member.
+// Its Job.Loan is the ticket that it had for that member.
 func IsVisiting(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == visitStamp }
 
 // visitStamp is not the run of any process.

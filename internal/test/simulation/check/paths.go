@@ -66,11 +66,19 @@ func (k *checker) isBehind(s swap, own, other entry) bool {
 
 // wasHeldOnOrigin reports whether the publisher's node could not pass the message on, and the later one took another path.
 func (k *checker) wasHeldOnOrigin(s swap) bool {
-	overtaken := s.later.copies[0] // with DUP, it was in flight on an earlier connection, and is resent first [MQTT-4.4.0-1]
-	if e := k.listPaths(s.later)[0]; overtaken.Dup && e.Node != "" && k.wasHeldUntil(s, e.Node, e.At) {
-		return true
+	overtaken := s.later.copies[0]
+	sender, sent := k.findFirstSending(s.later)
+	return k.wasHeldUntil(s, sender, sent) || overtaken.Dup && k.wasHeldUntil(s, overtaken.Node, overtaken.At)
+}
+
+// findFirstSending returns the node that first sent a message to the subscriber, and the time. A message that arrives with DUP was in
+// flight on an earlier connection [MQTT-4.4.0-1].
+func (k *checker) findFirstSending(d delivery) (string, record.Time) {
+	first := d.copies[0]
+	if e := k.listPaths(d)[0]; first.Dup && e.Node != "" {
+		return e.Node, e.At
 	}
-	return k.wasHeldUntil(s, overtaken.Node, overtaken.At)
+	return first.Node, first.At
 }
 
 // wasHeldUntil is wasHeldOnOrigin for the node and the time at which the later message was sent.
@@ -224,10 +232,7 @@ func (k *checker) lacksSource(client, owner string, from, to record.Time) bool {
 // a copy kept that version out of reach.
 func (k *checker) wasOnOtherSide(s swap) bool {
 	overtaken := s.later.copies[0]
-	sender, sent := overtaken.Node, overtaken.At
-	if e := k.listPaths(s.later)[0]; overtaken.Dup && e.Node != "" { // it was first sent on an earlier connection
-		sender, sent = e.Node, e.At
-	}
+	sender, sent := k.findFirstSending(s.later)
 	last := record.Entry{Node: s.Last().Node, At: s.First().At}
 	for _, e := range k.listEntries(s.delivery, sent) {
 		last = e.Entry
