@@ -49,6 +49,7 @@ type shard struct {
 type slot struct {
 	connection *hook.Connection // nil: for all of the session
 	entry      Entry
+	ctx        context.Context // the slot is removed soon after its end
 	next       *slot
 }
 
@@ -73,7 +74,7 @@ func (c *Cache) Insert(ctx context.Context, client *hook.Client, e Entry) {
 	if s.entries == nil {
 		s.entries = map[message.SessionID]*slot{}
 	}
-	s.entries[id] = &slot{connection: connection, entry: e, next: s.entries[id]}
+	s.entries[id] = &slot{connection: connection, entry: e, ctx: ctx, next: s.entries[id]}
 	s.mu.Unlock()
 	context.AfterFunc(ctx, func() { c.remove(id, connection) })
 }
@@ -115,12 +116,15 @@ func (c *Cache) remove(id message.SessionID, connection *hook.Connection) {
 }
 
 // Lookup returns the rights of a client: those of its connection, or else of its
-// session. A call that is about no connection gets the newest entry of the session.
+// session. A call that is about no connection gets the newest entry that has not ended.
 func (c *Cache) Lookup(client *hook.Client) (e Entry, ok bool) {
 	s := c.shard(client.ID)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for l := s.entries[client.ID]; l != nil; l = l.next {
+		if client.Connection == nil && l.ctx.Err() != nil {
+			continue
+		}
 		if l.connection == client.Connection || client.Connection == nil {
 			return l.entry, true
 		}

@@ -254,3 +254,17 @@ func BenchmarkPublish(b *testing.B) {
 		}
 	}
 }
+
+// The entry of a closed connection is removed in the background. Until then it must not decide about the offline session.
+func TestClosedConnectionGivesNoRights(t *testing.T) {
+	cache, ann := rights.New(), client("", "dev", "ann")
+	for range 100 {
+		ctx, closeConnection := context.WithCancel(t.Context())
+		ann.Connection = &hook.Connection{}
+		cache.Insert(ctx, &ann, entry(parse(t, `[{"pattern":"a"}]`, "[]", 5), ann))
+		closeConnection()
+		if _, ok := cache.Lookup(&hook.Client{ID: ann.ID}); ok {
+			t.Fatal("an offline session has the rights of its last connection")
+		}
+	}
+}
