@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -179,6 +180,10 @@ func (c *contractCluster) prepare(step string) {
 	case "trace":
 		c.running.Go(func() { c.execute("trace client client-id="+rest, "") })
 	case "expire":
+		// The leader deletes expired messages by itself at each full minute, which must not fall into the case.
+		if left := time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)); left < 40*time.Second {
+			cadence.Pause(c.t.Context(), left)
+		}
 		conn, err := client.Dial(c.t.Context(), client.Config{Socket: c.nodes[0].socket()})
 		c.check(err)
 		defer conn.Close()
