@@ -22,7 +22,7 @@ const (
 	KindGRPC Kind = 2
 	// KindLink carries messages, in the frames of wire.go.
 	KindLink Kind = 3
-	// KindReplica carries the Raft log of a message store, from its node to the holder of its replica.
+	// KindReplica carries the log of a message store, from its node to the holder of its replica.
 	KindReplica Kind = 4
 )
 

@@ -85,7 +85,7 @@ func (o *Owner) askHolder(ctx context.Context, holder message.NodeID) bool {
 	}
 	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	o.fences.record(o.callLeaveLog(asking, holder))
+	o.recordFence(o.callLeaveLog(asking, holder))
 	return !o.noticeStall() && ctx.Err() == nil
 }
 

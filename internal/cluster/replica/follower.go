@@ -3,138 +3,98 @@ package replica
 import (
 	"errors"
 	"io"
-	"strings"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// follower is the Raft instance of the holder for one log. It is Raft's log store and snapshot store too: entries are written
-// straight to the replica, so an entry that Raft has accepted is in the replica, and is written only once.
+// follower writes one log to the replica on its holder.
 type follower struct {
 	held      *held
 	id        uint64 // of the log
-	layer     *layer
-	transport *raft.NetworkTransport
-	raft      *raft.Raft
+	transport *transport
+	stopped   latch.Latch
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
 	// copied is the Lineage.Copied that the owner has reported when the log began.
 	copied msgstore.Position
 }
 
-func startFollower(h *held, id, last uint64, copied msgstore.Position) (f *follower, err error) {
-	f = &follower{held: h, id: id, layer: newLayer(holderID, nil), copied: copied}
+func startFollower(h *held, id, last uint64, copied msgstore.Position) *follower {
+	f := &follower{held: h, id: id, transport: newTransport(nil, h.cfg.Logger), copied: copied}
 	f.last.Store(last)
-	f.transport = newTransport(f.layer, h.cfg.Logger)
-	if f.raft, err = startRaft(holderID, f, f, f.transport, h.cfg.Logger); err != nil {
-		return nil, errors.Join(err, f.transport.Close())
-	}
-	return f, nil
+	go f.run()
+	return f
 }
 
 // stop returns when the follower no longer changes the replica.
 func (f *follower) stop() {
-	_ = errors.Join(f.transport.Close(), f.raft.Shutdown().Error()) // the replica has everything that was accepted
+	f.transport.stop()
+	<-f.stopped.Done()
 }
 
-// FirstIndex implements raft.LogStore. To Raft, all entries are in the snapshot.
-func (*follower) FirstIndex() (uint64, error) { return 0, nil }
-
-// LastIndex implements raft.LogStore.
-func (*follower) LastIndex() (uint64, error) { return 0, nil }
-
-// DeleteRange implements raft.LogStore. No entry is ever replaced, because a log has only one term.
-func (*follower) DeleteRange(_, _ uint64) error { return nil }
-
-// GetLog implements raft.LogStore. Raft needs only the term of an entry that the replica has.
-func (f *follower) GetLog(index uint64, out *raft.Log) error {
-	if index > f.last.Load() {
-		return raft.ErrLogNotFound
+func (f *follower) run() {
+	defer f.stopped.Close()
+	for {
+		select {
+		case <-f.transport.ctx.Done():
+			return
+		case rpc := <-f.transport.raft.Consumer():
+			switch req := rpc.Command.(type) {
+			case *raft.AppendEntriesRequest:
+				ok := f.applyEntries(req)
+				rpc.Respond(&raft.AppendEntriesResponse{Term: term, LastLog: f.last.Load(), Success: ok, NoRetryBackoff: true}, nil)
+			case *raft.InstallSnapshotRequest:
+				err := f.installSnapshot(req.LastLogIndex, &io.LimitedReader{R: rpc.Reader, N: req.Size})
+				rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, err)
+			default:
+				rpc.Respond(nil, errors.ErrUnsupported)
+			}
+		}
 	}
-	*out = raft.Log{Index: index, Term: term, Type: raft.LogNoop}
-	return nil
 }
 
-// StoreLog implements raft.LogStore.
-func (f *follower) StoreLog(e *raft.Log) error { return f.StoreLogs([]*raft.Log{e}) }
-
-// StoreLogs implements raft.LogStore.
-func (f *follower) StoreLogs(entries []*raft.Log) error {
+// applyEntries reports whether the replica has the entries of a request, and all before them.
+func (f *follower) applyEntries(req *raft.AppendEntriesRequest) bool {
+	last, end := f.last.Load(), req.PrevLogEntry+uint64(len(req.Entries))
+	if req.PrevLogEntry > last || end <= last {
+		return end <= last
+	}
 	var list []msgstore.Changes
-	for _, e := range entries {
+	for _, e := range req.Entries {
 		if e.Type == raft.LogCommand {
 			list = append(list, e.Data)
 		}
 	}
-	last := max(entries[len(entries)-1].Index, f.last.Load())
-	if err := f.held.apply(list, f.id, last); err != nil {
-		return err
+	err := f.held.apply(list, f.id, end)
+	if err == nil {
+		f.last.Store(end)
 	}
-	f.last.Store(last)
-	return nil
+	return err == nil
 }
 
-// List implements raft.SnapshotStore.
-func (f *follower) List() ([]*raft.SnapshotMeta, error) {
-	if last := f.last.Load(); last > 0 {
-		return []*raft.SnapshotMeta{describeSnapshot(last, 0)}, nil
-	}
-	return nil, nil
-}
-
-// Open implements raft.SnapshotStore. Raft passes the result to the state machine, which needs nothing.
-func (f *follower) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	return describeSnapshot(f.last.Load(), 0), io.NopCloser(strings.NewReader("")), nil
-}
-
-// Create implements raft.SnapshotStore.
-func (f *follower) Create(_ raft.SnapshotVersion, index, _ uint64, _ raft.Configuration, _ uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+// installSnapshot replaces the replica. The former one stays in place until the new one is complete.
+func (f *follower) installSnapshot(index uint64, archive *io.LimitedReader) error {
+	defer io.Copy(io.Discard, archive) //nolint:errcheck // the owner reads the answer only when it has sent everything
 	if index < f.last.Load() {
-		return nil, errors.New("the snapshot is older than the replica")
+		return errors.New("the snapshot is older than the replica")
 	}
 	cfg := f.held.cfg
-	r, w := io.Pipe()
-	s := &sink{PipeWriter: w, f: f, index: index, dir: temporaryPath(cfg, "incoming"), extracted: make(chan error, 1)}
-	go func() {
-		err := extractArchive(r, cfg.FS, s.dir, cfg.Store.Err) // a replica must not take the last space from this node's own store
-		r.CloseWithError(err)
-		s.extracted <- err
-	}()
-	return s, nil
-}
-
-// sink receives a snapshot. The former replica stays in place until the new one is complete.
-type sink struct {
-	*io.PipeWriter
-	f         *follower
-	index     uint64
-	dir       string
-	extracted chan error
-}
-
-// ID implements raft.SnapshotSink.
-func (*sink) ID() string { return "store" }
-
-// Cancel implements raft.SnapshotSink.
-func (s *sink) Cancel() error {
-	s.CloseWithError(io.ErrUnexpectedEOF)
-	s.f.held.reportFailure(<-s.extracted)
-	return s.f.held.cfg.FS.RemoveAll(s.dir)
-}
-
-// Close implements raft.SnapshotSink.
-func (s *sink) Close() error {
-	err := errors.Join(s.PipeWriter.Close(), <-s.extracted)
+	dir := temporaryPath(cfg, "incoming")
+	err := extractArchive(archive, cfg.FS, dir, cfg.Store.Err) // a replica must not take the last space from this node's own store
+	if err == nil && archive.N > 0 {
+		err = io.ErrUnexpectedEOF
+	}
 	if err == nil {
-		err = s.f.held.install(s.dir, msgstore.Progress{Log: s.f.id, Index: s.index, Copied: s.f.copied})
+		err = f.held.install(dir, msgstore.Progress{Log: f.id, Index: index, Copied: f.copied})
 	}
 	if err != nil {
-		s.f.held.reportFailure(err)
-		return errors.Join(err, s.f.held.cfg.FS.RemoveAll(s.dir))
+		f.held.reportFailure(err)
+		return errors.Join(err, cfg.FS.RemoveAll(dir))
 	}
-	s.f.last.Store(s.index)
+	f.last.Store(index)
 	return nil
 }

@@ -121,10 +121,9 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	} else {
 		progress.Index = 0
 	}
-	f, err := startFollower(h, req.GetLog(), progress.Index, copied)
-	h.follower.Store(f)
+	h.follower.Store(startFollower(h, req.GetLog(), progress.Index, copied))
 	h.isRemoved.Store(false)
-	return &clusterpb.HoldResponse{Fence: fence}, err
+	return &clusterpb.HoldResponse{Fence: fence}, nil
 }
 
 // stopFollower stops the follower, if there is one. control is held.

@@ -140,7 +140,7 @@ func (h *Holder) dispatchConn(ctx context.Context, c net.Conn) {
 		return
 	}
 	if f := replica.follower.Load(); f != nil && f.id == binary.BigEndian.Uint64(log[:]) && keepOpen() {
-		f.layer.offer(c)
+		f.transport.offer(c)
 	}
 }
 

@@ -2,48 +2,76 @@ package replica
 
 import (
 	"bytes"
-	"errors"
+	"encoding/binary"
 	"log/slog"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-func entryData(index uint64) []byte { return bytes.Repeat([]byte{byte(index)}, maxMemoryBytes/2) }
+// groupAt returns a group of the given size whose position is ten times its index.
+func groupAt(index uint64, size int) msgstore.Changes {
+	const trailer = 24
+	c := bytes.Repeat([]byte{byte(index)}, size)
+	binary.BigEndian.PutUint64(c[size-trailer:], 10*index)
+	return c
+}
 
-func appendEntries(t *testing.T, l *ownerLog, from, to uint64) {
-	t.Helper()
+func newTestLog(maxBytes int64) *changeLog {
+	return &changeLog{fs: vfs.NewMem(), path: "log", maxBytes: func() int64 { return maxBytes }, logger: slog.New(slog.DiscardHandler), start: mark{index: 1}}
+}
+
+func appendGroups(l *changeLog, from, to uint64, size int) {
 	for i := from; i <= to; i++ {
-		if err := l.StoreLog(&raft.Log{Index: i, Data: entryData(i)}); err != nil {
-			t.Fatal(err)
-		}
+		l.append(groupAt(i, size))
 	}
 }
 
 func TestLogKeepsEntriesInAFileUpToItsLimit(t *testing.T) {
-	fs := vfs.NewMem()
-	l := &ownerLog{fs: fs, path: "log", maxBytes: func() int64 { return 3 * maxMemoryBytes }, logger: slog.New(slog.DiscardHandler), last: 1}
-	appendEntries(t, l, 2, 3)
-	var e raft.Log
-	if err := l.GetLog(3, &e); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("an entry before the first snapshot: %v", err)
+	const size = maxMemoryBytes / 2
+	l := newTestLog(3 * maxMemoryBytes)
+	appendGroups(l, 2, 3, size)
+	if _, _, ok := l.read(); ok {
+		t.Error("the log has entries before the first snapshot")
 	}
-	if last := l.restart(); last != 3 {
-		t.Errorf("the snapshot has the index %d", last)
+	if end := l.restart(); end != (mark{3, 30}) {
+		t.Errorf("the snapshot ends at %+v", end)
 	}
-	appendEntries(t, l, 4, 9)
-	l.trim(4)
-	for i := uint64(5); i <= 9; i++ {
-		if err := l.GetLog(i, &e); err != nil || !bytes.Equal(e.Data, entryData(i)) {
-			t.Errorf("entry %d: %v", i, err)
+	appendGroups(l, 4, 9, size)
+	if l.memoryBytes > maxMemoryBytes {
+		t.Errorf("%d bytes are in memory", l.memoryBytes)
+	}
+	for i := uint64(4); i <= 9; i++ {
+		after, list, ok := l.read()
+		if !ok || after != (mark{i - 1, msgstore.Position(10 * (i - 1))}) || len(list) != 1 || !bytes.Equal(list[0], groupAt(i, size)) {
+			t.Fatalf("entry %d: %d entries follow %+v", i, len(list), after)
+		}
+		if hasAll := l.trim(i); hasAll != (i == 9) {
+			t.Errorf("after entry %d, trim returns %v", i, hasAll)
 		}
 	}
-	if l.memoryBytes > maxMemoryBytes || l.GetLog(4, &e) != nil || l.GetLog(3, &e) == nil {
-		t.Errorf("%d bytes are in memory, or the log does not begin behind entry 4", l.memoryBytes)
-	}
-	appendEntries(t, l, 10, 11)
-	if names, _ := fs.List(""); len(names) > 0 || l.GetLog(11, &e) == nil {
+	appendGroups(l, 10, 16, size)
+	names, _ := l.fs.List("")
+	if _, _, ok := l.read(); ok || len(names) > 0 {
 		t.Errorf("beyond its limit the log has kept entries, or the files %v", names)
+	}
+	if l.trim(10) {
+		t.Error("a late answer has hidden that the holder needs a snapshot")
+	}
+	if end := l.restart(); end != (mark{16, 160}) {
+		t.Errorf("the next snapshot ends at %+v", end)
+	}
+}
+
+func TestRequestIsLimited(t *testing.T) {
+	for size, want := range map[int]int{maxRequestBytes / 2: 2, 100: maxRequestEntries} {
+		l := newTestLog(1 << 30)
+		l.restart()
+		appendGroups(l, 2, maxRequestEntries+3, size)
+		if _, list, _ := l.read(); len(list) != want {
+			t.Errorf("a request has %d entries of %d bytes, want %d", len(list), size, want)
+		}
 	}
 }

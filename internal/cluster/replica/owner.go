@@ -30,11 +30,11 @@ type Owner struct {
 	// isVerified: a holder has found the store not to be outdated, or this process has recorded the replica.
 	isVerified atomic.Bool
 	// isOutdated: the holder has messages that the store has lost. The store answers no further batch.
-	isOutdated atomic.Bool
-	isSealed   atomic.Bool // Seal has succeeded, so the record must stay as it is
-	fences     fenceReports
-	pauses     *metrics.Counter
-	snapshots  *metrics.Counter
+	isOutdated    atomic.Bool
+	isSealed      atomic.Bool                     // Seal has succeeded, so the record must stay as it is
+	reportedFence atomic.Pointer[clusterpb.Fence] // the last one that a holder has reported
+	pauses        *metrics.Counter
+	snapshots     *metrics.Counter
 
 	// The fields below belong to Run.
 	stream     *stream
@@ -236,8 +236,11 @@ func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder messa
 	} else {
 		o.stopStream()
 	}
-	if !o.recordBehind(ctx, record) || o.stream == nil && !o.startStream(holder, record.Log, 0) {
+	if !o.recordBehind(ctx, record) {
 		return
+	}
+	if o.stream == nil {
+		o.startStream(holder, record.Log, 0)
 	}
 	o.stream.isRecorded.Store(true)
 	o.attach()
@@ -245,18 +248,6 @@ func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder messa
 }
 
 func newLogID() uint64 { return rand.Uint64() | 1 }
-
-// startStream connects a new log to the gate, and reports whether that has succeeded.
-func (o *Owner) startStream(holder message.NodeID, log uint64, seal msgstore.Position) bool {
-	s, err := startStream(o, holder, log, seal)
-	if err != nil {
-		o.cfg.Logger.Error("could not begin to copy the message store", "error", err)
-		return false
-	}
-	o.stream = s
-	o.gate.update(func() { o.gate.stream = s })
-	return true
-}
 
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
 func (o *Owner) followLog(ctx context.Context, record state.Replica) {
@@ -368,14 +359,6 @@ func (o *Owner) commit(ctx context.Context, propose func(context.Context) error)
 func (o *Owner) attach() {
 	o.cfg.Store.SetLog(&o.gate)
 	o.isAttached = true
-}
-
-func (o *Owner) stopStream() {
-	if o.stream != nil {
-		o.gate.update(func() { o.gate.stream = nil })
-		o.stream.stop()
-		o.stream = nil
-	}
 }
 
 // flushPosition writes one empty group when the store has become idle. Each group tells the holder what was on the disk

@@ -73,14 +73,21 @@ func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, 
 		cadence.Await(ctx, commitPoll, func() bool { return wasUp || o.cfg.Port.IsUp(holder) })
 		cadence.Await(ctx, commitPoll, func() bool { return !o.cfg.Port.IsUp(holder) })
 	}()
+	_, isOutdated, err := o.callHold(ctx, holder, &clusterpb.HoldRequest{})
+	return isOutdated, err
+}
+
+// callHold adds the lineage of the store to a request. isOutdated says that the replica has messages that the store has lost.
+func (o *Owner) callHold(ctx context.Context, holder message.NodeID, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, isOutdated bool, err error) {
 	conn, err := o.awaitConn(ctx, holder)
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	l := o.cfg.Store.Lineage()
-	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, &clusterpb.HoldRequest{Store: uint64(l.Store), Copied: uint64(l.Copied)})
-	o.fences.record(resp.GetFence())
-	return isOutdated(o.cfg.Store, resp), err
+	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
+	resp, err = clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
+	o.recordFence(resp.GetFence())
+	return resp, uint64(o.cfg.Store.Lineage().Copied) < resp.GetRequired(), err
 }
 
 // awaitConn is Port.Conn for a node that may be starting, whose port has not learned the members yet.

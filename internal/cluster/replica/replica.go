@@ -1,13 +1,13 @@
 // Package replica keeps a second copy of each node's message store on another node, the holder.
 //
 // Each node runs an Owner for its own store and a Holder for the stores of other nodes. The Owner sends the changes of its
-// store through a Raft log in which it is the only voter, and lets the store answer a batch only when the holder has it too,
+// store as a log, and lets the store answer a batch only when the holder has it too,
 // or when the metadata says that the replica is behind. Package standin serves the queues of a node that is down from its
 // replica. DESIGN.md has the rules.
 //
 //	owner.go, placement.go   which node holds the replica, and what the metadata says about it
 //	gate.go, alone.go        when a batch is answered
-//	stream.go, transport.go  the Raft instance of the owner, with log.go and snapshot.go
+//	stream.go, transport.go  how the owner sends the log, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
 //	seal.go, fence.go        a planned restart, and whether a replica may be used
 //	tail.go                  the store continues from a replica that was used
@@ -18,12 +18,10 @@ package replica
 import (
 	"context"
 	"log/slog"
-	"math"
 	"net"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/stall"
@@ -31,7 +29,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -130,40 +127,5 @@ func (c *Config) hasCurrentMetadata() bool {
 	return st.Quorum && !st.Provisional && !st.Joining && !st.Merging
 }
 
-// A log has the same two servers and one term for its whole life: the owner elects itself once, and begins another log
-// instead of ever being elected again.
-const (
-	ownerID  raft.ServerID = "owner"
-	holderID raft.ServerID = "holder"
-	term                   = 2
-)
-
-// servers is the configuration of every log.
-var servers = raft.Configuration{Servers: []raft.Server{
-	{ID: ownerID, Address: raft.ServerAddress(ownerID)},
-	{ID: holderID, Address: raft.ServerAddress(holderID), Suffrage: raft.Nonvoter},
-}}
-
-const (
-	// probeInterval is the shortest time between two requests to the holder while nothing is written.
-	probeInterval = time.Second
-	// requestTimeout limits one request to the holder. Raft extends it for a snapshot.
-	requestTimeout = 10 * time.Second
-	// maxAppendEntries is small, because an entry may be as large as message_store.max_pending_bytes.
-	maxAppendEntries = 16
-)
-
-// startRaft starts one side of a log. Neither side has a state machine, because both write to their store directly.
-func startRaft(id raft.ServerID, log raft.LogStore, snapshots raft.SnapshotStore, t raft.Transport, logger *slog.Logger) (*raft.Raft, error) {
-	const never = 24 * time.Hour
-	c := raft.DefaultConfig()
-	c.LocalID, c.Logger = id, logging.DebugHCLog(logger) // Raft cannot name the nodes, so the Owner logs the changes of state
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = never, never, never
-	c.SnapshotInterval, c.SnapshotThreshold, c.NoSnapshotRestoreOnStart = never, math.MaxInt64, true
-	c.CommitTimeout, c.MaxAppendEntries, c.BatchApplyCh, c.NoLegacyTelemetry = probeInterval, maxAppendEntries, true, true
-	stable := raft.NewInmemStore()
-	if err := stable.SetUint64([]byte("CurrentTerm"), term-1); err != nil {
-		return nil, err
-	}
-	return raft.NewRaft(c, noStateMachine{}, log, stable, snapshots, t)
-}
+// callTimeout limits a call to another node.
+const callTimeout = time.Second

@@ -27,7 +27,7 @@ const (
 	syncBytes = 128 << 10
 )
 
-// listFiles returns the headers of the files in dir, and the size of their archive, which Raft has to know in advance.
+// listFiles returns the headers of the files in dir, and the size of their archive, which the transport has to know in advance.
 func listFiles(fs vfs.FS, dir string) (headers []*tar.Header, size int64, err error) {
 	names, err := fs.List(dir)
 	if err != nil {

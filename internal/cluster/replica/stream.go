@@ -10,32 +10,40 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
-	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
+const (
+	// These bound the pause between two attempts to reach the holder.
+	minRetry, maxRetry = 50 * time.Millisecond, 2 * time.Second
+	// probeInterval is the time between two requests to the holder while nothing is written.
+	probeInterval = time.Second
+)
+
 // stream sends one log to one holder. It ends when the process does, when the holder changes, or when changes are missing.
 type stream struct {
-	cfg    *Config
-	gate   *gate
-	fences *fenceReports
+	o      *Owner
 	id     uint64 // of the log
 	holder message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
 	seal msgstore.Position
 	// isRecorded: the metadata names the log, so the holder accepts it.
 	isRecorded atomic.Bool
-	onSnapshot func()
 
-	layer     *layer
+	log       changeLog
 	transport *transport
-	raft      *raft.Raft
-	log       *ownerLog
-	archiving sync.WaitGroup
+	appended  chan struct{}
+	stopped   latch.Latch
+	pause     time.Duration // before the next attempt; only run uses it
 
 	// last is the position of the last changes. Only the committer uses it.
 	last msgstore.Position
@@ -51,34 +59,33 @@ type stream struct {
 	isOutdated atomic.Bool
 }
 
-// startStream starts a log. The caller connects it to the gate.
-func startStream(o *Owner, holder message.NodeID, id uint64, seal msgstore.Position) (_ *stream, err error) {
+// startStream begins a log, and connects it to the gate.
+func (o *Owner) startStream(holder message.NodeID, id uint64, seal msgstore.Position) {
 	cfg := &o.cfg
-	s := &stream{cfg: cfg, gate: &o.gate, fences: &o.fences, onSnapshot: o.snapshots.Inc, id: id, holder: holder, seal: seal, last: seal}
-	s.log = &ownerLog{
-		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger, last: 1,
-		isKeeping: seal != 0,
-	}
-	s.layer = newLayer(ownerID, s.dial)
-	s.transport = &transport{NetworkTransport: newTransport(s.layer, cfg.Logger), s: s, requests: make(chan raft.RPC, 1)}
-	s.transport.requestElection()
-	if s.raft, err = startRaft(ownerID, lazyLog{s.log}, ownerSnapshots{s}, s.transport, cfg.Logger); err != nil {
-		return nil, errors.Join(err, s.transport.Close())
-	}
-	<-s.raft.LeaderCh()
-	return s, nil
+	s := &stream{o: o, id: id, holder: holder, seal: seal, last: seal, appended: make(chan struct{}, 1), log: changeLog{
+		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger,
+		start: mark{1, seal}, isKeeping: seal != 0,
+	}}
+	s.transport = newTransport(s.dial, cfg.Logger)
+	go s.run(s.transport.ctx)
+	o.stream = s
+	o.gate.update(func() { o.gate.stream = s })
 }
 
-// stop ends the log. Changes that the committer appends meanwhile are ignored.
-func (s *stream) stop() {
-	_ = errors.Join(s.transport.Close(), s.raft.Shutdown().Error()) // neither side has anything to save
-	s.archiving.Wait()
-	s.log.restart()
+// stopStream ends the log, if there is one.
+func (o *Owner) stopStream() {
+	if s := o.stream; s != nil {
+		o.gate.update(func() { o.gate.stream = nil })
+		s.transport.stop()
+		<-s.stopped.Done()
+		s.log.restart() // deletes the file
+		o.stream = nil
+	}
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
 func (s *stream) dial(ctx context.Context) (net.Conn, error) {
-	c, err := s.cfg.Port.DialReplica(ctx, s.holder)
+	c, err := s.o.cfg.Port.DialReplica(ctx, s.holder)
 	if err != nil {
 		return nil, err
 	}
@@ -93,28 +100,139 @@ func (s *stream) append(c msgstore.Changes) {
 	if s.last != 0 && c.Previous() != s.last { // the store was opened again after an error
 		s.end()
 	}
-	if s.hasEnded.Load() {
-		return
+	if !s.hasEnded.Load() {
+		s.last = c.Position()
+		s.log.append(c)
+		latch.Signal(s.appended)
+		s.begun.Close()
 	}
-	s.last = c.Position()
-	s.raft.Apply(c, 0) // the transport reports when the holder has the entry
-	s.begun.Close()
 }
 
 func (s *stream) end() {
 	s.hasEnded.Store(true)
-	s.gate.wake()
+	s.o.Wake()
 }
 
-// setFailure records why the holder does not follow, or with nil that it does.
-func (s *stream) setFailure(err error) {
-	if err != nil {
-		s.failure.Store(&err)
-	} else if s.failure.Load() == nil || s.failure.Swap(nil) == nil {
-		return
+// run sends the log until ctx ends.
+func (s *stream) run(ctx context.Context) {
+	defer s.stopped.Close()
+	select {
+	case <-s.begun.Done():
+	case <-ctx.Done():
 	}
-	s.gate.update(func() {})
-	s.gate.wake()
+	isDue := func() bool { return s.o.cfg.Port.IsUp(s.holder) && s.isRecorded.Load() && !s.hasEnded.Load() }
+	for cadence.Pause(ctx, s.pause) && cadence.Await(ctx, 2*minRetry, isDue) && ctx.Err() == nil {
+		isHeld, err := s.askToFollow(ctx)
+		if isHeld {
+			err = s.sendLog(ctx)
+		}
+		if err != nil {
+			s.pause = backoff.Next(s.pause, minRetry, maxRetry)
+			s.setFailure(&err)
+		}
+	}
+}
+
+// askToFollow has the holder compare the store with its replica, and reports whether it agrees to follow the log.
+func (s *stream) askToFollow(ctx context.Context) (bool, error) {
+	s.transport.raft.CloseStreams() // they may lead to a former process of the holder
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, isOutdated, err := s.o.callHold(ctx, s.holder, &clusterpb.HoldRequest{Log: s.id, Seal: uint64(s.seal)})
+	switch {
+	case err != nil:
+		return false, errors.New(status.Convert(err).Message())
+	case isOutdated:
+		s.isOutdated.Store(true)
+	case resp.GetLogEnded():
+		s.o.recordFence(cmp.Or(resp.GetFence(), &clusterpb.Fence{Log: s.id})) // an older holder names no position
+	default:
+		return resp.GetRequired() == 0, nil // otherwise the request was overtaken by the log
+	}
+	s.end()
+	return false, nil
+}
+
+// sendLog sends each group as soon as the holder has the earlier ones, until a request fails or ctx ends.
+func (s *stream) sendLog(ctx context.Context) error {
+	probe := time.NewTimer(probeInterval)
+	defer probe.Stop()
+	for {
+		select {
+		case <-s.appended: // read returns these groups too
+		default:
+		}
+		after, list, ok := s.log.read()
+		err := errGap
+		if ok {
+			err = s.transport.sendEntries(after.index, list)
+		}
+		if errors.Is(err, errGap) {
+			if err = s.sendSnapshot(ctx); err == nil {
+				continue
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if n := len(list); n > 0 {
+			after = mark{after.index + uint64(n), list[n-1].Position()}
+		}
+		hasAll := s.log.trim(after.index)
+		s.recordAccepted(after.position)
+		if !hasAll {
+			continue
+		}
+		select {
+		case <-s.appended:
+		case <-probe.C:
+			probe.Reset(cadence.Until(probeInterval))
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// sendSnapshot sends a checkpoint of the store. It may include later entries than its index, which the replica then skips.
+func (s *stream) sendSnapshot(ctx context.Context) error {
+	cfg := &s.o.cfg
+	s.hasSnapshot.Store(false)
+	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")
+	defer func() { _ = cfg.FS.RemoveAll(dir) }() // the next start deletes what is left
+	err := cfg.Store.Checkpoint(dir)             // creates Config.Dir too
+	headers, size, listErr := listFiles(cfg.FS, dir)
+	if err = cmp.Or(err, listErr); err != nil {
+		return fmt.Errorf("could not read the message store of this node: %w", err)
+	}
+	r, w := io.Pipe()
+	var archiving sync.WaitGroup
+	archiving.Go(func() {
+		err := writeArchive(limitRate(ctx, w, cfg.Settings), cfg.FS, dir, headers)
+		w.CloseWithError(err)
+		cfg.Store.ReportFailure(err)
+	})
+	err = s.transport.sendSnapshot(end.index, r, size, cfg.Settings().Rate)
+	r.Close()
+	if archiving.Wait(); err != nil {
+		return fmt.Errorf("the node did not receive the message store: %w", err)
+	}
+	s.o.snapshots.Inc()
+	s.recordAccepted(end.position)
+	return nil
+}
+
+// recordAccepted records that the holder follows the log, and has the groups up to p.
+func (s *stream) recordAccepted(p msgstore.Position) {
+	s.pause = 0
+	s.o.gate.accept(p)
+	if !s.hasSnapshot.Swap(true) || s.failure.Load() != nil {
+		s.setFailure(nil)
+	}
+}
+
+func (s *stream) setFailure(err *error) {
+	s.o.gate.update(func() { s.failure.Store(err) })
+	s.o.Wake()
 }
 
 // Reasons for which the holder does not follow.
@@ -127,7 +245,7 @@ var (
 // err returns why the holder does not follow the log, or nil.
 func (s *stream) err() error {
 	switch failure := s.failure.Load(); {
-	case !s.cfg.Port.IsUp(s.holder):
+	case !s.o.cfg.Port.IsUp(s.holder):
 		return errHolderDown
 	case s.hasEnded.Load():
 		return errLogEnded
@@ -140,48 +258,3 @@ func (s *stream) err() error {
 }
 
 func (s *stream) isWorking() bool { return s.err() == nil }
-
-// ownerSnapshots is the raft.SnapshotStore of the owner. The store itself is the only snapshot.
-type ownerSnapshots struct{ s *stream }
-
-// List implements raft.SnapshotStore. At its start Raft takes the configuration from the result.
-func (ownerSnapshots) List() ([]*raft.SnapshotMeta, error) {
-	return []*raft.SnapshotMeta{describeSnapshot(1, 0)}, nil
-}
-
-// Create implements raft.SnapshotStore.
-func (ownerSnapshots) Create(raft.SnapshotVersion, uint64, uint64, raft.Configuration, uint64, raft.Transport) (raft.SnapshotSink, error) {
-	return nil, errUnused
-}
-
-// Open implements raft.SnapshotStore. It takes a checkpoint, which may include later entries than its index. The replica skips those.
-func (o ownerSnapshots) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	s := o.s
-	if err := s.transport.awaitHolder(); err != nil {
-		return nil, nil, err
-	}
-	s.hasSnapshot.Store(false)
-	index, position := s.log.restart(), s.gate.state().appended
-	dir := temporaryPath(s.cfg, "checkpoint")
-	err := s.cfg.Store.Checkpoint(dir) // creates Config.Dir too
-	headers, size, listErr := listFiles(s.cfg.FS, dir)
-	if err = cmp.Or(err, listErr); err != nil {
-		err = fmt.Errorf("could not read the message store of this node: %w", errors.Join(err, s.cfg.FS.RemoveAll(dir)))
-		s.transport.fail(err)
-		return nil, nil, err
-	}
-	r, w := io.Pipe()
-	s.archiving.Go(func() {
-		err := writeArchive(limitRate(s.layer.ctx, w, s.cfg.Settings), s.cfg.FS, dir, headers)
-		w.CloseWithError(err)
-		s.cfg.Store.ReportFailure(err)
-		_ = s.cfg.FS.RemoveAll(dir) // the next start deletes what is left
-	})
-	return describeSnapshot(index, size), archive{r, position}, nil
-}
-
-// archive is the content of a snapshot, which has at least the groups up to position.
-type archive struct {
-	io.ReadCloser
-	position msgstore.Position
-}

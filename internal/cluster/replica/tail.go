@@ -3,7 +3,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -18,20 +17,15 @@ import (
 // This file makes the store equal to a replica that was fenced. Clients may have repeated their unanswered requests on other
 // nodes, so the store must have exactly those requests that the replica had.
 
-// fenceReports has the last fence that a holder has reported.
-type fenceReports struct {
-	last atomic.Pointer[clusterpb.Fence]
-}
-
-func (r *fenceReports) record(f *clusterpb.Fence) {
+func (o *Owner) recordFence(f *clusterpb.Fence) {
 	if f != nil {
-		r.last.Store(f)
+		o.reportedFence.Store(f)
 	}
 }
 
 // checkFence reports whether this process may continue with its store, as far as the known fences show.
 func (o *Owner) checkFence(record state.Replica) bool {
-	f := o.fences.last.Swap(nil)
+	f := o.reportedFence.Swap(nil)
 	if record.Fenced != 0 {
 		f = &clusterpb.Fence{Log: record.Log, Position: record.Fenced}
 	}
