@@ -117,5 +117,6 @@ func (r *Router) receiveForClean(from message.NodeID, m *message.Message, e *out
 		done(peer.CodeAccepted)
 		return
 	}
-	r.receivePublish(from.String(), &peer.Publish{Message: m, Applied: e.To.Stamp, Spooled: e.InDoubt, Waker: w}, done)
+	mayRepeat := e.InDoubt || e.Ticket.Time < r.startedAt // a stand-in may have offered it to the previous process
+	r.receivePublish(from.String(), &peer.Publish{Message: m, Applied: e.To.Stamp, Spooled: mayRepeat, Waker: w}, done)
 }

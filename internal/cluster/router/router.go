@@ -119,6 +119,7 @@ type Router struct {
 	outboxes    *outbox.Manager
 	groups      *group.Manager
 	ownOffers   serial.Tasks // those that this node sends to itself
+	startedAt   ticket.Time
 	cleanMu     sync.Mutex
 	seenByClean ticket.Set // the tickets of messages for clean sessions; guarded by cleanMu
 	fullFilters sync.Map   // *fullFilters by node
@@ -137,7 +138,7 @@ type counters struct {
 
 // New returns a router with empty tables, which meta.Open fills.
 func New(cfg Config) *Router {
-	r := &Router{cfg: cfg}
+	r := &Router{cfg: cfg, startedAt: ticket.Time(time.Now().UnixMicro())}
 	r.ownOffers.Start(r.startTask)
 	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
 	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}, recent: new(sync.WaitGroup)}
