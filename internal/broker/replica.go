@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
@@ -26,6 +27,7 @@ func (b *Broker) openReplicas() (err error) {
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
 		OnCopyUsed: func() { b.cluster.HoldJobs() },
 		OnFetched:  b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		RescueTail:       func(dir string, after msgstore.Position) error { return b.standIns.RescueTail(dir, after) },
 		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
@@ -42,7 +44,7 @@ func (b *Broker) openReplicas() (err error) {
 func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.mixed, Txns: b.txns, Groups: b.groups,
-		Upgrade: newConverter(b), Losses: b.losses, Logger: b.log.With("part", "replica"),
+		Outboxes: b.outboxes, Upgrade: newConverter(b), Losses: b.losses, Logger: b.log.With("part", "replica"),
 	})
 }
 

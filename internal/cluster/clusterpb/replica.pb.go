@@ -343,7 +343,11 @@ type HoldRequest struct {
 	// The log that the caller will send. With 0 the call only compares.
 	Log uint64 `protobuf:"fixed64,3,opt,name=log,proto3" json:"log,omitempty"`
 	// If the log begins after the last group of the caller's previous process, the position of that group.
-	Seal          uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
+	Seal uint64 `protobuf:"varint,9,opt,name=seal,proto3" json:"seal,omitempty"`
+	// The position of the store when the caller's process began, and the last log that this process has kept current.
+	// They show whether the store may lack the last group of a fenced replica.
+	FirstPosition uint64 `protobuf:"varint,11,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
+	SentLog       uint64 `protobuf:"fixed64,12,opt,name=sent_log,json=sentLog,proto3" json:"sent_log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +406,20 @@ func (x *HoldRequest) GetLog() uint64 {
 func (x *HoldRequest) GetSeal() uint64 {
 	if x != nil {
 		return x.Seal
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetFirstPosition() uint64 {
+	if x != nil {
+		return x.FirstPosition
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetSentLog() uint64 {
+	if x != nil {
+		return x.SentLog
 	}
 	return 0
 }
@@ -926,12 +944,14 @@ const file_replica_proto_rawDesc = "" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"g\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xa9\x01\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x12\n" +
-	"\x04seal\x18\t \x01(\x04R\x04sealJ\x04\b\n" +
+	"\x04seal\x18\t \x01(\x04R\x04seal\x12%\n" +
+	"\x0efirst_position\x18\v \x01(\x04R\rfirstPosition\x12\x19\n" +
+	"\bsent_log\x18\f \x01(\x06R\asentLogJ\x04\b\n" +
 	"\x10\v\"~\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +

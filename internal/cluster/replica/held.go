@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -28,6 +29,7 @@ type held struct {
 	// when another log begins. control guards them.
 	endedLog, fencedLog uint64
 	thawed              latch.Broadcast
+	rescuedLog          uint64 // see rescueTail; control guards it
 
 	disk    *semaphore.Weighted
 	damage  error             // why the replica cannot be opened until it is replaced
@@ -105,7 +107,7 @@ func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error)
 	case req.GetLog() == h.endedLog || req.GetLog() == h.fencedLog || h.isFenced(req.GetLog()):
 		return &clusterpb.HoldResponse{LogEnded: true, Fence: fence}, nil
 	}
-	if err := h.cfg.Store.Err(); err != nil {
+	if err := cmp.Or(h.cfg.Store.Err(), h.rescueTail(req, fence)); err != nil {
 		return nil, err
 	}
 	h.thawed.Wake()
@@ -203,6 +205,15 @@ func (h *held) freeze(fence func() error) (Frozen, error) {
 	}
 	dir, err := h.checkpoint("standin")
 	return Frozen{Dir: dir, Log: h.replica.Progress().Log, Position: h.replica.Position(), Ended: h.thawed.Next()}, err
+}
+
+// checkpointStore is checkpoint for a replica that has to be that of a certain store.
+func (h *held) checkpointStore(store uint64, purpose string) (string, error) {
+	defer lock(h.disk)()
+	if err := h.open(); err != nil || uint64(h.replica.Store()) != store {
+		return "", cmp.Or(err, ErrNoReplica)
+	}
+	return h.checkpoint(purpose)
 }
 
 // checkpoint copies the open replica to a new directory. disk is held.

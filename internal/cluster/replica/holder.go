@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -90,11 +89,7 @@ func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (f Froz
 // deletes. Unlike Freeze, it does not end the log of the replica. It returns ErrNoReplica for the replica of another store.
 func (h *Holder) Checkpoint(node message.NodeID, store uint64) (dir string, err error) {
 	err = h.use(node, func(r *held) error {
-		defer lock(r.disk)()
-		if err := r.open(); err != nil || uint64(r.replica.Store()) != store {
-			return cmp.Or(err, ErrNoReplica)
-		}
-		dir, err = r.checkpoint("backup")
+		dir, err = r.checkpointStore(store, "backup")
 		return err
 	})
 	return dir, err

@@ -101,6 +101,8 @@ type Config struct {
 	// OnSuperseded is called when the node has to be opened again to continue from its fenced replica. All unanswered
 	// batches then fail with queue.ErrClosed. No acknowledged write is lost.
 	OnSuperseded func()
+	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
+	RescueTail func(dir string, after msgstore.Position) error
 	// OnDiverged is called when Store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged func(holder string)
 	// KeepDamagedBytes limits the damaged files that are kept.

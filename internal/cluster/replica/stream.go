@@ -35,7 +35,8 @@ type stream struct {
 	id     uint64 // of the log
 	holder message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
-	seal msgstore.Position
+	seal    msgstore.Position
+	sentLog uint64 // Owner.sentLog when the log began
 	// isRecorded: the metadata names the log, so the holder accepts it.
 	isRecorded atomic.Bool
 
@@ -62,7 +63,7 @@ type stream struct {
 // startStream begins a log, and connects it to the gate.
 func (o *Owner) startStream(holder message.NodeID, id uint64, seal msgstore.Position) {
 	cfg := &o.cfg
-	s := &stream{o: o, id: id, holder: holder, seal: seal, last: seal, appended: make(chan struct{}, 1), log: changeLog{
+	s := &stream{o: o, id: id, holder: holder, seal: seal, last: seal, sentLog: o.sentLog, appended: make(chan struct{}, 1), log: changeLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger,
 		start: mark{1, seal}, isKeeping: seal != 0,
 	}}
@@ -138,7 +139,9 @@ func (s *stream) askToFollow(ctx context.Context) (bool, error) {
 	s.transport.raft.CloseStreams() // they may lead to a former process of the holder
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, isOutdated, err := s.o.callHold(ctx, s.holder, &clusterpb.HoldRequest{Log: s.id, Seal: uint64(s.seal)})
+	resp, isOutdated, err := s.o.callHold(ctx, s.holder, &clusterpb.HoldRequest{
+		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.o.firstPosition), SentLog: s.sentLog,
+	})
 	switch {
 	case err != nil:
 		return false, errors.New(status.Convert(err).Message())

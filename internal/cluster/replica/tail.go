@@ -135,3 +135,26 @@ func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest)
 func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {
 	return f.GetLog() == log && f.GetPosition() == uint64(p)
 }
+
+// rescueTail precedes the log that replaces a fenced replica. The replica can have a group that never reached the disk of its node, and
+// a publisher may have been acknowledged from it. A node that has gone on alone keeps its store, so this node has to take those
+// messages. control is held.
+func (h *held) rescueTail(req *clusterpb.HoldRequest, f *clusterpb.Fence) error {
+	after, first := req.GetCopied(), req.GetFirstPosition()
+	switch {
+	case f == nil || f.GetLog() == h.rescuedLog || f.GetLog() == req.GetSentLog() || first == 0:
+		return nil
+	case first < f.GetPosition():
+		after = first
+	case first <= f.GetPosition()+1 || after >= f.GetPosition(): // the groups of a later process would have higher positions
+		return nil
+	}
+	dir, err := h.checkpointStore(req.GetStore(), "tail")
+	if err == nil {
+		err = errors.Join(h.cfg.RescueTail(dir, msgstore.Position(after)), h.cfg.FS.RemoveAll(dir))
+	}
+	if err == nil || errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) { // only a snapshot helps then
+		h.rescuedLog = f.GetLog()
+	}
+	return err
+}

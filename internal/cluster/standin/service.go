@@ -45,11 +45,12 @@ type Config struct {
 	Network outbox.Network
 	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
 	Upgrade func(*msgstore.Store, message.NodeID) error
-	// Txns and Groups are this node's own.
-	Txns   *txn.Manager
-	Groups *group.Manager
-	Losses *loss.Ledger
-	Logger *slog.Logger
+	// Txns, Outboxes and Groups are this node's own.
+	Txns     *txn.Manager
+	Outboxes *outbox.Manager
+	Groups   *group.Manager
+	Losses   *loss.Ledger
+	Logger   *slog.Logger
 }
 
 // Service runs the stand-ins of one node, and reaches those of other nodes. Its methods may be called from any goroutine.

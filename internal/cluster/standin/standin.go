@@ -88,13 +88,17 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	return in, nil
 }
 
+func (s *Service) openCheckpoint(dir string, onFailure func(error), log *slog.Logger) (*msgstore.Store, error) {
+	return msgstore.Open(msgstore.Config{
+		Dir: dir, FS: s.cfg.FS, Sync: msgstore.SyncNever, CacheBytes: cacheBytes, OpenFiles: openFiles, MinFreeBytes: -1,
+		OnFailure: onFailure, Logger: log, Metrics: metrics.New(),
+	})
+}
+
 // openQueues opens the checkpoint. Its writes are not synced, so the stand-in ends with the first error of the disk.
 func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	cfg := &in.s.cfg
-	in.store, err = msgstore.Open(msgstore.Config{
-		Dir: in.frozen.Dir, FS: cfg.FS, Sync: msgstore.SyncNever, CacheBytes: cacheBytes, OpenFiles: openFiles, MinFreeBytes: -1,
-		OnFailure: in.onFailure, Logger: log, Metrics: metrics.New(),
-	})
+	in.store, err = in.s.openCheckpoint(in.frozen.Dir, in.onFailure, log)
 	if err == nil {
 		err = cfg.Upgrade(in.store, in.node)
 	}

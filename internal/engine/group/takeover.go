@@ -82,6 +82,13 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown
 	return nil
 }
 
+// RescueJob takes a job from a lane in a replica that is about to be replaced, unless this node has taken it before.
+func (m *Manager) RescueJob(tx *txn.Tx, lane message.SessionID, job *msgstore.Stored) {
+	if t := m.taken[lane]; t == nil || !t.seqs.Has(ticket.Time(job.Seq)) {
+		m.findPartition(keyOf(job)).addStored(tx, classReturned, job)
+	}
+}
+
 // DropReplica ends AdoptReplica.
 func (m *Manager) DropReplica(node message.NodeID) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) { m.dropReplica(tx, node) })

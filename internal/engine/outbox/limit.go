@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -91,12 +92,15 @@ func (b *box) addBytes(n int64) {
 	b.bytes += n
 }
 
-// charge counts a new entry. The mean size is stored, because the store counts a shared message once for each outbox.
-func (b *box) charge(tx *txn.Tx, n int64) {
-	if b.addBytes(n); b.list.HasUnread() {
+// countNew counts a new entry, and has it sent. The mean size is stored, because the store counts a shared message once for each outbox.
+func (b *box) countNew(tx *txn.Tx, it *disklist.Item, sharers int) {
+	b.isIdle = false
+	b.recordJob(it)
+	if b.addBytes(int64(it.Message.Size()/sharers + entryBytes)); b.list.HasUnread() {
 		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
 		b.m.logUsage(b.node)
 	}
+	b.schedule(tx)
 }
 
 // logUsage logs when the entries for a node pass 50, 80 and 95 % of the limit.

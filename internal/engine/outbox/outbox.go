@@ -111,10 +111,7 @@ func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0
 // Add gives an item its ticket and appends it to an outbox. Item.Done is called when the owner has the item, or when it is stored
 // here and the owner cannot take it. sharers is the number of outboxes that get the same message.
 func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
-	b := m.boxes[t]
-	if b == nil {
-		b = m.newBox(t, msgstore.QueueInfo{})
-	}
+	b := m.openBox(t)
 	isFlowing := b.locate() && !b.isStuck()
 	if (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0 && m.isFull(b.node) && m.cfg.Drops() {
 		m.dropped.Inc()
@@ -133,10 +130,23 @@ func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 		b.list.Spill(tx, it)
 		m.timeAppend(tx)
 	}
-	b.isIdle = false
-	b.recordJob(it)
-	b.charge(tx, int64(it.Message.Size()/sharers+entryBytes))
-	b.schedule(tx)
+	b.countNew(tx, it, sharers)
+}
+
+// AddInDoubt appends an entry from another store, regardless of the limit. It keeps its ticket, because its receiver may have it.
+func (m *Manager) AddInDoubt(tx *txn.Tx, t Target, s msgstore.Stored) {
+	b, it := m.openBox(t), &disklist.Item{Stored: s}
+	b.locate()
+	b.list.Spill(tx, it)
+	b.doubtSeq = it.Seq
+	b.countNew(tx, it, 1)
+}
+
+func (m *Manager) openBox(t Target) *box {
+	if b := m.boxes[t]; b != nil {
+		return b
+	}
+	return m.newBox(t, msgstore.QueueInfo{})
 }
 
 // Settle deletes an entry of the kind ToGroups, because the node is done with it. It reports whether there was such an entry.

@@ -227,3 +227,80 @@ func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 		r.expectKey("confirmed", true)
 	})
 }
+
+// The holder acknowledges a repeated PUBLISH from the last group of the copy. The node lacks that group, and goes on alone.
+func TestForkKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		subscriber, worker := connect(c, "subscriber", 5, true, home), connect(c, "worker", 5, true, home)
+		subscribe(c, subscriber, "jobs", 2)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		subscriber.Disconnect()
+		worker.Disconnect()
+		publisher := connect(c, "publisher", 5, true, home)
+		awaitCopies(c)
+		publish(c, publisher, "jobs", "on both disks", 2, false)
+		time.Sleep(2 * time.Second)
+
+		before := home.Backup()
+		release := home.HangDisk("messages")
+		last := publisher.Publish("jobs", "in the copy", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(time.Millisecond, release)
+		home.Kill()
+		home.Restore(before)
+		if _, err := publisher.Connect(holder); err != nil {
+			c.T.Fatal(err)
+		}
+		if <-last.Done(); !last.Kept {
+			c.T.Fatalf("the holder has refused the PUBLISH with 0x%02X", byte(last.Refused))
+		}
+
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		startNode(c, home)
+		time.Sleep(10 * time.Second)
+		connect(c, "other", 5, true, home).Disconnect()
+		c.Heal()
+		c.AwaitSettled()
+		awaitCopies(c)
+		for _, cl := range []*simulation.Client{subscriber, worker} {
+			if _, err := cl.Connect(home); err != nil {
+				c.T.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+			expect(c, cl, "on both disks", "in the copy")
+		}
+	})
+}
+
+// A clean session has the message from the outbox in the copy. Its node restarts before the original outbox offers the message.
+func TestLaterCleanSessionMissesAMessageOfAFork(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		subscriber, publisher, mover := connect(c, "clean", 5, false, holder), connect(c, "publisher", 5, true, home), connect(c, "mover", 5, true, home)
+		subscribe(c, subscriber, "news", 2)
+		mover.Disconnect()
+		awaitCopies(c)
+		time.Sleep(2 * time.Second)
+		c.Net.Partition(holder.Name, home.Name) // the copy gets the batch, but the node gets no answer
+		publish(c, publisher, "news", "once", 2, false)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		time.Sleep(5 * time.Second)
+		if _, err := mover.Connect(holder); err != nil {
+			c.T.Fatal(err)
+		}
+		expect(c, subscriber, "once")
+
+		powerCycle(c, holder)
+		if _, err := subscriber.Connect(holder); err != nil {
+			c.T.Fatal(err)
+		}
+		subscribe(c, subscriber, "news", 2)
+		c.Heal()
+		c.AwaitSettled()
+		time.Sleep(5 * time.Second)
+		expect(c, subscriber, "once")
+	})
+}

@@ -180,3 +180,6 @@ type Registration struct {
 	Index     uint64
 	Connected bool
 }
+
+// StampAt returns the highest Stamp.Time within a Unix millisecond.
+func StampAt(ms int64) uint64 { return uint64(ms)<<16 | 0xFFFF }

@@ -1,0 +1,69 @@
+package standin
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// RescueTail is replica.Config.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
+func (s *Service) RescueTail(dir string, after msgstore.Position) (failure error) {
+	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
+	if err != nil {
+		return err
+	}
+	tails := map[message.SessionID][]msgstore.Stored{}
+	err = store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
+		tails[name], failure = readTail(store, name, after)
+		return failure == nil
+	})
+	if err := errors.Join(err, failure, store.Close()); err != nil {
+		return err
+	}
+	err = s.cfg.Txns.DoAndWait(s.ctx, func(tx *txn.Tx) error {
+		for name, tail := range tails {
+			for _, entry := range slices.Backward(tail) {
+				s.rescueEntry(tx, name, entry)
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, msgstore.ErrNoCopy) { // they are on this disk, and the other node may be waiting in the same way
+		return nil
+	}
+	return err
+}
+
+// readTail returns the entries at the end of a queue that were added after a position, the newest first.
+func readTail(store *msgstore.Store, name message.SessionID, after msgstore.Position) (tail []msgstore.Stored, err error) {
+	for below := uint64(math.MaxUint64); ; below = tail[len(tail)-1].Seq {
+		last, err := store.ReadQueueBelow(name, below, 1)
+		if len(last) == 0 || last[0].Position <= after {
+			return tail, err
+		}
+		tail = append(tail, last[0])
+	}
+}
+
+func (s *Service) rescueEntry(tx *txn.Tx, name message.SessionID, entry msgstore.Stored) {
+	if _, isLane := group.ParseLane(name); isLane {
+		s.cfg.Groups.RescueJob(tx, name, &entry)
+		return
+	}
+	target, isOutbox := outbox.ParseName(name)
+	if e := &entry.Entry; !isOutbox {
+		target = outbox.Target{Kind: outbox.ToSession, Session: queue.SessionOfStored(name)}
+		e.To = msgstore.Address{ClientID: target.Session.ClientID, Stamp: state.StampAt(int64(e.Ticket.Time / 1000)), Cluster: s.cfg.Meta.Cluster()}
+	}
+	if entry.Entry.State != msgstore.Released { // otherwise the client has the message
+		s.cfg.Outboxes.AddInDoubt(tx, target, entry)
+	}
+}
