@@ -219,7 +219,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	if err != nil || !o.HasSources || reg.Previous == r.cfg.Self {
 		return q, err
 	}
-	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgotten(lastStay(s, r.cfg.Self)) {
+	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgottenNode(r.cfg.Self) {
 		err = q.ResetInFlight() // in flight during the earlier stay on this node
 	}
 	return q, err

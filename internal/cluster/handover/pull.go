@@ -156,7 +156,7 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 		return queue.ErrNotOwner
 	}
 	stay := lastStay(s, source)
-	isForgotten, wasSkipped := now.HasForgotten(stay), !stay.Copied && now.UpperHalf != stay.UpperHalf
+	isForgotten, wasSkipped := now.HasForgottenNode(source), !stay.Copied && now.UpperHalf != stay.UpperHalf
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
 	page.MayBeForked = wasSkipped || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2

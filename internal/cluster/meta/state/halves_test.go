@@ -38,6 +38,13 @@ func TestForgottenSources(t *testing.T) {
 	if !first.UpperHalf || second.UpperHalf || !cur.HasForgotten(first) || cur.HasForgotten(second) {
 		t.Errorf("forgotten %v and %v of %+v", cur.HasForgotten(first), cur.HasForgotten(second), cur.Sources)
 	}
+	if !cur.HasForgottenNode(first.Node) || cur.HasForgottenNode(second.Node) || cur.HasForgottenNode(9) {
+		t.Errorf("only the first node of %+v is forgotten", cur.Sources)
+	}
+	cur.Sources = append([]Source{{Node: first.Node}}, cur.Sources...) // see addLosingSource
+	if cur.HasForgottenNode(first.Node) {
+		t.Error("the client has forgotten a node that has served it without a quorum since")
+	}
 }
 
 // TestImportOfALaterVersion: an imported session has no fields that some member does not know;

@@ -140,6 +140,11 @@ func (s *Session) HasSource(node message.NodeID) bool {
 // They are then sent as new messages.
 func (s *Session) HasForgotten(src Source) bool { return src.Until > 0 && src.Until <= s.Forgotten }
 
+// HasForgottenNode is HasForgotten for all stays on a node. One without a quorum may have come last, although it is the first source.
+func (s *Session) HasForgottenNode(node message.NodeID) bool {
+	return s.HasSource(node) && !slices.ContainsFunc(s.Sources, func(src Source) bool { return src.Node == node && !s.HasForgotten(src) })
+}
+
 // HasEpoch reports whether e is the epoch of the current registration, or the one given out when the
 // session was registered without a quorum.
 func (s *Session) HasEpoch(e message.Epoch) bool {
