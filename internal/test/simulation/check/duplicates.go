@@ -79,9 +79,21 @@ func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 		if hasMoved && k.hasClockDecided(before.At, before.At) { // the merge has kept the packet identifiers of the wrong connection
 			return true
 		}
-		return hasMoved && k.hadSecondVersion(d) &&
+		if !hasMoved {
+			return k.hasReturnedAlone(d, before, again)
+		}
+		return k.hadSecondVersion(d) &&
 			(isApart || k.hasReturnedAfterRemoval(before, d.second.At) || k.lacksNodeAndCopy(d.from.ID, before, again))
 	})
+}
+
+// hasReturnedAlone reports whether a node has crashed during a PUBLISH, and has accepted it again before it could reach its copy, from which
+// the message was delivered meanwhile.
+func (k *checker) hasReturnedAlone(d duplicate, before, again record.Attempt) bool {
+	crash := findCrash(k.Run, before.Node, before.At)
+	return (k.servesAlone() || k.Nodes == 2) && k.hadSecondVersion(d) && crash < again.At && len(k.listEntries(d.delivery, crash)) == 0 &&
+		d.first.At < again.At && k.hasOutage(record.NoCopy, again.Node, again.At, again.At) &&
+		k.hasTrouble(again.At, again.At, func(t trouble) bool { return !t.Has(record.Down) || !slices.Equal(t.Nodes, []string{before.Node}) })
 }
 
 // hasReturnedAfterRemoval reports whether a node has failed during a PUBLISH, was removed, and came back with its disk. Its copy is gone by

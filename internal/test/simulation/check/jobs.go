@@ -103,9 +103,15 @@ func (k *checker) wasSentToHungMember(d delay) bool {
 	from := d.due - Patience
 	return member != nil && slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
 		return c.IsAbandoned && c.Node == l.Node && c.From < l.At && c.To < d.due && !slices.ContainsFunc(member.Connections, func(next record.Connection) bool {
-			return next.From >= c.To && next.Accepted < from && !k.areApart(next.Node, c.Node, from, d.due)
+			return next.From >= c.To && next.Accepted < from && !k.areApart(next.Node, c.Node, from, d.due) && !k.isOutvoted(next, c)
 		})
 	})
+}
+
+// isOutvoted reports whether two connections were made during the same netsplit, the later one without a majority. The earlier one then stays.
+func (k *checker) isOutvoted(later, earlier record.Connection) bool {
+	return later.Node != earlier.Node && k.areApart(later.Node, earlier.Node, earlier.Accepted, earlier.Accepted) &&
+		k.hasOutage(record.NoQuorum, later.Node, later.Accepted, later.Accepted)
 }
 
 // wasHeldInPartition reports whether a node has lent the later job first, while it could not ask another node whether that had lent the
