@@ -140,7 +140,8 @@ func (in *standIn) lendJobs() error {
 		return nil
 	}
 	port := in.s.cfg.Port
-	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, func() bool {
+	record, _ := in.s.cfg.Meta.Replica(in.node)
+	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, record.MayGoAlone && !in.isRemoved, func() bool {
 		return (in.isRemoved || !port.IsUp(in.node) && !port.IsHeard(in.node)) && !in.isLending.Swap(true)
 	})
 }

@@ -29,6 +29,8 @@ type lane struct {
 	swept uint64
 	// taken is set if the lane is in the replica of another node.
 	taken *takenJobs
+	// mayFork: that node may be lending the same jobs.
+	mayFork bool
 }
 
 // class orders the lanes. It is a part of their names.

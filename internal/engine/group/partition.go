@@ -185,6 +185,10 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) boo
 			continue
 		}
 		it := l.Front()[i]
+		if l.mayFork && it.Message.QoS == 0 && !p.m.cfg.Limits().UpgradeQoS {
+			l.Take(it) // it must not arrive twice, so it counts as waiting until its node returns or is removed
+			continue
+		}
 		if why, ok := p.findDropReason(tx, it, hasEnded); ok {
 			p.discard(tx, l.take(tx, it), why)
 			continue

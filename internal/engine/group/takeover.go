@@ -49,8 +49,8 @@ func (t *takenJobs) save(tx *txn.Tx, lane message.SessionID) {
 }
 
 // AdoptReplica lends the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
-// is taken after the node has asked.
-func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown func() bool) error {
+// is taken after the node has asked. mayFork says that the node may be lending its jobs too.
+func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayFork bool, isDown func() bool) error {
 	counters := map[Key]tallies{}
 	lanes, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
@@ -75,7 +75,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, isDown
 			k, _ := ParseLane(name)
 			l := m.findPartition(k).addLane(store, name, on)
 			l.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
-			l.gone, m.taken[name] = slices.Clone(l.taken.seqs), l.taken
+			l.gone, m.taken[name], l.mayFork = slices.Clone(l.taken.seqs), l.taken, mayFork
 			l.p.schedule(tx)
 		}
 	})

@@ -185,3 +185,34 @@ func TestRemovedNodeReturnsAtOnce(t *testing.T) {
 		expect(c, worker, "once")
 	})
 }
+
+// The holder cannot tell whether the other node of a pair lends its jobs too. It leaves QoS 0 jobs to that node until it is removed.
+func TestQoS0JobIsNotRepeatedInAFork(t *testing.T) {
+	t.Parallel()
+	for _, isRemoved := range []bool{false, true} {
+		bubble(t, pairWith("message_store.reassign_after", "3s"), func(c *simulation.Cluster) {
+			declareJobs(c)
+			home, holder := c.Nodes[0], c.Nodes[1]
+			awaitCopies(c)
+			pub := connect(c, "pub", 5, false, home)
+			publish(c, pub, "jobs", "at most once", 0, false)
+			publish(c, pub, "jobs", "at least once", 1, false)
+			c.Split(c.Nodes[:1], c.Nodes[1:])
+			time.Sleep(10 * time.Second)
+			worker := connect(c, "worker", 5, false, holder)
+			subscribe(c, worker, "$share/g/jobs", 2)
+			time.Sleep(5 * time.Second)
+			expect(c, worker, "at least once")
+			if r := holder.Parts().Groups.Reports(); len(r) != 1 || r[0].Waiting != 1 {
+				c.T.Errorf("the holder does not count the job that it leaves: %+v", r)
+			}
+			if !isRemoved {
+				c.Heal()
+			} else if home.Kill(); holder.GiveUp(home.FullName()) != nil {
+				c.T.Fatal("the forced recovery has failed")
+			}
+			time.Sleep(15 * time.Second)
+			expect(c, worker, "at least once", "at most once")
+		})
+	}
+}

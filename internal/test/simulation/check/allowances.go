@@ -268,8 +268,11 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 					known = max(known, o.To)
 				}
 			}
-			for _, t := range k.troubles { // a failed disk delays the other deliveries, and the record of the publication
-				if t.Has(record.BadDisk) && t.Overlaps(first.At, first.At) {
+			for _, t := range k.troubles { // the failed disk of a watcher delays that delivery, and the record of the publication
+				isOnPath := t.hits(node) || slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool {
+					return slices.ContainsFunc(k.listHosts(&s.Client, w.Ended, first.At, node), t.hits)
+				})
+				if t.Has(record.BadDisk) && t.Overlaps(first.At, first.At) && isOnPath {
 					known = max(known, t.To)
 				}
 			}

@@ -127,12 +127,15 @@ type duplicate struct {
 func (d delivery) isAtMostOnce() bool { return min(d.QoS, d.to[0].QoS) != 1 }
 
 // checkDuplicates requires an excuse for each further copy. QoS 0 is never sent again, but a declared group
-// stores it as a job, which both sides of a fork can lend.
+// stores it as a job, and the record of its loan can be destroyed.
 func (k *checker) checkDuplicates(d delivery) {
 	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
 		var excuse Allowance
-		if d.QoS == 2 || len(k.listLoans(d, d.copies[i].At)) > 1 {
-			excuse = findExcuse(k, duplicate{d, d.copies[i-1], d.copies[i]}, k.allowed.twice)
+		switch again := (duplicate{d, d.copies[i-1], d.copies[i]}); {
+		case d.QoS == 2:
+			excuse = findExcuse(k, again, k.allowed.twice)
+		case len(k.listLoans(d, again.second.At)) > 1 && k.wasProgressLost(again):
+			excuse = allowDestroyed
 		}
 		k.judge(excuse, d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, d.copies[i].At.Seconds()))
 	}
