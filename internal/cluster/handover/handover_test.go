@@ -18,6 +18,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
 // The messages of a session arrive in order on its new owner, and the source keeps nothing.
@@ -105,6 +107,29 @@ func TestMissingNodesUsedAllPacketIDs(t *testing.T) {
 	got, _, _ := c.connect()
 	if diff := cmp.Diff(Result{ReportAsNew: true, PreviousIncomplete: true}, got, cmpopts.IgnoreFields(Result{}, "Wait", "Queue")); diff != "" {
 		t.Error(diff)
+	}
+}
+
+// Sources that answer are no reason for a reset. If their messages cannot be stored here, the client has to try again.
+func TestFailedStoreDoesNotResetTheSession(t *testing.T) {
+	w := newWorld(t)
+	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+	a.connect()
+	a.deliver("1")
+	w.setDown(a, true)
+	b.connect()
+	b.deliver("2")
+	w.setDown(a, false)
+	replica := storetest.Attach(c.store)
+	replica.Refuses.Store(true)
+	got, err := c.receiver.Open(t.Context(), openRequest(), w.register(c))
+	if s, _ := w.Session(sid); !errors.Is(err, msgstore.ErrNoCopy) || got.ReportAsNew || s.Forgotten != 0 {
+		t.Fatalf("error %v, result %+v, forgotten %d", err, got, s.Forgotten)
+	}
+	replica.Refuses.Store(false)
+	got, att, client := c.connect()
+	if messages := client.receive(t, att, 2); got.ReportAsNew || !slices.Equal(messages, []string{"1", "2"}) {
+		t.Errorf("result %+v, messages %v", got, messages)
 	}
 }
 

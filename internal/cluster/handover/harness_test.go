@@ -47,6 +47,7 @@ type world struct {
 type node struct {
 	*world
 	id            message.NodeID
+	store         *msgstore.Store
 	queues        *queue.Manager
 	receiver      *Receiver
 	sender        *Sender
@@ -71,7 +72,7 @@ func newWorld(t *testing.T) *world {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.metrics = metrics.New()
+		n.store, n.metrics = store, metrics.New()
 		txns := txn.New(store)
 		outboxes, err := outbox.New(outbox.Config{Txns: txns, Store: store, Metrics: n.metrics})
 		if err != nil {

@@ -53,34 +53,32 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state.Registration) error {
 	began := time.Now()
 	t := r.Start(result.Queue.ID(), reg.Epoch)
-	missing, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
+	answers, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
 	result.Wait = t.countWait(began)
-	if err == nil && len(missing) > 0 {
-		result.PreviousIncomplete = slices.Contains(missing, reg.Previous)
-		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, missing)
+	if err == nil && len(answers.missing) > 0 {
+		result.PreviousIncomplete = slices.Contains(answers.missing, reg.Previous)
+		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, answers)
 	} else if err == nil && r.sharesHalfWithSealed(reg) {
 		err = r.setHalf(ctx, result.Queue, reg.Epoch, !reg.UpperHalf, false)
 	}
 	return err
 }
 
-// awaitSources waits until a transfer has asked every source, or limit fires. It returns the sources that have
-// not handed over all their messages.
-func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (missing []message.NodeID, err error) {
+// awaitSources waits until a transfer has asked every source, or limit fires.
+func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (answers firstAnswers, err error) {
 	select {
-	case first := <-t.asked:
-		if first.ended {
-			return nil, ErrEnded
+	case answers = <-t.asked:
+		if answers.ended {
+			err = ErrEnded
 		}
-		return first.missing, nil
 	case <-limit:
 		if s, ok := r.cfg.Metadata.Session(t.id); ok {
-			missing = t.undrained(s)
+			answers.missing = t.undrained(s)
 		}
-		return missing, nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		err = ctx.Err()
 	}
+	return answers, err
 }
 
 // BeginRegistration announces that this node is about to register a session, and will call Open or

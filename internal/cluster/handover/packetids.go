@@ -14,8 +14,8 @@ import (
 // hand over their messages in flight later, with the identifiers that these already have; the client would
 // take a new message with the same identifier for a repetition. If missing nodes have used both halves,
 // the client has to discard its messages in flight: forget.
-func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg state.Registration, missing []message.NodeID) (forget bool, err error) {
-	id := q.ID()
+func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg state.Registration, a firstAnswers) (forget bool, err error) {
+	id, missing := q.ID(), a.missing
 	s, ok := r.cfg.Metadata.Session(id)
 	isUsed := func(upper bool) bool {
 		return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
@@ -26,7 +26,9 @@ func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg stat
 		return false, nil
 	}
 	upper := !reg.UpperHalf
-	forget = isUsed(upper)
+	if forget = isUsed(upper); forget && a.storeErr != nil { // the client keeps its session if it tries again later, or on another node
+		return false, a.storeErr
+	}
 	if err = r.setHalf(ctx, q, reg.Epoch, upper, forget); err == nil && forget {
 		r.forgotten.Inc()
 		r.cfg.Logger.Warn("a client gets session present = 0 (no stored session), because two nodes that owned the session earlier "+

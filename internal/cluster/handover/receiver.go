@@ -67,9 +67,9 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	if err := r.openOffline(s); err != nil {
 		return err
 	}
-	missing, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
-	if i := slices.IndexFunc(missing, r.cfg.isReachable); i >= 0 {
-		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(missing[i]), id)
+	answers, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
+	if i := slices.IndexFunc(answers.missing, r.cfg.isReachable); i >= 0 {
+		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(answers.missing[i]), id)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // transferState is the progress of a transfer. Before the transfer the session is expected: this node owns it and has
@@ -52,6 +53,8 @@ type transfer struct {
 type firstAnswers struct {
 	missing []message.NodeID // sources whose pull has failed, there or here, so they may still have messages
 	ended   bool             // the client had ended the session on its former node
+	// storeErr is set if a source is missing because this node could not store its messages.
+	storeErr error
 	// onlyRemoved: all sources that are left were removed from the cluster.
 	onlyRemoved bool
 	// onlyCopied: all sources that are left were fetched from their replicas.
@@ -236,6 +239,9 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 		isRemoved := errors.Is(errs[i], errSourceRemoved) || isCopied && !r.isMember(node) && !r.cfg.HasAddress(node)
 		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
 		a.onlyCopied, a.ended = a.onlyCopied && (isDone || isCopied), a.ended || results[i] == ended
+		if errors.Is(errs[i], msgstore.ErrUnavailable) {
+			a.storeErr = errs[i]
+		}
 	}
 	if now, ok := r.cfg.Metadata.Session(t.id); ok {
 		a.missing = t.undrained(now)
