@@ -74,6 +74,19 @@ func (k *checker) wasLentOnBothSides(d duplicate) bool {
 	})
 }
 
+// wasLentBeforeRemoval reports whether a node has lent the job while its copy was out of reach, was removed, and came back with its disk.
+// The record that the copy has lent the job too ended with that copy.
+func (k *checker) wasLentBeforeRemoval(d duplicate) bool {
+	loans := k.listLoans(d.delivery, d.second.At)
+	if len(loans) < 2 || loans[0].Lender == loans[1].Lender {
+		return false
+	}
+	l := loans[0]
+	return k.areApart(l.Lender, loans[1].Lender, l.At, l.At+transit) && k.hasTrouble(l.At, d.second.At, func(t trouble) bool {
+		return t.Has(record.Removed) && !t.Has(record.DiskLost) && t.hits(l.Lender) && t.repaired < d.second.At+2*transit
+	})
+}
+
 // wasLostWithCleanMember reports whether a trouble hid the outcome of a QoS 2 job, which then became a dead letter. It also
 // accepts a job of an undeclared group that was never stored, if its lender crashed.
 func (k *checker) wasLostWithCleanMember(d delivery) bool {
