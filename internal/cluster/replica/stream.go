@@ -215,7 +215,7 @@ func (s *stream) sendSnapshot(ctx context.Context) error {
 		cfg.Store.ReportFailure(err)
 	})
 	err = s.transport.sendSnapshot(end.index, r, size, cfg.Settings().Rate)
-	r.Close()
+	_ = r.Close() // ends the archive if the node has not read all of it
 	if archiving.Wait(); err != nil {
 		return fmt.Errorf("the node did not receive the message store: %w", err)
 	}
