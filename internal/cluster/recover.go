@@ -220,6 +220,7 @@ func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Du
 	}
 	c.log.Warn("the cluster was recovered without a majority of its members", "generation", g.Number, "members", memberNames(c.cfg.Meta.Members(), 0))
 	c.refreshMembers()
+	c.separated.recovering.Store(false) // the other members follow now, and the moves below can wait for them
 	for _, m := range gone {
 		c.RecordLostQueues(m.ID, m.Name)
 	}

@@ -1,7 +1,9 @@
 package simulation_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -26,12 +28,16 @@ var netsplit = map[string]string{
 func goOn(n, gone *simulation.Node) error { return forced(n.Parts().Cluster, gone) }
 
 func forced(c *cluster.Cluster, gone *simulation.Node) error {
+	return forceWithProgress(c, gone, func(*pb.LeaveProgress) {})
+}
+
+func forceWithProgress(c *cluster.Cluster, gone *simulation.Node, progress func(*pb.LeaveProgress)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	r := &pb.LeaveClusterRequest{
 		Node: gone.FullName(), SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(time.Second), AcceptRisks: []pb.Risk{pb.Risk_RISK_QUORUM_LOSS},
 	}
-	_, err := c.Leave(ctx, r, func(*pb.LeaveProgress) {})
+	_, err := c.Leave(ctx, r, progress)
 	return err
 }
 
@@ -128,6 +134,31 @@ func TestSurvivorOfTwo(t *testing.T) {
 		c.Await("the client is back", func() error { _, err := stays.Connect(alive); return err })
 		publishAll(c, pub, "s", numbered("joined", 3))
 		expectKept(c, stays, numbered("joined", 3))
+	})
+}
+
+// The other survivor has to follow before the sessions are distributed, because that can wait for it.
+func TestSecondSurvivorFollowsARecovery(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Nodes: 4}, func(c *simulation.Cluster) {
+		c.Nodes[2].Kill()
+		c.Nodes[3].Kill()
+		time.Sleep(5 * time.Second)
+		first := slices.MaxFunc(c.Nodes[:2], func(a, b *simulation.Node) int { // the recovery runs there
+			p, q := a.Parts(), b.Parts()
+			return cmp.Or(p.Meta.LastEntry().Compare(q.Meta.LastEntry()), cmp.Compare(q.Node, p.Node))
+		})
+		err := forceWithProgress(first.Parts().Cluster, c.Nodes[3], func(p *pb.LeaveProgress) {
+			if p.GetPhase() == pb.LeavePhase_LEAVE_PHASE_MIGRATE {
+				time.Sleep(2 * time.Second)
+				if err := errors.Join(members(c.Nodes[0], 2)(), members(c.Nodes[1], 2)()); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	})
 }
 
