@@ -40,6 +40,7 @@ func listAllowances() rules {
 			{allowFork, (*checker).wasDeliveredOnBothSides},
 			{allowFork, (*checker).wasDeliveredUnnoticed},
 			{allowFork, func(k *checker, d duplicate) bool { return k.wasLentOnBothSides(d) && k.hadSecondVersion(d) }},
+			{allowFork, (*checker).wasLentFromCopy},
 			{allowFork, (*checker).wasLentBeforeRemoval},
 			{allowDestroyed, (*checker).wasProgressLost},
 		},

@@ -74,6 +74,19 @@ func (k *checker) wasLentOnBothSides(d duplicate) bool {
 	})
 }
 
+// wasLentFromCopy reports whether a member's node has taken a loan from the copy of the lender, which it could not reach. The lender had
+// never offered that loan, and has lent the job again.
+func (k *checker) wasLentFromCopy(d duplicate) bool {
+	loans := k.listLoans(d.delivery, d.second.At)
+	if !k.servesAlone() || len(loans) < 2 {
+		return false
+	}
+	l := loans[0]
+	return slices.ContainsFunc(k.listEntries(d.delivery, d.second.At), func(e entry) bool {
+		return e.Client == l.Client && e.Node == l.Node && k.hasOutage(record.NoQuorum, e.Node, e.At, e.At) && k.areApart(l.Lender, e.Node, e.At, e.At)
+	})
+}
+
 // wasLentBeforeRemoval reports whether a node has lent the job while its copy was out of reach, was removed, and came back with its disk.
 // The record that the copy has lent the job too ended with that copy.
 func (k *checker) wasLentBeforeRemoval(d duplicate) bool {
