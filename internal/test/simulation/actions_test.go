@@ -126,6 +126,8 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 	w.stir()
 	alive := w.others(dead...)
 	if s.kind == actionRecover || s.kind == actionRecoverEmpty {
+		w.isRecovering.Store(true)
+		defer w.isRecovering.Store(false)
 		alive = []*simulation.Node{w.giveUp(dead, pick(rng, alive...))}
 	} else {
 		w.remove(dead[0], alive, rng)
@@ -242,6 +244,9 @@ func (w *workload) rejoin(n *simulation.Node, members []*simulation.Node) {
 			}
 		}
 		via := members[w.c.Number(len(members))]
+		if _, err := via.Ended(); errors.Is(err, broker.ErrCopyUsed) && w.isRecovering.Load() { // the program would restart by itself
+			return errors.Join(simulation.ErrDown, w.startOnce(via))
+		}
 		p, ok := n.Inspect()
 		if !ok || !hasQuorum(via) {
 			return fmt.Errorf("%s has no quorum, or %s has ended", via.Name, n.Name)

@@ -22,10 +22,12 @@ type workload struct {
 	size     atomic.Int32 // number of nodes in use; the others are spare
 	reserved map[*simulation.Node]chan struct{}
 	ended    atomic.Bool // all faults and actions are over
-	wg       sync.WaitGroup
-	pubs     []*publisher
-	subs     []*subscriber
-	devices  []*device
+	// isRecovering: a forced recovery has reserved all nodes, so supervise restarts none.
+	isRecovering atomic.Bool
+	wg           sync.WaitGroup
+	pubs         []*publisher
+	subs         []*subscriber
+	devices      []*device
 	// isDeclared: the operator has declared the shared group.
 	isDeclared bool
 
