@@ -243,10 +243,12 @@ func (w *workload) rejoin(n *simulation.Node, members []*simulation.Node) {
 				return err
 			}
 		}
-		via := members[w.c.Number(len(members))]
-		if _, err := via.Ended(); errors.Is(err, broker.ErrCopyUsed) && w.isRecovering.Load() { // the program would restart by itself
-			return errors.Join(simulation.ErrDown, w.startOnce(via))
+		for _, other := range w.others(n) {
+			if _, err := other.Ended(); errors.Is(err, broker.ErrCopyUsed) && w.isRecovering.Load() { // the program would restart by itself
+				return errors.Join(simulation.ErrDown, w.startOnce(other))
+			}
 		}
+		via := members[w.c.Number(len(members))]
 		p, ok := n.Inspect()
 		if !ok || !hasQuorum(via) {
 			return fmt.Errorf("%s has no quorum, or %s has ended", via.Name, n.Name)
