@@ -168,12 +168,24 @@ func TestMemberFollowsLeaderThatJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 59, Nodes: 3, Spare: 2, Settings: oneCopy}, func(c *simulation.Cluster) {
 		absent := c.Nodes[0]
+		awaitLinks := func(want int, nodes ...*simulation.Node) {
+			c.Await("the running members are linked", func() error {
+				for _, n := range nodes {
+					if links := countLinks(n); links != want {
+						return fmt.Errorf("%s has %d links", n.Name, links)
+					}
+				}
+				return nil
+			})
+		}
 		absent.Stop()
+		awaitLinks(1, c.Nodes[1:3]...)
 		for _, n := range c.Nodes[3:] {
 			if err := errors.Join(n.Start(), n.Join(c.Nodes[1])); err != nil {
 				c.T.Fatal(err)
 			}
 		}
+		awaitLinks(3, c.Nodes[1:]...)
 		for _, n := range c.Nodes[1:3] { // one of the new members has to lead afterwards
 			if err := c.Nodes[3].Leave(n.FullName()); err != nil {
 				c.T.Fatal(err)
