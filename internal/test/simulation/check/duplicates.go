@@ -93,22 +93,30 @@ func (k *checker) hasReturnedAlone(d duplicate, before, again record.Attempt) bo
 	crash := findCrash(k.Run, before.Node, before.At)
 	return (k.servesAlone() || k.Nodes == 2) && k.hadSecondVersion(d) && crash < again.At && len(k.listEntries(d.delivery, crash)) == 0 &&
 		d.first.At < again.At && k.hasOutage(record.NoCopy, again.Node, again.At, again.At) &&
-		k.hasTrouble(again.At, again.At, func(t trouble) bool { return !t.Has(record.Down) || !slices.Equal(t.Nodes, []string{before.Node}) })
+		k.hasFurtherTrouble(before.Node, again.At, again.At)
 }
 
 // hasReturnedAfterRemoval reports whether a node has failed during a PUBLISH, was removed, and came back with its disk. Its copy is gone by
 // then, so it cannot tell whether it has acknowledged that PUBLISH alone.
 func (k *checker) hasReturnedAfterRemoval(a record.Attempt, until record.Time) bool {
-	return k.hasSuffered(record.Down, a.Node, a.At, a.At+transit) && k.hasTrouble(a.At, until, func(t trouble) bool {
-		return t.Has(record.Removed) && !t.Has(record.DiskLost) && t.hits(a.Node) && t.repaired < until+2*transit
+	return k.hasSuffered(record.Down, a.Node, a.At, a.At+transit) && k.hasRejoinedWithDisk(a.Node, a.At, until)
+}
+
+// hasRejoinedWithDisk reports whether a node was removed, and came back with its disk.
+func (k *checker) hasRejoinedWithDisk(node string, from, until record.Time) bool {
+	return k.hasTrouble(from, until, func(t trouble) bool {
+		return t.Has(record.Removed) && !t.Has(record.DiskLost) && t.hits(node) && t.repaired < until+2*transit
 	})
 }
 
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
-	return k.lacksSource(publisher, again.Node, again.At-transit, again.At) && k.hasTrouble(again.At-transit, again.At, func(t trouble) bool {
-		return !t.Has(record.Down) || !slices.Equal(t.Nodes, []string{before.Node})
-	})
+	return k.lacksSource(publisher, again.Node, again.At-transit, again.At) && k.hasFurtherTrouble(before.Node, again.At-transit, again.At)
+}
+
+// hasFurtherTrouble reports whether there was a trouble other than that one node being down.
+func (k *checker) hasFurtherTrouble(node string, from, to record.Time) bool {
+	return k.hasTrouble(from, to, func(t trouble) bool { return !t.Has(record.Down) || !slices.Equal(t.Nodes, []string{node}) })
 }
 
 // haveOwnViews reports whether one of two nodes has accepted a publisher without a quorum, so that the other could not know its owner.

@@ -95,9 +95,7 @@ func (k *checker) wasLentBeforeRemoval(d duplicate) bool {
 		return false
 	}
 	l := loans[0]
-	return k.areApart(l.Lender, loans[1].Lender, l.At, l.At+transit) && k.hasTrouble(l.At, d.second.At, func(t trouble) bool {
-		return t.Has(record.Removed) && !t.Has(record.DiskLost) && t.hits(l.Lender) && t.repaired < d.second.At+2*transit
-	})
+	return k.areApart(l.Lender, loans[1].Lender, l.At, l.At+transit) && k.hasRejoinedWithDisk(l.Lender, l.At, d.second.At)
 }
 
 // wasLostWithCleanMember reports whether a trouble hid the outcome of a QoS 2 job, which then became a dead letter. It also
