@@ -79,6 +79,14 @@ func (d *badDisk) node(t *testing.T) *node {
 	})
 }
 
+// awaitFailure waits until the store has reported that it is unavailable.
+func (d *badDisk) awaitFailure(t *testing.T) {
+	t.Helper()
+	if err := <-d.events; err == nil {
+		t.Fatal("the store reported no error")
+	}
+}
+
 // offer publishes to a durable session and then to a clean one. It returns the answer to the first
 // PUBLISH. The second is always acknowledged and acknowledgements are in order, so a first answer
 // that has not come before the second will never come.
@@ -204,11 +212,12 @@ func diskRefuses(t *testing.T, way diskWay) {
 	all("before", false)
 	way.fail(d)
 	if way.deletes {
-		if err := <-d.events; err == nil {
-			t.Fatal("no error was told")
-		}
+		d.awaitFailure(t)
 	}
 	all("during", true)
+	if !way.deletes { // the first write finds the fault, and its refusal can precede the report
+		d.awaitFailure(t)
+	}
 	if n.metric("message_store_unavailable") != 1 {
 		t.Error("the gauge says nothing")
 	}
