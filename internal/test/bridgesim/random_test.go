@@ -36,7 +36,7 @@ func TestRandomFaults(t *testing.T) {
 				fmt.Sprint(".mqtt_version=", version), ".answer_timeout=2", ".keepalive_interval=5", "losses.topic_levels=3",
 				".topic.1=q1/* out 1", ".topic.2=q2/* out 2", ".topic.3=in/* in 2",
 			}
-			runSite(t, simulation.Options{Seed: uint64(seed), Nodes: nodes}, lines, func(s *site) {
+			runSite(t, simulation.Options{Seed: uint64(seed), Nodes: nodes, Loss: 1}, lines, func(s *site) {
 				w := &workload{
 					site: s, rng: rand.New(rand.NewPCG(uint64(seed), 0)),
 					lost: map[string]bool{}, expired: map[string]bool{}, inDoubt: map[string]bool{},

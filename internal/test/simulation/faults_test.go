@@ -256,7 +256,7 @@ func (w *workload) slowDown(s step, rng *rand.Rand) {
 		w.c.Net.SetDelay(300 * time.Millisecond)
 	}
 	time.Sleep(s.lasts)
-	w.c.Net.SetLoss(1)
+	w.c.Net.SetLoss(usualLoss)
 	w.c.Net.SetDelay(w.plan.delay)
 }
 

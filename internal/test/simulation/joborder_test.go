@@ -31,7 +31,6 @@ func TestCleanSubscriberKeepsItsOrderAcrossACut(t *testing.T) {
 	bubble(t, pairWith("message_store.copies", "1"), func(c *simulation.Cluster) {
 		pub, sub := connect(c, "pub", 5, true, c.Nodes[0]), connect(c, "sub", 5, false, c.Nodes[1])
 		subscribe(c, sub, "t", 1)
-		c.Net.SetLoss(0)
 		c.Split(c.Nodes[:1], c.Nodes[1:])
 		pub.Publish("t", "1", 2, false)
 		time.Sleep(100 * time.Millisecond)

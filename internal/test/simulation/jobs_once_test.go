@@ -171,7 +171,6 @@ func TestRemovedNodeReturnsAtOnce(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 2, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
 		declareJobs(c)
 		gone, other := c.Nodes[2], c.Nodes[0]
-		c.Net.SetLoss(0)
 		publish(c, connect(c, "pub", 5, false, gone), "jobs", "once", 2, false)
 		time.Sleep(cadence.Until(time.Second) + time.Millisecond)
 		gone.Stop()

@@ -28,7 +28,7 @@ func TestLinearizable(t *testing.T) {
 		l := &ledger{}
 		var story *simulation.History
 		synctest.Test(t, func(t *testing.T) {
-			c := simulation.New(t, simulation.Options{Seed: seed, Nodes: 3, Settings: map[string]string{
+			c := simulation.New(t, simulation.Options{Seed: seed, Nodes: 3, Loss: usualLoss, Settings: map[string]string{
 				"allow_register_during_netsplit": "off", "allow_publish_during_netsplit": "off",
 				"allow_subscribe_during_netsplit": "off", "allow_unsubscribe_during_netsplit": "off",
 			}})

@@ -49,7 +49,6 @@ func TestJobsOfAFailedLenderEndOnce(t *testing.T) {
 	for _, isRemoved := range []bool{false, true} {
 		t.Run(fmt.Sprint("removed=", isRemoved), func(t *testing.T) {
 			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-				q.Net.SetLoss(0)
 				q.declare(groupRules{})
 				q.produce(a, 2, numbered("j", 5)...)
 				time.Sleep(time.Second)
@@ -71,7 +70,6 @@ func TestJobsThatWerePassedOnAreNotTakenBack(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
 		q.declare(groupRules{})
 		q.produce(b, 2, numbered("j", 5)...)
-		q.Net.SetLoss(0)
 		q.Net.SetDelay(20 * time.Millisecond)
 		heir := a.Parts()
 		go func() { _ = b.Parts().Groups.PassOn(q.T.Context(), heir.Node, false) }()
@@ -109,7 +107,6 @@ func TestMemberEndsAsItsNodeFails(t *testing.T) {
 		for delay := time.Millisecond / 2; delay < 4*time.Millisecond; delay += time.Millisecond / 3 {
 			t.Run(fmt.Sprint(name, ",", delay), func(t *testing.T) {
 				runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-					q.Net.SetLoss(0)
 					q.declare(groupRules{})
 					member := q.join(q.newWorker("w", true, -1), a)
 					q.produce(b, 1, numbered("j", 5)...)

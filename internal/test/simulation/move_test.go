@@ -263,7 +263,6 @@ func TestHalfOfThePacketIDsSurvivesAWipe(t *testing.T) {
 func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
-		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		_, followers := splitRoles(c)
 		home, sender := followers[0], followers[1]
 		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, sender)
@@ -292,7 +291,6 @@ func TestLateMessageOfThePreviousStayKeepsItsPlace(t *testing.T) {
 func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
-		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		leader, followers := splitRoles(c)
 		home, away := followers[0], followers[1]
 		sub, pub := connect(c, "sub", 5, true, home), connect(c, "pub", 5, false, away)
@@ -320,7 +318,6 @@ func TestEarlyMessageOfTheNextStayKeepsItsPlace(t *testing.T) {
 func TestConnackWaitsForTheTakeoverOfARefusedConnect(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 8, Nodes: 3, Settings: oneCopy}, func(c *simulation.Cluster) {
-		c.Net.SetLoss(0) // a lost segment would change the order of the connects
 		leader, followers := splitRoles(c)
 		cutOff, lagging := followers[0], followers[1]
 		first := connect(c, "c", 5, false, lagging)

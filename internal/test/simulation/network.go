@@ -44,7 +44,7 @@ type endpoint struct {
 func NewNetwork(seed uint64) *Network {
 	return &Network{
 		rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*socket{}, hosts: map[string]string{}, conns: map[*Conn]*Conn{},
-		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, lossy: 1, port: 50000,
+		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, port: 50000,
 	}
 }
 

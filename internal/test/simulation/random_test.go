@@ -118,7 +118,7 @@ func runPlan(t *testing.T, p plan) *record.Run {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorkload(simulation.New(t, simulation.Options{
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
-				Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true,
+				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true,
 			}), p)
 			w.run()
 			r = w.finish()

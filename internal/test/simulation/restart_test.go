@@ -86,7 +86,6 @@ func TestRestartOfOneOfTwo(t *testing.T) {
 						settings["allow_"+s+"_during_netsplit"] = allow
 					}
 					bubble(t, simulation.Options{Seed: 3, Nodes: 2, Settings: settings}, func(c *simulation.Cluster) {
-						c.Net.SetLoss(0) // each lost segment would add 200 ms, by chance
 						goes, stays := c.Nodes[0], c.Nodes[1]
 						if (c.Leader() == goes) != leads {
 							goes, stays = stays, goes

@@ -85,9 +85,12 @@ func startHoppers(ctx context.Context, c *simulation.Cluster, wg *sync.WaitGroup
 // In every second run two followers cannot reach each other, so their spools fill and hand-overs between them stay unfinished.
 func TestBackupWhileSessionsMove(t *testing.T) {
 	t.Parallel()
-	settings := map[string]string{"max_offline_messages": "-1", "max_online_messages": "-1"}
 	filters := map[string]string{"a": "t", "b": "t", "c": "t", "g1": "$share/g/t", "g2": "$share/g/t", "g3": "$share/g/t"}
 	for seed := uint64(1); seed <= *backupSeeds; seed++ {
+		settings := map[string]string{"max_offline_messages": "-1", "max_online_messages": "-1"}
+		if seed%2 == 0 { // a follower that uses the other's second copy would make it restart, which ends the backup
+			settings["message_store.copies"] = "1"
+		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			bubble(t, simulation.Options{Seed: seed, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
 				leader, followers := splitRoles(c)

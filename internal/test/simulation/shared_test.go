@@ -129,7 +129,6 @@ func expectShared(c *simulation.Cluster, clients []*simulation.Client, want []st
 // sharedFair: while all members have room, none gets more than 5 % above another, from publishers on all nodes. Behind a
 // backlog, the shares follow the members' speeds instead.
 func sharedFair(c *simulation.Cluster) {
-	c.Net.SetLoss(0) // members get fewer jobs while their link waits for a retransmission
 	const messages = 10_000
 	var members []*simulation.Client
 	for node, n := range []int{1, 2, 4} {

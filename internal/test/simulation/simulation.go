@@ -29,6 +29,9 @@ type Options struct {
 	Settings map[string]string
 	// Level of the nodes' log lines that become events; slog.LevelWarn if nil.
 	Level slog.Leveler
+	// Loss is the percentage of segments that arrive 200 ms late. A scripted test leaves it at 0, because a
+	// late segment changes the order of its steps by chance.
+	Loss int
 	// Apart leaves the nodes clusters of one each.
 	Apart bool
 	// Seeds gives the nodes cluster.seeds with all of them; the test starts them.
@@ -74,6 +77,7 @@ func New(t *testing.T, o Options) *Cluster {
 		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o, rng: rand.New(rand.NewPCG(o.Seed, 2)),
 		clients: &endpoint{host: "client"}, open: map[*Conn]bool{}, lost: map[Lost]int{},
 	}
+	c.Net.SetLoss(o.Loss)
 	c.evidence.names = map[message.NodeID]string{}
 	t.Cleanup(c.end)
 	for i := range o.Nodes + o.Spare {

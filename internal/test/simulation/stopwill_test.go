@@ -16,7 +16,6 @@ func TestWillFallsDueDuringAStop(t *testing.T) {
 	for lead := 20 * time.Millisecond; lead < 200*time.Millisecond; lead += 30 * time.Millisecond {
 		bubble(t, simulation.Options{Nodes: 2, Settings: settings}, func(c *simulation.Cluster) {
 			s := newWillScene(c, 1)
-			c.Net.SetLoss(0)
 			s.device.Drop()
 			time.Sleep(time.Second - lead)
 			c.Net.SetDelay(50 * time.Millisecond)
@@ -35,7 +34,6 @@ func TestWillFallsDueDuringALeave(t *testing.T) {
 		bubble(t, simulation.Options{Nodes: 2, Settings: allowAllInNetsplit(), LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
 			slices.Reverse(c.Nodes)
 			s := newWillScene(c, 1)
-			c.Net.SetLoss(0)
 			c.Net.SetDelay(4 * delay)
 			if err := s.node.Leave(s.node.FullName()); err != nil {
 				c.T.Fatal(err)

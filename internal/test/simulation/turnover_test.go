@@ -31,7 +31,7 @@ func TestMemberTurnover(t *testing.T) {
 		if seed%4 == 0 {
 			o.Nodes, o.Settings = 3, map[string]string{"shutdown_timeout": "30s"}
 		}
-		o.Seed, o.LeaveTimeout, o.CollectsEvidence = seed, time.Minute, true
+		o.Seed, o.Loss, o.LeaveTimeout, o.CollectsEvidence = seed, usualLoss, time.Minute, true
 		bubble(t, o, func(c *simulation.Cluster) {
 			q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
 			w := &turnover{workQueue: q, rng: rand.New(rand.NewPCG(seed, 0)), producer: c.Client("producer", 5, true)}

@@ -13,6 +13,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
+// usualLoss is the percentage of segments that a random workload loses between its faults.
+const usualLoss = 1
+
 // workload is one run of a plan: clients that publish, subscribe, move and drop, under faults.
 type workload struct {
 	c        *simulation.Cluster

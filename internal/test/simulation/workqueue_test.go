@@ -207,7 +207,6 @@ func TestWorkQueuePolicyOverridesTheSetting(t *testing.T) {
 func TestWorkQueueLateWorkersShareTheBacklog(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
 		const jobs, work = 800, 100 * time.Millisecond
-		q.Net.SetLoss(0) // a retransmission stalls a worker for longer than a job takes
 		workers := []*simulation.Client{q.join(q.newWorker("w", true, work), a)}
 		q.produce(a, 2, numbered("a", jobs/2)...)
 		q.produce(b, 2, numbered("b", jobs/2)...)
