@@ -57,14 +57,15 @@ func (o newestFirst) dropOldest(q *Queue) bool {
 	return true
 }
 
-// findOldest returns the oldest waiting message on disk, or nil. q.mu is held.
+// findOldest returns the oldest waiting message on disk, or nil. It skips a message whose packet identifier the client may hold
+// until PUBREL. q.mu is held.
 func (newestFirst) findOldest(q *Queue) (oldest *entry) {
 	window := q.inflight.entriesBySeq()
 	for _, e := range q.backlog.memory.All() {
 		window[e.seq] = e
 	}
 	q.m.logCommit(q.newReader().eachEntry(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
-		if window[s.Seq] == nil {
+		if window[s.Seq] == nil && (s.Entry.QoS < 2 || s.Entry.PacketID == 0) {
 			oldest = entryOf(s)
 		}
 		return oldest == nil

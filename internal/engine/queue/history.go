@@ -11,7 +11,7 @@ import (
 )
 
 // History has facts about a session for operators. It moves with the queue from node to
-// node. No logic depends on it.
+// node. The only logic that depends on it is merger.mayBeOpen.
 type History struct {
 	// Dropped is the number of messages that limits of the queue have dropped, on all nodes.
 	Dropped uint64

@@ -43,7 +43,7 @@ type merger struct {
 	tx     *txn.Tx
 	page   *Page
 	window map[uint64]*entry
-	// losers are the versions whose packet identifiers the queue no longer uses.
+	// losers are the versions whose packet identifiers the queue no longer uses, and the client may still hold.
 	losers []Stored
 }
 
@@ -68,10 +68,8 @@ func (g *merger) mergeFront() error {
 		g.mergePair(pair, ours, theirs)
 	}
 	q.ledger.addAll(seen)
-	if p.IsForked || p.MayBeForked || q.hasForked() {
-		for _, s := range g.losers {
-			g.addRelease(s)
-		}
+	for _, s := range g.losers {
+		g.addRelease(s)
 	}
 	return nil
 }
@@ -104,9 +102,17 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 			g.q.insertEntry(theirs)
 		}
 	}
-	if loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID {
+	if loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID && g.mayBeOpen(loser.Message) {
 		g.losers = append(g.losers, loser)
 	}
+}
+
+// mayBeOpen reports whether the client may still wait for the PUBREL of a version that has lost. Usually the winner has continued
+// the same exchange. It has not after a fork, or if it is done because its store has dropped a waiting version.
+func (g *merger) mayBeOpen(m *message.Message) bool {
+	q, p := g.q, g.page
+	mayBeDropped := q.drops.total() > 0 || p.History.Dropped > 0 || m.Expired(g.tx.Now().UnixMilli())
+	return mayBeDropped || p.IsForked || p.MayBeForked || q.hasForked()
 }
 
 // mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none.

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -349,6 +350,76 @@ func TestForkReleasesTheIdentifierOfTheLoser(t *testing.T) {
 		two.merge(page, page)
 		if c.take(two, b, 99); len(c.ids) > 0 || len(c.got) != 2 || b.q.Waiting() > 0 {
 			t.Errorf("the client has %+v, and %d entries wait", c, b.q.Waiting())
+		}
+	})
+}
+
+// The new owner gets a waiting version from an outbox, and drops it before it learns that the client has the message.
+func TestDroppedVersionReleasesTheIdentifier(t *testing.T) {
+	for name, c := range map[string]struct {
+		o            Options
+		expires      bool
+		before, then []int // further offers, before the waiting version and after the merge
+	}{
+		"fifo":    {o: Options{MaxOffline: 1}, before: []int{2}},
+		"lifo":    {o: Options{MaxOffline: 0, LIFO: true}},
+		"expired": {o: Options{MaxOffline: -1}, expires: true},
+		// The release is the oldest entry of a full queue.
+		"lifo, later offers": {o: Options{MaxOffline: 1, LIFO: true}, then: []int{3, 4}},
+	} {
+		for _, returns := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", returns=", returns), func(t *testing.T) {
+				withTwoNodes(t, func(t *testing.T, one, two *rig) {
+					d := offerOf(1)
+					if c.expires {
+						d.Message.Expires = time.Now().Add(time.Minute).UnixMilli()
+					}
+					var client receiver
+					a := one.connect(OpenRequest{})
+					one.must(one.enqueue(d))
+					client.take(one, a, 1)
+					time.Sleep(time.Hour)
+
+					two.open(c.o, true)
+					for _, n := range c.before {
+						two.offer(n)
+					}
+					_ = two.enqueue(d)
+					if c.then != nil {
+						two.offer(2)
+					}
+					owner, source := two, one
+					if two.restart(); returns {
+						owner, source = one, two
+					}
+					owner.open(c.o, true)
+					owner.mergeFrom(source)
+					for _, n := range c.then {
+						_ = owner.enqueue(offerOf(n))
+					}
+					if client.take(owner, owner.connect(OpenRequest{}), 99); len(client.ids) > 0 || slices.Contains(client.got[1:], "1") {
+						t.Errorf("the client has %+v", client)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A former owner returns with a message that the client has completed meanwhile.
+func TestOutdatedVersionNeedsNoRelease(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		var c receiver
+		a := one.connect(OpenRequest{})
+		one.offer(1)
+		c.take(one, a, 1)
+		two.reopen(OpenRequest{})
+		two.mergeFrom(one)
+		b := two.connect(OpenRequest{})
+		c.take(two, b, 99)
+		two.mergeFrom(one)
+		if out := pullSettled(b); len(out) > 0 {
+			t.Errorf("the client gets %+v", out)
 		}
 	})
 }

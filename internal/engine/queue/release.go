@@ -6,7 +6,7 @@ import (
 )
 
 // A client keeps the packet identifier of a QoS 2 message until PUBREL, and drops every PUBLISH with that identifier as a
-// repetition. After a fork, the client may hold the identifier of a version that loses the merge. The merge then adds a
+// repetition. The client may hold the identifier of a version that loses a merge; see mayBeOpen. The merge then adds a
 // release: an entry without a payload, whose next packet is PUBREL.
 
 // releaseExpiry marks the message of a release. It is in the past, so that a release is never sent as a PUBLISH.
