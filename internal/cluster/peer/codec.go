@@ -4,11 +4,10 @@ import (
 	"encoding/binary"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file encodes each Frame. Notes is typePublish with QoS 0 and no topic, which no client can produce.
+// This file encodes each Frame.
 
 // Bits of the options of typeDirect and typeAddressed. Older versions also set 0x20 and 0x40.
 const (
@@ -35,9 +34,9 @@ type queuedFrame struct {
 	options    byte        // of typeAddressed
 	owned      bool        // see Publish.Owned
 	keepsPlace bool        // see Envelope.KeepsPlace
+	mayWait    bool        // the frame may be queued while the link is down
 	recipients []Recipient // of typeAddressed
-	direct     *Direct     // of typeDirect
-	header     []byte      // of typeEnvelope
+	header     []byte      // of typeEnvelope, or the target of typeDirect
 	reply      Reply       // nil once answered
 	// size is an upper bound of the encoded size, which is also close to the memory that the frame holds.
 	size int
@@ -58,28 +57,22 @@ func (f *Publish) toQueued() queuedFrame {
 }
 
 func (f *Direct) toQueued() queuedFrame {
-	own := *f
-	own.Waker = wake.Waker{}
-	names := len(f.Session.Mountpoint) + len(f.Session.ClientID) + len(f.Group) + len(f.Filter) + binary.MaxVarintLen32*len(f.SubscriptionIDs)
-	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, direct: &own, size: frameOverhead + f.Message.Size() + names}
-}
-
-func (f *Notes) toQueued() queuedFrame {
-	return (&Publish{Message: &message.Message{Payload: f.Data}}).toQueued()
+	b := fields.AppendStrings(make([]byte, 0, 128), f.Session.Mountpoint, f.Session.ClientID)
+	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|optionIf(f.Spooled, optionSpooled))
+	b = binary.AppendUvarint(fields.AppendStrings(b, f.Group, f.Filter), uint64(len(f.SubscriptionIDs)))
+	for _, id := range f.SubscriptionIDs {
+		b = binary.AppendUvarint(b, uint64(id))
+	}
+	return queuedFrame{applied: f.Applied, msg: f.Message, frameType: typeDirect, header: b, size: frameOverhead + len(b) + f.Message.Size()}
 }
 
 // appendTo appends the frame as it is written to a link.
 func (e *queuedFrame) appendTo(b []byte) []byte {
 	b, at := beginFrame(b, e.frameType)
-	return finishFrame(e.appendBody(binary.AppendUvarint(b, e.seq)), at)
-}
-
-// appendBody appends the fields behind the sequence.
-func (e *queuedFrame) appendBody(b []byte) []byte {
-	b = binary.AppendUvarint(b, e.applied)
+	b = fields.AppendNumbers(b, e.seq, e.applied)
 	switch e.frameType {
 	case typeDirect:
-		b = e.direct.appendTarget(b)
+		b = append(b, e.header...)
 	case typeEnvelope:
 		b = append(binary.AppendUvarint(b, uint64(len(e.header))), e.header...)
 	case typeAddressed:
@@ -88,18 +81,7 @@ func (e *queuedFrame) appendBody(b []byte) []byte {
 			b = binary.AppendUvarint(fields.AppendStrings(b, r.ClientID), r.Stamp)
 		}
 	}
-	return e.msg.AppendBinary(b)
-}
-
-// appendTarget appends the fields between the applied index and the message.
-func (f *Direct) appendTarget(b []byte) []byte {
-	b = fields.AppendStrings(b, f.Session.Mountpoint, f.Session.ClientID)
-	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|optionIf(f.Spooled, optionSpooled))
-	b = binary.AppendUvarint(fields.AppendStrings(b, f.Group, f.Filter), uint64(len(f.SubscriptionIDs)))
-	for _, id := range f.SubscriptionIDs {
-		b = binary.AppendUvarint(b, uint64(id))
-	}
-	return b
+	return finishFrame(e.msg.AppendBinary(b), at)
 }
 
 // frameDecoder decodes the frames of one stream.
@@ -122,13 +104,8 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 	if typ == typeAddressed {
 		f.decodeRecipients(&r)
 	}
-	switch f.Message, err = d.decodeMessage(&r); {
-	case err != nil:
-		return nil, err
-	case f.Message.Topic == "" && f.Message.QoS == 0:
-		return &Notes{Data: f.Message.Payload}, nil
-	}
-	return f, nil
+	f.Message, err = d.decodeMessage(&r)
+	return f, err
 }
 
 // decodeMessage decodes the last field of a frame.

@@ -58,7 +58,7 @@ func randomCuts(t *testing.T, seed uint64) {
 		pause, cut := time.Duration(rng.IntN(8))*time.Millisecond, rng.IntN(60)
 		in.mu.Unlock()
 		want = append(want, name)
-		one.Send(2, fr, out.of(name))
+		send(one, 2, fr, out.of(name))
 		pass(pause)
 		switch cut {
 		case 0:

@@ -41,33 +41,3 @@ func (d *frameDecoder) decodeEnvelope(r *fields.Reader) (_ Frame, err error) {
 	}
 	return f, nil
 }
-
-// SendEnvelope is TrySend without an allocation.
-func (p *Port) SendEnvelope(to message.NodeID, f Envelope, reply Reply) error {
-	return p.tryQueued(to, f.toQueued(), f.Waker, reply)
-}
-
-// TrySend is Send for a caller that holds a lock which reply needs. If the frame cannot be queued, it returns the error and does not
-// call reply.
-func (p *Port) TrySend(to message.NodeID, f Frame, w wake.Waker, reply Reply) error {
-	return p.tryQueued(to, f.toQueued(), w, reply)
-}
-
-func (p *Port) tryQueued(to message.NodeID, e queuedFrame, w wake.Waker, reply Reply) error {
-	l := p.link(to)
-	switch {
-	case p.sendsNothing.Load():
-		return ErrClosed
-	case l == nil:
-		return ErrUnknownNode
-	}
-	e.reply = reply
-	l.mu.Lock()
-	err := ErrLinkDown
-	if l.isConnected || l.closed {
-		err = l.enqueue(&e)
-	}
-	l.mu.Unlock()
-	l.writer.wake(w)
-	return err
-}

@@ -35,7 +35,7 @@ var (
 	ErrProtocol = errors.New("cluster protocol violated")
 )
 
-// Errors of Send without an answer of the other node.
+// Errors of a frame without an answer of the other node.
 var (
 	// ErrClosed: the port was closed, or the member removed, before an answer arrived.
 	ErrClosed = errors.New("peer port is closed")

@@ -333,6 +333,15 @@ func publish(topic string, qos byte) *Publish {
 	return &Publish{Applied: 7, Message: &message.Message{Topic: topic, QoS: qos, Payload: []byte("payload")}}
 }
 
+// send sends a frame as the router does, and passes the answer or the error to done.
+func send(p *Port, to message.NodeID, f Frame, done ReplyFunc) {
+	if publish, ok := f.(*Publish); ok {
+		p.Forward(to, *publish, done)
+	} else if err := p.TrySend(to, f, wake.Waker{}, done); err != nil {
+		done(0, err)
+	}
+}
+
 func topicOf(f Frame) string { return f.toQueued().msg.Topic }
 
 func direct(topic string) *Direct {

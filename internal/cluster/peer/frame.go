@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Frame is one message from one node to another: an *Envelope, *Publish, *Direct or *Notes. codec.go has their
+// Frame is one message from one node to another: an *Envelope, *Publish or *Direct. codec.go has their
 // encodings. The fields marked as legacy matter only to package legacy/mixed.
 type Frame interface {
 	// toQueued returns the frame in the form in which a link keeps it.
@@ -18,8 +18,9 @@ type Frame interface {
 type Publish struct {
 	// Applied is the metadata index at which the sender matched the message.
 	Applied uint64
+	// Message is a note from one router to another if it has no topic, which no client can produce.
 	Message *message.Message
-	// Addressed reports that only the durable sessions in Recipients get the message. This release always sets it.
+	// Addressed reports that only the durable sessions in Recipients get the message. This release sets it except for notes.
 	Addressed bool
 	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
 	Recipients []Recipient
@@ -58,12 +59,9 @@ type Direct struct {
 	Clean bool
 	// Spooled (legacy) obliges the receiver to store the message, because the sender ignores a refusal.
 	Spooled bool
-	// Waker is as in Publish.
+	// Waker belongs to the goroutine that receives the frame; see Publish.
 	Waker wake.Waker
 }
-
-// Notes carries data from one router to another.
-type Notes struct{ Data []byte }
 
 // Reply receives the answer to one frame.
 type Reply interface {
@@ -78,9 +76,11 @@ type FailedReply interface {
 	Fail(m *message.Message, err error)
 }
 
-type replyFunc func(Code, error)
+// ReplyFunc is a Reply. If it is nil, the answer is ignored.
+type ReplyFunc func(Code, error)
 
-func (fn replyFunc) Answer(code Code, err error, _ wake.Waker) {
+// Answer implements Reply.
+func (fn ReplyFunc) Answer(code Code, err error, _ wake.Waker) {
 	if fn != nil {
 		fn(code, err)
 	}

@@ -180,10 +180,9 @@ func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 		at.answer(CodeError)
 		return
 	}
-	at.isAwaited = true
 	switch f := frame.(type) {
 	case *Publish:
-		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0
+		f.Waker, at.isAwaited = in.round.Waker(), f.Message.QoS > 0 || f.Message.Topic == ""
 	case *Envelope:
 		f.Waker, at.isAwaited = in.round.Waker(), f.Message != nil
 	case *Direct:

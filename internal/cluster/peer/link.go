@@ -133,19 +133,16 @@ func (l *link) buffered() int64 {
 	return int64(l.bytes)
 }
 
-// send queues a frame, or answers it with an error; see Port.Send.
-func (l *link) send(e *queuedFrame, w wake.Waker) {
+// send queues a frame, and has it written.
+func (l *link) send(e *queuedFrame, w wake.Waker) error {
 	l.mu.Lock()
 	err := l.enqueue(e)
 	if err == nil && !l.isConnected && e.msg.QoS > 0 {
-		defer reportFailures([]failure{l.buffer.At(l.buffer.Len() - 1).answerEarly()})
+		defer reportFailures(l.buffer.At(l.buffer.Len() - 1).answerEarly())
 	}
 	l.mu.Unlock()
-	if err != nil {
-		reportFailures([]failure{{e.reply, e.msg, err}})
-		return
-	}
 	l.writer.wake(w)
+	return err
 }
 
 // enqueue puts a frame into the buffer, unless a limit refuses it. mu is
@@ -154,10 +151,10 @@ func (l *link) enqueue(e *queuedFrame) error {
 	switch {
 	case l.closed:
 		return ErrClosed
+	case !l.isConnected && !e.mayWait:
+		return ErrLinkDown
 	case e.size > l.p.cfg.MaxFrame:
 		return ErrTooLarge
-	case e.needsConnection() && !l.isConnected:
-		return ErrLinkDown
 	case !l.hasRoom(e):
 		if !e.needsConnection() && e.msg.QoS == 0 {
 			l.p.counters.dropped.Add(e.size)
@@ -173,7 +170,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.header != nil || e.msg.Topic == "") && l.isConnected && l.bytes < minWindow
+	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.frameType == typeEnvelope || e.msg.Topic == "") && l.isConnected && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.

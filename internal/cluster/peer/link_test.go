@@ -50,10 +50,10 @@ func TestLinkCarriesFrames(t *testing.T) {
 		in.mu.Unlock()
 		frames := []Frame{publish("a", 0), publish("full", 1), direct("b"), publish("c", 2)}
 		for _, f := range frames {
-			one.Send(2, f, out.of(topicOf(f)))
+			send(one, 2, f, out.of(topicOf(f)))
 		}
-		one.Send(2, publish("nil done", 1), nil)
-		one.Send(9, publish("x", 1), out.of("x"))
+		send(one, 2, publish("nil done", 1), nil)
+		send(one, 9, publish("x", 1), out.of("x"))
 		synctest.Wait()
 		if d := cmp.Diff(frames, in.frames[:4], cmpopts.IgnoreUnexported(message.Message{})); d != "" {
 			t.Error(d)
@@ -83,9 +83,9 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		in.mu.Unlock()
 		out := newOutcomes()
 		for _, n := range []string{"1", "2", "3"} {
-			one.Send(2, publish(n, 1), out.of(n))
+			send(one, 2, publish(n, 1), out.of(n))
 		}
-		one.Send(2, direct("d"), out.of("d"))
+		send(one, 2, direct("d"), out.of("d"))
 		synctest.Wait()
 		dones["3"](CodeAccepted)
 		dones["2"](CodeError)
@@ -112,15 +112,15 @@ func TestBufferIsBounded(t *testing.T) {
 		out := newOutcomes()
 		large := publish("too large", 1)
 		large.Message.Payload = make([]byte, 2500)
-		one.Send(2, large, out.of("too large"))
+		send(one, 2, large, out.of("too large"))
 		n := 0
 		for ; one.link(2).buffered()+300 < 3000; n++ {
-			one.Send(2, publish(fmt.Sprint(n), 1), nil)
+			send(one, 2, publish(fmt.Sprint(n), 1), nil)
 		}
 		for _, q := range []byte{0, 1} {
 			big := publish(fmt.Sprintf("big %d", q), q)
 			big.Message.Payload = make([]byte, 1000)
-			one.Send(2, big, out.of(big.Message.Topic))
+			send(one, 2, big, out.of(big.Message.Topic))
 		}
 		want := map[string]string{
 			"too large": ErrTooLarge.Error(), "big 0": ErrBufferFull.Error(), "big 1": ErrBufferFull.Error(),
@@ -146,7 +146,7 @@ func TestSmallBufferTakesMessagesWhileConnected(t *testing.T) {
 		for i := range 20 {
 			p := publish("t", 1)
 			p.Message.Payload = make([]byte, 2000)
-			one.Send(2, p, out.of(fmt.Sprint(i)))
+			send(one, 2, p, out.of(fmt.Sprint(i)))
 		}
 		pass(time.Second)
 		for i := range 20 {
@@ -193,7 +193,7 @@ func TestLinkWithoutAcknowledgements(t *testing.T) {
 		in.mu.Unlock()
 		out := newOutcomes()
 		began := time.Now()
-		one.Send(2, publish("a", 0), out.of("a"))
+		send(one, 2, publish("a", 0), out.of("a"))
 		for one.IsUp(2) {
 			pass(10 * time.Millisecond)
 		}
@@ -229,7 +229,7 @@ func TestReceiverHoldsTheSourceBack(t *testing.T) {
 		for i := range 50 {
 			f := publish(fmt.Sprint(i), 1)
 			f.Message.Payload = payload
-			one.Send(2, f, out.of(fmt.Sprint(i)))
+			send(one, 2, f, out.of(fmt.Sprint(i)))
 		}
 		pass(10 * time.Second)
 		if n := len(in.topics()); n != receiveWindow>>20 {
@@ -263,8 +263,8 @@ func TestCloseAndRemovalCallEveryDone(t *testing.T) {
 			in.answer = func(Frame, func(Code)) {}
 			in.mu.Unlock()
 			out := newOutcomes()
-			one.Send(2, publish("written", 1), out.of("written"))
-			one.Send(2, direct("direct"), out.of("direct"))
+			send(one, 2, publish("written", 1), out.of("written"))
+			send(one, 2, direct("direct"), out.of("direct"))
 			synctest.Wait()
 			if removal {
 				one.SetMembers([]Member{member(1)})
@@ -272,7 +272,7 @@ func TestCloseAndRemovalCallEveryDone(t *testing.T) {
 			} else {
 				one.Close()
 			}
-			one.Send(2, publish("late", 1), out.of("late"))
+			send(one, 2, publish("late", 1), out.of("late"))
 			late := ErrClosed
 			if removal {
 				late = ErrUnknownNode
@@ -286,7 +286,7 @@ func TestCloseAndRemovalCallEveryDone(t *testing.T) {
 				in.answer = func(_ Frame, done func(Code)) { done(CodeAccepted) }
 				in.mu.Unlock()
 				one.SetMembers([]Member{member(1), member(2)})
-				one.Send(2, publish("again", 1), out.of("again"))
+				send(one, 2, publish("again", 1), out.of("again"))
 				pass(3 * time.Second)
 				if got := in.topics(); !slices.Contains(got, "again") {
 					t.Errorf("received %v", got)
@@ -306,15 +306,15 @@ func TestRestartedPeer(t *testing.T) {
 		in.answer = func(Frame, func(Code)) {} // so that nothing is acknowledged
 		in.mu.Unlock()
 		out := newOutcomes()
-		one.Send(2, publish("at least once", 1), out.of("at least once"))
-		one.Send(2, publish("at most once", 0), out.of("at most once"))
+		send(one, 2, publish("at least once", 1), out.of("at least once"))
+		send(one, 2, publish("at most once", 0), out.of("at most once"))
 		synctest.Wait()
 		f.cut(true)
 		synctest.Wait()
 		again := newInbox()
 		two := startPort(t, f, 2, func(c *testConfig) { c.Receiver, c.Identity.Incarnation = again, 2 })
 		two.SetMembers([]Member{member(1), member(2)})
-		one.Send(2, publish("not sent yet", 0), out.of("not sent yet"))
+		send(one, 2, publish("not sent yet", 0), out.of("not sent yet"))
 		f.cut(false)
 		pass(3 * time.Second)
 		if d := cmp.Diff([]string{"not sent yet"}, again.topics()); d != "" {
@@ -335,7 +335,7 @@ func TestNewIncarnationInPlace(t *testing.T) {
 		id.Incarnation = 5
 		one.SetIdentity(id)
 		out := newOutcomes()
-		one.Send(2, publish("a", 1), out.of("a"))
+		send(one, 2, publish("a", 1), out.of("a"))
 		pass(2 * time.Second)
 		if got := out.get("a"); got != "accepted" {
 			t.Errorf("outcome %q", got)
@@ -350,12 +350,12 @@ func TestRestartWithoutNewIncarnation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric()
 		one, in := pair(t, f, nil)
-		one.Send(2, publish("before", 1), nil)
+		send(one, 2, publish("before", 1), nil)
 		synctest.Wait()
 		one.Close()
 		again := startPort(t, f, 1, nil)
 		again.SetMembers([]Member{member(1), member(2)})
-		again.Send(2, publish("after", 1), nil)
+		send(again, 2, publish("after", 1), nil)
 		pass(3 * time.Second)
 		if d := cmp.Diff([]string{"before", "after"}, in.topics()); d != "" {
 			t.Error(d)
@@ -372,15 +372,15 @@ func TestFramesThatFailWithTheirConnection(t *testing.T) {
 		in.answer = func(Frame, func(Code)) {}
 		in.mu.Unlock()
 		out, offer := newOutcomes(), Envelope{Header: []byte{1}, Message: publish("offer", 2).Message}
-		one.Send(2, direct("direct"), out.of("direct"))
-		if err := one.SendEnvelope(2, offer, replyFunc(out.of("offer"))); err != nil {
+		send(one, 2, direct("direct"), out.of("direct"))
+		if err := one.SendEnvelope(2, offer, ReplyFunc(out.of("offer"))); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		f.cut(true)
 		synctest.Wait()
-		one.Send(2, direct("late"), out.of("late"))
-		if err := one.SendEnvelope(2, offer, replyFunc(out.of("late offer"))); !errors.Is(err, ErrLinkDown) {
+		send(one, 2, direct("late"), out.of("late"))
+		if err := one.SendEnvelope(2, offer, ReplyFunc(out.of("late offer"))); !errors.Is(err, ErrLinkDown) {
 			t.Errorf("an offer without a connection: %v", err)
 		}
 		f.cut(false)

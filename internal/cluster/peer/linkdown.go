@@ -25,17 +25,19 @@ func (l *link) markDown() {
 		return true, nil
 	})
 	l.mu.Unlock()
-	reportFailures(append(failed, early...))
+	reportFailures(append(failed, early...)...)
 }
 
 // needsConnection reports whether the frame fails with its connection, because its sender has another way for it.
-func (e *queuedFrame) needsConnection() bool { return e.direct != nil || e.header != nil }
+func (e *queuedFrame) needsConnection() bool {
+	return e.frameType == typeDirect || e.frameType == typeEnvelope
+}
 
 // answerEarly accepts a message for clean sessions that waits for the next connection. Its publisher would otherwise wait for as
 // long as the member is down.
 func (e *queuedFrame) answerEarly() failure {
 	f := failure{reply: e.reply}
-	e.reply = replyFunc(nil)
+	e.reply = ReplyFunc(nil)
 	return f
 }
 
@@ -51,7 +53,7 @@ func (l *link) checkRestart(incarnation uint32) {
 		})
 	}
 	l.mu.Unlock()
-	reportFailures(failed)
+	reportFailures(failed...)
 }
 
 // filterBuffer keeps the frames for which fate returns keep. Other frames fail with the error of fate. Refused frames, which wait
@@ -82,7 +84,7 @@ type failure struct {
 	err   error
 }
 
-func reportFailures(failed []failure) {
+func reportFailures(failed ...failure) {
 	for _, f := range failed {
 		if r, ok := f.reply.(FailedReply); ok {
 			r.Fail(f.msg, f.err)
@@ -100,5 +102,5 @@ func (l *link) failAll() {
 	failed := l.filterBuffer(func(*queuedFrame) (bool, error) { return false, ErrClosed })
 	l.bytes = 0
 	l.mu.Unlock()
-	reportFailures(failed)
+	reportFailures(failed...)
 }

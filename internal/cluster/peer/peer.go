@@ -7,7 +7,7 @@
 // Each node has one Port (port.go), which learns the other members from SetMembers:
 //
 //	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
-//	messages       link.go, inbound.go                 Send and Forward on one node, Receiver on the other
+//	messages       link.go, inbound.go                 Forward and TrySend on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
 //	Raft           stream.go                           StreamLayer
 package peer

@@ -42,7 +42,7 @@ type Port struct {
 	receiver      Receiver
 	receiverReady chan struct{} // closed when receiver is set
 	ignoresFrames atomic.Bool   // see StopReceiving
-	// links has the link to each other member. SetMembers replaces the map, so that Send needs no lock.
+	// links has the link to each other member. SetMembers replaces the map, so that sending needs no lock.
 	links         atomic.Pointer[map[message.NodeID]*link]
 	formerMembers sync.Map // the addresses of AllowCalls, by node id
 
@@ -169,32 +169,35 @@ func (p *Port) IsHeard(node message.NodeID) bool {
 	return in != nil && in.conn.ctx.Err() == nil && in.lastReceived.isRecent()
 }
 
-// Send queues a frame on the link to a member. It never blocks. Frames arrive in the order of Send.
-// done (may be nil) is called exactly once, without locks held, possibly before Send returns, and
-// must not block. With a nil error the code is the answer of the other node, or CodeAccepted for
-// a Publish of QoS 1 or 2 that waits for the next connection.
-func (p *Port) Send(to message.NodeID, f Frame, done func(Code, error)) {
-	var w wake.Waker
-	if direct, ok := f.(*Direct); ok {
-		w = direct.Waker
-	}
-	p.sendQueued(to, new(f.toQueued()), replyFunc(done), w)
-}
-
-// Forward is Send for the path that most messages take. It allocates neither a frame nor a closure.
+// Forward queues a message on the link to a member, even while the link is down. It never blocks, and does not allocate. Frames
+// arrive in the order in which they were queued. reply may be called before Forward returns. With a nil error the code is the
+// answer of the other node, or CodeAccepted for a message of QoS 1 or 2 that waits for the next connection.
 func (p *Port) Forward(to message.NodeID, f Publish, reply Reply) {
-	p.sendQueued(to, new(f.toQueued()), reply, f.Waker)
+	e := f.toQueued()
+	e.mayWait = true
+	if err := p.send(to, &e, f.Waker, reply); err != nil {
+		reportFailures(failure{reply, f.Message, err})
+	}
 }
 
-func (p *Port) sendQueued(to message.NodeID, e *queuedFrame, reply Reply, w wake.Waker) {
-	if p.sendsNothing.Load() {
-		reply.Answer(0, ErrClosed, wake.Waker{})
-		return
+// TrySend queues a frame if the link is up. If it returns an error, reply is not called, so the caller may hold a lock that reply needs.
+func (p *Port) TrySend(to message.NodeID, f Frame, w wake.Waker, reply Reply) error {
+	return p.send(to, new(f.toQueued()), w, reply)
+}
+
+// SendEnvelope is TrySend without an allocation.
+func (p *Port) SendEnvelope(to message.NodeID, f Envelope, reply Reply) error {
+	return p.send(to, new(f.toQueued()), f.Waker, reply)
+}
+
+func (p *Port) send(to message.NodeID, e *queuedFrame, w wake.Waker, reply Reply) error {
+	l := p.link(to)
+	switch {
+	case p.sendsNothing.Load():
+		return ErrClosed
+	case l == nil:
+		return ErrUnknownNode
 	}
-	if l := p.link(to); l != nil {
-		e.reply = reply
-		l.send(e, w)
-		return
-	}
-	reply.Answer(0, ErrUnknownNode, wake.Waker{})
+	e.reply = reply
+	return l.send(e, w)
 }

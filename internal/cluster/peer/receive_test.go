@@ -56,7 +56,7 @@ func TestAnswersAfterAWait(t *testing.T) {
 				out := newOutcomes()
 				for i := range 3 { // one after the other: none is acknowledged by the next
 					name := fmt.Sprint(i)
-					one.Send(2, publish(name, c.qos), out.of(name))
+					send(one, 2, publish(name, c.qos), out.of(name))
 					pass(c.within)
 					if got := out.get(name); got != c.want {
 						t.Fatalf("frame %s: outcome %q after %v, want %q", name, got, c.within, c.want)
@@ -79,8 +79,8 @@ func TestAnswersBesideOneThatWaits(t *testing.T) {
 		}
 		in.mu.Unlock()
 		out := newOutcomes()
-		one.Send(2, publish("fast", 0), out.of("fast"))
-		one.Send(2, publish("slow", 1), out.of("slow"))
+		send(one, 2, publish("fast", 0), out.of("fast"))
+		send(one, 2, publish("slow", 1), out.of("slow"))
 		synctest.Wait()
 		pass(ackDelay)
 		if d := cmp.Diff(map[string]string{"fast": "accepted"}, out.v); d != "" {

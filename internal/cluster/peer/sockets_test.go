@@ -120,7 +120,7 @@ func TestAcknowledgementsOfQoS0(t *testing.T) {
 		one, _ := pair(t, newFabric(), func(c *testConfig) { c.BufferSize = 4000 })
 		pass(2 * ackDelay)
 		out := newOutcomes()
-		one.Send(2, publish("first", 0), out.of("first"))
+		send(one, 2, publish("first", 0), out.of("first"))
 		synctest.Wait()
 		if got := out.get("first"); got != "" {
 			t.Errorf("acknowledged by itself: %s", got)
@@ -130,7 +130,7 @@ func TestAcknowledgementsOfQoS0(t *testing.T) {
 			t.Errorf("after %v: %q", ackDelay, got)
 		}
 		for i := range 100 {
-			one.Send(2, publish("t", 0), out.of(fmt.Sprint(i)))
+			send(one, 2, publish("t", 0), out.of(fmt.Sprint(i)))
 			synctest.Wait()
 		}
 		if n := counted(one, "cluster_bytes_dropped"); n != 0 {

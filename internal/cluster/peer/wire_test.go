@@ -112,8 +112,8 @@ func TestUnreadableFrame(t *testing.T) {
 		one, in := pair(t, newFabric(), nil)
 		out, bad := newOutcomes(), direct("bad")
 		bad.QoS = 3
-		one.Send(2, bad, out.of("bad"))
-		one.Send(2, publish("good", 1), nil)
+		send(one, 2, bad, out.of("bad"))
+		send(one, 2, publish("good", 1), nil)
 		pass(time.Second)
 		if d := cmp.Diff([]string{"good"}, in.topics()); d != "" {
 			t.Error(d)
@@ -191,7 +191,7 @@ func BenchmarkLink(b *testing.B) {
 	b.ResetTimer()
 	for range b.N {
 		credit <- struct{}{}
-		one.Send(2, f, done)
+		send(one, 2, f, done)
 	}
 	for range cap(credit) {
 		credit <- struct{}{}
@@ -211,7 +211,7 @@ func TestEveryKindOfFrame(t *testing.T) {
 	nobody.Addressed = true
 	addressed.Addressed, addressed.Recipients = true, []Recipient{{"a", 1 << 62}, {"b", 0}}
 	for _, f := range []Frame{
-		publish("p", 0), addressed, nobody, again, publish("", 1), &Notes{Data: []byte{1}},
+		publish("p", 0), addressed, nobody, again, publish("", 1), publish("", 0),
 		&Envelope{Header: []byte{1, 2}}, &Envelope{Header: []byte{3}, Message: again.Message},
 	} {
 		sameFrame(t, f, appendFrame(nil, 1, f))

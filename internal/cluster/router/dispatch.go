@@ -48,10 +48,11 @@ func (d *dispatch) run(w wake.Waker) {
 
 func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) {
 	d.r.counters.matchesRemote.Inc()
-	d.r.cfg.Links.Send(m.Node, &peer.Direct{
+	f := &peer.Direct{
 		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.name, Filter: d.group.key.filter,
-		RefuseIfOffline: true, Clean: !m.IsDurable, Waker: w,
-	}, func(code peer.Code, err error) {
+		RefuseIfOffline: true, Clean: !m.IsDurable,
+	}
+	var reply peer.ReplyFunc = func(code peer.Code, err error) {
 		switch {
 		case mayHaveArrived(err):
 			d.r.atMostOnce.Fail(d.message, err)
@@ -59,7 +60,10 @@ func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) 
 			d.recordRefusal(m, code)
 			d.run(wake.Waker{})
 		}
-	})
+	}
+	if err := d.r.cfg.Links.TrySend(m.Node, f, w, reply); err != nil {
+		reply(0, err)
+	}
 }
 
 func (d *dispatch) recordRefusal(m *candidate, code peer.Code) {

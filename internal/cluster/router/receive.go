@@ -18,15 +18,15 @@ import (
 func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame, done func(peer.Code)) {
 	switch f := frame.(type) {
 	case *peer.Publish:
-		r.receivePublish(from.Name, f, done)
+		if f.Message.Topic == "" {
+			r.answerFrame(from.Name, done, r.receiveNote(from.Node, f.Message.Payload))
+		} else {
+			r.receivePublish(from.Name, f, done)
+		}
 	case *peer.Envelope:
 		r.receiveEnvelope(from, f, done)
 	case *peer.Direct:
 		r.receiveDirect(f, done)
-	case *peer.Notes:
-		r.answerFrame(from.Name, done, r.receiveNotes(from.Node, f.Data))
-	default:
-		done(peer.CodeError)
 	}
 }
 

@@ -94,26 +94,20 @@ func (r *Router) awaitAllRetained() {
 func (r *Router) sendNote(kind uint64, number uint32, to ...message.NodeID) {
 	b := fields.AppendStrings(message.ID{}.AppendBinary(fields.AppendNumbers(nil, kind, uint64(number))), "", "")
 	for _, node := range to {
-		r.cfg.Links.Send(node, &peer.Notes{Data: b}, func(peer.Code, error) {})
+		r.cfg.Links.Forward(node, peer.Publish{Message: &message.Message{Payload: b}}, peer.ReplyFunc(nil))
 	}
 }
 
-func (r *Router) receiveNotes(from message.NodeID, b []byte) (err error) {
+func (r *Router) receiveNote(from message.NodeID, b []byte) error {
 	in := fields.Reader{Rest: b}
-	for len(in.Rest) > 0 {
-		kind, number := in.Number(), uint32(in.Number())
-		if _, in.Rest, err = message.DecodeID(in.Rest); err != nil {
-			return err
-		}
-		switch _, _ = in.Text(), in.Text(); kind {
-		case noteAwaitRetained:
-			r.startTask(func() {
-				<-r.retainedWaits.ownValues.join(r.retain.awaitCommitted)
-				r.sendNote(noteRetainedCommitted, number, from)
-			})
-		case noteRetainedCommitted:
-			r.retainedWaits.onAnswer(number, from)
-		}
+	switch kind, number := in.Number(), uint32(in.Number()); kind {
+	case noteAwaitRetained:
+		r.startTask(func() {
+			<-r.retainedWaits.ownValues.join(r.retain.awaitCommitted)
+			r.sendNote(noteRetainedCommitted, number, from)
+		})
+	case noteRetainedCommitted:
+		r.retainedWaits.onAnswer(number, from)
 	}
 	return in.Err
 }

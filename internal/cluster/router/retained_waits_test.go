@@ -71,9 +71,9 @@ func TestAwaitRetainedGivesUp(t *testing.T) {
 			began := time.Now()
 			w.links.answer = func(_ message.NodeID, f sentFrame) (peer.Code, error) {
 				if time.Since(began) >= time.Minute {
-					answer := slices.Clone(f.frame.(*peer.Notes).Data)
+					answer := slices.Clone(f.frame.(*peer.Publish).Message.Payload)
 					answer[0] = noteRetainedCommitted
-					return peer.CodeAccepted, w.receiveNotes(other, answer)
+					return peer.CodeAccepted, w.receiveNote(other, answer)
 				}
 				return peer.CodeAccepted, full
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -31,8 +32,8 @@ import (
 
 // Links sends frames to other nodes. Implemented by peer.Port.
 type Links interface {
-	Send(to message.NodeID, f peer.Frame, done func(peer.Code, error))
 	Forward(to message.NodeID, f peer.Publish, reply peer.Reply)
+	TrySend(to message.NodeID, f peer.Frame, w wake.Waker, reply peer.Reply) error
 	SendEnvelope(to message.NodeID, f peer.Envelope, reply peer.Reply) error
 	IsUp(node message.NodeID) bool
 	// Linked lists the nodes whose link is up.

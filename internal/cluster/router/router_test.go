@@ -51,7 +51,7 @@ type sentFrame struct {
 	frame peer.Frame
 }
 
-func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Code, error)) {
+func (f *fakeLinks) send(to message.NodeID, frame peer.Frame) (peer.Code, error) {
 	fr := sentFrame{frame: frame}
 	if d, ok := frame.(*peer.Direct); ok {
 		fr.Direct = *d
@@ -59,15 +59,24 @@ func (f *fakeLinks) Send(to message.NodeID, frame peer.Frame, done func(peer.Cod
 	f.mu.Lock()
 	f.sent = append(f.sent, fr)
 	f.mu.Unlock()
-	code, err := peer.CodeAccepted, error(nil)
 	if f.answer != nil {
-		code, err = f.answer(to, fr)
+		return f.answer(to, fr)
 	}
-	done(code, err)
+	return peer.CodeAccepted, nil
+}
+
+func (f *fakeLinks) TrySend(to message.NodeID, fr peer.Frame, _ wake.Waker, reply peer.Reply) error {
+	code, err := f.send(to, fr)
+	if errors.Is(err, peer.ErrLinkDown) {
+		return err
+	}
+	reply.Answer(code, err, wake.Waker{})
+	return nil
 }
 
 func (f *fakeLinks) Forward(to message.NodeID, fr peer.Publish, reply peer.Reply) {
-	f.Send(to, &fr, func(code peer.Code, err error) { reply.Answer(code, err, wake.Waker{}) })
+	code, err := f.send(to, &fr)
+	reply.Answer(code, err, wake.Waker{})
 }
 
 func (f *fakeLinks) IsUp(n message.NodeID) bool {

@@ -83,7 +83,7 @@ func (a *Adapter) sendJob(node message.NodeID, o *outbox.Offer, w wake.Waker, do
 	if l.isKept {
 		a.loans.Store(m.ID, l) // noteDelete can overtake the answer
 	}
-	err := a.cfg.Port.TrySend(node, f, w, replyFunc(func(code peer.Code, err error) {
+	err := a.cfg.Port.TrySend(node, f, w, peer.ReplyFunc(func(code peer.Code, err error) {
 		a.cfg.Txns.Do(func(tx *txn.Tx) { a.onJobAnswer(tx, m.ID, l, answerOf(code, err), done) })
 	}))
 	if err != nil {

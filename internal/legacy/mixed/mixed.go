@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -81,8 +80,3 @@ func (a *Adapter) newJob() msgstore.Job {
 	}
 	return msgstore.Job{Since: ticket.Time(time.Now().UnixMicro()), Policy: string(policy)}
 }
-
-// replyFunc is a peer.Reply.
-type replyFunc func(peer.Code, error)
-
-func (fn replyFunc) Answer(code peer.Code, err error, _ wake.Waker) { fn(code, err) }

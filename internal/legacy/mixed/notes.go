@@ -1,6 +1,7 @@
 package mixed
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -29,13 +30,17 @@ func (n note) appendAs(b []byte, kind uint64) []byte {
 	return fields.AppendStrings(n.id.AppendBinary(fields.AppendNumbers(b, kind, 0)), n.group, n.filter)
 }
 
-// receiveNotes handles the notes about jobs. The router handles the others, and reports a malformed frame.
-func (a *Adapter) receiveNotes(from message.NodeID, b []byte) {
+// receiveNotes handles the notes about jobs. An old node puts several notes in one frame, so the router gets each of the others in a
+// frame of its own.
+func (a *Adapter) receiveNotes(ctx context.Context, from peer.Identity, b []byte) peer.Code {
 	var answers []byte
-	for r := (fields.Reader{Rest: b}); len(r.Rest) > 0; {
+	r := fields.Reader{Rest: b}
+	for len(r.Rest) > 0 {
+		start := r.Rest
 		kind, _ := r.Number(), r.Number()
 		id, rest, err := message.DecodeID(r.Rest)
 		if r.Rest = rest; err != nil {
+			r.Fail()
 			break
 		}
 		switch n := (note{id, r.Text(), r.Text()}); kind {
@@ -45,17 +50,26 @@ func (a *Adapter) receiveNotes(from message.NodeID, b []byte) {
 			answers = n.appendAs(answers, noteAllow)
 		case noteFind:
 			answers = n.appendAs(answers, noteNotFound)
+		default:
+			a.Router.Receive(ctx, from, new(newNotes(start[:len(start)-len(r.Rest)])), func(peer.Code) {})
 		}
 	}
 	if len(answers) > 0 {
-		a.sendOldNotes(from, answers)
+		a.sendOldNotes(from.Node, answers)
 	}
+	if r.Err != nil {
+		a.cfg.Logger.Warn("could not store a message from another node", "from", from.Name, "error", r.Err)
+		return peer.CodeError
+	}
+	return peer.CodeAccepted
 }
 
+func newNotes(b []byte) peer.Publish { return peer.Publish{Message: &message.Message{Payload: b}} }
+
 func (a *Adapter) sendOldNotes(to message.NodeID, b []byte) {
-	a.cfg.Port.Send(to, &peer.Notes{Data: b}, func(_ peer.Code, err error) {
+	a.cfg.Port.Forward(to, newNotes(b), peer.ReplyFunc(func(_ peer.Code, err error) {
 		if errors.Is(err, peer.ErrBufferFull) || errors.Is(err, peer.ErrUnknownOutcome) {
 			time.AfterFunc(retryPause, func() { a.sendOldNotes(to, b) })
 		}
-	})
+	}))
 }

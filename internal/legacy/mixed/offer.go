@@ -22,7 +22,7 @@ func (a *Adapter) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, 
 	switch e := &o.Entries[0]; {
 	case o.Kind == outbox.ToCleanSessions:
 		f := &peer.Publish{Applied: e.To.Stamp, Message: o.Message, Addressed: true, Spooled: e.InDoubt}
-		return a.cfg.Port.TrySend(node, f, w, replyFunc(func(code peer.Code, err error) { done(answerOf(code, err)) })) == nil
+		return a.cfg.Port.TrySend(node, f, w, peer.ReplyFunc(func(code peer.Code, err error) { done(answerOf(code, err)) })) == nil
 	case e.Job.Death != nil:
 		go a.discardDeadLetter(node, &e.Entry, done)
 		return true
@@ -37,7 +37,7 @@ func (a *Adapter) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, 
 func (a *Adapter) sendToSessions(node message.NodeID, o *outbox.Offer, w wake.Waker, done func(outbox.Answer)) {
 	var mu sync.Mutex
 	var answers []outbox.Answer
-	reply := replyFunc(func(code peer.Code, err error) {
+	reply := peer.ReplyFunc(func(code peer.Code, err error) {
 		if code == peer.CodeFull { // the queue has counted the loss
 			code = peer.CodeAccepted
 		}

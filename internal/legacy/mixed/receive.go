@@ -27,6 +27,10 @@ const retryPause = 50 * time.Millisecond
 func (a *Adapter) Receive(ctx context.Context, from peer.Identity, frame peer.Frame, done func(peer.Code)) {
 	switch f := frame.(type) {
 	case *peer.Publish:
+		if f.Message.Topic == "" && f.Message.QoS == 0 {
+			done(a.receiveNotes(ctx, from, f.Message.Payload))
+			return
+		}
 		if f.Message.Topic == "" { // a mark; this node waits for none
 			done(peer.CodeAccepted)
 			return
@@ -48,8 +52,6 @@ func (a *Adapter) Receive(ctx context.Context, from peer.Identity, frame peer.Fr
 			a.receiveDirect(ctx, from.Node, f, done)
 			return
 		}
-	case *peer.Notes:
-		a.receiveNotes(from.Node, f.Data)
 	}
 	a.Router.Receive(ctx, from, frame, done)
 }

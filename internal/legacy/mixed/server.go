@@ -66,7 +66,7 @@ func (s *Server) sendMark(ctx context.Context, index uint64) error {
 	tx := s.a.cfg.Txns.Begin(wake.Waker{}) // offers are addressed and sent under this lock
 	defer tx.Commit()
 	mark := &peer.Publish{Applied: index, Message: &message.Message{QoS: 1}}
-	return s.a.cfg.Port.TrySend(caller.Node, mark, tx.LateWaker(), replyFunc(func(peer.Code, error) {}))
+	return s.a.cfg.Port.TrySend(caller.Node, mark, tx.LateWaker(), peer.ReplyFunc(nil))
 }
 
 // PullCopy refuses; see errOtherVersion.
