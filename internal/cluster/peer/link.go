@@ -33,7 +33,7 @@ const (
 type link struct {
 	p        *Port
 	node     message.NodeID
-	ctx      context.Context
+	ctx      context.Context // ends when the member is removed or the port closed
 	cancel   context.CancelFunc
 	retryNow chan struct{} // the member may be reachable again
 
@@ -45,13 +45,12 @@ type link struct {
 	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
 	protocol        atomic.Uint32 // see Port.ProtocolOf
 	isRefused       atomic.Bool   // see Port.IsRefusing
+	isConnected     atomic.Bool   // changed with mu held; routing reads it for each message
 
-	mu          sync.Mutex
-	member      Member // as in the metadata
-	address     string // of the member: the one in the metadata, or that of a later handshake
-	closed      bool
-	isConnected bool
-	bytes       int
+	mu      sync.Mutex
+	member  Member // as in the metadata
+	address string // of the member: the one in the metadata, or that of a later handshake
+	bytes   int
 	// buffer holds frames until they are acknowledged. Those before cursor were written to the
 	// current connection.
 	buffer          fifo.Queue[queuedFrame]
@@ -72,11 +71,7 @@ type link struct {
 }
 
 func newLink(p *Port, m Member, next uint64) *link {
-	l := &link{
-		p: p, node: m.ID, member: m, address: m.Address, nextSeq: next, writtenSeq: next - 1,
-
-		retryNow: make(chan struct{}, 1),
-	}
+	l := &link{p: p, node: m.ID, member: m, address: m.Address, nextSeq: next, writtenSeq: next - 1, retryNow: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
 	return l
 }
@@ -117,15 +112,10 @@ func (l *link) retire() uint64 {
 	l.cancel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = true
 	return l.nextSeq
 }
 
-func (l *link) isUp() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.isConnected
-}
+func (l *link) isUp() bool { return l.isConnected.Load() }
 
 func (l *link) buffered() int64 {
 	l.mu.Lock()
@@ -137,7 +127,7 @@ func (l *link) buffered() int64 {
 func (l *link) send(e *queuedFrame, w wake.Waker) error {
 	l.mu.Lock()
 	err := l.enqueue(e)
-	if err == nil && !l.isConnected && e.msg.QoS > 0 {
+	if err == nil && !l.isUp() && e.msg.QoS > 0 {
 		defer reportFailures(l.buffer.At(l.buffer.Len() - 1).answerEarly())
 	}
 	l.mu.Unlock()
@@ -149,9 +139,9 @@ func (l *link) send(e *queuedFrame, w wake.Waker) error {
 // held.
 func (l *link) enqueue(e *queuedFrame) error {
 	switch {
-	case l.closed:
+	case l.ctx.Err() != nil:
 		return ErrClosed
-	case !l.isConnected && !e.mayWait:
+	case !l.isUp() && !e.mayWait:
 		return ErrLinkDown
 	case e.size > l.p.cfg.MaxFrame:
 		return ErrTooLarge
@@ -170,7 +160,7 @@ func (l *link) enqueue(e *queuedFrame) error {
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.frameType == typeEnvelope || e.msg.Topic == "") && l.isConnected && l.bytes < minWindow
+	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.frameType == typeEnvelope || e.msg.Topic == "") && l.isUp() && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.
@@ -179,7 +169,7 @@ func (l *link) run() {
 	pause, lastError, lost, created := minBackoff, "", false, time.Now()
 	for l.ctx.Err() == nil {
 		began := time.Now()
-		s, err := l.connect()
+		c, answers, err := l.connect()
 		l.isRefused.Store(isRefused(err))
 		if err != nil && lost {
 			// Calls fail at once, and not at the timeout of TCP.
@@ -191,8 +181,8 @@ func (l *link) run() {
 		}
 		if err == nil {
 			lastError = ""
-			l.p.log.Debug("link to a node is up", slog.Any("node", s.conn.peer))
-			err = l.exchangeFrames(s)
+			l.p.log.Debug("link to a node is up", slog.Any("node", c.peer))
+			err = l.exchangeFrames(c, answers)
 			lost = true
 			if time.Since(began) >= keepAlive {
 				pause = minBackoff
@@ -226,45 +216,39 @@ func (l *link) waitToRetry(d time.Duration) {
 	}
 }
 
-// linkConn is one connection of a link, on the sending node.
-type linkConn struct {
-	conn        *conn
-	frames      *frameReader
-	receivedSeq uint64 // highest sequence that the member has received
-}
-
-// connect dials the member and exchanges hello and welcome.
-func (l *link) connect() (*linkConn, error) {
+// connect dials the member, exchanges hello and welcome, and marks the link as up.
+func (l *link) connect() (*conn, *frameReader, error) {
 	l.mu.Lock()
 	address, confirmed := l.address, l.ackedSeq
 	l.mu.Unlock()
 	c, err := l.p.dialNode(l.ctx, KindLink, address, l.node, false)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	s := &linkConn{conn: c, frames: newFrameReader(c, l.p.cfg.MaxFrame, l.p.cfg.HandshakeTimeout, l.p.counters.received)}
+	var receivedSeq uint64
+	answers := newFrameReader(c, l.p.cfg.MaxFrame, l.p.cfg.HandshakeTimeout, l.p.counters.received)
 	if _, err = c.Write(appendNumbers(nil, typeHello, l.p.start, confirmed)); err == nil {
-		err = s.frames.readNumbers(typeWelcome, &s.receivedSeq)
+		err = answers.readNumbers(typeWelcome, &receivedSeq)
 	}
 	if err != nil {
 		c.abort()
-		return nil, err
+		return nil, nil, err
 	}
-	s.frames.maxSilence, s.frames.lastReceived = keepAlive, &l.lastReceived
+	answers.maxSilence, answers.lastReceived = keepAlive, &l.lastReceived
 	c.below.Start(&l.readRound, nil)
-	return s, nil
+	l.protocol.Store(uint32(c.protocol))
+	l.checkRestart(c.peer.Incarnation)
+	l.markUp(receivedSeq)
+	return c, answers, nil
 }
 
 // exchangeFrames writes frames and reads answers until the connection fails.
-func (l *link) exchangeFrames(s *linkConn) error {
-	l.protocol.Store(uint32(s.conn.protocol))
-	l.checkRestart(s.conn.peer.Incarnation)
-	l.markUp(s.receivedSeq)
+func (l *link) exchangeFrames(c *conn, answers *frameReader) error {
 	l.p.callbacks.Add(func() { l.p.cfg.OnLink(l.node, true) })
-	w := newLinkWriter(s.conn, l.encodeBatch)
+	w := newLinkWriter(c, l.encodeBatch)
 	w.Gathers = true
 	l.writer.Store(w)
-	err := w.exchangeFrames(func() error { return l.readAnswers(s) })
+	err := w.exchangeFrames(func() error { return l.readAnswers(answers) })
 	l.writer.Store(nil)
 	l.readRound.Flush()
 	l.markDown()
@@ -286,5 +270,5 @@ func (l *link) markUp(last uint64) {
 	l.probeSeq, l.ackRequested = 0, false
 	for l.cursor = 0; l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last; l.cursor++ {
 	}
-	l.isConnected = true
+	l.isConnected.Store(true)
 }

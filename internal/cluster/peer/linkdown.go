@@ -10,7 +10,8 @@ import (
 func (l *link) markDown() {
 	var early []failure
 	l.mu.Lock()
-	l.isConnected, l.cursor = false, 0
+	l.isConnected.Store(false)
+	l.cursor = 0
 	failed := l.filterBuffer(func(e *queuedFrame) (keep bool, err error) {
 		switch {
 		case e.keepsPlace:
@@ -94,13 +95,10 @@ func reportFailures(failed ...failure) {
 	}
 }
 
-// failAll closes the link and fails all frames.
+// failAll fails all frames. ctx has ended, so no further one is queued.
 func (l *link) failAll() {
-	l.cancel()
 	l.mu.Lock()
-	l.closed, l.isConnected = true, false
 	failed := l.filterBuffer(func(*queuedFrame) (bool, error) { return false, ErrClosed })
-	l.bytes = 0
 	l.mu.Unlock()
 	reportFailures(failed...)
 }

@@ -60,10 +60,10 @@ func (l *link) recordWritten(seq uint64) {
 
 // readAnswers reads acknowledgements and refusals until the connection fails. The member sends
 // data several times per KeepAlive, so AckTimeout is checked here, even while a write hangs.
-func (l *link) readAnswers(s *linkConn) error {
+func (l *link) readAnswers(answers *frameReader) error {
 	var replies []Reply
 	for {
-		typ, b, err := s.frames.next()
+		typ, b, err := answers.next()
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ func (p *Port) owesAnswers(l *link) bool {
 func (l *link) awaitsAnswers() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.isConnected && (l.buffer.Len() > 0 || l.ackedSeq < l.sentSeq)
+	return l.isUp() && (l.buffer.Len() > 0 || l.ackedSeq < l.sentSeq)
 }
 
 // IsRefusing reports whether the last attempt to connect to a member was refused, which means that its process is not running.
