@@ -12,9 +12,8 @@ import (
 type Attachment struct {
 	q          *Queue
 	consumer   Consumer
-	epoch      message.Epoch // guarded by q.mu
-	hasClaimed bool          // see claimInbound; guarded by q.mu
-	defersJobs bool          // guarded by q.mu
+	hasClaimed bool // see claimInbound; guarded by q.mu
+	defersJobs bool // guarded by q.mu
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.
@@ -31,14 +30,6 @@ func (a *Attachment) close(reason packet.Reason) {
 	}
 }
 
-// Epoch returns the epoch of the registration for this connection. SetEpoch changes it, a
-// later connection does not.
-func (a *Attachment) Epoch() message.Epoch {
-	a.q.mu.Lock()
-	defer a.q.mu.Unlock()
-	return a.epoch
-}
-
 // ID returns the session of the queue. For a further connection of a shared session, its
 // client id has a suffix.
 func (q *Queue) ID() message.SessionID { return q.id }
@@ -53,7 +44,6 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 		return nil, ErrClosed
 	}
 	old := q.detachConsumer()
-	a.epoch = q.epoch
 	q.att = a
 
 	wasOffline := !q.absence.since.IsZero() // according to the history of a former owner

@@ -5,15 +5,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
-
-// SessionOfStored returns the session to which a queue in the message store belongs. A session has further queues if it has
-// several connections. The client id is empty for an outbox or a partition.
-func SessionOfStored(name message.SessionID) message.SessionID {
-	session, _ := splitQueueID(name)
-	return session
-}
 
 // Restore appends unsent messages from a backup to the queue of a durable session, regardless of its limits. It calls done
 // once, when they are on disk or have failed.

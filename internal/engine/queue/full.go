@@ -71,7 +71,7 @@ func (m *Manager) WatchFull(notify func()) { m.full.added.Store(&notify) }
 // ListFull returns the sessions whose queues a message has filled, and that are still full.
 func (m *Manager) ListFull() (list []message.SessionID) {
 	for key := range m.full.queues.Range {
-		if q, ok := key.(*Queue); ok && q.isFull() {
+		if q := key.(*Queue); q.isFull() {
 			list = append(list, q.sessionID())
 		} else {
 			m.full.queues.Delete(key) // if it has filled again meanwhile, the next message adds it

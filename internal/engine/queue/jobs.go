@@ -260,9 +260,7 @@ func (q *Queue) offerJobsBack() {
 // ReturnJobs returns the jobs of offline and restricted members to those groups that want them back.
 func (m *Manager) ReturnJobs() {
 	for key := range m.jobHolders.Range {
-		if q, ok := key.(*Queue); ok {
-			q.returnJobs(false)
-		}
+		key.(*Queue).returnJobs(false)
 	}
 }
 

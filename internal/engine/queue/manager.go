@@ -91,9 +91,7 @@ type Manager struct {
 	shard    [shards]shard
 	removals atomic.Uint64 // queues that were removed from shard
 
-	mu     sync.Mutex // orders closed, and the goroutines that wg counts
 	closed atomic.Bool
-	wg     sync.WaitGroup
 
 	waitingCache waitingCache
 
@@ -147,7 +145,7 @@ func New(cfg Config) (*Manager, error) {
 func (m *Manager) restore() error {
 	var branches []message.SessionID
 	err := m.cfg.Store.Sessions(func(r *message.SessionRecord) bool {
-		if _, branch := splitQueueID(r.ID); branch {
+		if SessionOfStored(r.ID) != r.ID {
 			branches = append(branches, r.ID)
 			return true
 		}
@@ -163,7 +161,7 @@ func (m *Manager) restore() error {
 	}
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
 		if q := m.Get(id); q != nil && on.Messages > 0 {
-			q.restoreLength(on.Messages)
+			q.packed.onDisk = on.Messages // nothing has unpacked the queue yet
 			if q.subs.inGroups {
 				m.jobHolders.Store(q, nil)
 			}
@@ -197,9 +195,7 @@ func (m *Manager) Start() {
 // Close stops the timers, closes the connections and removes all queues from memory. Durable
 // ones stay on disk.
 func (m *Manager) Close() {
-	m.mu.Lock()
 	m.closed.Store(true)
-	m.mu.Unlock()
 	for _, q := range m.everyQueue() {
 		q.saveChanges()
 		a, first := q.close()
@@ -210,7 +206,6 @@ func (m *Manager) Close() {
 		a.close(packet.ServerShuttingDown)
 	}
 	m.wills.awaitPublished()
-	m.wg.Wait()
 }
 
 // close closes a queue that stays on disk. It returns the connection, and false if the queue was closed
@@ -222,23 +217,6 @@ func (q *Queue) close() (a *Attachment, first bool) {
 	q.att, q.closed = nil, true
 	q.stopTimers()
 	return a, first
-}
-
-// spawn runs fn in a goroutine that Close waits for. Functions spawned after Close has
-// begun run as well but are not waited for; they end with the store at the latest.
-func (m *Manager) spawn(fn func()) {
-	m.mu.Lock()
-	owned := !m.closed.Load()
-	if owned {
-		m.wg.Add(1)
-	}
-	m.mu.Unlock()
-	go func() {
-		if owned {
-			defer m.wg.Done()
-		}
-		fn()
-	}()
 }
 
 // Delete ends a session on this node: its queue, inbound identifiers and record are deleted,

@@ -128,9 +128,6 @@ func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
 	for _, q := range m.queuesOf(id) {
 		q.lock()
 		q.epoch = e
-		if q.att != nil {
-			q.att.epoch = e
-		}
 		q.mu.Unlock()
 		q.saveRecord()
 	}

@@ -65,14 +65,3 @@ func (q *Queue) readLengths() lengths {
 		inflight: w.len() - w.preassigned.messages - w.retired, inflightBytes: w.bytes - w.preassigned.bytes,
 	}
 }
-
-// restoreLength sets the number of messages that a previous process has stored, without unpacking the queue.
-func (q *Queue) restoreLength(onDisk int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.contents == nil {
-		q.packed.onDisk = onDisk
-	} else {
-		q.backlog.onDisk = onDisk
-	}
-}

@@ -60,12 +60,11 @@ func connQueueID(id message.SessionID, n int) message.SessionID {
 	return id
 }
 
-// splitQueueID returns the session to which a stored queue belongs, and whether the queue is
-// another than the session's own.
-func splitQueueID(id message.SessionID) (message.SessionID, bool) {
-	base, _, branch := strings.Cut(id.ClientID, connQueueSeparator)
-	id.ClientID = base
-	return id, branch
+// SessionOfStored returns the session to which a queue in the message store belongs. A session has further queues if it has
+// several connections. The client id is empty for an outbox or a partition.
+func SessionOfStored(name message.SessionID) message.SessionID {
+	name.ClientID, _, _ = strings.Cut(name.ClientID, connQueueSeparator)
+	return name
 }
 
 // sessionQueue returns the session's own queue.

@@ -80,10 +80,9 @@ func (g *connMerger) mergePage(tx *txn.Tx, page []Stored) error {
 func (m *Manager) mergeConnQueues(ids []message.SessionID) error {
 	further := map[*Queue][]*Queue{}
 	for _, id := range ids {
-		session, _ := splitQueueID(id)
 		b := m.newQueue(OpenRequest{ID: id, Durable: true, Options: m.cfg.Defaults()})
 		m.setup.Inc()
-		if q := m.Get(session); q != nil {
+		if q := m.Get(SessionOfStored(id)); q != nil {
 			further[q] = append(further[q], b)
 		} else {
 			b.endSession(packet.NormalDisconnection, endDeleted)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -15,6 +14,7 @@ import (
 // Store keeps durable sessions. Implemented by msgstore.Store.
 type Store interface {
 	txn.Store
+	NoteReader
 	// Commit calls done once, when the batch is on disk, in the order of the calls. It may
 	// block while too much data waits for the disk.
 	Commit(b *msgstore.Batch, done func(error))
@@ -25,13 +25,8 @@ type Store interface {
 	Queue(id message.SessionID) (msgstore.QueueInfo, error)
 	InFlight(id message.SessionID, fn func(pid uint16, seq uint64)) error
 	Inbound(id message.SessionID) (map[uint16]msgstore.Inbound, error)
-	Notes(id message.SessionID, fn func(key uint64, value *fields.Reader)) error
 	Subscriptions(id message.SessionID) ([]message.Subscription, error)
-	Restorer
-}
-
-// Restorer lists the sessions, queue lengths and wills that a node had when its process ended.
-type Restorer interface {
+	// Sessions, Queues and Wills list what a node had when its process ended.
 	Sessions(fn func(*message.SessionRecord) bool) error
 	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
 	Wills(fn func(id message.SessionID, will []byte) bool) error

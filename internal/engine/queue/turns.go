@@ -144,9 +144,7 @@ func (q *Queue) listAsBorrower() {
 // CountJobs calls count for each job in a queue, under the lock of that queue.
 func (m *Manager) CountJobs(count func(member message.SessionID, group, filter string)) {
 	for key := range m.borrowers.Range {
-		if q, ok := key.(*Queue); ok {
-			q.countJobs(count)
-		}
+		key.(*Queue).countJobs(count)
 	}
 }
 

@@ -75,7 +75,7 @@ func (k *willKeeper) publishLate(q *Queue, w *Will, ended bool) {
 func (k *willKeeper) publish(id message.SessionID, w *Will) {
 	k.due.Add(1)
 	done := func(err error) {
-		k.m.spawn(func() { // the callback may come from the store
+		go func() { // the callback may come from the store
 			defer k.due.Add(-1)
 			if err != nil {
 				k.m.log.Info("a will was not published; the broker keeps the will message and tries again later",
@@ -83,7 +83,7 @@ func (k *willKeeper) publish(id message.SessionID, w *Will) {
 				return
 			}
 			k.delete(id, w)
-		})
+		}()
 	}
 	if k.m.cfg.PublishWill == nil {
 		done(nil)
