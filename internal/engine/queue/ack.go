@@ -61,9 +61,7 @@ func (a *Attachment) completeEntry(e *entry) {
 	if e.owned {
 		e.msg.Release()
 	}
-	if e.seq != 0 {
-		q.deleteStored(e.seq)
-	}
+	q.deleteStored(e.seq)
 	q.freeEntry(e)
 }
 
@@ -78,10 +76,8 @@ func (c *contents) recordPubrec(e *entry) {
 	e.state = entryReceived
 	c.inflight.setOrder(e)
 	c.inflight.queuePacket(e)
-	if e.seq != 0 {
-		e.ready = false
-		c.updateStored(e)
-	}
+	e.ready = e.seq == 0
+	c.updateStored(e)
 }
 
 // Discard completes a message that cannot be sent: it is larger than what the

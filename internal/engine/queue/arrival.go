@@ -71,7 +71,6 @@ func (in *arrival) acceptMessage() (bool, error) {
 		q.m.withheld.Inc()
 		return false, nil
 	case d.Message.Expires != 0 && d.Message.Expired(time.Now().UnixMilli()):
-		q.m.expired.Inc()
 		q.reportDrop(loss.Expired, d.Message)
 		return false, nil
 	}
@@ -83,7 +82,6 @@ func (in *arrival) acceptMessage() (bool, error) {
 		q.drops.sinceMove.Add(1)
 		return false, nil
 	case d.Group == "": // otherwise another member may accept it
-		q.countDrop()
 		q.reportLoss(loss.QueueFull, d.Message)
 	}
 	return false, ErrFull
@@ -122,15 +120,21 @@ func (in *arrival) admitMessage() (bool, error) {
 // reports whether they do.
 func (in *arrival) admitBytes() bool {
 	q := in.q
-	switch {
-	case q.att != nil:
-		return q.stored && in.qos > 0 || !q.isMemoryFull() || in.freeMemory()
-	case !q.stored || q.opts.MaxOfflineBytes <= 0:
+	if q.att != nil {
+		return q.stored && in.qos > 0 || in.freeMemory()
+	}
+	return !q.stored || in.admitToDisk(true)
+}
+
+// admitToDisk counts the message against MaxOfflineBytes, and reports whether that limit admits it.
+func (in *arrival) admitToDisk(mayDropOldest bool) bool {
+	q := in.q
+	if q.opts.MaxOfflineBytes <= 0 {
 		return true
 	}
 	for in.checkDiskLimit() {
 		q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
-		if !q.backlog.order.dropOldest(q) {
+		if !mayDropOldest || !q.backlog.order.dropOldest(q) {
 			return false
 		}
 	}
@@ -146,17 +150,7 @@ func (in *arrival) admitBlocked() bool {
 	if !q.stored {
 		return (o.MaxOnline < 0 || h.len() < o.MaxOnline) && (o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes)
 	}
-	if o.MaxOffline >= 0 && h.len() >= o.MaxOffline {
-		return false
-	}
-	if o.MaxOfflineBytes > 0 {
-		if in.checkDiskLimit() {
-			q.m.reportByteLimit(q.sessionID(), "max_offline_bytes")
-			return false
-		}
-		q.backlog.diskBytes += int64(in.d.Message.Size())
-	}
-	return true
+	return (o.MaxOffline < 0 || h.len() < o.MaxOffline) && in.admitToDisk(false)
 }
 
 // freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether
@@ -182,9 +176,7 @@ func (in *arrival) checkDiskLimit() bool {
 	q := in.q
 	if q.backlog.diskBytes == 0 {
 		on, err := q.m.cfg.Store.Queue(q.id)
-		if err != nil {
-			q.m.logCommit(err)
-		}
+		q.m.logCommit(err)
 		q.backlog.diskBytes = on.Bytes
 	}
 	return q.backlog.diskBytes >= q.opts.MaxOfflineBytes

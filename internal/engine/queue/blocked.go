@@ -193,7 +193,6 @@ func (q *Queue) blockStored(e *entry) bool {
 		return false
 	}
 	if e.pid == 0 && e.msg.Expired(time.Now().UnixMilli()) {
-		q.m.expired.Inc()
 		q.discardEntry(e, loss.Expired)
 		return true
 	}

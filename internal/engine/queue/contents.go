@@ -22,14 +22,20 @@ func (c *contents) countWaiting() int { return c.inflight.preassigned.messages +
 // countUnblocked returns the number of waiting messages that count against MaxOnline and MaxOffline.
 func (c *contents) countUnblocked() int { return c.countWaiting() - c.backlog.blocked.len() }
 
-// updateStored stores the packet identifier and the state of an entry.
-func (c *contents) updateStored(e *entry) { c.writes.add(writeOf(e, false)) }
+// updateStored stores the packet identifier and the state of an entry, unless it is only in memory.
+func (c *contents) updateStored(e *entry) {
+	if e.seq != 0 {
+		c.writes.add(writeOf(e, false))
+	}
+}
 
-// deleteStored deletes an entry from the disk.
+// deleteStored deletes an entry from the disk, unless it is only in memory.
 func (c *contents) deleteStored(seq uint64) {
-	c.writes.add(write{Stored: Stored{Seq: seq}})
-	c.backlog.blocked.remove(seq)
-	delete(c.jobs.stored, seq)
+	if seq != 0 {
+		c.writes.add(write{Stored: Stored{Seq: seq}})
+		c.backlog.blocked.remove(seq)
+		delete(c.jobs.stored, seq)
+	}
 }
 
 // takeUnstored removes those messages that are only in memory and for which take returns true.

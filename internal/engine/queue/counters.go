@@ -53,8 +53,10 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 }
 
 // CountGroupDrop adds a message that a shared group has dropped to the metrics of the queues.
-func (m *Manager) CountGroupDrop(why loss.Reason) {
-	switch why { //nolint:exhaustive // the other reasons have no metric
+func (m *Manager) CountGroupDrop(why loss.Reason) { m.countDrop(why) }
+
+func (m *Manager) countDrop(why loss.Reason) {
+	switch why { //nolint:exhaustive // the other reasons have no metric of their own
 	case loss.QueueFull:
 		m.dropped.Inc()
 	case loss.Expired:

@@ -105,9 +105,8 @@ func (end ending) reportStoredLosses() {
 	var page []Stored
 	if remaining > 0 {
 		var err error
-		if page, err = q.newReader().readPage(q.backlog.order, q.backlog.position, q.m.pageSize); err != nil {
-			q.m.logCommit(err)
-		}
+		page, err = q.newReader().readPage(q.backlog.order, q.backlog.position, q.m.pageSize)
+		q.m.logCommit(err)
 	}
 	window := q.inflight.entriesBySeq()
 	for _, s := range page {

@@ -68,7 +68,6 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 			return false
 		}
 		if n, was = 1, *e; !e.isJob() {
-			m.purged.Inc()
 			q.reportDrop(loss.Purged, e.msg)
 		}
 		q.finishJob(e, JobGivenUp)
@@ -115,15 +114,12 @@ func (q *Queue) chargeJob(tx *txn.Tx, e *entry, limit int) {
 		q.inflight.turns.suspects++
 	}
 	if int(e.job.Failures) < limit {
-		if e.seq != 0 {
-			q.updateStored(e)
-		}
+		q.updateStored(e)
 		return
 	}
 	was := *e
 	q.finishJob(e, JobFailed)
-	if q.inflight.removeEntry(e); e.seq != 0 {
-		q.deleteStored(e.seq)
-	}
+	q.inflight.removeEntry(e)
+	q.deleteStored(e.seq)
 	q.retireID(tx, &was)
 }

@@ -34,15 +34,12 @@ type dropCounter struct {
 
 func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() }
 
-// countDrop counts a message that a limit drops. The connections of a shared session have
-// one counter.
-func (q *Queue) countDrop() {
-	q.m.dropped.Inc()
-	q.sessionQueue().drops.sinceMove.Add(1)
-}
-
-// reportLoss reports a message that the session does not get.
+// reportLoss reports and counts a message that the session does not get. The connections of a shared session have one
+// dropCounter.
 func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
+	if q.m.countDrop(why); why == loss.QueueFull {
+		q.sessionQueue().drops.sinceMove.Add(1)
+	}
 	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
 

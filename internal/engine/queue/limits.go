@@ -82,12 +82,10 @@ func (q *Queue) applyMaxOnline() {
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.
 func (q *Queue) dropEntry(e *entry) {
 	if e.isJob() { // only the limits of its group may drop it
-		if q.finishJob(e, JobReturned); e.seq != 0 {
-			q.deleteStored(e.seq)
-		}
+		q.finishJob(e, JobReturned)
+		q.deleteStored(e.seq)
 		return
 	}
-	q.countDrop()
 	q.discardEntry(e, loss.QueueFull)
 }
 
@@ -95,8 +93,6 @@ func (q *Queue) dropEntry(e *entry) {
 func (q *Queue) discardEntry(e *entry, why loss.Reason) {
 	e.state = entryRemoved
 	q.finishJob(e, JobDropped)
-	if e.seq != 0 {
-		q.deleteStored(e.seq)
-	}
+	q.deleteStored(e.seq)
 	q.reportDrop(why, e.msg)
 }

@@ -85,7 +85,6 @@ func (a *Attachment) sendWaiting(p *pull) {
 		b.order.popNext(&b.memory)
 		switch {
 		case expired:
-			q.m.expired.Inc()
 			q.discardEntry(e, loss.Expired)
 		case e.qos == 0:
 			q.inflight.sendPacket(packetOut{e: e}, p)
@@ -93,10 +92,8 @@ func (a *Attachment) sendWaiting(p *pull) {
 			q.freeEntry(e)
 		default:
 			q.inflight.assignID(e)
-			if e.seq != 0 {
-				e.ready = e.qos < 2
-				q.updateStored(e)
-			}
+			e.ready = e.qos < 2 || e.seq == 0
+			q.updateStored(e)
 			q.inflight.sendPublish(e, p)
 		}
 	}

@@ -42,7 +42,6 @@ func (q *Queue) purgeMessages(ctx context.Context) (deleted int, err error) {
 			return false
 		}
 		deleted++
-		q.m.purged.Inc()
 		q.reportDrop(loss.Purged, e.msg)
 		q.finishJob(e, JobDropped)
 		return true

@@ -158,7 +158,6 @@ func (w sweep) dropIfExpired(e *entry) bool {
 	switch q := w.q; {
 	case e.pid != 0 || isRelease(e.msg):
 	case e.msg.Expired(w.now):
-		q.m.expired.Inc()
 		q.reportDrop(loss.Expired, e.msg)
 		q.finishJob(e, JobDropped)
 		return true
