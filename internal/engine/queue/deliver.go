@@ -167,8 +167,4 @@ func (q *Queue) checkDelivery(d *Delivery) error {
 }
 
 // Waiting returns the number of messages that were not sent.
-func (q *Queue) Waiting() int {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.readLengths().waiting
-}
+func (q *Queue) Waiting() int { return q.measure().waiting }

@@ -53,24 +53,8 @@ func (q *Queue) isTooLarge(size int) bool {
 	return int64(size) > limit && q.inflight.len() > 0 || b != nil && b.Pressure() == budget.Exhausted
 }
 
-// measureMemory returns the size of the waiting and of the in-flight messages in memory, without unpacking the queue.
-func (q *Queue) measureMemory() (waiting, inflight int64) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.contents == nil {
-		return 0, 0
-	}
-	if h := q.backlog.blocked; h != nil {
-		waiting = int64(h.memory.bytes)
-	}
-	return waiting + int64(q.backlog.memory.bytes), int64(q.inflight.bytes)
-}
-
 // MemoryBytes returns the size of the messages that the queues hold in memory. It is as old as the result of Waiting.
-func (m *Manager) MemoryBytes() int64 {
-	m.waitingCache.read(m)
-	return m.waitingCache.memoryBytes.Load()
-}
+func (m *Manager) MemoryBytes() int64 { return m.countQueues().memoryBytes }
 
 type backlogSize struct {
 	q     *Queue
@@ -80,7 +64,7 @@ type backlogSize struct {
 // listBacklogs returns the queues that have waiting messages in memory, the largest first, and their total size.
 func (m *Manager) listBacklogs() (list []backlogSize, total int64) {
 	for _, q := range m.everyQueue() {
-		if bytes, _ := q.measureMemory(); bytes > 0 {
+		if bytes := int64(q.measure().backlogBytes); bytes > 0 {
 			list, total = append(list, backlogSize{q, bytes}), total+bytes
 		}
 	}

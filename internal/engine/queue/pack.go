@@ -51,8 +51,19 @@ func (c *contents) isOnDiskOnly() bool {
 		len(c.jobs.stored)+len(c.jobs.finished) == 0
 }
 
-// lengths are the numbers of messages in a queue.
-type lengths struct{ waiting, inflight, inflightBytes, inbound int }
+// lengths are the numbers and sizes of the messages in a queue.
+type lengths struct {
+	waiting, inflight, inflightBytes, inbound int
+	// backlogBytes and windowBytes are the sizes of the messages in memory. The window includes the preassigned ones.
+	backlogBytes, windowBytes int
+}
+
+// measure is readLengths for a caller that does not hold q.mu.
+func (q *Queue) measure() lengths {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.readLengths()
+}
 
 // readLengths counts the messages without unpacking the queue. q.mu is held.
 func (q *Queue) readLengths() lengths {
@@ -60,8 +71,13 @@ func (q *Queue) readLengths() lengths {
 		return lengths{waiting: q.packed.onDisk}
 	}
 	w := &q.inflight
-	return lengths{
+	n := lengths{
 		waiting: q.countWaiting(), inbound: q.inbound.len(),
 		inflight: w.len() - w.preassigned.messages - w.retired, inflightBytes: w.bytes - w.preassigned.bytes,
+		backlogBytes: q.backlog.memory.bytes, windowBytes: w.bytes,
 	}
+	if h := q.backlog.blocked; h != nil {
+		n.backlogBytes += h.memory.bytes
+	}
+	return n
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -18,14 +17,17 @@ const maxCountShare = 200
 // maxLongest is the number of queues that Longest can return.
 const maxLongest = 100
 
-// waitingCache is the result of the last count.
+// waitingCache keeps the last count.
 type waitingCache struct {
-	mu       sync.Mutex
-	messages int64
-	longest  []queueLength // the longest first; replaced as a whole
-	until    time.Time     // end of its validity
+	mu    sync.Mutex
+	last  queueCount
+	until time.Time // end of its validity
+}
 
-	memoryBytes atomic.Int64
+// queueCount is the result of counting all queues.
+type queueCount struct {
+	messages, memoryBytes int64
+	longest               []queueLength // the longest first
 }
 
 type queueLength struct {
@@ -35,15 +37,12 @@ type queueLength struct {
 
 // Waiting returns the number of waiting messages in all queues, without those in flight.
 // With more than 10,000 queues the result may be a second old, with a million a few seconds.
-func (m *Manager) Waiting() int64 {
-	messages, _ := m.waitingCache.read(m)
-	return messages
-}
+func (m *Manager) Waiting() int64 { return m.countQueues().messages }
 
 // Longest describes the n queues with the most waiting messages, 100 at most, the longest first.
 // They are as old as the result of Waiting.
 func (m *Manager) Longest(n int) []Info {
-	_, longest := m.waitingCache.read(m)
+	longest := m.countQueues().longest
 	var out []Info
 	for _, l := range longest[:min(n, len(longest))] {
 		if m.Get(l.q.id) == l.q { // it may have ended since
@@ -53,38 +52,34 @@ func (m *Manager) Longest(n int) []Info {
 	return out
 }
 
-// read returns the last count if it is still valid. Otherwise it counts the messages of all queues.
-func (c *waitingCache) read(m *Manager) (messages int64, longest []queueLength) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// countQueues returns the last count if it is still valid. Otherwise it counts the messages of all queues.
+func (m *Manager) countQueues() (c queueCount) {
+	cache := &m.waitingCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
 	began := time.Now()
-	if began.Before(c.until) {
-		return c.messages, c.longest
+	if began.Before(cache.until) {
+		return cache.last
 	}
-	var list []queueLength
-	var memory int64
-	c.messages = 0
 	queues := m.allQueues()
 	for _, q := range queues {
 		l := queueLength{q: q}
 		for _, q := range q.queues() {
-			l.waiting += q.Waiting()
-			waiting, inflight := q.measureMemory()
-			memory += waiting + inflight
+			n := q.measure()
+			l.waiting += n.waiting
+			c.memoryBytes += int64(n.backlogBytes + n.windowBytes)
 		}
 		c.messages += int64(l.waiting)
-		if l.waiting == 0 || len(list) == maxLongest && l.waiting <= list[maxLongest-1].waiting {
+		if l.waiting == 0 || len(c.longest) == maxLongest && l.waiting <= c.longest[maxLongest-1].waiting {
 			continue
 		}
-		at, _ := slices.BinarySearchFunc(list, l, func(a, b queueLength) int { return cmp.Compare(b.waiting, a.waiting) })
-		list = slices.Insert(list, at, l)
-		list = list[:min(maxLongest, len(list))]
+		at, _ := slices.BinarySearchFunc(c.longest, l, func(a, b queueLength) int { return cmp.Compare(b.waiting, a.waiting) })
+		c.longest = slices.Insert(c.longest, at, l)
+		c.longest = c.longest[:min(maxLongest, len(c.longest))]
 	}
-	c.longest = list
-	c.memoryBytes.Store(memory)
 	if len(queues) > minCachedQueues {
 		now := time.Now()
-		c.until = now.Add(max(time.Second, maxCountShare*now.Sub(began)))
+		cache.last, cache.until = c, now.Add(max(time.Second, maxCountShare*now.Sub(began)))
 	}
-	return c.messages, c.longest
+	return c
 }
