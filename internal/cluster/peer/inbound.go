@@ -21,7 +21,7 @@ type inboundLink struct {
 	conn     *conn
 	frames   *frameReader
 	sender   *sender
-	finished chan struct{} // closed when the Receiver gets no further frame of the connection
+	finished latch.Latch // closed when the Receiver gets no further frame of the connection
 
 	lastReceived lastData
 
@@ -47,12 +47,9 @@ func (p *Port) serveLink(c *conn) {
 	case <-c.ctx.Done():
 		return
 	}
-	in := &inboundLink{
-		p: p, conn: c, finished: make(chan struct{}),
-		frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received),
-	}
+	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received)}
 	in.frames.lastReceived = &in.lastReceived
-	defer close(in.finished)
+	defer in.finished.Close()
 	err := in.answerHello()
 	if err == nil {
 		w := newLinkWriter(c, in.encodeAnswers)
@@ -70,12 +67,13 @@ func (in *inboundLink) answerHello() error {
 	if err := in.frames.readNumbers(typeHello, &start, &confirmed); err != nil {
 		return err
 	}
-	if err := in.p.endInbound(in.conn.peer.Node); err != nil {
-		return err
-	}
-	if former := in.p.assignSender(in, start); former != nil {
+	for former := in.p.assignSender(in, start); former != nil; former = in.p.assignSender(in, start) {
 		former.conn.abort()
-		<-former.finished
+		select {
+		case <-former.finished.Done():
+		case <-time.After(in.p.cfg.HandshakeTimeout): // the attempts of the node to connect must not pile up behind one frame
+			return errors.New("an earlier message from the same node is still being processed")
+		}
 	}
 	in.confirmRefusals(confirmed)
 	if l := in.p.link(in.conn.peer.Node); l != nil {
@@ -93,22 +91,6 @@ func (p *Port) findInbound(node message.NodeID) *inboundLink {
 		return s.current
 	}
 	return nil
-}
-
-// endInbound ends the present connection from a node. It fails if the Receiver does not return from its last frame in
-// time, so that the attempts of the node to connect do not pile up behind that frame.
-func (p *Port) endInbound(node message.NodeID) error {
-	current := p.findInbound(node)
-	if current == nil {
-		return nil
-	}
-	current.conn.abort()
-	select {
-	case <-current.finished:
-		return nil
-	case <-time.After(p.cfg.HandshakeTimeout):
-		return errors.New("an earlier message from the same node is still being processed")
-	}
 }
 
 // readFrames receives frames until the connection fails.

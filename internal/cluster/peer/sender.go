@@ -55,8 +55,8 @@ type refusal struct {
 	code Code
 }
 
-// assignSender sets the sender of a new connection, and returns the previous connection of the
-// node. A restarted node continues above the sequences of its former process, because they begin
+// assignSender sets the sender of a new connection. If the previous connection of the node has not finished, it returns that
+// instead. A restarted node continues above the sequences of its former process, because they begin
 // with the incarnation, and receives the refusals that the former process may have missed. If its
 // incarnation did not grow, it gets a new record.
 func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink) {
@@ -64,8 +64,8 @@ func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink)
 	defer p.mu.Unlock()
 	node := in.conn.peer
 	s := p.senders[node.Node]
-	if s != nil {
-		former = s.current
+	if s != nil && !s.current.finished.IsClosed() {
+		return s.current
 	}
 	if s == nil || start != s.start && node.Incarnation <= s.incarnation {
 		if s != nil {
@@ -76,7 +76,7 @@ func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink)
 	}
 	s.start, s.incarnation, s.current = start, node.Incarnation, in
 	in.sender = s
-	return former
+	return nil
 }
 
 func newSender() *sender {
