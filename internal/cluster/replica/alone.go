@@ -106,16 +106,16 @@ func (o *Owner) callLeaveLog(ctx context.Context, holder message.NodeID) *cluste
 
 // LeaveLog returns the fence of the caller's replica. A replica without one is no longer recent, so it does not get one.
 func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
-	resp := &clusterpb.LeaveLogResponse{}
-	return resp, s.useCallersReplica(ctx, func(h *held) error {
-		defer lock(h.control)()
-		if f := h.follower.Load(); f != nil && f.id == req.GetLog() {
-			h.stopFollower() // the next Hold restores the contact
-			h.contact.Store(nil)
-		}
-		resp.Fence = h.describeFence()
-		return nil
-	})
+	h, err := s.findCallersReplica(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer lock(h.control)()
+	if f := h.follower.Load(); f != nil && f.id == req.GetLog() {
+		h.stopFollower() // the next Hold restores the contact
+		h.contact.Store(nil)
+	}
+	return &clusterpb.LeaveLogResponse{Fence: h.describeFence()}, nil
 }
 
 // goAlone opens the gate although the store has a replica.

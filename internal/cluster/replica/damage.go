@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
+	"net"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -27,7 +28,7 @@ type Copy struct {
 func (h *Holder) ListCopies() (copies []Copy) {
 	for _, replica := range h.list() {
 		c := Copy{Node: replica.node, Name: h.cfg.nameOf(replica.node)}
-		db, err := h.openDatabase(c.Node)
+		db, err := replica.openDatabase()
 		if err == nil {
 			c.TableBytes = db.TableBytes()
 		}
@@ -39,24 +40,21 @@ func (h *Holder) ListCopies() (copies []Copy) {
 	return copies
 }
 
-func (h *Holder) openDatabase(node message.NodeID) (db *pebbledb.DB, err error) {
-	err = h.use(node, func(replica *held) error {
-		defer lock(replica.disk)()
-		err := replica.open()
-		if err == nil {
-			db = replica.replica.Database()
-		}
-		return err
-	})
-	return db, err
+func (h *held) openDatabase() (*pebbledb.DB, error) {
+	defer lock(h.disk)()
+	if err := h.open(); err != nil {
+		return nil, err
+	}
+	return h.replica.Database(), nil
 }
 
 // Verify reads the replica of a node. It does not begin a repair; see ReportFailure.
 func (h *Holder) Verify(node message.NodeID, pace pebbledb.Pace) error {
-	db, err := h.openDatabase(node)
+	replica := h.find(node)
+	db, err := replica.openDatabase()
 	for err == nil {
 		failure, verified := db.Verify(pace), db
-		if db, err = h.openDatabase(node); db == verified { // otherwise a snapshot has replaced it meanwhile
+		if db, err = replica.openDatabase(); db == verified { // otherwise a snapshot has replaced it meanwhile
 			err = failure
 			break
 		}
@@ -72,17 +70,15 @@ func (h *Holder) ReportFailure(node message.NodeID, err error) {
 	if !msgstore.IsDamaged(err) {
 		return
 	}
-	_ = h.use(node, func(replica *held) error { // fails only when this node stops
-		defer lock(replica.control)()
-		if f := replica.follower.Load(); f != nil && f.last.Load() > 0 { // otherwise it may be receiving the snapshot
-			replica.stopFollower()
-		}
-		defer lock(replica.disk)()
-		if replica.replica != nil {
-			replica.replica.Database().ReportDamage(err)
-		}
-		return nil
-	})
+	replica := h.find(node)
+	defer lock(replica.control)()
+	if f := replica.follower.Load(); f != nil && f.last.Load() > 0 { // otherwise it may be receiving the snapshot
+		replica.stopFollower()
+	}
+	defer lock(replica.disk)()
+	if replica.replica != nil {
+		replica.replica.Database().ReportDamage(err)
+	}
 }
 
 // recordDamage keeps a damaged replica from being opened again. disk is held.
@@ -107,19 +103,20 @@ func (h *held) setDamagedAside() {
 }
 
 // Salvage is Freeze for a damaged replica. The result has neither a log nor a position. It returns ErrNoReplica for an intact one.
-func (h *Holder) Salvage(node message.NodeID) (f Frozen, err error) {
-	err = h.use(node, func(replica *held) error {
-		defer lock(replica.control)()
-		defer lock(replica.disk)()
-		if replica.damage == nil {
-			return ErrNoReplica
-		}
-		f = Frozen{Dir: temporaryPath(&h.cfg, "standin"), Ended: replica.thawed.Next()}
-		isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(&h.cfg, node), f.Dir, h.cfg.Logger)
-		if f.IsIncomplete = !isComplete; err != nil {
-			return errors.Join(err, h.cfg.FS.RemoveAll(f.Dir))
-		}
-		return nil
-	})
-	return f, err
+func (h *Holder) Salvage(node message.NodeID) (Frozen, error) {
+	replica := h.find(node)
+	defer lock(replica.control)()
+	defer lock(replica.disk)()
+	switch {
+	case replica.isClosed:
+		return Frozen{}, net.ErrClosed
+	case replica.damage == nil:
+		return Frozen{}, ErrNoReplica
+	}
+	dir := temporaryPath(&h.cfg, "standin")
+	isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(&h.cfg, node), dir, h.cfg.Logger)
+	if err != nil {
+		return Frozen{}, errors.Join(err, h.cfg.FS.RemoveAll(dir))
+	}
+	return Frozen{Dir: dir, Ended: replica.thawed.Next(), IsIncomplete: !isComplete}, nil
 }

@@ -116,10 +116,9 @@ func (h *held) fenceForUse(accept func(Contents) bool) error {
 
 // Fence is Freeze without a checkpoint.
 func (h *Holder) Fence(node message.NodeID, accept func(Contents) bool) error {
-	return h.use(node, func(replica *held) error {
-		defer lock(replica.control)()
-		return replica.fenceForUse(accept)
-	})
+	replica := h.find(node)
+	defer lock(replica.control)()
+	return replica.fenceForUse(accept)
 }
 
 // watchStalls runs until ctx ends.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"net"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -31,18 +32,15 @@ type held struct {
 	thawed              latch.Broadcast
 	rescuedLog          uint64 // see rescueTail; control guards it
 
-	disk    *semaphore.Weighted
-	damage  error             // why the replica cannot be opened until it is replaced
-	replica *msgstore.Replica // nil while it is not open
+	disk     *semaphore.Weighted
+	isClosed bool              // this node stops, so the replica is not opened again
+	damage   error             // why the replica cannot be opened until it is replaced
+	replica  *msgstore.Replica // nil while it is not open
 	// reopenedAt is the position of the replica when its node last started. A seal at this position has been broken.
 	reopenedAt msgstore.Position
 	contact    atomic.Pointer[contact] // the last one
 	// isRemoved: the replica was deleted, and no log has begun since.
 	isRemoved atomic.Bool
-}
-
-func newHeld(cfg *Config, node message.NodeID) *held {
-	return &held{cfg: cfg, node: node, control: semaphore.NewWeighted(1), disk: semaphore.NewWeighted(1)}
 }
 
 // lock takes a semaphore that is held while the disk works, and returns the function that releases it.
@@ -56,6 +54,9 @@ func (h *held) open() (err error) {
 	if h.replica != nil && h.replica.Err() == nil {
 		return nil
 	}
+	if h.isClosed {
+		return net.ErrClosed
+	}
 	if h.closeReplica(); h.damage != nil {
 		return h.damage
 	}
@@ -67,6 +68,9 @@ func (h *held) open() (err error) {
 	h.recordDamage(err)
 	return err
 }
+
+// isMissing reports whether an error of open means that there is no replica, or only a damaged one.
+func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || msgstore.IsDamaged(err) }
 
 // closeReplica closes the replica if it is open. disk is held.
 func (h *held) closeReplica() {
@@ -80,7 +84,7 @@ func (h *held) closeReplica() {
 func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
 	defer lock(h.disk)()
 	switch err := h.open(); {
-	case errors.Is(err, fs.ErrNotExist), msgstore.IsDamaged(err):
+	case isMissing(err):
 		return 0, msgstore.Progress{}, nil
 	case err != nil:
 		return 0, msgstore.Progress{}, err
@@ -225,13 +229,14 @@ func (h *held) checkpoint(purpose string) (string, error) {
 	return dir, nil
 }
 
-// close stops the follower and closes the replica.
+// close stops the follower and closes the replica for good.
 func (h *held) close() {
 	defer lock(h.control)()
 	h.thawed.Wake()
 	h.stopFollower()
 	defer lock(h.disk)()
 	h.closeReplica()
+	h.isClosed = true
 }
 
 // removeIf deletes the replica if isUnused returns true. No log can begin between the two.

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -34,8 +35,6 @@ type Holder struct {
 	mu       sync.Mutex // guards the fields below
 	held     map[message.NodeID]*held
 	isClosed bool
-	// calls are the running calls of other nodes, which may start followers.
-	calls sync.WaitGroup
 }
 
 // NewHolder returns a Holder with the replicas that former processes have left. They are opened when they are needed.
@@ -47,26 +46,19 @@ func NewHolder(cfg Config) (*Holder, error) {
 		return nil, fmt.Errorf("could not read the copies of other nodes' message stores in %s: %w", cfg.Dir, err)
 	}
 	for _, node := range nodes {
-		h.held[node] = newHeld(&h.cfg, node)
+		h.find(node)
 	}
 	return h, nil
 }
 
-// use calls fn with the replica of a node, which need not exist yet. It fails after the end of Run.
-func (h *Holder) use(node message.NodeID, fn func(*held) error) error {
+// find returns the replica of a node, which need not exist yet. After the end of Run it cannot be opened.
+func (h *Holder) find(node message.NodeID) *held {
 	h.mu.Lock()
-	if h.isClosed {
-		h.mu.Unlock()
-		return net.ErrClosed
-	}
+	defer h.mu.Unlock()
 	if h.held[node] == nil {
-		h.held[node] = newHeld(&h.cfg, node)
+		h.held[node] = &held{cfg: &h.cfg, node: node, control: semaphore.NewWeighted(1), disk: semaphore.NewWeighted(1), isClosed: h.isClosed}
 	}
-	replica := h.held[node]
-	h.calls.Add(1)
-	h.mu.Unlock()
-	defer h.calls.Done()
-	return fn(replica)
+	return h.held[node]
 }
 
 func (h *Holder) list() []*held {
@@ -77,22 +69,15 @@ func (h *Holder) list() []*held {
 
 // Freeze ends the log of a node's replica, and returns a checkpoint of the replica. It returns ErrNoReplica if there is none,
 // or if accept returns false.
-func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (f Frozen, err error) {
-	err = h.use(node, func(replica *held) error {
-		f, err = replica.freeze(func() error { return replica.fenceForUse(accept) })
-		return err
-	})
-	return f, err
+func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (Frozen, error) {
+	replica := h.find(node)
+	return replica.freeze(func() error { return replica.fenceForUse(accept) })
 }
 
 // Checkpoint copies the replica of a node's store to a directory that can be opened as a message store, and that the caller
 // deletes. Unlike Freeze, it does not end the log of the replica. It returns ErrNoReplica for the replica of another store.
 func (h *Holder) Checkpoint(node message.NodeID, store uint64) (dir string, err error) {
-	err = h.use(node, func(r *held) error {
-		dir, err = r.checkpointStore(store, "backup")
-		return err
-	})
-	return dir, err
+	return h.find(node).checkpointStore(store, "backup")
 }
 
 // Run follows the logs of other nodes until ctx ends, and then closes the replicas.
@@ -112,7 +97,6 @@ func (h *Holder) Run(ctx context.Context) {
 	h.mu.Lock()
 	h.isClosed = true
 	h.mu.Unlock()
-	h.calls.Wait()
 	for _, replica := range h.list() {
 		replica.close()
 	}
@@ -128,13 +112,7 @@ func (h *Holder) dispatchConn(ctx context.Context, c net.Conn) {
 	if _, err := io.ReadFull(c, log[:]); err != nil {
 		return
 	}
-	h.mu.Lock()
-	replica := h.held[peer.DialerOf(c)]
-	h.mu.Unlock()
-	if replica == nil {
-		return
-	}
-	if f := replica.follower.Load(); f != nil && f.id == binary.BigEndian.Uint64(log[:]) && keepOpen() {
+	if f := h.find(peer.DialerOf(c)).follower.Load(); f != nil && f.id == binary.BigEndian.Uint64(log[:]) && keepOpen() {
 		f.transport.offer(c)
 	}
 }
@@ -185,39 +163,26 @@ func (s service) DescribeHolder(context.Context, *clusterpb.DescribeHolderReques
 
 // Hold follows only a log that this node's metadata names. Otherwise removeUnused could delete a replica whose record
 // this node has not applied yet.
-func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, err error) {
-	cfg := &s.h.cfg
-	node, err := findCaller(ctx, cfg)
+func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
+	h, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
 	isRecorded := func() bool {
-		r, _ := cfg.Metadata.Replica(node)
-		return req.GetLog() == 0 || r.Holder == cfg.Self && r.Log == req.GetLog()
+		r, _ := h.cfg.Metadata.Replica(h.node)
+		return req.GetLog() == 0 || r.Holder == h.cfg.Self && r.Log == req.GetLog()
 	}
 	if !cadence.Await(ctx, commitPoll, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
-	err = s.h.use(node, func(replica *held) error {
-		resp, err = replica.hold(req)
-		return err
-	})
-	return resp, err
+	return h.hold(req)
 }
 
-func (s service) useCallersReplica(ctx context.Context, fn func(*held) error) error {
-	node, err := findCaller(ctx, &s.h.cfg)
-	if err != nil {
-		return err
-	}
-	return s.h.use(node, fn)
-}
-
-// findCaller returns the member that has made a call.
-func findCaller(ctx context.Context, cfg *Config) (message.NodeID, error) {
+// findCallersReplica returns the replica of the member that has made a call.
+func (s service) findCallersReplica(ctx context.Context) (*held, error) {
 	remote, _ := peer.CallerFrom(ctx)
-	if !cfg.isMember(remote.Node) {
-		return 0, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
+	if !s.h.cfg.isMember(remote.Node) {
+		return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
 	}
-	return remote.Node, nil
+	return s.h.find(remote.Node), nil
 }

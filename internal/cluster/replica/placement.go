@@ -72,11 +72,11 @@ const linkTime = 2 * time.Second
 // isAwaitingLinks reports whether further candidates are about to become reachable. Without the wait, every node that joins
 // would choose the member that admitted it.
 func (p *placement) isAwaitingLinks() bool {
-	isMissing := func(m *state.Member) bool { return m.ID != p.cfg.Self && m.Up && !p.cfg.Port.IsUp(m.ID) }
+	isUnlinked := func(m *state.Member) bool { return m.ID != p.cfg.Self && m.Up && !p.cfg.Port.IsUp(m.ID) }
 	if p.firstAsked.IsZero() {
 		p.firstAsked = time.Now()
 	}
-	if time.Since(p.firstAsked) < linkTime && slices.ContainsFunc(p.cfg.Metadata.Members(), isMissing) {
+	if time.Since(p.firstAsked) < linkTime && slices.ContainsFunc(p.cfg.Metadata.Members(), isUnlinked) {
 		return true
 	}
 	p.firstAsked = time.Time{}

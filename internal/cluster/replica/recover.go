@@ -247,11 +247,11 @@ func (r *fetchReader) Read(p []byte) (int, error) {
 // FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
 func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
 	cfg := &s.h.cfg
-	node, err := findCaller(stream.Context(), cfg)
+	h, err := s.findCallersReplica(stream.Context())
 	if err != nil {
 		return err
 	}
-	frozen, err := s.h.freezeForOwner(node, req.GetFence())
+	frozen, err := s.h.freezeForOwner(h, req.GetFence())
 	if errors.Is(err, ErrNoReplica) {
 		return status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
@@ -263,22 +263,19 @@ func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream cluster
 		return err
 	}
 	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings), cfg.FS, frozen.Dir, headers); err != nil {
-		s.h.ReportFailure(node, err)
+		s.h.ReportFailure(h.node, err)
 		return err
 	}
-	r, _ := cfg.Metadata.Replica(node)
+	r, _ := cfg.Metadata.Replica(h.node)
 	return stream.Send(&clusterpb.FetchReplicaResponse{Exact: cfg.hasCurrentMetadata() && r.Log == frozen.Log && !r.Behind && !r.MayGoAlone})
 }
 
 // freezeForOwner returns the checkpoint for FetchReplica. An owner that names no fence has lost its store, and takes whatever is left.
-func (h *Holder) freezeForOwner(node message.NodeID, fence *clusterpb.Fence) (f Frozen, err error) {
-	err = h.use(node, func(replica *held) error {
-		f, err = replica.freeze(func() error { return replica.fence(func(Contents) bool { return true }) })
-		return err
-	})
+func (h *Holder) freezeForOwner(replica *held, fence *clusterpb.Fence) (Frozen, error) {
+	f, err := replica.freeze(func() error { return replica.fence(func(Contents) bool { return true }) })
 	switch {
 	case fence == nil && errors.Is(err, ErrNoReplica):
-		return h.Salvage(node)
+		return h.Salvage(replica.node)
 	case fence != nil && err == nil && !isAtFence(fence, f.Log, f.Position):
 		return Frozen{}, errors.Join(ErrNoReplica, h.cfg.FS.RemoveAll(f.Dir))
 	}

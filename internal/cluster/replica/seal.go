@@ -89,10 +89,4 @@ func (h *held) breakSeal() {
 }
 
 // IsSealed reports whether a node has sealed its replica here, and has not been heard of since.
-func (h *Holder) IsSealed(node message.NodeID) (isSealed bool) {
-	_ = h.use(node, func(replica *held) error { // fails only when this node stops
-		isSealed = replica.isSealed()
-		return nil
-	})
-	return isSealed
-}
+func (h *Holder) IsSealed(node message.NodeID) bool { return h.find(node).isSealed() }

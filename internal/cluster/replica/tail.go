@@ -118,18 +118,19 @@ func (o *Owner) replaceTail(ctx context.Context, holder message.NodeID) error {
 
 // FetchTail returns the last writes of the caller's replica.
 func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
-	resp := &clusterpb.FetchTailResponse{}
-	return resp, s.useCallersReplica(ctx, func(h *held) (err error) {
-		if _, _, err := h.describe(); err != nil {
-			return err
-		}
-		defer lock(h.disk)()
-		if h.replica == nil || !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()) {
-			return status.Error(codes.NotFound, ErrNoReplica.Error())
-		}
-		resp.Tail, err = h.replica.ReadTail()
-		return err
-	})
+	h, err := s.findCallersReplica(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer lock(h.disk)()
+	switch err := h.open(); {
+	case isMissing(err), err == nil && !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()):
+		return nil, status.Error(codes.NotFound, ErrNoReplica.Error())
+	case err != nil:
+		return nil, err
+	}
+	tail, err := h.replica.ReadTail()
+	return &clusterpb.FetchTailResponse{Tail: tail}, err
 }
 
 func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {
