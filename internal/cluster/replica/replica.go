@@ -16,51 +16,18 @@
 package replica
 
 import (
-	"context"
 	"log/slog"
-	"net"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-// Metadata has the members and the records of the replicas. Implemented by meta.Store.
-type Metadata interface {
-	Status() meta.Status
-	IsGivenUp() bool
-	Member(id message.NodeID) (*state.Member, bool)
-	Members() []*state.Member
-	// WasMember reports whether a node is or has ever been a member.
-	WasMember(id message.NodeID) bool
-	SupportsReplicas() (now, fromStart bool)
-	SupportsSeals() bool
-	Replica(node message.NodeID) (state.Replica, bool)
-	Replicas() []state.Replica
-	PutReplica(ctx context.Context, r state.Replica) error
-	FenceReplica(ctx context.Context, r state.Replica) error
-	DropReplica(ctx context.Context, r state.Replica) error
-}
-
-// Port connects the nodes. Implemented by peer.Port.
-type Port interface {
-	IsUp(node message.NodeID) bool
-	Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error)
-	Address(node message.NodeID) (string, bool)
-	DialAddress(ctx context.Context, address string) (*grpc.ClientConn, peer.Identity, error)
-	IsIsolated() bool
-	DialReplica(ctx context.Context, holder message.NodeID) (net.Conn, error)
-	ListenReplicas() net.Listener
-	StopSending()
-}
 
 // Settings can change at run time.
 type Settings struct {
@@ -88,15 +55,15 @@ type Config struct {
 	Dir      string
 	FS       vfs.FS
 	Store    *msgstore.Store
-	Metadata Metadata
-	Port     Port
+	Metadata *meta.Store
+	Port     *peer.Port
 	Stalls   *stall.Detector
 	Settings func() Settings
 	// OnFetched is called when the replica has been fetched because Store has lost messages. The node has to be opened again
 	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.
 	OnFetched func(isExact bool)
 	// OnCopyUsed is called when this process learns that its replica was fenced, once for each fence. If the gate is closed, it
-	// stays so until the call returns, so the function must not wait for a batch. It may be nil.
+	// stays so until the call returns, so the function must not wait for a batch.
 	OnCopyUsed func()
 	// OnSuperseded is called when the node has to be opened again to continue from its fenced replica. All unanswered
 	// batches then fail with queue.ErrClosed. No acknowledged write is lost.

@@ -32,9 +32,8 @@ func (o *Owner) checkFence(record state.Replica) bool {
 	if f == nil || f.GetLog() == o.usedLog {
 		return true
 	}
-	if o.usedLog = f.GetLog(); o.cfg.OnCopyUsed != nil {
-		o.cfg.OnCopyUsed()
-	}
+	o.usedLog = f.GetLog()
+	o.cfg.OnCopyUsed()
 	switch at := msgstore.Position(f.GetPosition()); {
 	case f.GetLog() != o.inStepLog && !o.precedesFence(record, f): // the store may have been alone
 	case at < max(o.cfg.Store.Lineage().Copied, o.gate.state().accepted): // the holder has lost groups that it had confirmed
