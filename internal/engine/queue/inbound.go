@@ -110,8 +110,8 @@ func (in *inbound) findMessage(pid uint16, id message.ID) *inboundMessage {
 }
 
 // finishRouting records the result of the routing. It returns the callbacks that await the
-// result, and whether the message was being published.
-func (in *inbound) finishRouting(pid uint16, id message.ID, r RoutingResult) (waiters []func(error), found bool) {
+// result, and whether the packet identifier has to be deleted from the disk.
+func (in *inbound) finishRouting(pid uint16, id message.ID, r RoutingResult) (waiters []func(error), mustDelete bool) {
 	m := in.findMessage(pid, id)
 	if m == nil {
 		return nil, false
@@ -121,11 +121,12 @@ func (in *inbound) finishRouting(pid uint16, id message.ID, r RoutingResult) (wa
 	case r.Err == nil:
 		m.state = InboundRouted
 	case r.DeleteID:
+		mustDelete = m.stored
 		in.removeID(pid)
 	default:
 		m.state = InboundResumed
 	}
-	return waiters, true
+	return waiters, mustDelete
 }
 
 // removeID deletes a packet identifier. It reports whether the identifier was in use.

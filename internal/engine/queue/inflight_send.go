@@ -129,15 +129,13 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 	}
 	waiting := w.toSend.All()
 	w.toSend.Clear()
-	defer func() {
-		for _, o := range waiting {
-			w.toSend.Push(o)
-		}
-	}()
 	for _, e := range w.entries() {
 		if e.state >= entrySent && e.sentAt <= than && e.order < progress && !e.isRetired() {
 			w.queuePacket(e)
 		}
+	}
+	for _, o := range waiting {
+		w.toSend.Push(o)
 	}
 }
 

@@ -223,8 +223,7 @@ func (q *Queue) close() (a *Attachment, first bool) {
 // its connection is closed with reason 0x98, and a delayed will is published. It reports
 // whether there was one.
 func (m *Manager) Delete(id message.SessionID) bool {
-	q := m.Get(id)
-	return q != nil && q.endSession(packet.AdministrativeAction, endDeleted)
+	return m.DeleteIf(id, func(message.Epoch) bool { return true })
 }
 
 // DeleteIf is Delete on the condition that accepted returns true for the session's epoch.

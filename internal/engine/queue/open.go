@@ -37,37 +37,30 @@ func (q *Queue) applyRequest(r OpenRequest) {
 // Attach or SetOfflineSince has to follow.
 func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 	for {
-		q := m.Get(r.ID)
-		if q != nil {
+		if q := m.Get(r.ID); q != nil {
 			if b, err := m.joinSession(q, r); b != nil || err != nil {
 				return b, err
 			}
-		}
-		if q != nil && (r.Clean || r.Durable && !q.stored && m.cfg.Store != nil) {
-			q.endSession(packet.SessionTakenOver, endReplaced)
-			<-q.unregistered.Done()
-			q = nil
-		}
-		if q != nil {
-			if err := q.reopen(r); err == ErrClosed { //nolint:errorlint // a wrapped one comes from the store, and the queue stays
-				<-q.unregistered.Done() // the session has ended
-				continue
-			} else if err != nil {
+			if r.Clean || r.Durable && !q.stored && m.cfg.Store != nil {
+				q.endSession(packet.SessionTakenOver, endReplaced)
+			} else if err := q.reopen(r); err == nil {
+				q.updateSubscriptions(r.Subscriptions)
+				return q, nil
+			} else if err != ErrClosed { //nolint:errorlint // a wrapped one comes from the store, and the queue stays
 				return nil, err
 			}
-			q.updateSubscriptions(r.Subscriptions)
-			return q, nil
+			<-q.unregistered.Done() // the session has ended
+			continue
 		}
-		q = m.newQueue(r)
+		q := m.newQueue(r)
 		if err := q.createRecord(r.Subscriptions); err != nil {
 			return nil, err
 		}
-		if !m.registerQueue(q) {
-			continue
+		if m.registerQueue(q) {
+			m.setup.Inc()
+			q.updateSubscriptions(r.Subscriptions)
+			return q, nil
 		}
-		m.setup.Inc()
-		q.updateSubscriptions(r.Subscriptions)
-		return q, nil
 	}
 }
 

@@ -82,11 +82,9 @@ type RoutingResult struct {
 // FinishRouting reports the result of routing a QoS 2 message.
 func (q *Queue) FinishRouting(pid uint16, id message.ID, r RoutingResult) {
 	q.lock()
-	m := q.inbound.findMessage(pid, id)
-	wasStored := m != nil && m.stored
-	waiters, found := q.inbound.finishRouting(pid, id, r)
+	waiters, mustDelete := q.inbound.finishRouting(pid, id, r)
 	q.mu.Unlock()
-	if found && wasStored && r.Err != nil && r.DeleteID {
+	if mustDelete {
 		q.commit(func(tx *txn.Tx) {
 			if m := q.inbound.byID.find(pid); (m == nil || !m.stored) && !q.closed {
 				tx.Batch().DeleteInbound(q.id, pid)

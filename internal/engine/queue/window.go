@@ -9,9 +9,8 @@ func (q *Queue) SetMaxInflight(n int) {
 	o := *q.opts
 	o.MaxInflight = n
 	q.inflight.setLimits(o, q.stored)
-	a := q.att
 	q.mu.Unlock()
-	a.wake()
+	q.wakeConsumer()
 	q.reportCapacity()
 }
 
