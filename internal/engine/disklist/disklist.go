@@ -147,21 +147,16 @@ func (l *List) write(tx *txn.Tx, it *Item) {
 	})
 }
 
-// Secure stores an item that is only in memory, and answers its publisher.
-func (l *List) Secure(tx *txn.Tx, it *Item) {
-	if !it.IsStored {
-		l.write(tx, it)
-	}
-	if it.Done != nil {
-		tx.Confirm()
-		tx.Answer(it.TakeDone())
-	}
-}
-
-// SecureAll calls Secure for the whole front.
+// SecureAll stores the items in the front that are only in memory, and answers their publishers.
 func (l *List) SecureAll(tx *txn.Tx) {
 	for _, it := range l.Front() {
-		l.Secure(tx, it)
+		if !it.IsStored {
+			l.write(tx, it)
+		}
+		if it.Done != nil {
+			tx.Confirm()
+			tx.Answer(it.TakeDone())
+		}
 	}
 }
 

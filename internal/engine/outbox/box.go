@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -270,7 +271,7 @@ func (b *box) restart() {
 	if b.failed = nil; b.offeredTo != b.node {
 		return
 	}
-	b.pause, b.isPaused = min(max(2*b.pause, firstPause), maxPause), true
+	b.pause, b.isPaused = backoff.Next(b.pause, firstPause, maxPause), true
 	time.AfterFunc(b.pause, func() {
 		b.m.cfg.Txns.Do(func(tx *txn.Tx) {
 			b.isPaused = false
