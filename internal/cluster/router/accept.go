@@ -99,7 +99,7 @@ func (a *acceptance) commit() error {
 		}
 	}
 	for i := range a.jobs {
-		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].name()) {
+		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].key) {
 			a.p.matched++
 		} else if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
 			a.p.matched++
@@ -141,7 +141,7 @@ func (a *acceptance) policy() lending.Policy {
 
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
 	return group.Arrival{
-		Key: g.name(), Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc,
+		Key: g.key, Roster: g, Message: a.m, Policy: a.policy(), MustStore: a.o.Inbound != nil, Done: a.p.finishFunc,
 		MayRefuse: a.mayRefuse(), WillRetry: a.o.Full != nil, MayOverdraw: a.o.MayOverdraw, IsOwned: a.isOwned(a.m, a.o.Waker),
 	}
 }

@@ -26,13 +26,13 @@ type dispatch struct {
 // run tries one member after the other. After a member on another node, the goroutine that gets the answer continues.
 func (d *dispatch) run(w wake.Waker) {
 	for m := d.chooseMember(); m != nil; m = d.chooseMember() {
-		id := message.SessionID{Mountpoint: d.group.mountpoint, ClientID: m.ClientID}
+		id := message.SessionID{Mountpoint: d.group.key.Mountpoint, ClientID: m.ClientID}
 		if m.Node != d.r.cfg.Self {
 			new(*d).sendToNode(id, m, w)
 			return
 		}
 		t := newDelivery(d.message, &subOptions{qos: m.QoS, retainAsPublished: m.RetainAsPublished}, m.SubscriptionIDs)
-		t.Group, t.Filter, t.Waker, t.Owned = d.group.key.name, d.group.key.filter, w, d.isOwned && w.IsBatched()
+		t.Group, t.Filter, t.Waker, t.Owned = d.group.key.Name, d.group.key.Filter, w, d.isOwned && w.IsBatched()
 		err := d.r.cfg.Queues.DeliverUnstored(id, &t)
 		if err == nil {
 			return
@@ -49,7 +49,7 @@ func (d *dispatch) run(w wake.Waker) {
 func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) {
 	d.r.counters.matchesRemote.Inc()
 	f := &peer.Direct{
-		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.name, Filter: d.group.key.filter,
+		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.Name, Filter: d.group.key.Filter,
 		RefuseIfOffline: true, Clean: !m.IsDurable,
 	}
 	var reply peer.ReplyFunc = func(code peer.Code, err error) {

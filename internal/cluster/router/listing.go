@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -24,7 +26,7 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 	groups := r.tables.sortedGroups.Copy().Iter() // a copy takes the same time for any number of them
 	r.tables.mu.RUnlock()
 	defer groups.Release()
-	hasGroup, more := groups.Seek(&roster{mountpoint: mountpoint, key: groupKey{filter: filter}}), true
+	hasGroup, more := groups.Seek(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}), true
 	list := func(l *ListedRoute) { more = more && (len(l.Nodes) == 0 || fn(l)) }
 	listGroups := func(last *ListedRoute) { // up to the filter of last, or all
 		for ; more && hasGroup; hasGroup = groups.Next() {
@@ -66,7 +68,7 @@ func (l *ListedRoute) addNode(n message.NodeID) {
 
 // listGroup returns the route of a shared group; without nodes if the group has no members any more.
 func listGroup(g *roster) ListedRoute {
-	l := ListedRoute{Mountpoint: g.mountpoint, Filter: g.key.filter, Group: g.key.name}
+	l := ListedRoute{Mountpoint: g.key.Mountpoint, Filter: g.key.Filter, Group: g.key.Name}
 	for _, m := range g.Members() {
 		l.addNode(m.Node)
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -92,7 +94,7 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 	if t.groups.Len() == 0 {
 		return
 	}
-	t.groups.Match(m.Topic, func(_ groupKey, g *roster) {
+	t.groups.Match(m.Topic, func(_ group.Key, g *roster) {
 		if g.isEmpty() {
 			return
 		}

@@ -12,10 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// groupKey identifies a shared group within a mountpoint. The same group name with another filter
-// is another group.
-type groupKey struct{ name, filter string }
-
 // presence is the registration of a session, which all its groups share.
 type presence struct {
 	session atomic.Pointer[state.Session]   // nil when the session has left all its groups, but some still list it
@@ -25,20 +21,20 @@ type presence struct {
 // deleteIfEmpty deletes a group without members, unless another has taken its place. The caller holds
 // sessionsMu.
 func (t *tables) deleteIfEmpty(g *roster) {
-	groups := t.getOrCreate(g.mountpoint).groups
-	if now, _ := groups.Get(g.key.filter, g.key); now == g && g.isEmpty() {
-		groups.Delete(g.key.filter, g.key)
+	groups := t.getOrCreate(g.key.Mountpoint).groups
+	if now, _ := groups.Get(g.key.Filter, g.key); now == g && g.isEmpty() {
+		groups.Delete(g.key.Filter, g.key)
 		t.sortedGroups.Delete(g)
 	}
 }
 
 // openRoster finds or adds a group. The caller holds sessionsMu.
-func (t *tables) openRoster(mountpoint string, key groupKey) *roster {
-	groups := t.getOrCreate(mountpoint).groups
-	g, ok := groups.Get(key.filter, key)
+func (t *tables) openRoster(key group.Key) *roster {
+	groups := t.getOrCreate(key.Mountpoint).groups
+	g, ok := groups.Get(key.Filter, key)
 	if !ok {
-		g = &roster{mountpoint: mountpoint, key: key}
-		groups.Set(key.filter, key, g)
+		g = &roster{key: key}
+		groups.Set(key.Filter, key, g)
 		t.sortedGroups.Set(g)
 	}
 	return g
@@ -48,7 +44,7 @@ func (t *tables) openRoster(mountpoint string, key groupKey) *roster {
 func (t *tables) setDeclaration(k group.Key, d *groupinfo.Declaration) {
 	t.sessionsMu.Lock()
 	defer t.sessionsMu.Unlock()
-	g := t.openRoster(k.Mountpoint, groupKey{k.Name, k.Filter})
+	g := t.openRoster(k)
 	g.declaration.Store(d)
 	t.deleteIfEmpty(g)
 }
@@ -58,7 +54,7 @@ func (t *tables) setDeclaration(k group.Key, d *groupinfo.Declaration) {
 func (t *tables) setMember(sm state.SharedMember, session *state.Session, present bool) {
 	t.sessionsMu.Lock()
 	defer t.sessionsMu.Unlock()
-	g := t.openRoster(sm.Session.Mountpoint, groupKey{sm.Group, sm.Inner})
+	g := t.openRoster(group.Key{Mountpoint: sm.Session.Mountpoint, Name: sm.Group, Filter: sm.Inner})
 	defer t.deleteIfEmpty(g)
 	p := t.presences[sm.Session]
 	if p == nil {

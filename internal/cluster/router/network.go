@@ -112,7 +112,7 @@ func (onLost notesReply) Answer(_ peer.Code, err error, _ wake.Waker) {
 // FindRoster implements group.Cluster.
 func (r *Router) FindRoster(k group.Key) group.Roster {
 	if t := r.tables.lookup(k.Mountpoint); t != nil {
-		if g, ok := t.groups.Get(k.Filter, groupKey{k.Name, k.Filter}); ok && !g.isEmpty() {
+		if g, ok := t.groups.Get(k.Filter, k); ok && !g.isEmpty() {
 			return g
 		}
 	}
@@ -124,7 +124,7 @@ func (r *Router) EachRoster(yield func(group.Key, group.Roster) bool) {
 	r.tables.mu.RLock()
 	groups := r.tables.sortedGroups.Copy()
 	r.tables.mu.RUnlock()
-	groups.Scan(func(g *roster) bool { return yield(g.name(), g) })
+	groups.Scan(func(g *roster) bool { return yield(g.key, g) })
 }
 
 // CountLoan implements group.Cluster.

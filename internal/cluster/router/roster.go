@@ -13,8 +13,7 @@ import (
 
 // roster has the members of a shared group on all nodes.
 type roster struct {
-	mountpoint  string
-	key         groupKey
+	key         group.Key
 	version     atomic.Uint64 // see group.Roster
 	size        atomic.Int64  // number of members whose sessions have not ended
 	declaration atomic.Pointer[groupinfo.Declaration]
@@ -26,11 +25,7 @@ type roster struct {
 
 // isBefore orders groups by mountpoint, filter and name.
 func (g *roster) isBefore(o *roster) bool {
-	return cmp.Or(cmp.Compare(g.mountpoint, o.mountpoint), cmp.Compare(g.key.filter, o.key.filter), cmp.Compare(g.key.name, o.key.name)) < 0
-}
-
-func (g *roster) name() group.Key {
-	return group.Key{Mountpoint: g.mountpoint, Name: g.key.name, Filter: g.key.filter}
+	return cmp.Or(cmp.Compare(g.key.Mountpoint, o.key.Mountpoint), cmp.Compare(g.key.Filter, o.key.Filter), cmp.Compare(g.key.Name, o.key.Name)) < 0
 }
 
 // Version implements group.Roster.

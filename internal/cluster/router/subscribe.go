@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -89,7 +91,7 @@ func (r *Router) Receivers(mountpoint, name string) []message.SessionID {
 			ids = append(ids, id)
 		}
 	})
-	t.groups.Match(name, func(_ groupKey, g *roster) {
+	t.groups.Match(name, func(_ group.Key, g *roster) {
 		for _, m := range g.Members() {
 			if m.Node == r.cfg.Self {
 				ids = append(ids, message.SessionID{Mountpoint: mountpoint, ClientID: m.ClientID})

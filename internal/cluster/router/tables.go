@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+
 	"github.com/tidwall/btree"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -19,7 +21,7 @@ type table struct {
 	// the other, both may have it.
 	durable, clean *topic.Index[message.SessionID, subOptions]
 	remote         *topic.Index[message.NodeID, struct{}]
-	groups         *topic.Index[groupKey, *roster]
+	groups         *topic.Index[group.Key, *roster]
 	retained       *topic.Store[*message.Packed]
 }
 
@@ -62,7 +64,7 @@ func (t *tables) getOrCreate(mountpoint string) *table {
 			durable:  topic.NewIndex[message.SessionID, subOptions](),
 			clean:    topic.NewIndex[message.SessionID, subOptions](),
 			remote:   topic.NewIndex[message.NodeID, struct{}](),
-			groups:   topic.NewIndex[groupKey, *roster](),
+			groups:   topic.NewIndex[group.Key, *roster](),
 			retained: topic.NewStore[*message.Packed](),
 		}
 	}
