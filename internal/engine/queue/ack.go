@@ -41,7 +41,7 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 	case outcome != jobOpen:
 		q.inflight.recordProgress(e)
 		q.finishJob(e, outcome)
-		a.completeEntry(e)
+		q.completeEntry(e)
 	default:
 		q.inflight.recordProgress(e)
 		q.recordPubrec(e)
@@ -55,8 +55,7 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 
 // completeEntry removes e, which is completely acknowledged, from the window and the disk.
 // q.mu is held.
-func (a *Attachment) completeEntry(e *entry) {
-	q := a.q
+func (q *Queue) completeEntry(e *entry) {
 	q.inflight.removeEntry(e)
 	if e.owned {
 		e.msg.Release()

@@ -104,7 +104,8 @@ func (c *contents) revokePreassigned() {
 func (c *contents) trim() {
 	c.backlog.memory.Trim()
 	c.inbound.byID.trim()
-	c.inflight.trim()
+	c.inflight.byID.trim()
+	c.inflight.toSend.Trim()
 	if c.inflight.len()+c.backlog.len() == 0 {
 		c.positions = nil
 	}

@@ -266,9 +266,3 @@ func (w *inflight) removePreassigned() (early []*entry) {
 	}
 	return early
 }
-
-// trim implements Attachment.Trim.
-func (w *inflight) trim() {
-	w.byID.trim()
-	w.toSend.Trim()
-}

@@ -51,16 +51,15 @@ func (q *Queue) prepareChange() error {
 // loadHead reads the state that a connection needs first: the messages in flight in both
 // directions when the process ended. q.mu is held.
 func (q *Queue) loadHead() error {
-	if err := errors.Join(q.loadExtent(), q.loadInbound()); err != nil || q.windowLoaded || !q.stored {
+	err := errors.Join(q.loadExtent(), q.loadInbound())
+	if err != nil || q.windowLoaded || !q.stored {
 		return err
 	}
 	if q.backlog.onDisk > 0 {
-		if err := q.loadInFlight(); err != nil {
-			return err
-		}
+		err = q.loadInFlight()
 	}
-	q.windowLoaded = true
-	return nil
+	q.windowLoaded = err == nil
+	return err
 }
 
 // loadInFlight reads the messages that have packet identifiers, wherever they are in the queue. q.mu

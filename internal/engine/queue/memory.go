@@ -110,14 +110,12 @@ func findCommonLimit(list []backlogSize, allowed int64) int64 {
 
 // unloadPage removes the waiting messages from memory that can be read from disk again, and returns their size.
 func (q *Queue) unloadPage() int64 {
+	defer q.wakeConsumer()
 	q.lock()
-	b, a := &q.backlog, q.att
-	before := b.memory.bytes
-	b.unloadMemory()
-	freed := before - b.memory.bytes
-	q.mu.Unlock()
-	a.wake()
-	return int64(freed)
+	defer q.mu.Unlock()
+	before := q.backlog.memory.bytes
+	q.backlog.unloadMemory()
+	return int64(before - q.backlog.memory.bytes)
 }
 
 // shedding cuts the waiting messages in the memory of one queue down to a size.

@@ -71,12 +71,8 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 // waits until its packet identifier is stored, because the client must never see the message under two identifiers.
 // q.mu is held.
 func (a *Attachment) sendWaiting(p *pull) {
-	q := a.q
-	for !p.isFull() {
-		b := &q.backlog
-		if b.memory.Len() == 0 {
-			break
-		}
+	q, b := a.q, &a.q.backlog
+	for !p.isFull() && b.memory.Len() > 0 {
 		e := b.order.next(&b.memory)
 		expired := e.msg.Expired(p.now)
 		if e.qos > 0 && !expired && (q.inflight.toSend.Len() > p.limit || !q.inflight.reserveSlot(e)) {
@@ -143,20 +139,20 @@ func (a *Attachment) readPage() bool {
 	if len(page) == 0 { // a merge may have deleted surplus messages
 		b.onDisk, b.surplus = b.blocked.countSkipped(), surplus{}
 	}
-	a.placePage(page, q.inflight.entriesBySeq())
+	a.placePage(page)
 	return len(page) > 0
 }
 
 // readRetryPause is the pause after which a failed read is repeated.
 const readRetryPause = time.Second
 
-// placePage moves messages that were read from disk into memory, except for those in skip. q.mu is held.
-func (a *Attachment) placePage(page []Stored, skip map[uint64]*entry) {
-	q, b := a.q, &a.q.backlog
+// placePage moves messages that were read from disk into memory, except for those in flight. q.mu is held.
+func (a *Attachment) placePage(page []Stored) {
+	q, b, window := a.q, &a.q.backlog, a.q.inflight.entriesBySeq()
 	for _, s := range page {
 		b.position = b.order.place(s.Seq)
 		switch {
-		case skip[s.Seq] != nil || b.blocked.isSkipped(s.Seq):
+		case window[s.Seq] != nil || b.blocked.isSkipped(s.Seq):
 		case isRelease(s.Message) && (s.Entry.PacketID == 0 || q.inflight.byID.find(s.Entry.PacketID) != nil):
 			q.dropRelease(s)
 		case b.blocked.remove(s.Seq): // the surplus does not include it
