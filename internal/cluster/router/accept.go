@@ -123,14 +123,13 @@ func (a *acceptance) checkSessions(tx *txn.Tx) error {
 	return nil
 }
 
-func (a *acceptance) checkOthers(tx *txn.Tx) (err error) {
+func (a *acceptance) checkOthers(tx *txn.Tx) error {
 	for _, n := range a.nodes {
-		if a.spoolsClean && n.hasClean && err == nil {
-			err = a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id})
+		if a.spoolsClean && n.hasClean {
+			if err := a.r.outboxes.Check(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}); err != nil {
+				return err
+			}
 		}
-	}
-	if err != nil {
-		return err
 	}
 	return a.checkGroups(tx)
 }

@@ -23,7 +23,7 @@ func TestSubscriptionsDuringResetStay(t *testing.T) {
 		var wg sync.WaitGroup
 		in, out := fmt.Sprint("in/", round), fmt.Sprint("out/", round)
 		w.subscribe(t, "a", message.Subscription{Filter: out})
-		wg.Go(func() { w.rebuildTables(1, noView{}) })
+		wg.Go(func() { w.Reset(1, &state.New(nil).View) })
 		wg.Go(func() {
 			w.subscribe(t, "a", message.Subscription{Filter: in})
 			if _, err := w.Unsubscribe(context.Background(), session.Subject{ID: clientID("a")}, []string{out}); err != nil {
@@ -40,16 +40,6 @@ func TestSubscriptionsDuringResetStay(t *testing.T) {
 		}
 	}
 }
-
-// noView is an empty view.
-type noView struct{}
-
-func (noView) Sessions(message.SessionID, func(*state.Session) bool)  {}
-func (noView) Session(message.SessionID) (*state.Session, bool)       { return nil, false }
-func (noView) Subscriptions(message.SessionID) []message.Subscription { return nil }
-func (noView) CleanRoutes(func(state.Route) bool)                     {}
-func (noView) SharedMembers(func(*state.SharedMember) bool)           {}
-func (noView) AllRetained(func(*message.Packed) bool)                 {}
 
 // A client may subscribe to 65,535 filters in one packet. That must neither start as many
 // goroutines or commands, nor one command that is too large.

@@ -79,7 +79,11 @@ func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key m
 		s.durable, s.hits = s.hits, s.durable
 		clear(s.hitOf)
 	}
-	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) { s.addUnlessOwn(m, id, sub) })
+	t.clean.Match(m.Topic, func(id message.SessionID, sub subOptions) {
+		if !s.isOwn(m, id, sub) {
+			s.addHit(id, sub)
+		}
+	})
 }
 
 // sortRecipients orders recipients by client id, and keeps one of each session.
@@ -202,13 +206,6 @@ func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) b
 func (s *scratch) isOwn(m *message.Message, id message.SessionID, sub subOptions) bool {
 	s.hasNoLocal = s.hasNoLocal || sub.noLocal
 	return sub.noLocal && id.ClientID == m.Publisher
-}
-
-// addUnlessOwn adds a hit, unless isOwn.
-func (s *scratch) addUnlessOwn(m *message.Message, id message.SessionID, sub subOptions) {
-	if !s.isOwn(m, id, sub) {
-		s.addHit(id, sub)
-	}
 }
 
 // addNode returns the entry of a node, which it adds if there is none.

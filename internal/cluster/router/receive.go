@@ -65,7 +65,7 @@ func (r *Router) countMoved(f *peer.Publish, found int) {
 	for _, to := range f.Recipients {
 		id := message.SessionID{Mountpoint: f.Message.Mountpoint, ClientID: to.ClientID}
 		if s, ok := r.cfg.Metadata.Session(id); !ok || s.Owner != r.cfg.Self {
-			r.recordLoss(loss.Offline, id, f.Message)
+			r.recordLoss(loss.Offline, to.ClientID, f.Message)
 		}
 	}
 }

@@ -48,7 +48,7 @@ type retainedValue struct {
 func (r *Router) storeRetained(m *message.Message, allowOverlay bool, p *pending) {
 	if len(m.Payload) > 0 && !r.canRetain(m) {
 		r.counters.retainTooLarge.Inc()
-		r.recordLoss(loss.NotRetained, message.SessionID{ClientID: m.Publisher}, m)
+		r.recordLoss(loss.NotRetained, m.Publisher, m)
 		return
 	}
 	var wait func(error)
@@ -141,7 +141,7 @@ func (t *retainTable) proposeValues(key routeKey) {
 		}
 		if err != nil && !errors.Is(err, context.Canceled) {
 			t.r.counters.retainUnavailable.Inc()
-			t.r.recordLoss(loss.NotRetained, message.SessionID{ClientID: v.message.Publisher}, v.message)
+			t.r.recordLoss(loss.NotRetained, v.message.Publisher, v.message)
 			t.r.cfg.Logger.Warn("a message was routed to its subscribers, but could not be stored as a retained message",
 				"topic", key.filter, "error", err)
 		}

@@ -235,12 +235,12 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 // recordRefused counts a message that is not routed as lost, unless its publisher sends it again.
 func (r *Router) recordRefused(m *message.Message, o session.PublishOptions) {
 	if m.QoS == 0 || o.MustRetain {
-		r.recordLoss(loss.PublishFailed, message.SessionID{Mountpoint: m.Mountpoint, ClientID: m.Publisher}, m)
+		r.recordLoss(loss.PublishFailed, m.Publisher, m)
 	}
 }
 
-func (r *Router) recordLoss(reason loss.Reason, client message.SessionID, m *message.Message) {
-	client.Mountpoint = m.Mountpoint
+func (r *Router) recordLoss(reason loss.Reason, clientID string, m *message.Message) {
+	client := message.SessionID{Mountpoint: m.Mountpoint, ClientID: clientID}
 	r.cfg.Losses.Add(loss.Loss{Reason: reason, Client: client, Topic: m.Topic, Message: m})
 }
 

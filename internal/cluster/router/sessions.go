@@ -21,17 +21,8 @@ type subOptions struct {
 // the index refer to it, so a move of the session changes nothing else.
 type registration struct{ atomic.Pointer[state.Session] }
 
-func subOptionsOf(s message.Subscription, reg *registration) subOptions {
-	return subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg}
-}
-
-// session returns nil for a clean session, which is on this node.
-func (o *subOptions) session() *state.Session {
-	if o.registration == nil {
-		return nil
-	}
-	return o.registration.Load()
-}
+// session is only for the subscription of a durable session.
+func (o *subOptions) session() *state.Session { return o.registration.Load() }
 
 // addSubscriptions adds subscriptions of a durable session.
 func (t *tables) addSubscriptions(s *state.Session, subs []message.Subscription) {
@@ -61,7 +52,7 @@ func (t *tables) setSubscription(id message.SessionID, s message.Subscription, r
 	if reg == nil {
 		index = tb.clean
 	}
-	index.Set(s.Filter, id, subOptionsOf(s, reg))
+	index.Set(s.Filter, id, subOptions{qos: s.QoS, noLocal: s.NoLocal, retainAsPublished: s.RetainAsPublished, identifier: s.Identifier, registration: reg})
 }
 
 // updateRegistration replaces the registration of a session with subscriptions in the tables.

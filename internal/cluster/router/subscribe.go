@@ -66,8 +66,6 @@ func (r *Router) Unsubscribe(ctx context.Context, s session.Subject, filters []s
 // translate converts errors of the metadata store into those for which a session has a reason code.
 func translate(err error) error {
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, meta.ErrNoQuorum):
 		return fmt.Errorf("%w: %w", session.ErrNotReady, err)
 	case errors.Is(err, state.ErrStaleEpoch), errors.Is(err, state.ErrNoSession), errors.Is(err, state.ErrSuperseded):

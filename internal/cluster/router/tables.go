@@ -10,7 +10,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -173,22 +172,6 @@ func (t *tables) setRoute(mountpoint, filter string, node message.NodeID, presen
 // the view. Clean sessions of this node keep their subscriptions, and their routes are announced
 // again.
 func (r *Router) Reset(index uint64, v *state.View) {
-	r.rebuildTables(index, v, v.Declarations()...)
-	r.outboxes.Wake()
-	r.groups.Wake()
-}
-
-// view is the metadata from which the tables are rebuilt. Implemented by state.View.
-type view interface {
-	Sessions(from message.SessionID, fn func(*state.Session) bool)
-	Session(id message.SessionID) (*state.Session, bool)
-	Subscriptions(id message.SessionID) []message.Subscription
-	CleanRoutes(fn func(state.Route) bool)
-	SharedMembers(fn func(*state.SharedMember) bool)
-	AllRetained(fn func(*message.Packed) bool)
-}
-
-func (r *Router) rebuildTables(index uint64, v view, declared ...*groupinfo.Declaration) {
 	fresh := &tables{}
 	fresh.init(r.cfg.Self)
 	v.CleanRoutes(func(rt state.Route) bool {
@@ -204,7 +187,7 @@ func (r *Router) rebuildTables(index uint64, v view, declared ...*groupinfo.Decl
 		fresh.setMember(*m, s, true)
 		return true
 	})
-	for _, d := range declared {
+	for _, d := range v.Declarations() {
 		fresh.setDeclaration(d.Key, d)
 	}
 	v.AllRetained(func(m *message.Packed) bool {
@@ -222,6 +205,8 @@ func (r *Router) rebuildTables(index uint64, v view, declared ...*groupinfo.Decl
 	r.clean.mu.Unlock()
 	r.ready.Store(true)
 	r.AnnounceAgain()
+	r.outboxes.Wake()
+	r.groups.Wake()
 }
 
 // replace moves the content of fresh into t.
