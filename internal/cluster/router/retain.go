@@ -110,11 +110,14 @@ func (t *retainTable) uncount(v *retainedValue) {
 	v.countedIn.Done()
 }
 
-// awaitCommitted waits for the messages that are uncommitted now, and not for later ones. Calls must not overlap.
+// awaitCommitted waits for the messages that are uncommitted now, and not for later ones.
 func (t *retainTable) awaitCommitted() {
+	later := new(sync.WaitGroup)
+	later.Add(1) // the next call has to wait for the earlier messages too
+	defer later.Done()
 	t.mu.Lock()
 	earlier := t.recent
-	t.recent = new(sync.WaitGroup)
+	t.recent = later
 	t.mu.Unlock()
 	earlier.Wait()
 }

@@ -17,12 +17,19 @@ import (
 // and would not find the message among the retained ones either. So AwaitRetained waits for all
 // retained messages that any member had matched but not committed at the time of the call.
 type retainedWaits struct {
-	ownValues, allValues coalescedWait
-
-	mu        sync.Mutex // guards the fields below
-	lastQuery uint32     // number of the last query to the other members
-	answers   chan message.NodeID
+	queries   coalescedWait
+	lastQuery uint32 // number of the last query to the other members; only awaitAllRetained uses it
+	answers   chan retainedAnswer
 }
+
+// retainedAnswer says that a node has committed all retained messages that it had matched before a query.
+type retainedAnswer struct {
+	from  message.NodeID
+	query uint32
+}
+
+// maxRetainedAnswers is the room for answers that arrive while this node waits for its own messages.
+const maxRetainedAnswers = 256
 
 // linkCheckInterval is the pause between checks whether the nodes that have not answered are still
 // reachable.
@@ -45,7 +52,7 @@ func (r *Router) AwaitRetained(ctx context.Context) {
 		return
 	}
 	select {
-	case <-r.retainedWaits.allValues.join(r.awaitAllRetained):
+	case <-r.retainedWaits.queries.join(r.awaitAllRetained):
 	case <-ctx.Done():
 	}
 }
@@ -63,23 +70,17 @@ func (r *Router) isRetainedComplete(index uint64) bool {
 // awaitAllRetained waits for the uncommitted retained messages of this node and of all reachable
 // nodes.
 func (r *Router) awaitAllRetained() {
-	nodes := slices.Clone(r.cfg.Links.Linked())
-	a, answers := &r.retainedWaits, make(chan message.NodeID, len(nodes))
-	a.mu.Lock()
+	a, nodes := &r.retainedWaits, slices.Clone(r.cfg.Links.Linked())
 	a.lastQuery++
 	number := a.lastQuery
-	a.answers = answers
-	a.mu.Unlock()
 	r.sendNote(noteAwaitRetained, number, nodes...)
 	repeat := time.NewTicker(retainedRepeat)
 	defer repeat.Stop()
-	own := a.ownValues.join(r.retain.awaitCommitted)
-	for len(nodes) > 0 || own != nil {
+	r.retain.awaitCommitted()
+	for len(nodes) > 0 {
 		select {
-		case <-own:
-			own = nil
-		case from := <-answers:
-			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return n == from })
+		case answer := <-a.answers:
+			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return answer == retainedAnswer{n, number} })
 		case <-time.After(linkCheckInterval):
 			nodes = slices.DeleteFunc(nodes, func(n message.NodeID) bool { return !r.cfg.Links.IsUp(n) })
 		case <-repeat.C:
@@ -103,26 +104,16 @@ func (r *Router) receiveNote(from message.NodeID, b []byte) error {
 	switch kind, number := in.Number(), uint32(in.Number()); kind {
 	case noteAwaitRetained:
 		r.startTask(func() {
-			<-r.retainedWaits.ownValues.join(r.retain.awaitCommitted)
+			r.retain.awaitCommitted()
 			r.sendNote(noteRetainedCommitted, number, from)
 		})
 	case noteRetainedCommitted:
-		r.retainedWaits.onAnswer(number, from)
-	}
-	return in.Err
-}
-
-// onAnswer records that a node has committed all retained messages that it had matched before the
-// query.
-func (a *retainedWaits) onAnswer(number uint32, from message.NodeID) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if number == a.lastQuery {
 		select {
-		case a.answers <- from:
-		default: // the node answered twice
+		case r.retainedWaits.answers <- retainedAnswer{from, number}:
+		default: // the node is asked again
 		}
 	}
+	return in.Err
 }
 
 // coalescedWait runs one wait for many callers. Callers that arrive during a run share the next

@@ -61,6 +61,29 @@ func TestSubscribeWhileRetaining(t *testing.T) {
 	}
 }
 
+// Each of several overlapping waits ends only with the messages that were uncommitted when it began.
+func TestOverlappingWaitsForRetained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		w.meta.blockRoutes = make(chan struct{})
+		w.publish(t, retain("t", "held", 0))
+		ended := make(chan struct{}, 3)
+		for range cap(ended) {
+			go func() {
+				w.retain.awaitCommitted()
+				ended <- struct{}{}
+			}()
+		}
+		if synctest.Wait(); len(ended) > 0 {
+			t.Errorf("%d waits ended before the commit", len(ended))
+		}
+		close(w.meta.blockRoutes)
+		if synctest.Wait(); len(ended) != cap(ended) {
+			t.Errorf("only %d waits ended after the commit", len(ended))
+		}
+	})
+}
+
 // TestAwaitRetainedGivesUp: a member with uncommitted messages, or with a full link, is waited for
 // while its link is up, until it answers. A cancelled context ends the wait at once.
 func TestAwaitRetainedGivesUp(t *testing.T) {

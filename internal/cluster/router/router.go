@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,8 +145,9 @@ func New(cfg Config) *Router {
 	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
 	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}, recent: new(sync.WaitGroup)}
 	r.ctx, r.stop = context.WithCancel(context.Background())
-	r.retainedWaits.ownValues.runs.Start(r.wg.Go)
-	r.retainedWaits.allValues.runs.Start(r.wg.Go)
+	r.retainedWaits.lastQuery = rand.Uint32() // answers to the previous process may still arrive
+	r.retainedWaits.answers = make(chan retainedAnswer, maxRetainedAnswers)
+	r.retainedWaits.queries.runs.Start(r.wg.Go)
 	r.tables.init(cfg.Self)
 	r.matches.New = func() any { return new(recentMatches) }
 	r.registerMetrics(cfg.Metrics)
