@@ -70,7 +70,7 @@ func (r *Router) SendOffer(node message.NodeID, o *outbox.Offer, w wake.Waker, a
 	reply := offerReply(answer)
 	if node == r.cfg.Self {
 		r.ownOffers.Add(func() {
-			r.ReceiveOffer(node, o, wake.Waker{}, func(code peer.Code) { reply.Answer(code, nil, wake.Waker{}) })
+			r.receiveOffer(node, o, wake.Waker{}, func(code peer.Code) { reply.Answer(code, nil, wake.Waker{}) })
 		})
 		return true
 	}

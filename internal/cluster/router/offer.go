@@ -28,12 +28,12 @@ func (r *Router) receiveEnvelope(from peer.Identity, f *peer.Envelope, done func
 		r.answerFrame(from.Name, done, err)
 		return
 	}
-	r.ReceiveOffer(from.Node, o, f.Waker, done)
+	r.receiveOffer(from.Node, o, f.Waker, done)
 }
 
-// ReceiveOffer adds the entries of an offer to the queues of this node. An entry for a session that is not here is refused and never
+// receiveOffer adds the entries of an offer to the queues of this node. An entry for a session that is not here is refused and never
 // forwarded, because its sender still has it. CodeNoSession means that nothing has changed.
-func (r *Router) ReceiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker, done func(peer.Code)) {
+func (r *Router) receiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker, done func(peer.Code)) {
 	if o.Kind == outbox.ToCleanSessions && len(o.Entries) == 1 {
 		r.receiveForClean(from, o.Message, &o.Entries[0], w, done)
 		return
