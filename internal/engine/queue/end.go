@@ -19,13 +19,11 @@ const (
 	endObserved                 // see DetachOptions.IsObserver
 )
 
-// endSession deletes the session on this node. It reports whether there was one.
-func (q *Queue) endSession(reason packet.Reason, cause endCause) bool {
-	return q.endSessionIf(nil, reason, cause)
-}
+// endSession deletes the session on this node, unless it has ended already.
+func (q *Queue) endSession(reason packet.Reason, cause endCause) { q.endSessionIf(nil, reason, cause) }
 
 // endSessionIf is endSession if due, called under q.mu, returns true. As both happen under
-// one lock, no connection can resume the session in between.
+// one lock, no connection can resume the session in between. It reports whether it has ended the session.
 func (q *Queue) endSessionIf(due func() bool, reason packet.Reason, cause endCause) bool {
 	q.lock()
 	if q.closed || due != nil && !due() {
