@@ -359,13 +359,11 @@ func TestDroppedVersionReleasesTheIdentifier(t *testing.T) {
 	for name, c := range map[string]struct {
 		o            Options
 		expires      bool
-		before, then []int // further offers, before the waiting version and after the merge
+		before, then []int // further offers, before and after the waiting version
 	}{
 		"fifo":    {o: Options{MaxOffline: 1}, before: []int{2}},
-		"lifo":    {o: Options{MaxOffline: 0, LIFO: true}},
+		"lifo":    {o: Options{MaxOffline: 1, LIFO: true}, then: []int{2}},
 		"expired": {o: Options{MaxOffline: -1}, expires: true},
-		// The release is the oldest entry of a full queue.
-		"lifo, later offers": {o: Options{MaxOffline: 1, LIFO: true}, then: []int{3, 4}},
 	} {
 		for _, returns := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", returns=", returns), func(t *testing.T) {
@@ -381,21 +379,17 @@ func TestDroppedVersionReleasesTheIdentifier(t *testing.T) {
 					time.Sleep(time.Hour)
 
 					two.open(c.o, true)
-					for _, n := range c.before {
-						two.offer(n)
-					}
+					two.offer(c.before...)
 					_ = two.enqueue(d)
-					if c.then != nil {
-						two.offer(2)
-					}
+					two.offer(c.then...)
 					owner, source := two, one
 					if two.restart(); returns {
 						owner, source = one, two
 					}
 					owner.open(c.o, true)
 					owner.mergeFrom(source)
-					for _, n := range c.then {
-						_ = owner.enqueue(offerOf(n))
+					for owner.seq = 10; owner.seq < 14; { // the release becomes the oldest entry of a full queue
+						_, _ = owner.deliver(2)
 					}
 					if client.take(owner, owner.connect(OpenRequest{}), 99); len(client.ids) > 0 || slices.Contains(client.got[1:], "1") {
 						t.Errorf("the client has %+v", client)
