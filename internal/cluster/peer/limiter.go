@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -104,11 +103,10 @@ func (d *handshakeLimiter) reportRefusal(reason string, remote net.Addr, err err
 // refusalReason returns the metric label for a failed handshake. inTLS reports that TLS was not
 // yet established.
 func refusalReason(err error, inTLS bool) string {
-	var verify *tls.CertificateVerificationError
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
 		return "timeout"
-	case errors.As(err, &verify):
+	case errors.Is(err, ErrCertificate):
 		return "certificate"
 	case inTLS:
 		return "tls"

@@ -14,6 +14,18 @@ import (
 	"time"
 )
 
+func TestRefusedCertificateIsCounted(t *testing.T) {
+	ours, theirs := newCA(t), newCA(t)
+	two, addr := tcpPort(t, 2, func(cfg *testConfig) { cfg.TLS = ours.issue(t) })
+	one, _ := tcpPort(t, 1, func(cfg *testConfig) { cfg.TLS = &TLS{Certificate: theirs.issue(t).Certificate, CA: ours.roots} })
+	if _, err := one.dialNode(t.Context(), KindGRPC, addr, 2, false); err == nil {
+		t.Fatal("the certificate was accepted")
+	}
+	if err := waitFor(t, func() bool { return counted(two, "cluster_peer_refused", reason("certificate")) == 1 }); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestCertificates(t *testing.T) {
 	ours, theirs := newCA(t), newCA(t)
 	for i, c := range []struct {
