@@ -336,7 +336,7 @@ func TestRefuseWithoutCopy(t *testing.T) {
 	bubble(t, simulation.Options{Seed: 10, Nodes: 3, Settings: map[string]string{"message_store.without_copy": "refuse"}}, func(c *simulation.Cluster) {
 		holder, _ := holderOf(c, c.Nodes[0])
 		f := newFailover(c, c.Nodes[0])
-		holder.Kill()
+		holder.PowerOff()
 		written := f.pub.Publish("t", "written", 2, false) // before the node gives up its holder, so it cannot be refused
 		<-f.pub.Gone()
 		refused := connect(c, "other", 5, false, f.home).Publish("t", "refused", 2, false)
