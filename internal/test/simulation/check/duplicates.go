@@ -110,8 +110,13 @@ func (k *checker) hasRejoinedWithDisk(node string, from, until record.Time) bool
 }
 
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
+// The holder of its copy may also have been stopped.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
-	return k.lacksSource(publisher, again.Node, again.At-transit, again.At) && k.hasFurtherTrouble(before.Node, again.At-transit, again.At)
+	from, to := again.At-transit, again.At
+	isOtherStopped := slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return slices.ContainsFunc(f.Nodes, func(n string) bool { return n != before.Node && n != again.Node && k.wasStopped(n, to, to) })
+	})
+	return k.lacksSource(publisher, again.Node, from, to) && (isOtherStopped || k.hasFurtherTrouble(before.Node, from, to))
 }
 
 // hasFurtherTrouble reports whether there was a trouble other than that one node being down.
