@@ -60,6 +60,7 @@ func (c *Cluster) Quorum(ok bool) {
 		}
 		c.log.Info("the cluster has a leader with a majority")
 	} else {
+		c.addTask(c.cfg.Outboxes.DoubtEntries)
 		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
 		c.log.Warn("this node cannot reach a leader that a majority of the nodes supports; " +

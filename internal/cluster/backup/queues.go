@@ -117,7 +117,7 @@ func (m *queueMerge) mergeAt(ctx context.Context, at ticket.Time) error {
 // collectEntry adds the present entry of a node to the list, unless that has its ticket.
 func (m *queueMerge) collectEntry(list []candidate, v *version) []candidate {
 	c, e := candidate{v.entry, v.isCurrent}, &v.entry.Entry
-	if isInOutbox := e.To != (msgstore.Address{}); isInOutbox {
+	if isInOutbox := e.To.ClientID != ""; isInOutbox {
 		c.isCurrent = m.session != nil && m.session.CleanStartStamp <= e.To.Stamp
 		if !m.id.IsBridge() && !m.w.s.cfg.QueueOptions().UpgradeQoS {
 			e.QoS = min(e.QoS, c.Message.QoS)

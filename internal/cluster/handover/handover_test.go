@@ -110,6 +110,26 @@ func TestMissingNodesUsedAllPacketIDs(t *testing.T) {
 	}
 }
 
+// New messages are accepted as soon as the store works again, so the old ones must not wait for a pause.
+func TestFetchResumesWithTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1")
+		replica := storetest.Attach(b.store)
+		replica.Refuses.Store(true)
+		_, att, client := b.connect()
+		time.Sleep(time.Minute)
+		replica.Refuses.Store(false)
+		time.Sleep(2 * storePoll)
+		b.deliver("2")
+		if got := client.receive(t, att, 1); got[0] != "1" {
+			t.Errorf("the client got %v first", got)
+		}
+	})
+}
+
 // Sources that answer are no reason for a reset. If their messages cannot be stored here, the client has to try again.
 func TestFailedStoreDoesNotResetTheSession(t *testing.T) {
 	w := newWorld(t)

@@ -112,10 +112,11 @@ func (w *world) register(owner *node) state.Registration {
 	defer w.mu.Unlock()
 	w.index++
 	s := &state.Session{ID: sid, Owner: owner.id, Epoch: message.Epoch{Cluster: 1, Index: w.index}, Since: w.index, Durable: true, Expiry: message.NeverExpires}
+	s.Stamp.Time = w.index
 	if old := w.session; old != nil {
 		s.Present, s.Previous, s.UpperHalf, s.Forgotten, s.Sources = true, old.Owner, old.UpperHalf, old.Forgotten, old.Sources
 		if old.Owner != s.Owner {
-			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, Since: old.Since, Until: w.index, UpperHalf: old.UpperHalf})
+			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, UntilStamp: s.Stamp.Time, UpperHalf: old.UpperHalf})
 		}
 	}
 	w.session = s

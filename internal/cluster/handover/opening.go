@@ -29,7 +29,7 @@ type Result struct {
 // closed its connection, and fetches the messages. It returns when every source was asked, at the latest
 // after Config.Timeout; the transfer then continues in the background. See openQueue for o.
 func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Registration) (result Result, err error) {
-	result.Queue, err = r.openQueue(o, reg) // first, so that new entries are not taken for those of an earlier stay
+	result.Queue, err = r.openQueue(o, reg)
 	if err == nil && reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
 		err = r.cfg.Metadata.WaitVisible(ctx, reg.Index)
 	}
@@ -203,10 +203,13 @@ func (r *Receiver) openOffline(s *state.Session) error {
 // openQueue opens the queue of a registered session. The caller sets ID, Durable, Expiry and Options of o.
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
 	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present || r.hasEndedQueue(reg)
-	o.HasSources, o.IsReturning, o.Stamp, o.Since = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time, reg.Since
-	o.Durable = o.Durable || o.HasSources // messages of the sources are stored, even if the session ends with its connection
+	o.WillFetch, o.IsReturning, o.Stamp = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time
+	for _, src := range reg.Sources {
+		o.SourcesUntil = max(o.SourcesUntil, src.UntilStamp)
+	}
+	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
-	o.MayHaveSources, o.IsNewStay = r.cfg.MayHaveSources(), reg.Previous != r.cfg.Self
+	o.MayHaveSources = r.cfg.MayHaveSources()
 	q, err := r.cfg.Queues.Open(o)
 	if o.MayHaveSources != r.cfg.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)
@@ -214,7 +217,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	if err == nil {
 		err = r.cfg.dropCopied(r.ctx, &reg.Session)
 	}
-	if err != nil || !o.HasSources || reg.Previous == r.cfg.Self {
+	if err != nil || !o.WillFetch || reg.Previous == r.cfg.Self {
 		return q, err
 	}
 	if s, ok := r.cfg.Metadata.Session(o.ID); ok && s.HasForgottenNode(r.cfg.Self) {

@@ -6,16 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // sourceState is the result of asking a source.
@@ -52,24 +53,6 @@ func listSources(s *state.Session, self message.NodeID) (nodes []message.NodeID)
 	return nodes
 }
 
-// markDoubt records in an entry from a source whether other sources, which are not merged yet, may have delivered it. Only those can
-// have done so that have owned the session after the entry reached that source.
-func markDoubt(e *msgstore.Entry, s *state.Session, source message.NodeID) {
-	isOther := func(src state.Source) bool { return src.Node != source && src.Node != s.Owner && !src.Copied }
-	stay := slices.IndexFunc(s.Sources, func(src state.Source) bool { return src.Node == source })
-	if last := lastStay(s, source); !e.InDoubt && e.To.Stamp != 0 && e.To.Stamp == last.Since {
-		stay = slices.Index(s.Sources, last)
-	}
-	switch since := s.Sources[stay].Since; {
-	case e.InDoubt && slices.ContainsFunc(s.Sources, isOther):
-		e.To.Stamp = min(e.To.Stamp, since)
-	case slices.ContainsFunc(s.Sources[stay:], isOther):
-		e.InDoubt, e.To.Stamp = true, since
-	default:
-		e.InDoubt, e.To.Stamp = false, 0
-	}
-}
-
 func claimOf(s *state.Session) *clusterpb.Claim {
 	return &clusterpb.Claim{Mountpoint: s.ID.Mountpoint, ClientId: s.ID.ClientID, Epoch: s.Epoch.Index}
 }
@@ -77,13 +60,21 @@ func claimOf(s *state.Session) *clusterpb.Claim {
 // pullWhileUp is pullQueue, but gives up when a source with a replica becomes unreachable. A call to a node that has lost its power
 // would otherwise hang for longer than the client waits.
 func (t *transfer) pullWhileUp(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
+	if !t.r.hasReplica(node) {
+		return t.pullQueue(ctx, s, node)
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if t.r.hasReplica(node) {
-		go t.r.stopWhenDown(ctx, node, stop)
+	go t.r.stopWhenDown(ctx, node, stop)
+	result, err := t.pullQueue(ctx, s, node)
+	if status.Code(err) == codes.Unavailable {
+		cadence.Pause(ctx, linkLag)
 	}
-	return t.pullQueue(ctx, s, node)
+	return result, err
 }
+
+// linkLag is how long the link to a node that has ended can outlast the connection for calls.
+const linkLag = 500 * time.Millisecond
 
 // pullQueue merges the queue on a source, has the source delete it, and removes the source from the session.
 func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
@@ -160,11 +151,8 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
 	page.MayBeForked = wasSkipped || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
-	for i := range page.Entries {
-		e := &page.Entries[i].Entry
-		if markDoubt(e, s, source); isForgotten {
-			*e = queue.ResetDelivery(*e)
-		}
+	for i := 0; isForgotten && i < len(page.Entries); i++ {
+		page.Entries[i].Entry = queue.ResetDelivery(page.Entries[i].Entry)
 	}
 	r.cfg.Queues.MergeHistory(s.ID, page.History)
 	err := r.cfg.Queues.Merge(ctx, s.ID, page)

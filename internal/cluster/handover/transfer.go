@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -67,6 +67,9 @@ const (
 	firstPause = 2 * time.Second
 	maxPause   = 2 * time.Minute
 )
+
+// storePoll is the time between two looks at a store that refuses messages.
+const storePoll = 50 * time.Millisecond
 
 // countIncomplete returns the number of sessions that still have a source after all were asked.
 func (r *Receiver) countIncomplete() (n int64) {
@@ -147,6 +150,10 @@ func (t *transfer) run(ctx context.Context) {
 		}
 		if t.becomeIncomplete(answers); slices.ContainsFunc(answers.missing, t.r.cfg.IsUp) {
 			pause = min(pause, 2*firstPause) // nothing announces that a disk works again
+		}
+		if answers.storeErr != nil && t.r.cfg.Txns.Admit() != nil { // new messages would overtake as soon as the store works again
+			cadence.Await(ctx, storePoll, func() bool { return t.r.cfg.Txns.Admit() == nil })
+			continue
 		}
 		select {
 		case <-time.After(pause):
@@ -269,28 +276,22 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	return result, err
 }
 
-// releaseDoubtful releases the messages that no missing member can have delivered. This node stays a source until none is missing,
-// which marks the messages of its earlier stay as doubtful after a restart too.
+// releaseDoubtful releases the messages that no missing member can have delivered. It also removes the earlier stays of this node
+// from the sources, because their messages are here.
 func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	r := t.r
 	s, ok := r.cfg.Metadata.Session(t.id)
 	if !ok || !s.HasEpoch(t.epoch) || r.cfg.MayHaveSources() {
 		return nil
 	}
-	var latest uint64
+	var until uint64
 	undrained := t.undrained(s)
 	for _, src := range s.Sources {
-		switch {
-		case src.Copied || !slices.Contains(undrained, src.Node) || !r.isMember(src.Node):
-		case src.Since == 0 || src.Epoch.Cluster != s.Epoch.Cluster || src.Epoch.Generation != s.Epoch.Generation:
-			latest = queue.AnyStay
-		default:
-			latest = max(latest, src.Since)
+		if !src.Copied && slices.Contains(undrained, src.Node) && r.isMember(src.Node) {
+			until = max(until, src.UntilStamp)
 		}
 	}
-	if r.cfg.Queues.SetMissing(t.id, latest, r.cfg.isCurrent(s)); latest != 0 {
-		return nil
-	}
+	r.cfg.Queues.SetMissing(t.id, until, r.cfg.isCurrent(s))
 	return r.removeSource(ctx, s, r.cfg.Self)
 }
 

@@ -3,6 +3,8 @@ package meta
 import (
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // clock is a hybrid logical clock. It follows the wall clock, never goes back, and is always later
@@ -22,7 +24,7 @@ func (c *clock) nextStamp() (stamp uint64, wall int64) {
 	wall = now().UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = max(c.last+1, uint64(wall)<<16)
+	c.last = max(c.last+1, state.StampAt(wall-1)+1)
 	return c.last, wall
 }
 

@@ -116,7 +116,7 @@ func TestTakeoverNamesSources(t *testing.T) {
 	a := mustRegister(t, nodes[0], durable("c"), Options{})
 	mustSubscribe(t, nodes[0], "c", a.Epoch, Options{}, "f")
 	b := mustRegister(t, nodes[1], durable("c"), Options{})
-	want := []state.Source{{Node: 1, Epoch: a.Epoch, Since: a.Index, Until: b.Index}}
+	want := []state.Source{{Node: 1, Epoch: a.Epoch, Since: a.Index, Until: b.Index, UntilStamp: max(b.Stamp.Time, a.Stamp.Time+1)}}
 	if !b.Present || !b.Connected || b.Previous != 1 || len(nodes[1].store.Subscriptions(sid("c"))) != 1 || cmp.Diff(want, b.Sources) != "" {
 		t.Fatalf("takeover: %+v", b)
 	}

@@ -153,7 +153,7 @@ func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 		return
 	}
 	d := newDelivery(a.m, &h.sub, h.ids)
-	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
+	if d.Stamp = s.Stamp.Time; s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
 		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {
 			r.counters.matchesLocal.Inc()
 			a.p.matched++

@@ -72,12 +72,6 @@ func (r *Router) ownsSession(id message.SessionID, to msgstore.Address) bool {
 	return ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.HasGivenUpView()
 }
 
-// hasStayedSince also asks the metadata, because a queue forgets its registrations at a restart.
-func (r *Router) hasStayedSince(id message.SessionID, stamp uint64) bool {
-	s, ok := r.cfg.Metadata.Session(id)
-	return ok && s.Stamp.Time == stamp || r.cfg.Queues.HasStayedSince(id, stamp)
-}
-
 func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, e *outbox.Offered) error {
 	tx.Issuer().Observe(e.Ticket.Time)
 	if o.Kind == outbox.ToGroups {
@@ -91,10 +85,12 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 	if err != nil {
 		return err
 	}
-	e.InDoubt = e.InDoubt && !r.hasStayedSince(id, e.To.Stamp)
 	d := queue.DeliveryOf(o.Message, &e.Entry)
+	if s, ok := r.cfg.Metadata.Session(id); ok && !e.InDoubt { // no former owner has received it
+		d.Stamp = s.Stamp.Time
+	}
 	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
-	if d.Ticket, d.Follows, d.InDoubt = e.Ticket, e.Follows, e.InDoubt; e.Job.Since != 0 {
+	if d.Ticket, d.Follows = e.Ticket, e.Follows; e.Job.Since != 0 {
 		err = r.groups.Borrow(tx, from, id, &d)
 	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {
 		r.counters.matchesLocal.Inc()

@@ -283,3 +283,15 @@ func TestOldEntriesWaitForTheReplica(t *testing.T) {
 		r.expect("offer 1 to 1 in doubt")
 	})
 }
+
+// The replica may have an entry that still waits for its confirmation here.
+func TestEntriesFromBeforeANetsplitAreInDoubt(t *testing.T) {
+	withRig(t, func(_ *testing.T, r *rig) {
+		resume := r.replica.Delay()
+		r.add(sessionTarget(), true)
+		r.DoubtEntries()
+		r.add(sessionTarget(), true)
+		resume()
+		r.expect("offer 1 to 1 in doubt", "offer 2 to 1 follows")
+	})
+}

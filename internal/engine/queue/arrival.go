@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -22,6 +23,7 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 	if err := q.checkDelivery(d); err != nil {
 		return nil, err
 	}
+	d.Stamp = cmp.Or(d.Stamp, q.move.stamp)
 	isAccepted, err := in.acceptMessage()
 	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {
 		q.ledger.add(d.Ticket)

@@ -51,7 +51,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	err := q.loadHead()
 	if err != nil {
 		q.att = nil
-	} else if q.move.missing == 0 || q.resetPending {
+	} else if !q.move.isIncomplete() || q.resetPending {
 		a.claimInbound()
 	}
 	q.inflight.resendAll()

@@ -25,8 +25,8 @@ type Delivery struct {
 	// Ticket is zero for a new message, which gets its ticket from the queue. See ticket.Set.Judge for Follows.
 	Ticket  ticket.Ticket
 	Follows ticket.ID
-	// InDoubt: a former owner of the session may have received the message too.
-	InDoubt bool
+	// Stamp is that of the first registration whose node may have received the message. 0 stands for the present one.
+	Stamp uint64
 	// IsReceived: the session has had the message without this ticket, so the queue only records the ticket.
 	IsReceived bool
 	// Clean marks a clean session. No other node has its queue, so a message for a session

@@ -50,10 +50,8 @@ type entryOrigin struct {
 	group, filter string   // the shared subscription
 	ticket        ticket.Ticket
 	job           msgstore.Job
-	// isInDoubt says that a former owner may have the entry too, if its stay began after foundIn (OpenRequest.Since).
-	foundIn   uint64
-	isInDoubt bool
-	turn      turn // only for a job
+	stamp         uint64 // see Delivery.Stamp; 0 if it is not known
+	turn          turn   // only for a job
 }
 
 func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }
@@ -66,10 +64,10 @@ func (c *contents) originFor(d *Delivery) *entryOrigin {
 	switch {
 	case d.isJob() && d.Clean:
 		o := originPool.Get().(*entryOrigin)
-		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, 0, d.InDoubt, turnNone}
+		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, turnNone}
 		return o
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
-		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, 0, d.InDoubt, turnNone}
+		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, turnNone}
 	case d.Group == "":
 		return &plainOrigin
 	}
@@ -85,7 +83,7 @@ func (e *entry) asStored() Stored { return Stored{Seq: e.seq, Entry: e.record(),
 func (e *entry) record() msgstore.Entry {
 	r := msgstore.Entry{
 		QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter,
-		Ticket: e.ticket, InDoubt: e.isInDoubt, Job: e.job, To: msgstore.Address{Stamp: e.foundIn},
+		Ticket: e.ticket, Job: e.job, To: msgstore.Address{Stamp: e.stamp},
 	}
 	switch {
 	case e.state == entryReceived:
@@ -107,11 +105,13 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp, s.Entry.InDoubt, turnNone}
+	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp, turnNone}
 	return e
 }
 
 // DeliveryOf returns the delivery of an entry, without its ticket.
 func DeliveryOf(m *message.Message, e *msgstore.Entry) Delivery {
-	return Delivery{Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job}
+	return Delivery{
+		Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job, Stamp: e.To.Stamp,
+	}
 }

@@ -16,7 +16,7 @@ import (
 type Page struct {
 	Span ticket.Span
 	Seen ticket.Set
-	// To.Stamp of an entry is the first stay (OpenRequest.Since) in which a node had it, or 0 if that is not known.
+	// To.Stamp of an entry is its Delivery.Stamp.
 	Entries []Stored
 	// IsLast: no ticket is later than Span.
 	IsLast bool
@@ -103,11 +103,6 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
 	p.Entries, p.Span, err = q.newReader().readSpan(rest, limit)
 	p.Seen, p.IsLast, p.Token, p.IsForked, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hasForked(), q.history()
-	for i := range p.Entries {
-		if s := &p.Entries[i]; !s.Entry.InDoubt && s.Seq >= q.move.formerEnd {
-			s.Entry.To.Stamp = q.move.stay
-		}
-	}
 	if after == 0 {
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
 		for _, m := range q.inbound.byID.all() {

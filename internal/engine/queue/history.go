@@ -40,6 +40,7 @@ func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
 	if q.m.countDrop(why); why == loss.QueueFull {
 		q.sessionQueue().drops.sinceMove.Add(1)
 	}
+	q.move.hasDropped = q.move.hasDropped || q.move.isIncomplete()
 	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
 

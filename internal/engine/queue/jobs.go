@@ -136,7 +136,7 @@ func (in *arrival) acceptJob() bool {
 	q, d := in.q, &in.d
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
-	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.InDoubt && q.move.missing != 0 && e.qos == 2 {
+	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.Stamp < q.move.missing && e.qos == 2 {
 		q.listAsBorrower()
 		if q.m.messagesIn.Inc(); outcome != jobOpen {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online

@@ -137,15 +137,15 @@ func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
 		r, g := newRig(t, true), &fakeGroups{hasOtherMember: true, finished: map[Outcome][]string{}}
 		defer r.stop()
 		r.m.SetGroups(g)
-		r.reopen(OpenRequest{HasSources: true})
+		r.reopen(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true})
 		for i := 1; i <= 2; i++ {
 			d := offerOf(i)
-			d.QoS, d.Group, d.Filter, d.Job.Since, d.InDoubt = 1, "g", "t", 1, i == 1
+			d.QoS, d.Group, d.Filter, d.Job.Since, d.Stamp = 1, "g", "t", 1, uint64(10*i)
 			r.must(r.enqueue(d))
 		}
 		r.m.ReturnJobs()
 		r.same([]string{"2"}, g.finished[JobReturned])
-		r.m.SetMissing(sid, AnyStay, alwaysTheirs)
+		r.m.SetMissing(sid, 20, alwaysTheirs)
 		r.same([]string{"2", "1"}, g.finished[JobReturned])
 	})
 }

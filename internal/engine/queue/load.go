@@ -17,7 +17,7 @@ func (q *Queue) loadExtent() error {
 	if err != nil {
 		return fmt.Errorf("could not read the queue of session %s: %w", q.id, err)
 	}
-	q.extentLoaded, q.backlog.onDisk, q.move.formerEnd = true, on.Messages, q.ledger.endSeq()
+	q.extentLoaded, q.backlog.onDisk, q.move.restoredEnd = true, on.Messages, q.ledger.endSeq()
 	return nil
 }
 

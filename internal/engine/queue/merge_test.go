@@ -252,40 +252,31 @@ func TestExportAndMergeFailUntilTheyAreDurable(t *testing.T) {
 	}
 }
 
+// The missing node has owned the session until the registration with the stamp 20.
 func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
+	stay := func(stamp uint64) OpenRequest { return OpenRequest{SourcesUntil: 20, Stamp: stamp, WillFetch: true} }
 	offerInDoubt := func(r *rig) {
 		for n := range 2 {
 			d := offerOf(n + 1)
-			d.InDoubt = true
+			d.Stamp = 10
 			r.must(r.enqueue(d))
 		}
 	}
-	for name, c := range map[string]struct {
-		prepare     func(*rig)
-		isReturning bool
-	}{
-		"offered to a former owner": {offerInDoubt, false},
-		"offered after a restart":   {func(r *rig) { r.restart(); offerInDoubt(r) }, false},
-		"offered before a restart":  {func(r *rig) { offerInDoubt(r); r.restart() }, false},
-		"left from an earlier stay": {func(r *rig) { r.offer(1, 2) }, true},
-		"left from two earlier stays": {func(r *rig) {
-			r.offer(1)
-			r.reopen(OpenRequest{HasSources: true, IsReturning: true, Since: 1, IsNewStay: true})
-			r.offer(2)
-		}, true},
+	for name, prepare := range map[string]func(*rig){
+		"offered to a former owner": func(r *rig) { r.reopen(stay(20)); offerInDoubt(r) },
+		"offered after a restart":   func(r *rig) { r.reopen(stay(20)); r.restart(); offerInDoubt(r) },
+		"offered before a restart":  func(r *rig) { r.reopen(stay(20)); offerInDoubt(r); r.restart() },
+		"left from an earlier stay": func(r *rig) { r.reopen(OpenRequest{Stamp: 5}); r.offer(1, 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTwoNodes(t, func(_ *testing.T, missing, owner *rig) {
-				a := missing.connect(OpenRequest{})
+				a := missing.connect(OpenRequest{Stamp: 10})
 				missing.offer(1)
 				missing.expect(a, "1")
-				owner.reopen(OpenRequest{HasSources: true})
-				c.prepare(owner)
-				stay := OpenRequest{HasSources: true, IsReturning: c.isReturning, Since: 2, IsNewStay: true}
-				owner.reopen(stay)
-				stay.IsNewStay = false
+				prepare(owner)
+				owner.reopen(stay(30))
 				owner.offer(3)
-				a = owner.connect(stay)
+				a = owner.connect(stay(40))
 				owner.expect(a, "3")
 				owner.mergeFrom(missing)
 				owner.m.SetMissing(sid, 0, alwaysTheirs)
@@ -295,12 +286,29 @@ func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
 	}
 }
 
+// An entry carries its stamp, so neither a restart nor a move makes it doubtful.
+func TestEntryOfALaterStayIsNeverDoubtful(t *testing.T) {
+	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
+		one.reopen(OpenRequest{Stamp: 5})
+		one.offer(1)
+		one.reopen(OpenRequest{SourcesUntil: 20, Stamp: 20, IsReturning: true})
+		one.offer(2)
+		one.restart()
+		q := two.reopen(OpenRequest{SourcesUntil: 30, Stamp: 30, WillFetch: true})
+		two.mergeFrom(one)
+		two.m.SetMissing(sid, 20, alwaysTheirs)
+		a, err := q.Attach(newConsumer())
+		two.must(err)
+		two.expect(a, "2")
+	})
+}
+
 func TestFurtherConnectionGetsDoubtfulEntriesInTheEnd(t *testing.T) {
 	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
 		r.mode = Fanout
-		a, b := r.connect(OpenRequest{HasSources: true}), r.connect(OpenRequest{HasSources: true})
+		a, b := r.connect(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true}), r.connect(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true})
 		d := offerOf(1)
-		d.InDoubt = true
+		d.Stamp = 10
 		r.must(r.enqueue(d))
 		r.m.SetMissing(sid, 0, alwaysTheirs)
 		r.expect(a, "1")
@@ -496,7 +504,7 @@ func runJourney(t *testing.T, seed uint64) {
 	offered := 0
 	for step := 25; step >= 0; step-- {
 		owner := nodes[random.IntN(3)]
-		q := owner.reopen(OpenRequest{HasSources: true, IsReturning: true})
+		q := owner.reopen(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true, IsReturning: true})
 		offer := func(n int) {
 			if err := owner.enqueue(offerOf(n)); !errors.Is(err, ErrRepeated) {
 				owner.must(err)
@@ -548,7 +556,7 @@ func (r *rig) crash() {
 func TestSilentConnectionKeepsTheIdentifiersOfAMissingOwner(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {
 		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
-		two.connect(OpenRequest{Stamp: 20, HasSources: true})
+		two.connect(OpenRequest{Stamp: 20, SourcesUntil: 20, WillFetch: true})
 		two.mergeFrom(one)
 		if _, state := two.receive(two.connect(OpenRequest{Stamp: 30}), 7); state != InboundResumed {
 			t.Errorf("the repeated PUBLISH has the state %d", state)
@@ -559,7 +567,7 @@ func TestSilentConnectionKeepsTheIdentifiersOfAMissingOwner(t *testing.T) {
 func TestPubrelOutdatesTheIdentifiersOfAMissingOwner(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {
 		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
-		two.connect(OpenRequest{Stamp: 20, HasSources: true}).Pubrel(7, func(bool, error) {})
+		two.connect(OpenRequest{Stamp: 20, SourcesUntil: 20, WillFetch: true}).Pubrel(7, func(bool, error) {})
 		two.restart()
 		two.mergeFrom(one)
 		if ids, err := two.m.Get(sid).InboundIDs(); len(ids) > 0 || err != nil {
@@ -568,13 +576,32 @@ func TestPubrelOutdatesTheIdentifiersOfAMissingOwner(t *testing.T) {
 	})
 }
 
-// A former owner can have only the message from before the restart.
+// An owner that is not known yet can have only the message from before the restart.
 func TestNewMessageIsNotDoubtedAfterARestart(t *testing.T) {
 	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
 		r.reopen(OpenRequest{})
 		r.offer(1)
 		r.restart()
 		r.offer(2)
-		r.expect(r.connect(OpenRequest{HasSources: true, IsReturning: true}), "2")
+		r.expect(r.connect(OpenRequest{MayHaveSources: true}), "2")
+	})
+}
+
+func TestPurgedVersionReleasesTheIdentifier(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		var client receiver
+		a := one.connect(OpenRequest{Stamp: 10})
+		one.offer(1)
+		client.take(one, a, 1)
+
+		stay := OpenRequest{SourcesUntil: 20, Stamp: 20}
+		two.reopen(stay)
+		two.offer(1)
+		_, err := two.m.Purge(t.Context(), sid)
+		two.must(err)
+		two.mergeFrom(one)
+		if client.take(two, two.connect(stay), 99); len(client.ids) > 0 {
+			t.Errorf("the client has %+v", client)
+		}
 	})
 }

@@ -19,15 +19,13 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 // applyRequest assigns the queue to a registration. q.mu is held.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
-	if v := &q.move; r.Since == 0 || r.Since != v.stay || q.isBeingDrained() { // stays without a quorum cannot be told apart
-		v.stay, v.firstStamp = r.Since, r.Stamp
-	}
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
-	if q.move.stamp, q.move.token, q.move.missing = r.Stamp, 0, 0; r.HasSources || r.MayHaveSources {
-		q.move.missing, q.move.isFetching = AnyStay, !r.MayHaveSources
+	q.move = move{
+		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd, hasDropped: q.move.hasDropped && r.SourcesUntil != 0,
+		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
 	q.absence.hasDefaultExpiry = false
-	if r.HasSources {
+	if r.SourcesUntil != 0 {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)
 	}
 }
@@ -94,9 +92,12 @@ func (q *Queue) reopen(r OpenRequest) error {
 		q.mu.Unlock()
 		return ErrClosed
 	}
-	if err := q.recordReturn(r); err != nil {
+	if err := q.loadExtent(); err != nil {
 		q.mu.Unlock()
 		return err
+	}
+	if r.IsReturning {
+		q.subs.edition = 0 // the client may have changed them
 	}
 	old := q.detachConsumer()
 	q.applyRequest(r)

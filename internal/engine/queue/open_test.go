@@ -24,7 +24,7 @@ func TestOpenReturnsIfTheStoreHasHalted(t *testing.T) {
 		r := newWrappedRig(t, func(inner Store) Store { return haltedStore{inner} })
 		defer r.stop()
 		r.reopen(OpenRequest{})
-		if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true, HasSources: true, IsReturning: true}); !errors.Is(err, ErrClosed) {
+		if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true, SourcesUntil: 20, Stamp: 20, WillFetch: true, IsReturning: true}); !errors.Is(err, ErrClosed) {
 			t.Errorf("error %v", err)
 		}
 	})
@@ -32,24 +32,11 @@ func TestOpenReturnsIfTheStoreHasHalted(t *testing.T) {
 
 func TestNewQueueOfAReturningSessionDoubtsNothing(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, _ *rig) {
-		returning := OpenRequest{HasSources: true, IsReturning: true}
+		returning := OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true, IsReturning: true}
 		one.reopen(returning)
 		one.offer(1)
 		if out := pullSettled(one.connect(returning)); len(out) != 1 {
 			t.Errorf("got %d packets", len(out))
-		}
-	})
-}
-
-func TestStayOutlastsItsRegistrations(t *testing.T) {
-	withTwoNodes(t, func(t *testing.T, one, _ *rig) {
-		for _, r := range []OpenRequest{{Since: 1, Stamp: 10}, {Since: 3, Stamp: 30}, {Since: 3, Stamp: 40}} {
-			one.reopen(r)
-		}
-		for stamp, want := range map[uint64]bool{10: false, 20: false, 30: true, 40: true} {
-			if got := one.m.HasStayedSince(sid, stamp); got != want {
-				t.Errorf("since %d: %v", stamp, got)
-			}
 		}
 	})
 }

@@ -150,16 +150,15 @@ type OpenRequest struct {
 	// Subscriptions lists the subscriptions of a durable session. It is called only if the message
 	// store may have others. nil keeps those.
 	Subscriptions func() []message.Subscription
-	// HasSources: former owners may have messages of the session, and may have delivered some. See Manager.SetMissing.
-	HasSources bool
-	// IsReturning: this node is one of these sources.
+	// SourcesUntil is the stamp of the registration that has replaced the last former owner with messages of the session, or 0
+	// if there is none. Such an owner may have delivered the entries with an earlier Delivery.Stamp. See Manager.SetMissing.
+	SourcesUntil uint64
+	// WillFetch: the former owners are about to be asked, and SetMissing follows.
+	WillFetch bool
+	// IsReturning: this node is one of these former owners.
 	IsReturning bool
-	// IsNewStay: the previous registration was on another node.
-	IsNewStay bool
 	// MayHaveSources: an owner that the metadata does not show yet may have delivered the entries of the previous process.
 	MayHaveSources bool
-	// Since identifies the stay on this node, which may have several registrations.
-	Since uint64
 	// Stamp orders the registrations of the session on all nodes.
 	Stamp   uint64
 	Options Options

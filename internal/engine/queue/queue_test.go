@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/goleak"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -147,7 +148,8 @@ func (r *rig) open(o Options, hasSources bool) *Queue {
 	r.index++
 	o.Mode = r.mode
 	q, err := r.m.Open(OpenRequest{
-		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: r.index}, Durable: true, Expiry: message.NeverExpires, Options: o, HasSources: hasSources,
+		ID: sid, Epoch: message.Epoch{Cluster: 1, Index: r.index}, Durable: true, Expiry: message.NeverExpires, Options: o, WillFetch: hasSources,
+		SourcesUntil: fields.Flag(hasSources), Stamp: r.index,
 	})
 	if err != nil {
 		r.t.Fatal(err)

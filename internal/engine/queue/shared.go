@@ -89,8 +89,7 @@ func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
 	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
-	r.Stamp, r.Since, r.HasSources = own.move.stamp, own.move.stay, own.move.missing != 0
-	r.MayHaveSources = r.HasSources && !own.move.isFetching // the sources are not asked again
+	r.Stamp, r.SourcesUntil, r.WillFetch, r.MayHaveSources = own.move.stamp, own.move.missing, own.move.isFetching, own.move.doubtsRestored
 	own.mu.Unlock()
 	return q.m.Open(r)
 }

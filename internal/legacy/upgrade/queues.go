@@ -56,6 +56,7 @@ type oldQueue struct {
 	// copied is the position up to which another node has fetched the queue from the replica, or 0.
 	copied, keptAt msgstore.Position
 	withheld       map[uint64]bool
+	stamp          uint64 // of the session's registration, if the node of the store still owns it
 	ledger         *queue.StoredLedger
 	lanes          group.Lanes
 	previous       ticket.Time // of the last entry that is not a job
@@ -103,7 +104,9 @@ func (q *oldQueue) convertInbound() error {
 func (q *oldQueue) load() (err error) {
 	store := q.c.Store
 	if s, ok := q.c.Metadata.Session(q.session); ok {
-		q.copied = findCopied(s, store)
+		if q.copied = findCopied(s, store); s.Owner == q.c.Node {
+			q.stamp = s.Stamp.Time
+		}
 	}
 	if q.number, q.keptAt, err = store.DescribeOld(q.name); err != nil {
 		return err
@@ -202,7 +205,10 @@ func (q *oldQueue) addTicket(s msgstore.Stored) {
 		}
 		q.previous, e.Filter = at, ""
 	}
-	e.InDoubt, s.Seq = q.withheld[s.Seq], q.ledger.Add(e.Ticket)
+	if !q.withheld[s.Seq] {
+		e.To.Stamp = q.stamp
+	}
+	s.Seq = q.ledger.Add(e.Ticket)
 	q.c.batch.Reinsert(q.name, s)
 }
 

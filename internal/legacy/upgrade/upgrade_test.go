@@ -173,11 +173,11 @@ func TestQueues(t *testing.T) {
 		put(b, "w\x00pass1", 21, job(msgstore.Queued))
 		b.PutMeta("doubt/\x00w", []byte(`{"Format":1,"Doubts":[{"Source":2,"Seqs":[4294967299]}]}`))
 	})
-	convert(t, s, nil)
+	convert(t, s, metadata{}.with("w", state.Session{Owner: self, Stamp: state.Stamp{Time: 70}}))
 	expectPlaces(t, s, places{"w": {1, 2, 3, 5}, "w\x001": {6}, "group": {15, 14, 21, 4}})
 	page, err := s.ReadQueue(sid("w"), 0, 3)
 	isNeeded, failure := IsNeeded(s)
-	if must(t, errors.Join(err, failure)); isNeeded || page[1].Entry.PacketID != 1 || page[1].Entry.InDoubt || !page[2].Entry.InDoubt {
+	if must(t, errors.Join(err, failure)); isNeeded || page[1].Entry.PacketID != 1 || page[1].Entry.To.Stamp != 70 || page[2].Entry.To.Stamp != 0 {
 		t.Errorf("IsNeeded is %v, and the queue has %+v", isNeeded, page)
 	}
 }

@@ -151,10 +151,10 @@ type Entry struct {
 	Filter string
 	// Ticket identifies the entry on all nodes.
 	Ticket ticket.Ticket
-	// InDoubt says that a former owner of the session may have delivered the message.
+	// InDoubt says in an offer that an earlier offer may have arrived.
 	InDoubt bool
 	Job     Job
-	// To is set only in an outbox.
+	// To is the receiver of an entry in an outbox. An entry in a queue has only the stamp.
 	To Address
 }
 

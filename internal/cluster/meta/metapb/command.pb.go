@@ -951,7 +951,10 @@ type Source struct {
 	// Since level 6: the node drew packet ids from the upper half.
 	UpperHalf bool `protobuf:"varint,5,opt,name=upper_half,json=upperHalf,proto3" json:"upper_half,omitempty"`
 	// Since level 15: the messages were fetched from the replica of the node.
-	Copied        bool `protobuf:"varint,6,opt,name=copied,proto3" json:"copied,omitempty"`
+	Copied bool `protobuf:"varint,6,opt,name=copied,proto3" json:"copied,omitempty"`
+	// The stamp of the registration that ended the stay. It changes the effect
+	// of no command, so it needs no level.
+	UntilStamp    uint64 `protobuf:"fixed64,7,opt,name=until_stamp,json=untilStamp,proto3" json:"until_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1026,6 +1029,13 @@ func (x *Source) GetCopied() bool {
 		return x.Copied
 	}
 	return false
+}
+
+func (x *Source) GetUntilStamp() uint64 {
+	if x != nil {
+		return x.UntilStamp
+	}
+	return 0
 }
 
 type Subscription struct {
@@ -4834,7 +4844,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\rR\n" +
 	"generation\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xaa\x01\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\xcb\x01\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12)\n" +
 	"\x05epoch\x18\x02 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\x12\x14\n" +
@@ -4842,7 +4852,9 @@ const file_command_proto_rawDesc = "" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x1d\n" +
 	"\n" +
 	"upper_half\x18\x05 \x01(\bR\tupperHalf\x12\x16\n" +
-	"\x06copied\x18\x06 \x01(\bR\x06copied\"\xcc\x01\n" +
+	"\x06copied\x18\x06 \x01(\bR\x06copied\x12\x1f\n" +
+	"\vuntil_stamp\x18\a \x01(\x06R\n" +
+	"untilStamp\"\xcc\x01\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +

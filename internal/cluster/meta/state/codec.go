@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -100,13 +101,16 @@ func epochFromPB(p *metapb.Epoch) message.Epoch {
 
 // SourceToPB returns the encoding of a source.
 func SourceToPB(s Source) *metapb.Source {
-	return &metapb.Source{Node: uint64(s.Node), Epoch: EpochToPB(s.Epoch), Since: s.Since, Until: s.Until, UpperHalf: s.UpperHalf, Copied: s.Copied}
+	return &metapb.Source{
+		Node: uint64(s.Node), Epoch: EpochToPB(s.Epoch), Since: s.Since, Until: s.Until, UntilStamp: s.UntilStamp,
+		UpperHalf: s.UpperHalf, Copied: s.Copied,
+	}
 }
 
 func sourceFromPB(p *metapb.Source) Source {
 	return Source{
 		Node: message.NodeID(p.GetNode()), Epoch: epochFromPB(p.GetEpoch()), Since: p.GetSince(), Until: p.GetUntil(),
-		UpperHalf: p.GetUpperHalf(), Copied: p.GetCopied(),
+		UntilStamp: p.GetUntilStamp(), UpperHalf: p.GetUpperHalf(), Copied: p.GetCopied(),
 	}
 }
 
@@ -172,8 +176,10 @@ func sessionFromPB(p *metapb.Session) *Session {
 		User: userFromPB(p.GetUser()), SubscriptionsRemoved: p.GetNarrowed(), WithoutQuorum: p.GetWithoutQuorum(),
 		ResetPending: p.GetResetPending(), LastLogin: userFromPB(p.GetLastLogin()),
 	}
-	for _, src := range p.GetSources() {
-		s.Sources = append(s.Sources, sourceFromPB(src))
+	for _, encoded := range p.GetSources() {
+		src := sourceFromPB(encoded)
+		src.UntilStamp = cmp.Or(src.UntilStamp, s.Stamp.Time) // older versions do not store it
+		s.Sources = append(s.Sources, src)
 	}
 	for _, q := range p.GetCopied() {
 		s.Copied = append(s.Copied, copiedFromPB(q))

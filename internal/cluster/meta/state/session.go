@@ -62,6 +62,7 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 		} else {
 			n.Sources = append(slices.Clip(old.Sources), Source{
 				Node: old.Owner, Epoch: old.Epoch, Since: old.Since, Until: s.sourceUntil(), UpperHalf: old.UpperHalf,
+				UntilStamp: max(n.Stamp.Time, old.Stamp.Time+1), // two nodes can issue the same time
 			})
 			s.moveRoutes(old, n)
 		}
@@ -133,14 +134,20 @@ func (s *State) addLosingSource(c *metapb.Command, r *metapb.Register, cur *Sess
 		return
 	}
 	n := *cur
-	src := Source{Node: node, Epoch: message.Epoch{
-		Cluster: s.cluster, Generation: s.generation.Number, Index: OverlayIndex(c.GetStamp()),
-	}}
-	if slices.Contains(cur.Sources, src) {
-		return
+	epoch := message.Epoch{Cluster: s.cluster, Generation: s.generation.Number, Index: OverlayIndex(c.GetStamp())}
+	if n.prependSource(node, epoch, c.GetStamp()) {
+		s.putSession(cur, &n)
 	}
-	n.Sources = append([]Source{src}, cur.Sources...)
-	s.putSession(cur, &n)
+}
+
+// prependSource records a registration that has lost against the present one. It returns false if that was done before.
+func (s *Session) prependSource(node message.NodeID, epoch message.Epoch, stamp uint64) bool {
+	src := Source{Node: node, Epoch: epoch, UntilStamp: min(stamp+1, s.Stamp.Time)}
+	if slices.ContainsFunc(s.Sources, func(known Source) bool { return known.isSameStay(src) && !known.Copied }) {
+		return false
+	}
+	s.Sources = append([]Source{src}, s.Sources...)
+	return true
 }
 
 // registrationResult returns the answer to a Register command.
@@ -211,10 +218,7 @@ func (s *State) removeSource(r *metapb.StrikeSource) Result {
 		return Result{Err: ErrNoSession}
 	}
 	removed := sourceFromPB(r.GetSource())
-	i := slices.IndexFunc(cur.Sources, func(src Source) bool {
-		src.Copied = removed.Copied // it may have changed since the proposer read the session
-		return src == removed
-	})
+	i := slices.IndexFunc(cur.Sources, removed.isSameStay)
 	if i < 0 {
 		return Result{} // removed before
 	}
@@ -288,8 +292,8 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 			n.User = nil // the session now has the subscriptions of both users
 			s.setLogin(n, cur.Login())
 		}
-		if src := (Source{Node: message.NodeID(c.GetOrigin()), Epoch: in.Epoch}); cur.Owner != src.Node && !slices.Contains(cur.Sources, src) {
-			n.Sources = append([]Source{src}, cur.Sources...)
+		if origin := message.NodeID(c.GetOrigin()); cur.Owner != origin {
+			n.prependSource(origin, in.Epoch, in.Stamp.Time)
 		}
 	}
 	if cur == nil {

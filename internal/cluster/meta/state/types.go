@@ -45,11 +45,20 @@ type Source struct {
 	// Since and Until limit the indexes at which the node owned the session: at Since or later, and
 	// before Until. Messages matched there are for this source to deliver or to hand over.
 	Since, Until uint64
+	// UntilStamp is the stamp of the registration that ended the stay. The node cannot have a message that was first
+	// queued for that registration or a later one. Unlike indexes, stamps also exist without a quorum.
+	UntilStamp uint64
 	// UpperHalf: the source used packet identifiers of the upper half.
 	UpperHalf bool
 	// Copied: the messages were fetched from the replica of the node, so nobody waits for the node. It remains a
 	// source because it may have further messages when it returns.
 	Copied bool
+}
+
+// isSameStay ignores the fields that may differ between the proposer of a command and the state.
+func (s Source) isSameStay(other Source) bool {
+	s.Copied, s.UntilStamp = other.Copied, other.UntilStamp
+	return s == other
 }
 
 // Absence is the reason why a session is offline.

@@ -1,0 +1,17 @@
+package outbox
+
+import (
+	"maps"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+)
+
+// DoubtEntries treats the present entries for sessions as offered. This node has lost its majority, so the holder of its replica may
+// offer them without its knowledge.
+func (m *Manager) DoubtEntries() {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
+		if b.target.Kind == ToSession {
+			b.doubtSeq = b.list.Last()
+		}
+	})
+}
