@@ -198,33 +198,39 @@ func (s *service) Recover(req *clusterpb.RecoverRequest, stream grpc.ServerStrea
 // recoverHere begins a new generation without the unreachable members and distributes their
 // durable sessions to the remaining ones. The caller holds membershipMu.
 func (c *Cluster) recoverHere(ctx context.Context, name string, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+	ids, err := c.beginGeneration(ctx, name, progress)
+	if err != nil {
+		return err
+	}
+	// A recovery has to finish even if the caller disconnects.
+	return c.reassignSessions(context.WithoutCancel(ctx), c.unownedSessions(ids...), emptyMoves, interval, progress)
+}
+
+// beginGeneration returns the members that it has given up. The remaining ones follow when it has returned.
+func (c *Cluster) beginGeneration(ctx context.Context, name string, progress func(*pb.LeaveProgress)) (ids []message.NodeID, err error) {
 	c.separated.recovering.Store(true)
 	defer c.separated.recovering.Store(false)
 	gone, _, err := c.findLost(ctx, name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var names []string
-	var ids []message.NodeID
 	for _, m := range gone {
 		names, ids = append(names, m.Name), append(ids, m.ID)
 	}
 	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: fmt.Sprintf("%s cannot be reached; recovering the cluster with the remaining members", strings.Join(names, ", "))})
-	// A recovery has to finish even if the caller disconnects.
-	ctx = context.WithoutCancel(ctx)
-	limited, cancel := context.WithTimeout(ctx, recoverTimeout)
+	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
 	defer cancel()
 	g, err := c.cfg.Meta.Recover(limited, ids)
 	if err != nil {
-		return fmt.Errorf("could not recover the cluster without a majority: %w", err)
+		return nil, fmt.Errorf("could not recover the cluster without a majority: %w", err)
 	}
 	c.log.Warn("the cluster was recovered without a majority of its members", "generation", g.Number, "members", memberNames(c.cfg.Meta.Members(), 0))
 	c.refreshMembers()
-	c.separated.recovering.Store(false) // the other members follow now, and the moves below can wait for them
 	for _, m := range gone {
 		c.RecordLostQueues(m.ID, m.Name)
 	}
-	return c.reassignSessions(ctx, c.unownedSessions(ids...), emptyMoves, interval, progress)
+	return ids, nil
 }
 
 // recoverTimeout limits the start of a new generation, which takes as long as loading the metadata
