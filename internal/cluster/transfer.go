@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -11,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -86,7 +88,17 @@ func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueue
 	if err != nil {
 		return nil, err
 	}
-	return s.c.sender.ReadQueue(ctx, req, isTheirs)
+	resp, err := s.c.sender.ReadQueue(ctx, req, isTheirs)
+	return resp, withholdIfEnding(ctx, err)
+}
+
+// withholdIfEnding leaves a call unanswered if this node is about to end. After an error, the owner would serve its client without
+// the queue. When the link is down, it asks the holder of the replica instead.
+func withholdIfEnding(ctx context.Context, err error) error {
+	if errors.Is(err, queue.ErrClosed) {
+		<-ctx.Done()
+	}
+	return err
 }
 
 func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest) (*clusterpb.DeleteQueueResponse, error) {
@@ -97,7 +109,7 @@ func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQ
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.DeleteQueueResponse{}, s.c.sender.DeleteQueue(ctx, req, isTheirs)
+	return &clusterpb.DeleteQueueResponse{}, withholdIfEnding(ctx, s.c.sender.DeleteQueue(ctx, req, isTheirs))
 }
 
 func (s transferService) FlushOutbox(ctx context.Context, req *clusterpb.FlushOutboxRequest) (*clusterpb.FlushOutboxResponse, error) {

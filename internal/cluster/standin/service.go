@@ -89,7 +89,40 @@ const (
 	// silenceTimeout is how long after one node another one may notice that a third is down.
 	silenceTimeout = 1500 * time.Millisecond
 	silencePoll    = 50 * time.Millisecond
+	// probeTimeout is how long a running node may take to accept a new connection.
+	probeTimeout = 200 * time.Millisecond
 )
+
+// isReachable reports whether a node that another one has lost is still running. A node whose replica is used has to restart, so
+// a link that is only reconnecting is waited for.
+func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
+	defer cancel()
+	port := s.cfg.Port
+	if !port.IsUp(node) {
+		return s.acceptsConnection(ctx, node) && cadence.Await(ctx, silencePoll, func() bool { return port.IsUp(node) })
+	}
+	return !cadence.Await(ctx, silencePoll, func() bool { return !port.IsUp(node) })
+}
+
+// acceptsConnection tries a member only if its replica is about to be used.
+func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bool {
+	m, isMember := s.cfg.Meta.Member(node)
+	record, _ := s.cfg.Meta.Replica(node)
+	isUsed := false
+	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node })
+	if !isMember || record.Behind || isUsed {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, remote, err := s.cfg.Port.DialAddress(ctx, m.Address)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return remote.Node == node
+}
 
 // ReadQueue implements handover.StandIns.
 func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
@@ -99,9 +132,7 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 	if err := handover.AwaitRegistration(ctx, s.cfg.Meta, epoch); err != nil {
 		return nil, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, silenceTimeout)
-	defer cancel()
-	if !cadence.Await(waiting, silencePoll, func() bool { return !s.cfg.Port.IsUp(node) }) {
+	if s.isReachable(ctx, node) {
 		return nil, status.Error(codes.FailedPrecondition, "the node that holds its second copy can still reach it")
 	}
 	in, record, err := s.find(ctx, node)
@@ -180,6 +211,9 @@ func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
 
 // TakeOver sends the outboxes and lends the jobs of a member that is down, if this node has a usable replica of it.
 func (s *Service) TakeOver(node message.NodeID) {
+	if s.isReachable(s.ctx, node) {
+		return
+	}
 	in, _, err := s.find(s.ctx, node)
 	if err == nil {
 		defer in.release()
