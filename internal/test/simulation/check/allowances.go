@@ -278,11 +278,28 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 					known = max(known, t.To)
 				}
 			}
-			return k.isImpaired(node, min(w.Ended, first.At), known)
+			return k.isImpaired(node, min(w.Ended, first.At), max(known, k.findMajorityBack(first.At)))
 		}
 		return isInDoubt(w.Node, first.At+WillMargin) || isInDoubt(first.Node, k.findSettled(first))
 	}
 	return w.kind == record.KindWillUnwanted && !w.isAfterReturn() && k.isImpaired(w.Node, w.Began, w.Ended+WillMargin)
+}
+
+// findMajorityBack returns the time at which the first node returns, if no majority is running at some time, and otherwise 0. A node
+// can take long to notice that, so it need not have reported an outage.
+func (k *checker) findMajorityBack(at record.Time) record.Time {
+	down, back := map[string]bool{}, record.Never
+	for _, t := range k.troubles {
+		if t.Has(record.Down) && t.From <= at && at < t.repaired {
+			for _, n := range t.Nodes {
+				down[n], back = true, min(back, t.repaired)
+			}
+		}
+	}
+	if 2*len(down) < k.Nodes {
+		return 0
+	}
+	return back
 }
 
 func (k *checker) hasReturnedToOtherSide(w willFault) bool {

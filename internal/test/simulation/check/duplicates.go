@@ -51,7 +51,6 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 	isUncopied := func(n string) bool {
 		return k.isImpaired(n, from, settled) || k.hasOutage(record.NoCopy, n, from, settled)
 	}
-	isKept := func(p placement) bool { return slices.Contains(p.Sources, d.first.Node) }
 	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
 		if t.Has(record.Wiped) { // the metadata had the record of the copy that has lent the job, or that alone had the PUBLISH
 			return len(loans) > 1 && loans[0].Lender != d.First().Node && loans[0].At < t.repaired && loans[1].At > t.From || d.wasResent(func(before, again record.Attempt) bool {
@@ -62,8 +61,12 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 			return false
 		}
 		isLost := func(n string) bool { return t.hits(n) && !slices.Contains(t.Copied, n) }
+		isKept := func(p placement) bool {
+			return slices.Contains(p.Sources, d.first.Node) || slices.ContainsFunc(p.Sources, isLost)
+		}
 		isRepeated := !d.isOnOneConnection() && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
-		isLastCopy := func(n string) bool { return isLost(n) && isUncopied(n) }
+		hasOldOutbox := isLost(d.First().Node) && isUncopied(d.First().Node) // the outdated copy of the publisher's node offers it again
+		isLastCopy := func(n string) bool { return isLost(n) && (isUncopied(n) || hasOldOutbox) }
 		return isRepeated && slices.ContainsFunc(append(k.listHosts(&d.first.by.Client, t.From, t.From, t.Nodes...), d.first.Node), isLastCopy) || len(loans) > 1 && slices.ContainsFunc(loans, func(l record.Loan) bool {
 			return l.At <= d.first.At && isLost(l.Lender) && (isUncopied(l.Lender) || k.hasSuffered(record.Down, d.First().Node, from, l.At))
 		}) ||
@@ -83,7 +86,8 @@ func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 			return k.hasReturnedAlone(d, before, again)
 		}
 		return k.hadSecondVersion(d) &&
-			(isApart || k.hasReturnedAfterRemoval(before, d.second.At) || k.lacksNodeAndCopy(d.from.ID, before, again))
+			(isApart || k.hasReturnedAfterRemoval(before, d.second.At) || k.lacksNodeAndCopy(d.from.ID, before, again) ||
+				k.hasKeptTail(before, d.second.At))
 	})
 }
 
@@ -110,13 +114,25 @@ func (k *checker) hasRejoinedWithDisk(node string, from, until record.Time) bool
 }
 
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
-// The holder of its copy may also have been stopped.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
 	from, to := again.At-transit, again.At
-	isOtherStopped := slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
-		return slices.ContainsFunc(f.Nodes, func(n string) bool { return n != before.Node && n != again.Node && k.wasStopped(n, to, to) })
+	return k.lacksSource(publisher, again.Node, from, to) && (k.isOtherStopped(before.Node, to) || k.hasFurtherTrouble(before.Node, from, to))
+}
+
+// hasKeptTail reports whether a node has crashed during a PUBLISH, and has started alone while its holder may have been away.
+func (k *checker) hasKeptTail(a record.Attempt, until record.Time) bool {
+	return k.servesAlone() && k.hasTrouble(a.At, a.At+transit, func(t trouble) bool {
+		return isCrash(t.Fault) && t.hits(a.Node) && t.From >= a.At && t.repaired < until+transit &&
+			k.hasOutage(record.NoCopy, a.Node, t.repaired, t.repaired+transit) &&
+			(k.isOtherStopped(a.Node, t.repaired) || k.hasFurtherTrouble(a.Node, t.repaired, t.repaired))
 	})
-	return k.lacksSource(publisher, again.Node, from, to) && (isOtherStopped || k.hasFurtherTrouble(before.Node, from, to))
+}
+
+// isOtherStopped reports whether any other node, and so perhaps the holder of a node's copy, was stopped at some time.
+func (k *checker) isOtherStopped(node string, at record.Time) bool {
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return slices.ContainsFunc(f.Nodes, func(n string) bool { return n != node && k.wasStopped(n, at, at) })
+	})
 }
 
 // hasFurtherTrouble reports whether there was a trouble other than that one node being down.

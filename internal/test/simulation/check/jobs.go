@@ -103,14 +103,14 @@ func (k *checker) wasLentBeforeRemoval(d duplicate) bool {
 func (k *checker) wasLostWithCleanMember(d delivery) bool {
 	l, member := k.findLastLoan(delay{delivery: d, due: k.End})
 	switch {
+	case d.isAtMostOnce() && k.wasBuriedByLender(d):
+		return true
 	case member == nil || member.Durable:
 		return false
 	case k.hasEndedWithMembers(d) && k.areApart(l.Lender, l.Node, l.At, l.At+Patience):
 		return true
 	case d.isAtMostOnce():
-		return slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
-			return x.Payload == d.Payload && x.Client == l.Client && x.Reason == "session_ended" && k.areApart(l.Lender, l.Node, l.At, x.At)
-		})
+		return false
 	}
 	until := k.addWork(member, l.At, transit)
 	isHung := slices.ContainsFunc(member.Connections, func(c record.Connection) bool { return c.IsAbandoned && c.Node == l.Node && c.To < until })
@@ -118,6 +118,17 @@ func (k *checker) wasLostWithCleanMember(d delivery) bool {
 		until = k.findDue(d, member, transit)
 	}
 	return !k.Counts.IsDeclared && d.QoS == 1 && k.hasSuffered(record.Down, l.Lender, l.At, until)
+}
+
+// wasBuriedByLender reports whether a lender made a dead letter of a job, because it could not reach the node of a clean member. That
+// node may have begun a further loan, which never became durable.
+func (k *checker) wasBuriedByLender(d delivery) bool {
+	return slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
+		isClean := slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.ID == l.Client && !s.Durable })
+		return isClean && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+			return x.Payload == d.Payload && x.Client == l.Client && x.Reason == "session_ended" && k.areApart(l.Lender, l.Node, l.At, x.At)
+		})
+	})
 }
 
 // wasSentToHungMember reports whether the job went to a connection that its client had abandoned, and no later connection could
