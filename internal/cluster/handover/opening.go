@@ -204,9 +204,7 @@ func (r *Receiver) openOffline(s *state.Session) error {
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
 	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present || r.hasEndedQueue(reg)
 	o.WillFetch, o.IsReturning, o.Stamp = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time
-	for _, src := range reg.Sources {
-		o.SourcesUntil = max(o.SourcesUntil, src.UntilStamp)
-	}
+	o.SourcesUntil = findSourcesUntil(reg.Sources, r.cfg.Self)
 	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.MayHaveSources = r.cfg.MayHaveSources()
@@ -251,4 +249,15 @@ func (r *Receiver) FetchAll() {
 			r.Restart(s)
 		}
 	}
+}
+
+// findSourcesUntil returns queue.OpenRequest.SourcesUntil. What this node and the copies have shown is known already, so a client
+// that does not wait for its sources gets those messages at once.
+func findSourcesUntil(sources []state.Source, self message.NodeID) (until uint64) {
+	for _, src := range sources {
+		if until = max(until, 1); !src.Copied && src.Node != self {
+			until = max(until, src.UntilStamp)
+		}
+	}
+	return until
 }
