@@ -196,6 +196,7 @@ type Cluster struct {
 	isInJoin        atomic.Bool      // Join is running
 	jobsHeld        chan struct{}    // see HoldJobs
 	membersLostAt   monotonic.Atomic // see KnowsAllMembers
+	generation      atomic.Uint32    // as of the last Reset
 
 	counters struct{ downs *metrics.Counter }
 }

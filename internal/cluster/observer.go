@@ -36,7 +36,10 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 }
 
 // Reset implements meta.Observer for a replaced view.
-func (c *Cluster) Reset(_ uint64, _ *state.View) {
+func (c *Cluster) Reset(_ uint64, v *state.View) {
+	if _, g := v.Cluster(); c.generation.Swap(g.Number) < g.Number { // a forced recovery ends the clean sessions of other nodes
+		c.keepJobs()
+	}
 	c.addTask(c.syncWithView)
 }
 

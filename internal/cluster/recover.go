@@ -148,12 +148,33 @@ func (c *Cluster) startRecovery(ctx context.Context, r *pb.LeaveClusterRequest, 
 	if first == c.cfg.Self {
 		return c.recoverHere(ctx, r.GetNode(), r.GetSummaryInterval().AsDuration(), progress)
 	}
+	_, before := c.cfg.Meta.View().Cluster()
 	stream, err := c.clientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
 	if err != nil {
 		return fmt.Errorf("could not ask node %s to recover the cluster: %w", c.nameOf(first), err)
 	}
-	return relayProgress(c.nameOf(first), stream, progress)
+	err = relayProgress(c.nameOf(first), stream, progress)
+	if apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE && c.awaitRecovery(ctx, before) {
+		return nil
+	}
+	return err
 }
+
+// awaitRecovery reports whether another node has completed a recovery. The call to that node ends with their link, which is down until
+// this node has joined the new generation.
+func (c *Cluster) awaitRecovery(ctx context.Context, before message.Generation) bool {
+	joining, cancel := context.WithTimeout(ctx, followTimeout)
+	defer cancel()
+	hasJoined := func() bool {
+		_, now := c.cfg.Meta.View().Cluster()
+		return now.Number > before.Number && c.cfg.Meta.Status().Quorum
+	}
+	return cadence.Await(joining, electionPoll, hasJoined) &&
+		cadence.Await(ctx, electionPoll, func() bool { return !hasJoined() || len(c.unownedSessions()) == 0 }) && hasJoined()
+}
+
+// followTimeout is how long a member may take to join the cluster that another one has recovered.
+const followTimeout = 15 * time.Second
 
 // findMostRecent returns the member with the longest log.
 func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (message.NodeID, error) {

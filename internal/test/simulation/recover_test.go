@@ -144,10 +144,7 @@ func TestSecondSurvivorFollowsARecovery(t *testing.T) {
 		c.Nodes[2].Kill()
 		c.Nodes[3].Kill()
 		time.Sleep(5 * time.Second)
-		first := slices.MaxFunc(c.Nodes[:2], func(a, b *simulation.Node) int { // the recovery runs there
-			p, q := a.Parts(), b.Parts()
-			return cmp.Or(p.Meta.LastEntry().Compare(q.Meta.LastEntry()), cmp.Compare(q.Node, p.Node))
-		})
+		first := slices.MaxFunc(c.Nodes[:2], compareForRecovery)
 		err := forceWithProgress(first.Parts().Cluster, c.Nodes[3], func(p *pb.LeaveProgress) {
 			if p.GetPhase() == pb.LeavePhase_LEAVE_PHASE_MIGRATE {
 				time.Sleep(2 * time.Second)
@@ -159,6 +156,55 @@ func TestSecondSurvivorFollowsARecovery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+	})
+}
+
+// The call to the node that runs the recovery ends with their link. The command has to report the result all the same.
+func TestRelayedRecoveryReportsSuccess(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Nodes: 4}, func(c *simulation.Cluster) {
+		for i := range 300 {
+			leaveSession(c, fmt.Sprint("c", i), c.Nodes[3])
+		}
+		c.Nodes[2].Kill()
+		c.Nodes[3].Kill()
+		time.Sleep(5 * time.Second)
+		c.Net.SetDelay(20 * time.Millisecond)
+		relay := slices.MinFunc(c.Nodes[:2], compareForRecovery)
+		if err := errors.Join(goOn(relay, c.Nodes[3]), members(relay, 2)()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// compareForRecovery returns a positive number if a recovery runs on a rather than on b.
+func compareForRecovery(a, b *simulation.Node) int {
+	p, q := a.Parts(), b.Parts()
+	return cmp.Or(p.Meta.LastEntry().Compare(q.Meta.LastEntry()), cmp.Compare(q.Node, p.Node))
+}
+
+// A forced recovery ends the clean sessions of the lost nodes. Their group has to keep its jobs on every survivor.
+func TestRecoveryKeepsTheJobsOfCleanWorkers(t *testing.T) {
+	t.Parallel()
+	settings := map[string]string{"allow_register_during_netsplit": "on", "allow_publish_during_netsplit": "on", "netsplit_grace": "1h"}
+	bubble(t, simulation.Options{Nodes: 4, Settings: settings}, func(c *simulation.Cluster) {
+		lost, left := c.Nodes[:2], c.Nodes[2:]
+		subscribe(c, connect(c, "lost", 5, false, lost[1]), groupFilter, 1)
+		pubs := []*simulation.Client{connect(c, "p1", 5, false, left[0]), connect(c, "p2", 5, false, left[1])}
+		for _, n := range lost {
+			n.PowerOff()
+		}
+		for _, p := range pubs {
+			p.Publish("work", p.ID, 1, false)
+		}
+		time.Sleep(5 * time.Second)
+		if err := goOn(left[0], lost[1]); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		worker := connect(c, "next", 5, false, left[0])
+		subscribe(c, worker, groupFilter, 1)
+		expect(c, worker, "p1", "p2")
 	})
 }
 
