@@ -54,6 +54,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	} else if !q.move.isIncomplete() || q.resetPending {
 		a.claimInbound()
 	}
+	q.inbound.beginConnection()
 	q.inflight.resendAll()
 	q.backlog.unblockMessages()
 	q.holdDoubtful()

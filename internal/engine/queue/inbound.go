@@ -22,6 +22,7 @@ type inboundMessage struct {
 	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed
 	stored     bool          // the identifier is on disk or in a batch
 	isDoubtful bool          // see DoubtInbound
+	isOld      bool          // an earlier connection has received the message
 	isUnrouted bool          // an older version has stored the identifier before it routed the message
 	sum        uint32        // of the content; 0 if it is not known
 	waiters    []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
@@ -51,7 +52,8 @@ func (in *inbound) len() int { return in.byID.len() }
 func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, isDoubtful bool) {
 	if in.byID.find(pid) == nil {
 		in.byID.set(pid, &inboundMessage{
-			pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isDoubtful: isDoubtful, isUnrouted: !stored.Routed,
+			pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isOld: true,
+			isDoubtful: isDoubtful, isUnrouted: !stored.Routed,
 		})
 	}
 }
@@ -62,18 +64,26 @@ func (m *inboundMessage) record() msgstore.Inbound {
 
 func (in *inbound) doubtAll() {
 	for _, m := range in.byID.all() {
-		m.isDoubtful = true
+		m.isDoubtful, m.isOld = true, true
 	}
 }
 
-// removeIfReused deletes the record of an earlier message if the client has evidently released it on another node.
+// beginConnection marks the present identifiers as those of an earlier connection.
+func (in *inbound) beginConnection() {
+	for _, m := range in.byID.all() {
+		m.isOld = true
+	}
+}
+
+// removeIfReused deletes the record of an earlier message if the client has evidently released it on another node. This node may never
+// hear of that connection, so other content is enough.
 func (in *inbound) removeIfReused(p Incoming) {
 	m := in.byID.find(p.PacketID)
 	if m == nil || m.state == InboundRouting {
 		return
 	}
 	isOtherContent := m.sum != 0 && p.Sum != 0 && m.sum != p.Sum
-	if m.isDoubtful && !p.Dup || isOtherContent && (m.isDoubtful || m.state == InboundResumed) { // doubt is not stored
+	if m.isDoubtful && !p.Dup || isOtherContent && (m.isOld || m.state == InboundResumed) {
 		in.removeID(p.PacketID)
 	}
 }

@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -15,7 +16,7 @@ func TestDoubtfulIdentifier(t *testing.T) {
 		dup, isReused bool
 	}{
 		"a repetition":              {inboundMessage{isDoubtful: true, sum: 1}, true, false},
-		"other content":             {inboundMessage{isDoubtful: true, sum: 3}, true, true},
+		"other content":             {inboundMessage{isOld: true, sum: 3}, true, true},
 		"other content on disk":     {inboundMessage{state: InboundResumed, sum: 3}, true, true},
 		"no DUP flag":               {inboundMessage{isDoubtful: true, sum: 1}, false, true},
 		"content that is not known": {inboundMessage{isDoubtful: true}, true, false},
@@ -92,5 +93,24 @@ func TestInboundIsFixedOnceTheSessionHasLeft(t *testing.T) {
 		if publish, pubrel := r.storeInbound(a, 7, id), <-released; !errors.Is(publish, ErrDetached) || !errors.Is(pubrel, ErrDetached) {
 			t.Errorf("%s: PUBLISH: %v, PUBREL: %v", name, publish, pubrel)
 		}
+	}
+}
+
+// The client may have released the identifier on a node of which this one never hears, because its disk is lost.
+func TestOtherContentOnALaterConnectionIsANewMessage(t *testing.T) {
+	r := newRig(t, true)
+	defer r.stop()
+	newID := func() message.ID { return message.ID{Origin: 7, Sequence: 1} }
+	receive := func(a *Attachment, sum uint32) InboundState {
+		id, state := a.ReceivePublish(Incoming{PacketID: 3, Dup: true, Sum: sum}, newID, nil)
+		a.q.FinishRouting(3, id, RoutingResult{})
+		return state
+	}
+	a, _ := r.attach(unlimited())
+	got := []InboundState{receive(a, 11), receive(a, 13)}
+	a, _ = r.attach(unlimited())
+	got = append(got, receive(a, 11), receive(a, 13))
+	if want := []InboundState{InboundNew, InboundRouted, InboundRouted, InboundNew}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
