@@ -25,8 +25,11 @@ func (b *Broker) openReplicas() (err error) {
 	cfg := replica.Config{
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
 		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
-		OnCopyUsed: func() { b.cluster.HoldJobs() },
-		OnFetched:  b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
+		OnCopyUsed: func() {
+			b.outboxes.DoubtEntries()
+			b.cluster.HoldJobs()
+		},
+		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
 		RescueTail:       func(dir string, after msgstore.Position) error { return b.standIns.RescueTail(dir, after) },
 		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
