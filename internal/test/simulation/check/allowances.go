@@ -148,7 +148,10 @@ func (k *checker) wasOnlyInMemory(d delivery) bool {
 			if len(entries) == 0 {
 				from, to := d.First().At-transit, d.Acknowledged
 				isApart := func(origin string) bool { return k.areApart(origin, c.Node, from, to) }
-				return c.Overlaps(from, to) && slices.ContainsFunc(listOrigins(d.Message), isApart)
+				// The leader may have declared the node down, and ended its clean sessions, before the node has noticed.
+				isUnaware := k.IsSet("metadata.leader_timeout", "10s") && k.hasSuffered(record.Cut, c.Node, from, to) &&
+					k.hasOutage(record.NoQuorum, c.Node, from, to+Patience)
+				return c.Overlaps(from, to) && (isUnaware || slices.ContainsFunc(listOrigins(d.Message), isApart))
 			}
 			e := entries[len(entries)-1]
 			until := k.addWork(s, e.At, transit)
@@ -265,11 +268,7 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 	if w.kind == record.KindWillTwice {
 		first := w.copies[0]
 		isInDoubt := func(node string, known record.Time) bool {
-			for _, o := range k.Outages { // without a quorum, only the node itself knows of the publication
-				if o.Lack == record.NoQuorum && o.Node == node && o.Overlaps(min(w.Ended, first.At), first.At) {
-					known = max(known, o.To)
-				}
-			}
+			known = max(known, k.findQuorumBack(node, min(w.Ended, first.At), first.At))
 			for _, t := range k.troubles { // the failed disk of a watcher delays that delivery, and the record of the publication
 				isOnPath := t.hits(node) || slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool {
 					return slices.ContainsFunc(k.listHosts(&s.Client, w.Ended, first.At, node), t.hits)
@@ -282,7 +281,19 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 		}
 		return isInDoubt(w.Node, first.At+WillMargin) || isInDoubt(first.Node, k.findSettled(first))
 	}
-	return w.kind == record.KindWillUnwanted && !w.isAfterReturn() && k.isImpaired(w.Node, w.Began, w.Ended+WillMargin)
+	known := max(w.Ended+WillMargin, k.findQuorumBack(w.Node, w.Ended, w.Ended))
+	return w.kind == record.KindWillUnwanted && !w.isAfterReturn() && k.isImpaired(w.Node, w.Began, known)
+}
+
+// findQuorumBack returns the end of the outages of a node's quorum during an interval, or 0. Until then only the node itself knows
+// what it has done.
+func (k *checker) findQuorumBack(node string, from, to record.Time) (back record.Time) {
+	for _, o := range k.Outages {
+		if o.Lack == record.NoQuorum && o.Node == node && o.Overlaps(from, to) {
+			back = max(back, o.To)
+		}
+	}
+	return back
 }
 
 // findMajorityBack returns the time at which the first node returns, if no majority is running at some time, and otherwise 0. A node

@@ -53,7 +53,7 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 	}
 	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
 		if t.Has(record.Wiped) { // the metadata had the record of the copy that has lent the job, or that alone had the PUBLISH
-			return len(loans) > 1 && loans[0].Lender != d.First().Node && loans[0].At < t.repaired && loans[1].At > t.From || d.wasResent(func(before, again record.Attempt) bool {
+			return k.wasLentAcrossWipe(d, t) || d.wasResent(func(before, again record.Attempt) bool {
 				return before.At < t.From && again.At > t.From && isUncopied(before.Node)
 			})
 		}
@@ -72,6 +72,16 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 		}) ||
 			d.wasResent(func(before, again record.Attempt) bool { return isLost(before.Node) && again.At > t.From })
 	})
+}
+
+// wasLentAcrossWipe reports whether a job was lent from a copy, or to a member that was then fetched from a copy, and again after a wipe.
+func (k *checker) wasLentAcrossWipe(d duplicate, wipe trouble) bool {
+	loans := k.listLoans(d.delivery, d.second.At)
+	if len(loans) < 2 || loans[0].At >= wipe.repaired || loans[1].At <= wipe.From {
+		return false
+	}
+	l := loans[0]
+	return l.Lender != d.First().Node || k.hasPlacement(l.Client, l.At, wipe.repaired, func(p placement) bool { return slices.Contains(p.Copied, l.Node) })
 }
 
 func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {

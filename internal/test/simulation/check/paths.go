@@ -93,7 +93,9 @@ func (k *checker) wasHeldUntil(s swap, node string, to record.Time) bool {
 			k.isSuspended(node, s.later.First().At-transit, to) ||
 			slices.ContainsFunc(hosts, func(n string) bool { return k.wasStopped(n, a.At, a.At) && k.areApart(a.Node, n, a.At, s.copies[0].At) })
 		return isInOutbox && isBlocked ||
-			slices.ContainsFunc(hosts, func(n string) bool { return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) })
+			slices.ContainsFunc(hosts, func(n string) bool {
+				return k.areApart(a.Node, n, a.At-transit, min(s.Acknowledged, to)) || k.refusesMessages(n, a.At, min(s.Acknowledged, to))
+			})
 	})
 }
 
@@ -261,7 +263,12 @@ func (k *checker) wasOpenOnOtherSide(s swap) bool {
 func (k *checker) cannotFetch(owner, source string, from, to record.Time) bool {
 	return k.skipsSources() || k.areApart(source, owner, from, to) ||
 		k.wasStopped(source, from, to) && k.hasTrouble(from, to, func(trouble) bool { return true }) ||
-		k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, owner, from, to)
+		k.refusesMessages(owner, from, to)
+}
+
+// refusesMessages reports whether a node was set to take no messages without a second copy, and lacked one during an interval.
+func (k *checker) refusesMessages(node string, from, to record.Time) bool {
+	return k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, node, from, to)
 }
 
 // awaits reports whether the owner has merged neither a former owner nor its copy.
