@@ -177,7 +177,9 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 	return k.hasTrouble(d.First().At, record.Never, func(t trouble) bool {
 		return d.First().At < t.From+transit && slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 			carriers := k.listCarriers(d, s, t.From)
-			if entries := k.listEntries(d, t.From); len(entries) > 0 && !d.to.isGroup() { // it has left its publisher's node
+			entries := k.listEntries(d, t.From)
+			if len(entries) > 0 && !d.to.isGroup() && !k.hasSuffered(record.BadDisk, entries[0].Node, entries[0].At, entries[0].At) {
+				// It has left its publisher's node.
 				carriers = append(k.listHosts(&s.Client, entries[0].At, t.From, entries[0].Node), entries[0].Node)
 			}
 			return slices.ContainsFunc(carriers, func(n string) bool { return t.losesDisk(n) || k.hasLostCopy(t, n, s.ID) }) && k.findDue(d, s, transit) > t.From
