@@ -56,7 +56,7 @@ func (c *Cluster) awaitsSource(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
 		_, isMember := c.cfg.Meta.Member(src.Node)
-		return isMember && !src.Copied && src.Node != c.cfg.Self
+		return (isMember || c.hasReplica(src.Node)) && !src.Copied && src.Node != c.cfg.Self
 	})
 }
 

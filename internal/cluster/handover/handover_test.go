@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -503,6 +504,52 @@ func TestSourceThatWasSkippedReleasesItsIdentifiers(t *testing.T) {
 		b.await(complete)
 		if got := att.Pull(nil, 10); len(got) != 1 || !got[0].Pubrel || got[0].PacketID != first.lastID {
 			t.Errorf("got %+v, want PUBREL %d", got, first.lastID)
+		}
+	})
+}
+
+// A wipe of the metadata deletes the records that show a fork.
+func TestSourceFromBeforeAWipeReleasesItsIdentifiers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		d := queue.Delivery{Message: &message.Message{ID: message.ID{Origin: 8}, Topic: "t", QoS: 2}, QoS: 2, Ticket: ticket.Ticket{ID: ticket.ID{Run: 8, Time: 1}}}
+		_, att, first := a.connect()
+		a.queues.Deliver(sid, d, func(error) {})
+		first.receive(t, att, 1)
+		w.change(func(s *state.Session) { s.Owner = b.id })
+		_, att, second := b.connect()
+		b.queues.Deliver(sid, d, func(error) {})
+		second.receive(t, att, 1)
+		if err := errors.Join(att.Pubrec(second.lastID, false), att.Pubcomp(second.lastID)); err != nil {
+			t.Fatal(err)
+		}
+		w.change(func(s *state.Session) { s.Sources = []state.Source{{Node: a.id, Epoch: message.Epoch{Cluster: 9}}} })
+		b.receiver.FetchAll()
+		b.await(complete)
+		if got := att.Pull(nil, 10); len(got) != 1 || !got[0].Pubrel || got[0].PacketID != first.lastID {
+			t.Errorf("got %+v, want PUBREL %d", got, first.lastID)
+		}
+	})
+}
+
+// The copy of a removed node may show that it has delivered a message, so the message waits while that copy cannot be read.
+func TestMessageWaitsForTheCopyOfARemovedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		removed, owner, holder := w.nodes[1], w.nodes[2], w.nodes[3]
+		removed.connect()
+		w.setDown(removed, true)
+		w.setDown(holder, true)
+		synctest.Wait()
+		w.members = slices.DeleteFunc(w.members, func(m *state.Member) bool { return m.ID == removed.id })
+		w.replicas = map[message.NodeID]state.Replica{removed.id: {Node: removed.id, Holder: holder.id, Store: 5}}
+		_, att, client := owner.connect()
+		m := &message.Message{ID: message.ID{Origin: 8}, Topic: "t", QoS: 2, Payload: []byte("in doubt")}
+		owner.queues.Deliver(sid, queue.Delivery{Message: m, QoS: 2, Stamp: 1}, func(error) {})
+		owner.deliver("new")
+		if got := client.receive(t, att, 1); got[0] != "new" {
+			t.Errorf("the client got %v", got)
 		}
 	})
 }

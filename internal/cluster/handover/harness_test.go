@@ -33,8 +33,9 @@ var sid = message.SessionID{ClientID: "mover"}
 // world has the nodes 1 to 4 with one session. Queues and stores are real; the metadata and the
 // links are in memory, and all nodes apply a change at once.
 type world struct {
-	t     *testing.T
-	nodes map[message.NodeID]*node
+	t        *testing.T
+	nodes    map[message.NodeID]*node
+	replicas map[message.NodeID]state.Replica
 
 	mu      sync.Mutex // guards the fields below
 	index   uint64
@@ -338,8 +339,11 @@ func (n *node) state() transferState {
 	return complete
 }
 
-// Replica reports that no node has one. Package simulation tests moves from replicas.
-func (*world) Replica(message.NodeID) (state.Replica, bool) { return state.Replica{}, false }
+// Replica reports only the records that a test has set. Package simulation tests moves from replicas.
+func (w *world) Replica(node message.NodeID) (state.Replica, bool) {
+	r, ok := w.replicas[node]
+	return r, ok
+}
 
 func (*world) CopySource(context.Context, message.SessionID, message.Epoch, state.CopiedQueue) error {
 	return errors.ErrUnsupported

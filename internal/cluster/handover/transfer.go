@@ -276,8 +276,8 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	return result, err
 }
 
-// releaseDoubtful releases the messages that no missing member can have delivered. It also removes the earlier stays of this node
-// from the sources, because their messages are here.
+// releaseDoubtful releases the messages that no missing member, or removed node with a replica, can have delivered.
+// It also removes the earlier stays of this node from the sources, because their messages are here.
 func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	r := t.r
 	s, ok := r.cfg.Metadata.Session(t.id)
@@ -287,7 +287,7 @@ func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	var until uint64
 	undrained := t.undrained(s)
 	for _, src := range s.Sources {
-		if !src.Copied && slices.Contains(undrained, src.Node) && r.isMember(src.Node) {
+		if !src.Copied && slices.Contains(undrained, src.Node) && (r.isMember(src.Node) || r.hasReplica(src.Node)) {
 			until = max(until, src.UntilStamp)
 		}
 	}
