@@ -93,7 +93,7 @@ func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 			return true
 		}
 		if !hasMoved {
-			return k.hasReturnedAlone(d, before, again)
+			return k.hasReturnedAlone(d, before, again) || k.hasLeftTailInCopy(d, before, again)
 		}
 		return k.hadSecondVersion(d) &&
 			(isApart || k.hasReturnedAfterRemoval(before, d.second.At) || k.lacksNodeAndCopy(d.from.ID, before, again) ||
@@ -108,6 +108,14 @@ func (k *checker) hasReturnedAlone(d duplicate, before, again record.Attempt) bo
 	return (k.servesAlone() || k.Nodes == 2) && k.hadSecondVersion(d) && crash < again.At && len(k.listEntries(d.delivery, crash)) == 0 &&
 		d.first.At < again.At && k.hasOutage(record.NoCopy, again.Node, again.At, again.At) &&
 		k.hasFurtherTrouble(before.Node, again.At, again.At)
+}
+
+// hasLeftTailInCopy reports whether a PUBLISH has reached only the copy, because the disk of its node failed. That node then started
+// alone, and accepted it again.
+func (k *checker) hasLeftTailInCopy(d duplicate, before, again record.Attempt) bool {
+	return k.servesAlone() && k.hadSecondVersion(d) && k.hasSuffered(record.BadDisk, before.Node, before.At, before.At+transit) &&
+		!k.isRunning(before.Node, before.At, again.At) && k.hasOutage(record.NoQuorum, again.Node, again.At, again.At) &&
+		k.hasOutage(record.NoCopy, again.Node, again.At, again.At)
 }
 
 // hasReturnedAfterRemoval reports whether a node has failed during a PUBLISH, was removed, and came back with its disk. Its copy is gone by

@@ -216,7 +216,8 @@ func (k *checker) isHoldingBack(node string, published, from, to record.Time) bo
 		return published < f.To && slices.Contains(f.Nodes, node) && !isCrash(f) && !f.Has(record.Cut, record.BadDisk, record.ClockStep) &&
 			slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
 				isSinceStart := o.Lack == record.NoQuorum && o.Node == node && o.From > f.From && o.From <= f.To+transit
-				return isSinceStart && (len(f.Nodes) > 1 || o.To > o.From+transit) && o.Overlaps(from-transit, to)
+				isOtherDown := k.hasTrouble(o.From, o.From, func(t trouble) bool { return t.Has(record.Down) && !t.hits(node) })
+				return isSinceStart && (len(f.Nodes) > 1 || o.To > o.From+transit || isOtherDown) && o.Overlaps(from-transit, to)
 			})
 	})
 }
