@@ -74,8 +74,8 @@ func (k *checker) wasLentOnBothSides(d duplicate) bool {
 	})
 }
 
-// wasLentFromCopy reports whether a member's node has taken a loan from the copy of the lender, which it could not reach. The lender had
-// never offered that loan, and has lent the job again.
+// wasLentFromCopy reports whether a member's node has taken a loan from the copy of the lender, which it could not reach. The lender
+// cannot know that, and has lent the job again.
 func (k *checker) wasLentFromCopy(d duplicate) bool {
 	loans := k.listLoans(d.delivery, d.second.At)
 	if !k.servesAlone() || len(loans) < 2 {
