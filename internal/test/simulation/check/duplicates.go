@@ -53,7 +53,7 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 	}
 	return k.hadSecondVersion(d) && k.hasTrouble(from, d.second.At, func(t trouble) bool {
 		if t.Has(record.Wiped) { // the metadata had the record of the copy that has lent the job, or that alone had the PUBLISH
-			return k.wasLentAcrossWipe(d, t) || d.wasResent(func(before, again record.Attempt) bool {
+			return k.wasLentAcrossWipe(d, t) || k.wasPassedOnBeforeWipe(d, t) || d.wasResent(func(before, again record.Attempt) bool {
 				return before.At < t.From && again.At > t.From && isUncopied(before.Node)
 			})
 		}
@@ -82,6 +82,14 @@ func (k *checker) wasLentAcrossWipe(d duplicate, wipe trouble) bool {
 	}
 	l := loans[0]
 	return l.Lender != d.First().Node || k.hasPlacement(l.Client, l.At, wipe.repaired, func(p placement) bool { return slices.Contains(p.Copied, l.Node) })
+}
+
+// wasPassedOnBeforeWipe reports whether a job was waiting when its node stopped for a wipe, and a cut kept that node from learning
+// whether another one had taken it. After the wipe the node does not know the other one, and takes the job back.
+func (k *checker) wasPassedOnBeforeWipe(d duplicate, wipe trouble) bool {
+	loans := k.listLoans(d.delivery, d.second.At)
+	return len(loans) > 1 && d.First().At < wipe.From && loans[0].At > wipe.From &&
+		k.hasSuffered(record.Cut, d.First().Node, wipe.From, wipe.From+transit)
 }
 
 func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {

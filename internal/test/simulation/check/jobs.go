@@ -103,7 +103,7 @@ func (k *checker) wasLentBeforeRemoval(d duplicate) bool {
 func (k *checker) wasLostWithCleanMember(d delivery) bool {
 	l, member := k.findLastLoan(delay{delivery: d, due: k.End})
 	switch {
-	case d.isAtMostOnce() && k.wasBuriedByLender(d):
+	case d.isAtMostOnce() && k.wasBuriedByLender(d), k.haveAllMembersRestarted(d):
 		return true
 	case member == nil || member.Durable:
 		return false
@@ -162,6 +162,18 @@ func (k *checker) wasHeldInPartition(s swap) bool {
 func (k *checker) hasEndedWithMembers(d delivery) bool {
 	return !k.Counts.IsDeclared && k.IsSet("message_store.reassign_after", "0", "3s") && k.hasDrop(d.Payload, "", "no_member") &&
 		!slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.Durable })
+}
+
+// haveAllMembersRestarted reports whether a job was dropped with its undeclared group, while each member was beginning a new clean
+// session by its own choice.
+func (k *checker) haveAllMembersRestarted(d delivery) bool {
+	return !k.Counts.IsDeclared && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+		isPending := func(c record.Connection) bool {
+			return c.From < x.At && c.Accepted > x.At-transit/100 && c.Accepted < x.At+transit
+		}
+		return x.Payload == d.Payload && x.Reason == "no_member" &&
+			!slices.ContainsFunc(d.to, func(s *record.Subscriber) bool { return s.Durable || !slices.ContainsFunc(s.Connections, isPending) })
+	})
 }
 
 // belongsToOther reports whether by_topic had assigned the topic of a job to another member while the job was waiting.
