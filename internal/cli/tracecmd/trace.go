@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,6 +85,9 @@ func (o clientOptions) check() error {
 	return nil
 }
 
+// startTimeout is how long a trace with a shorter --for waits for the broker to begin it.
+const startTimeout = 5 * time.Second
+
 func client(ctx context.Context, f *command.Factory, o clientOptions) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -93,9 +97,11 @@ func client(ctx context.Context, f *command.Factory, o clientOptions) error {
 	}
 	f.StreamResponses()
 	t := f.Table(columns...)
-	if o.duration > 0 {
-		timer := time.AfterFunc(o.duration, cancel)
+	onStart := func() {}
+	if o.duration > 0 { // the time counts from the first event, which says that the trace has begun
+		timer := time.AfterFunc(max(o.duration, startTimeout), cancel)
 		defer timer.Stop()
+		onStart = sync.OnceFunc(func() { timer.Reset(o.duration) })
 	}
 	stream, err := pb.NewTraceServiceClient(conn).TraceClient(ctx, &pb.TraceClientRequest{
 		ClientId: o.client, Mountpoint: o.mountpoint, RateMax: uint32(o.rateMax),
@@ -104,6 +110,7 @@ func client(ctx context.Context, f *command.Factory, o clientOptions) error {
 	for err == nil {
 		var e *pb.TraceClientResponse
 		if e, err = stream.Recv(); err == nil {
+			onStart()
 			err = write(f, t, o, e)
 		}
 	}
