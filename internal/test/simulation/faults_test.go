@@ -180,7 +180,7 @@ func (w *workload) hadDiskFault(n *simulation.Node, since time.Time) bool {
 
 // supervise restarts brokers that end by themselves, until the faults have ended.
 func (w *workload) supervise() {
-	for left := 8; left > 0; time.Sleep(time.Second) { // a node learns of a fence some seconds after the last cut
+	for left := 15; left > 0; time.Sleep(time.Second) { // after a long cut, Raft takes up to 10 s to tell a node of its fence
 		if w.ended.Load() {
 			left--
 		}
