@@ -20,6 +20,10 @@ func (l *leadership) planTrims() {
 	}
 	l.mu.Unlock()
 	st := s.committed()
+	for _, r := range st.Replicas() { // the copy of a removed node may offer messages for ended sessions, which a new session would accept
+		_, isMember := st.Member(r.Node)
+		allApplied = allApplied && isMember
+	}
 	count := st.CountTombstones()
 	surplus := count - s.cfg.MaxTombstones
 	if count == 0 || !allApplied && surplus <= 0 {

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -61,6 +62,33 @@ func TestJobsOfAFailedLenderEndOnce(t *testing.T) {
 				member.End()
 				q.endOutage(isRemoved, groupFigures{completed: 5})
 			})
+		})
+	}
+}
+
+// The copy of a removed node offers its outboxes again. A new session with the same id must not take them for its own.
+func TestEndOfASessionOutlastsTheCopyOfARemovedNode(t *testing.T) {
+	t.Parallel()
+	for step := range 4 {
+		bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
+			leader, followers := splitRoles(c)
+			awaitCopies(c)
+			followers[0].Kill()
+			connect(c, "w", 5, true, leader).End()
+			time.Sleep(10*time.Second + time.Duration(step)*250*time.Millisecond)
+			if err := leader.Remove(followers[0].FullName()); err != nil {
+				c.T.Fatal(err)
+			}
+			meta := leader.Parts().Meta
+			c.Await("the end is forgotten", func() error {
+				if meta.View().CountTombstones() > 0 {
+					return errors.New("it is still recorded")
+				}
+				return nil
+			})
+			if n := len(meta.Replicas()); n > 2 {
+				c.T.Errorf("step %d: the end was forgotten while %d copies exist", step, n)
+			}
 		})
 	}
 }
