@@ -16,7 +16,7 @@ for name; do
 	patch -s -o "$work/$name.go" "$source" "$file" || { echo "sabotage: $file no longer applies; update it" >&2 && exit 2; }
 	printf '{"Replace": {"%s": "%s"}}' "$source" "$work/$name.go" >"$work/overlay.json"
 	$go test -c -vet=off -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
-	"$work/simulation.test" -test.run '^TestPairWorkload$' -test.failfast -pair-seeds $seeds -history "$work" >"$work/log" 2>&1 || true
+	"$work/simulation.test" -test.run '^TestPairWorkload$' -pair-seeds $seeds -history "$work" >"$work/log" 2>&1 || true
 	if verdict=$(grep -Eo -m1 "seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" "$work/log"); then
 		echo "sabotage: $name was caught by $verdict"
 	else
