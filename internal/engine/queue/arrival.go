@@ -28,9 +28,6 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {
 		q.ledger.add(d.Ticket)
 	}
-	if tx != nil {
-		q.saveDropCount(tx)
-	}
 	if !isAccepted {
 		return nil, err
 	}

@@ -15,8 +15,6 @@ type move struct {
 	doubtsRestored bool
 	// isFetching: the former owners are being asked for the first time.
 	isFetching bool
-	// hasDropped: a message was dropped while a former owner was missing, which may have it in flight.
-	hasDropped bool
 }
 
 // isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.

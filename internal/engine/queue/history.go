@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -15,6 +14,8 @@ import (
 type History struct {
 	// Dropped is the number of messages that limits of the queue have dropped, on all nodes.
 	Dropped uint64
+	// HasLost: a QoS 1 or 2 message was dropped for any reason, on any node.
+	HasLost bool
 	// OfflineSince is the end of the last connection, zero while there is one. OfflineReason
 	// is why it ended.
 	OfflineSince  time.Time
@@ -30,6 +31,8 @@ type dropCounter struct {
 	// beforeMove is the count at that time, on all nodes, saved the count in the
 	// record on disk. Both are guarded by Queue.mu.
 	beforeMove, saved uint64
+	hasLost           atomic.Bool // see History
+	isLossSaved       bool        // guarded by Queue.mu
 }
 
 func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() }
@@ -40,7 +43,9 @@ func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
 	if q.m.countDrop(why); why == loss.QueueFull {
 		q.sessionQueue().drops.sinceMove.Add(1)
 	}
-	q.move.hasDropped = q.move.hasDropped || q.move.isIncomplete()
+	if m.QoS > 0 {
+		q.sessionQueue().drops.hasLost.Store(true)
+	}
 	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
 
@@ -52,17 +57,15 @@ func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
 	}
 }
 
-// saveDropCount adds the session's record to tx if the count has doubled. So it costs next to
-// nothing per message, and after a crash at least half of the count remains. q.mu is held.
-func (q *Queue) saveDropCount(tx *txn.Tx) {
-	if q.stored && q.drops.total() > 2*q.drops.saved {
-		q.putRecord(tx.Batch())
-	}
+// isWorthSaving reports whether the first loss has happened, or the count has doubled. So saving costs next to
+// nothing per message, and after a crash at least half of the count remains.
+func (l *dropCounter) isWorthSaving() bool {
+	return l.total() > 2*l.saved || l.hasLost.Load() != l.isLossSaved
 }
 
 // history returns the facts that the next owner of the session gets. q.mu is held.
 func (q *Queue) history() History {
-	return History{Dropped: q.drops.total(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
+	return History{Dropped: q.drops.total(), HasLost: q.drops.hasLost.Load(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
 }
 
 // MergeHistory merges the history from a former owner of the session. The count is a total, so the
@@ -75,6 +78,7 @@ func (m *Manager) MergeHistory(id message.SessionID, h History) {
 	q.mu.Lock()
 	before := q.history()
 	q.drops.beforeMove = max(q.drops.beforeMove, h.Dropped)
+	q.drops.hasLost.CompareAndSwap(false, h.HasLost)
 	if q.att == nil {
 		q.absence.reason = cmp.Or(q.absence.reason, h.OfflineReason)
 		q.absence.since = cmp.Or(q.absence.since, h.OfflineSince)

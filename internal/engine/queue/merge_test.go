@@ -587,21 +587,34 @@ func TestNewMessageIsNotDoubtedAfterARestart(t *testing.T) {
 	})
 }
 
+// The node that merges the message in flight may not be the process, or the node, that has purged the waiting version.
 func TestPurgedVersionReleasesTheIdentifier(t *testing.T) {
-	withTwoNodes(t, func(t *testing.T, one, two *rig) {
-		var client receiver
-		a := one.connect(OpenRequest{Stamp: 10})
-		one.offer(1)
-		client.take(one, a, 1)
+	for _, then := range []string{"merge", "restart", "return"} {
+		t.Run(then, func(t *testing.T) {
+			withTwoNodes(t, func(t *testing.T, one, two *rig) {
+				var client receiver
+				a := one.connect(OpenRequest{Stamp: 10})
+				one.offer(1)
+				client.take(one, a, 1)
 
-		stay := OpenRequest{SourcesUntil: 20, Stamp: 20}
-		two.reopen(stay)
-		two.offer(1)
-		_, err := two.m.Purge(t.Context(), sid)
-		two.must(err)
-		two.mergeFrom(one)
-		if client.take(two, two.connect(stay), 99); len(client.ids) > 0 {
-			t.Errorf("the client has %+v", client)
-		}
-	})
+				stay := OpenRequest{SourcesUntil: 20, Stamp: 20}
+				two.reopen(stay)
+				two.offer(1)
+				_, err := two.m.Purge(t.Context(), sid)
+				two.must(err)
+				owner, source := two, one
+				if then != "merge" {
+					two.restart()
+				}
+				if then == "return" {
+					owner, source = one, two
+				}
+				owner.reopen(stay)
+				owner.mergeFrom(source)
+				if client.take(owner, owner.connect(stay), 99); len(client.ids) > 0 {
+					t.Errorf("the client has %+v", client)
+				}
+			})
+		})
+	}
 }

@@ -21,7 +21,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
 	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
 	q.move = move{
-		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd, hasDropped: q.move.hasDropped && r.SourcesUntil != 0,
+		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd,
 		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
 	q.absence.hasDefaultExpiry = false

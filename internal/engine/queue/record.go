@@ -38,8 +38,8 @@ func (q *Queue) putRecord(b *msgstore.Batch) {
 	if !q.absence.since.IsZero() {
 		r.OfflineSince, r.OfflineReason = q.absence.since.UnixMilli(), q.absence.reason
 	}
-	r.Dropped = q.drops.total()
-	q.drops.saved = r.Dropped
+	r.Dropped, r.HasLost = q.drops.total(), q.drops.hasLost.Load()
+	q.drops.saved, q.drops.isLossSaved = r.Dropped, r.HasLost
 	b.PutSession(r)
 }
 
@@ -54,7 +54,8 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 		q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
-	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
+	q.drops.beforeMove, q.drops.saved, q.drops.isLossSaved = r.Dropped, r.Dropped, r.HasLost
+	q.drops.hasLost.Store(r.HasLost)
 	q.subs.inGroups, q.jobs.isUnread = r.InGroups, r.InGroups
 	return q
 }

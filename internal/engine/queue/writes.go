@@ -74,6 +74,9 @@ func (q *Queue) save(tx *txn.Tx) {
 	if q.closed || !q.stored {
 		return
 	}
+	if q.drops.isWorthSaving() {
+		q.putRecord(tx.Batch())
+	}
 	if n := q.writes.pending; n > 0 {
 		q.writes.submit(tx, q.id)
 		tx.OnDurable(func(tx *txn.Tx) { q.onDurable(tx, n) })

@@ -28,7 +28,7 @@ func decodePart(resp *clusterpb.PullResponse, after ticket.Time, run ticket.Run,
 	h := resp.GetHistory()
 	p := queue.Page{
 		Span: ticket.Span{After: after, Until: max(after, ticket.Time(resp.GetNext()))}, IsLast: isEmpty(resp), Token: uint64(run),
-		History: queue.History{Dropped: h.GetDropped(), OfflineReason: h.GetOfflineReason()},
+		History: queue.History{Dropped: h.GetDropped(), HasLost: h.GetDropped() > 0, OfflineReason: h.GetOfflineReason()},
 	}
 	if at := h.GetOfflineSince(); at != 0 {
 		p.History.OfflineSince = time.UnixMilli(at)

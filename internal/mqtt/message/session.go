@@ -102,6 +102,8 @@ type SessionRecord struct {
 	OfflineReason string
 	// Dropped counts the messages that limits of the queue have dropped.
 	Dropped uint64
+	// HasLost: a QoS 1 or 2 message was dropped for any reason.
+	HasLost bool
 	// InGroups: the session may have subscriptions of shared groups.
 	InGroups bool
 	// Subscriptions are in the record only in data of the first release. The message store has a
@@ -117,6 +119,7 @@ const (
 	sessionInGroups      = 0x02 // older versions ignore it
 	sessionDefaultExpiry = 0x04 // older versions ignore it
 	sessionResetPending  = 0x08 // older versions ignore it
+	sessionHasLost       = 0x10 // older versions ignore it
 )
 
 // AppendBinary appends the record.
@@ -133,6 +136,9 @@ func (s *SessionRecord) AppendBinary(b []byte) []byte {
 	}
 	if s.ResetPending {
 		flags |= sessionResetPending
+	}
+	if s.HasLost {
+		flags |= sessionHasLost
 	}
 	b = append(b, formatSession, flags)
 	b = appendString(b, s.ID.Mountpoint)
@@ -161,7 +167,7 @@ func DecodeSessionRecord(b []byte) (*SessionRecord, error) {
 	}
 	flags := b[1]
 	s := &SessionRecord{
-		UpperHalf: flags&sessionUpperHalf != 0, InGroups: flags&sessionInGroups != 0,
+		UpperHalf: flags&sessionUpperHalf != 0, InGroups: flags&sessionInGroups != 0, HasLost: flags&sessionHasLost != 0,
 		HasDefaultExpiry: flags&sessionDefaultExpiry != 0, ResetPending: flags&sessionResetPending != 0,
 	}
 	r := reader{b: b[2:]}
