@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -56,7 +57,8 @@ func (c *Cluster) awaitsSource(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
 		_, isMember := c.cfg.Meta.Member(src.Node)
-		return (isMember || c.hasReplica(src.Node)) && !src.Copied && src.Node != c.cfg.Self
+		_, hasReplica := handover.FindReplica(c.cfg.Meta, src.Node)
+		return (isMember || hasReplica) && !src.Copied && src.Node != c.cfg.Self
 	})
 }
 

@@ -53,7 +53,7 @@ func (c *Cluster) greetSeeds(addresses []string) (others []string) {
 	errs := make([]error, len(addresses))
 	var wg sync.WaitGroup
 	for i, address := range addresses {
-		wg.Go(func() { errs[i] = c.cfg.Port.Greet(ctx, address) })
+		wg.Go(func() { _, errs[i] = c.cfg.Port.Greet(ctx, address) })
 	}
 	wg.Wait()
 	for i, address := range addresses {

@@ -113,10 +113,7 @@ func (c *Cluster) probeMembers(ctx context.Context, members []*state.Member) (up
 			address = m.Address
 		}
 		wg.Go(func() {
-			conn, remote, err := c.cfg.Port.DialAddress(ctx, address)
-			if err == nil {
-				conn.Close()
-			}
+			remote, err := c.cfg.Port.Greet(ctx, address)
 			answers := err == nil && remote.Node == m.ID
 			mu.Lock()
 			defer mu.Unlock()

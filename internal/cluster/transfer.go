@@ -92,8 +92,8 @@ func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueue
 	return resp, withholdIfEnding(ctx, err)
 }
 
-// withholdIfEnding leaves a call unanswered if this node is about to end. After an error, the owner would serve its client without
-// the queue. When the link is down, it asks the holder of the replica instead.
+// withholdIfEnding leaves a call unanswered if this node is about to end, which is the only cause of queue.ErrClosed here.
+// After an error, the owner would serve its client without the queue. When the link is down, it asks the holder of the replica instead.
 func withholdIfEnding(ctx context.Context, err error) error {
 	if errors.Is(err, queue.ErrClosed) {
 		<-ctx.Done()

@@ -251,13 +251,14 @@ func (r *Receiver) FetchAll() {
 	}
 }
 
-// findSourcesUntil returns queue.OpenRequest.SourcesUntil. What this node and the copies have shown is known already, so a client
-// that does not wait for its sources gets those messages at once.
+// findSourcesUntil returns queue.OpenRequest.SourcesUntil before any source has been asked.
 func findSourcesUntil(sources []state.Source, self message.NodeID) (until uint64) {
+	const beforeAllEntries = 1 // the queue is incomplete, but no entry is doubtful
 	for _, src := range sources {
-		if until = max(until, 1); !src.Copied && src.Node != self {
-			until = max(until, src.UntilStamp)
+		if src.Copied || src.Node == self { // what that node has delivered is known already
+			src.UntilStamp = beforeAllEntries
 		}
+		until = max(until, src.UntilStamp)
 	}
 	return until
 }

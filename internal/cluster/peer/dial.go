@@ -26,14 +26,15 @@ func (p *Port) dialNode(ctx context.Context, kind Kind, address string, expect m
 	return c, nil
 }
 
-// Greet makes a handshake with the node at an address. If it is a member, each side learns the address of the
+// Greet makes a handshake with the node at an address, and returns its identity. If it is a member, each side learns the address of the
 // other one.
-func (p *Port) Greet(ctx context.Context, address string) error {
+func (p *Port) Greet(ctx context.Context, address string) (Identity, error) {
 	c, err := p.dialNode(ctx, KindGRPC, address, 0, true)
-	if err == nil {
-		c.abort()
+	if err != nil {
+		return Identity{}, err
 	}
-	return err
+	c.abort()
+	return c.peer, nil
 }
 
 // dialAs is dialNode with the record of this node, and errors without the address.

@@ -52,7 +52,7 @@ func (p *Port) closeOtherProcesses(link *conn) {
 // CheckNotCopy returns ErrDuplicate if another process with the id of this node answers at an address, which is the one
 // that the node had before. It returns nil if nothing answers there before ctx ends.
 func (p *Port) CheckNotCopy(ctx context.Context, address string) error {
-	if err := p.Greet(ctx, address); errors.Is(err, ErrDuplicate) {
+	if _, err := p.Greet(ctx, address); errors.Is(err, ErrDuplicate) {
 		return err
 	}
 	return nil

@@ -368,7 +368,7 @@ func FuzzHandshake(f *testing.F) {
 func TestDialerRefusesANodeThatIsTooOld(t *testing.T) {
 	f := newFabric()
 	startPort(t, f, 2, nil).start = 0
-	if err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), upgradeAdvice) {
+	if _, err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), upgradeAdvice) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -107,7 +107,7 @@ func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
 
 // acceptsConnection tries a member only if its replica is about to be used.
 func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bool {
-	m, isMember := s.cfg.Meta.Member(node)
+	_, isMember := s.cfg.Meta.Member(node)
 	record, _ := s.cfg.Meta.Replica(node)
 	isUsed := false
 	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node })
@@ -116,12 +116,9 @@ func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bo
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, remote, err := s.cfg.Port.DialAddress(ctx, m.Address)
-	if err != nil {
-		return false
-	}
-	conn.Close()
-	return remote.Node == node
+	address, _ := s.cfg.Port.Address(node)
+	remote, err := s.cfg.Port.Greet(ctx, address)
+	return err == nil && remote.Node == node
 }
 
 // ReadQueue implements handover.StandIns.

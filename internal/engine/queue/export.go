@@ -73,7 +73,7 @@ type export struct {
 func (x export) freezeQueue() error {
 	q := x.q
 	if q.shared.Load() != nil && x.isTheirs() {
-		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil {
+		if err := q.shared.Load().closeConnections(packet.SessionTakenOver); err != nil && !q.isClosed() {
 			return err
 		}
 	}
