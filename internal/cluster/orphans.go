@@ -62,6 +62,10 @@ func (c *Cluster) publishOrphans() {
 	}
 }
 
+// minOwnWait is how long a leader measures the delay of a will by its own clock alone, because that of the node which ended the
+// connection may be wrong. Without this limit, each new leader would begin a long delay again.
+const minOwnWait = time.Minute
+
 // isDue reports whether the delay of an orphaned will has passed, or its session has ended.
 func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
 	now := time.Now()
@@ -70,8 +74,10 @@ func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
 		return now.After(o.retryAt)
 	}
 	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
-	// OfflineSince is from the clock of another node, which may be ahead.
-	offline := max(now.Sub(time.UnixMilli(s.OfflineSince)), now.Sub(o.foundAt))
+	offline := now.Sub(o.foundAt)
+	if offline >= minOwnWait {
+		offline = max(offline, now.Sub(time.UnixMilli(s.OfflineSince)))
+	}
 	return now.After(o.retryAt) && !s.IsConnected() && offline >= delay
 }
 

@@ -66,6 +66,13 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			mustStart(s.Cluster, s.node)
 			s.expectWills(time.Minute, 1)
 		}},
+		{"its node restarts with a slow clock", three, 30, func(s willScene) {
+			s.node.StepClock(-time.Minute)
+			s.node.Kill()
+			mustStart(s.Cluster, s.node)
+			s.expectWills(25*time.Second, 0)
+			s.expectWills(20*time.Second, 1)
+		}},
 		{"its node stops", three, 0, func(s willScene) {
 			s.node.Stop()
 			s.expectWills(time.Minute, 1)
