@@ -51,6 +51,12 @@ func (s *Store) FenceReplica(ctx context.Context, r state.Replica) error {
 	return err
 }
 
+// AddSource makes a node a source of a session, if state.View.LacksStay is true. It needs a quorum.
+func (s *Store) AddSource(ctx context.Context, id message.SessionID, node message.NodeID, e message.Epoch) error {
+	_, err := s.propose(ctx, &metapb.AddSource{Mountpoint: id.Mountpoint, Client: id.ClientID, Node: uint64(node), Epoch: state.EpochToPB(e)}, Options{})
+	return err
+}
+
 // DropReplica deletes a record, unless its node has begun another log.
 func (s *Store) DropReplica(ctx context.Context, r state.Replica) error {
 	_, err := s.propose(ctx, &metapb.DropReplica{Node: uint64(r.Node), Log: r.Log}, Options{})

@@ -82,7 +82,7 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 		return err
 	}
 	defer in.release()
-	if err := in.lendJobs(); err != nil {
+	if err := cmp.Or(in.revealStays(), in.lendJobs()); err != nil {
 		return err
 	}
 	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
@@ -92,6 +92,19 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 		return in.ctx.Err()
 	}
 	return s.cfg.Txns.Flush(in.ctx)
+}
+
+// revealStays has those queues fetched whose registrations were only in the metadata of the removed node.
+func (in *standIn) revealStays() error {
+	m, view := in.s.cfg.Meta, in.s.cfg.Meta.View()
+	for q := range in.queues.Each {
+		if m.SupportsSeals() && view.LacksStay(q.ID, in.node, q.Epoch) {
+			if err := m.AddSource(in.ctx, q.ID, in.node, q.Epoch); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // dropReplica deletes the queues whose sessions have ended, as their node would have done at its return, and then drops the record.

@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,5 +99,32 @@ func TestLossCountsSurviveRestart(t *testing.T) {
 				c.T.Errorf("%d losses after restart %d", got, i+1)
 			}
 		}
+	})
+}
+
+// A node without a majority records a registration only on its own disk. If that is lost, only the copy shows that it had the session.
+func TestCopyRevealsAStayThatTheMetadataLacks(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Nodes: 5, Settings: servingAlone, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
+		lost := c.Nodes[1]
+		holder, _ := holderOf(c, lost)
+		majority := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == lost || n == holder })
+		sub := connect(c, "sub", 5, true, majority[0])
+		subscribe(c, sub, "t", 2)
+		sub.Disconnect()
+		c.Split(majority, []*simulation.Node{lost, holder})
+		time.Sleep(10 * time.Second)
+		mustResume(c, sub, lost)
+		sub.Disconnect()
+		publish(c, connect(c, "pub", 5, false, lost), "t", "on two disks", 2, false)
+		lost.PowerOff()
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		if err := majority[0].Remove(lost.FullName()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		mustResume(c, sub, majority[0])
+		expect(c, sub, "on two disks")
 	})
 }

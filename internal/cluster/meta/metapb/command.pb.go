@@ -176,6 +176,7 @@ type Command struct {
 	//	*Command_DropReplica
 	//	*Command_FenceReplica
 	//	*Command_CopySource
+	//	*Command_AddSource
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -593,6 +594,15 @@ func (x *Command) GetCopySource() *CopySource {
 	return nil
 }
 
+func (x *Command) GetAddSource() *AddSource {
+	if x != nil {
+		if x, ok := x.Op.(*Command_AddSource); ok {
+			return x.AddSource
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -753,6 +763,10 @@ type Command_CopySource struct {
 	CopySource *CopySource `protobuf:"bytes,63,opt,name=copy_source,json=copySource,proto3,oneof"`
 }
 
+type Command_AddSource struct {
+	AddSource *AddSource `protobuf:"bytes,71,opt,name=add_source,json=addSource,proto3,oneof"` // since level 16
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -826,6 +840,8 @@ func (*Command_DropReplica) isCommand_Op() {}
 func (*Command_FenceReplica) isCommand_Op() {}
 
 func (*Command_CopySource) isCommand_Op() {}
+
+func (*Command_AddSource) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -2307,6 +2323,75 @@ func (x *StrikeSource) GetSource() *Source {
 	return nil
 }
 
+// AddSource adds a removed node to the sources of a session, because its replica shows a registration that the cluster never had.
+type AddSource struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mountpoint    string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	Client        string                 `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
+	Node          uint64                 `protobuf:"fixed64,3,opt,name=node,proto3" json:"node,omitempty"`
+	Epoch         *Epoch                 `protobuf:"bytes,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddSource) Reset() {
+	*x = AddSource{}
+	mi := &file_command_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddSource) ProtoMessage() {}
+
+func (x *AddSource) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddSource.ProtoReflect.Descriptor instead.
+func (*AddSource) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *AddSource) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *AddSource) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *AddSource) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *AddSource) GetEpoch() *Epoch {
+	if x != nil {
+		return x.Epoch
+	}
+	return nil
+}
+
 type SetHalf struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Mountpoint string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
@@ -2323,7 +2408,7 @@ type SetHalf struct {
 
 func (x *SetHalf) Reset() {
 	*x = SetHalf{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2420,7 @@ func (x *SetHalf) String() string {
 func (*SetHalf) ProtoMessage() {}
 
 func (x *SetHalf) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2433,7 @@ func (x *SetHalf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHalf.ProtoReflect.Descriptor instead.
 func (*SetHalf) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetHalf) GetMountpoint() string {
@@ -2409,7 +2494,7 @@ type NoteUser struct {
 
 func (x *NoteUser) Reset() {
 	*x = NoteUser{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2506,7 @@ func (x *NoteUser) String() string {
 func (*NoteUser) ProtoMessage() {}
 
 func (x *NoteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2519,7 @@ func (x *NoteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteUser.ProtoReflect.Descriptor instead.
 func (*NoteUser) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NoteUser) GetMountpoint() string {
@@ -2487,7 +2572,7 @@ type ImportSession struct {
 
 func (x *ImportSession) Reset() {
 	*x = ImportSession{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2584,7 @@ func (x *ImportSession) String() string {
 func (*ImportSession) ProtoMessage() {}
 
 func (x *ImportSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2597,7 @@ func (x *ImportSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportSession.ProtoReflect.Descriptor instead.
 func (*ImportSession) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ImportSession) GetSession() *Session {
@@ -2557,7 +2642,7 @@ type SetRestore struct {
 
 func (x *SetRestore) Reset() {
 	*x = SetRestore{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2654,7 @@ func (x *SetRestore) String() string {
 func (*SetRestore) ProtoMessage() {}
 
 func (x *SetRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2667,7 @@ func (x *SetRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestore.ProtoReflect.Descriptor instead.
 func (*SetRestore) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetRestore) GetId() uint64 {
@@ -2626,7 +2711,7 @@ type Will struct {
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2723,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2736,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Will) GetMountpoint() string {
@@ -2715,7 +2800,7 @@ type DropWill struct {
 
 func (x *DropWill) Reset() {
 	*x = DropWill{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2812,7 @@ func (x *DropWill) String() string {
 func (*DropWill) ProtoMessage() {}
 
 func (x *DropWill) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2825,7 @@ func (x *DropWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropWill.ProtoReflect.Descriptor instead.
 func (*DropWill) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DropWill) GetMountpoint() string {
@@ -2773,7 +2858,7 @@ type ImportRetained struct {
 
 func (x *ImportRetained) Reset() {
 	*x = ImportRetained{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2870,7 @@ func (x *ImportRetained) String() string {
 func (*ImportRetained) ProtoMessage() {}
 
 func (x *ImportRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2883,7 @@ func (x *ImportRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRetained.ProtoReflect.Descriptor instead.
 func (*ImportRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ImportRetained) GetMessage() []byte {
@@ -2818,7 +2903,7 @@ type TrimTombstones struct {
 
 func (x *TrimTombstones) Reset() {
 	*x = TrimTombstones{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2915,7 @@ func (x *TrimTombstones) String() string {
 func (*TrimTombstones) ProtoMessage() {}
 
 func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2928,7 @@ func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimTombstones.ProtoReflect.Descriptor instead.
 func (*TrimTombstones) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TrimTombstones) GetIndex() uint64 {
@@ -2863,7 +2948,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2960,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2973,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutKey) GetKey() *Key {
@@ -2908,7 +2993,7 @@ type DropKey struct {
 
 func (x *DropKey) Reset() {
 	*x = DropKey{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3005,7 @@ func (x *DropKey) String() string {
 func (*DropKey) ProtoMessage() {}
 
 func (x *DropKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3018,7 @@ func (x *DropKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKey.ProtoReflect.Descriptor instead.
 func (*DropKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DropKey) GetHash() []byte {
@@ -2960,7 +3045,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3057,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3070,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3006,7 +3091,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3103,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3116,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -3062,7 +3147,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3159,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3172,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -3127,7 +3212,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3224,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3237,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -3200,7 +3285,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3212,7 +3297,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3225,7 +3310,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -3246,7 +3331,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3343,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3356,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -3315,7 +3400,7 @@ type Provision struct {
 
 func (x *Provision) Reset() {
 	*x = Provision{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3412,7 @@ func (x *Provision) String() string {
 func (*Provision) ProtoMessage() {}
 
 func (x *Provision) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3425,7 @@ func (x *Provision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provision.ProtoReflect.Descriptor instead.
 func (*Provision) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Provision) GetIfAccount() *Account {
@@ -3441,7 +3526,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3538,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3551,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Group) GetMountpoint() string {
@@ -3565,7 +3650,7 @@ type PutGroup struct {
 
 func (x *PutGroup) Reset() {
 	*x = PutGroup{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3662,7 @@ func (x *PutGroup) String() string {
 func (*PutGroup) ProtoMessage() {}
 
 func (x *PutGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3675,7 @@ func (x *PutGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
 func (*PutGroup) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PutGroup) GetGroup() *Group {
@@ -3620,7 +3705,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3717,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3730,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Account) GetName() string {
@@ -3683,7 +3768,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3780,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3793,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Rule) GetUser() string {
@@ -3745,7 +3830,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3757,7 +3842,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3770,7 +3855,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -3808,7 +3893,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +3905,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +3918,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -3881,7 +3966,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +3978,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +3991,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Setting) GetKey() string {
@@ -3942,7 +4027,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3954,7 +4039,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3967,7 +4052,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Key) GetHash() []byte {
@@ -4066,7 +4151,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4163,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4176,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4295,7 +4380,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4307,7 +4392,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4320,7 +4405,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -4403,7 +4488,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4415,7 +4500,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4428,7 +4513,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -4450,7 +4535,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4462,7 +4547,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4475,7 +4560,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -4512,7 +4597,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4609,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4622,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -4577,7 +4662,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4589,7 +4674,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4602,7 +4687,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -4668,7 +4753,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4765,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4778,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -4734,7 +4819,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4831,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4844,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54, 0}
+	return file_command_proto_rawDescGZIP(), []int{55, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -4782,7 +4867,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xe5\x12\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\x9f\x13\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -4834,7 +4919,9 @@ const file_command_proto_rawDesc = "" +
 	"\fdrop_replica\x18> \x01(\v2\x19.mqadmin.meta.DropReplicaH\x00R\vdropReplica\x12A\n" +
 	"\rfence_replica\x18F \x01(\v2\x1a.mqadmin.meta.FenceReplicaH\x00R\ffenceReplica\x12;\n" +
 	"\vcopy_source\x18? \x01(\v2\x18.mqadmin.meta.CopySourceH\x00R\n" +
-	"copySourceB\x04\n" +
+	"copySource\x128\n" +
+	"\n" +
+	"add_source\x18G \x01(\v2\x17.mqadmin.meta.AddSourceH\x00R\taddSourceB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -4975,7 +5062,14 @@ const file_command_proto_rawDesc = "" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
 	"mountpoint\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12,\n" +
-	"\x06source\x18\x03 \x01(\v2\x14.mqadmin.meta.SourceR\x06source\"\xbe\x01\n" +
+	"\x06source\x18\x03 \x01(\v2\x14.mqadmin.meta.SourceR\x06source\"\x82\x01\n" +
+	"\tAddSource\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x01 \x01(\tR\n" +
+	"mountpoint\x12\x16\n" +
+	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x06R\x04node\x12)\n" +
+	"\x05epoch\x18\x04 \x01(\v2\x13.mqadmin.meta.EpochR\x05epoch\"\xbe\x01\n" +
 	"\aSetHalf\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5213,7 +5307,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -5240,39 +5334,40 @@ var file_command_proto_goTypes = []any{
 	(*SetRetained)(nil),       // 22: mqadmin.meta.SetRetained
 	(*DeleteRetained)(nil),    // 23: mqadmin.meta.DeleteRetained
 	(*StrikeSource)(nil),      // 24: mqadmin.meta.StrikeSource
-	(*SetHalf)(nil),           // 25: mqadmin.meta.SetHalf
-	(*NoteUser)(nil),          // 26: mqadmin.meta.NoteUser
-	(*ImportSession)(nil),     // 27: mqadmin.meta.ImportSession
-	(*SetRestore)(nil),        // 28: mqadmin.meta.SetRestore
-	(*Will)(nil),              // 29: mqadmin.meta.Will
-	(*DropWill)(nil),          // 30: mqadmin.meta.DropWill
-	(*ImportRetained)(nil),    // 31: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),    // 32: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),            // 33: mqadmin.meta.PutKey
-	(*DropKey)(nil),           // 34: mqadmin.meta.DropKey
-	(*RaiseLevel)(nil),        // 35: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),    // 36: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil),   // 37: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),           // 38: mqadmin.meta.Parting
-	(*PutBan)(nil),            // 39: mqadmin.meta.PutBan
-	(*DropBan)(nil),           // 40: mqadmin.meta.DropBan
-	(*Provision)(nil),         // 41: mqadmin.meta.Provision
-	(*Group)(nil),             // 42: mqadmin.meta.Group
-	(*PutGroup)(nil),          // 43: mqadmin.meta.PutGroup
-	(*Account)(nil),           // 44: mqadmin.meta.Account
-	(*Rule)(nil),              // 45: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 46: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 47: mqadmin.meta.Ban
-	(*Setting)(nil),           // 48: mqadmin.meta.Setting
-	(*Key)(nil),               // 49: mqadmin.meta.Key
-	(*Session)(nil),           // 50: mqadmin.meta.Session
-	(*Replica)(nil),           // 51: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 52: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 53: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 54: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 55: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 56: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 57: mqadmin.meta.CopiedQueue.Spool
+	(*AddSource)(nil),         // 25: mqadmin.meta.AddSource
+	(*SetHalf)(nil),           // 26: mqadmin.meta.SetHalf
+	(*NoteUser)(nil),          // 27: mqadmin.meta.NoteUser
+	(*ImportSession)(nil),     // 28: mqadmin.meta.ImportSession
+	(*SetRestore)(nil),        // 29: mqadmin.meta.SetRestore
+	(*Will)(nil),              // 30: mqadmin.meta.Will
+	(*DropWill)(nil),          // 31: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),    // 32: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),    // 33: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),            // 34: mqadmin.meta.PutKey
+	(*DropKey)(nil),           // 35: mqadmin.meta.DropKey
+	(*RaiseLevel)(nil),        // 36: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),    // 37: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil),   // 38: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),           // 39: mqadmin.meta.Parting
+	(*PutBan)(nil),            // 40: mqadmin.meta.PutBan
+	(*DropBan)(nil),           // 41: mqadmin.meta.DropBan
+	(*Provision)(nil),         // 42: mqadmin.meta.Provision
+	(*Group)(nil),             // 43: mqadmin.meta.Group
+	(*PutGroup)(nil),          // 44: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 45: mqadmin.meta.Account
+	(*Rule)(nil),              // 46: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 47: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 48: mqadmin.meta.Ban
+	(*Setting)(nil),           // 49: mqadmin.meta.Setting
+	(*Key)(nil),               // 50: mqadmin.meta.Key
+	(*Session)(nil),           // 51: mqadmin.meta.Session
+	(*Replica)(nil),           // 52: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 53: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 54: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 55: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 56: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 57: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 58: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -5292,79 +5387,81 @@ var file_command_proto_depIdxs = []int32{
 	22, // 14: mqadmin.meta.Command.set_retained:type_name -> mqadmin.meta.SetRetained
 	23, // 15: mqadmin.meta.Command.delete_retained:type_name -> mqadmin.meta.DeleteRetained
 	24, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
-	25, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
-	27, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
-	31, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
-	32, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
-	33, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
-	34, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	35, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	36, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
-	26, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	37, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	39, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	40, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
-	30, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	41, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	43, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
-	28, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	52, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	54, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	53, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	56, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
-	4,  // 37: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 38: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 39: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 40: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	29, // 41: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 42: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 43: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 44: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 45: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 46: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 47: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 48: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 49: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 50: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 51: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 52: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 53: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	50, // 54: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 55: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	29, // 56: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	49, // 57: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	48, // 58: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 59: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	47, // 60: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	46, // 61: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	44, // 62: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	44, // 63: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	45, // 64: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	47, // 65: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	46, // 66: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	49, // 67: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	34, // 68: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	36, // 69: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	42, // 70: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	42, // 71: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	42, // 72: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	42, // 73: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	46, // 74: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 75: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 76: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 77: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 78: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	55, // 79: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 80: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	51, // 81: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	57, // 82: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 83: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	55, // 84: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	26, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
+	28, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
+	32, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
+	33, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
+	34, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
+	35, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
+	36, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	37, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	27, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
+	38, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	40, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	41, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	31, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
+	42, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	44, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	29, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
+	53, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	55, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	54, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	57, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	25, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
+	4,  // 38: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 39: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 40: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 41: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	30, // 42: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 43: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 44: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 45: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 46: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 47: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 48: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 49: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 50: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 51: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 52: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 53: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 54: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 55: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	51, // 56: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 57: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	30, // 58: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	50, // 59: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	49, // 60: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 61: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	48, // 62: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	47, // 63: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	45, // 64: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	45, // 65: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	46, // 66: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	48, // 67: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	47, // 68: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	50, // 69: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	35, // 70: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	37, // 71: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	43, // 72: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	43, // 73: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	43, // 74: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	43, // 75: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	47, // 76: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 77: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 78: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 79: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 80: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	56, // 81: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 82: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	52, // 83: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	58, // 84: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 85: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	56, // 86: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	87, // [87:87] is the sub-list for method output_type
+	87, // [87:87] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5410,15 +5507,16 @@ func file_command_proto_init() {
 		(*Command_DropReplica)(nil),
 		(*Command_FenceReplica)(nil),
 		(*Command_CopySource)(nil),
+		(*Command_AddSource)(nil),
 	}
-	file_command_proto_msgTypes[43].OneofWrappers = []any{}
+	file_command_proto_msgTypes[44].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

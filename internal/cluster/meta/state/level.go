@@ -65,7 +65,7 @@ func LevelOf(c *metapb.Command) uint32 {
 			return LevelSeals
 		}
 		return LevelReplicas
-	case *metapb.Command_FenceReplica:
+	case *metapb.Command_FenceReplica, *metapb.Command_AddSource:
 		return LevelSeals
 	case *metapb.Command_SetHalf:
 		if c.GetSetHalf().GetConfirmed() {

@@ -215,6 +215,24 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 	return Result{}
 }
 
+// LacksStay reports whether a session has had a registration on a node, and the record of it was lost with that node.
+func (v *View) LacksStay(id message.SessionID, node message.NodeID, e message.Epoch) bool {
+	s, ok := v.Session(id)
+	if !ok || !s.Durable || s.Owner == node || s.HasSource(node) {
+		return false
+	}
+	return e.Cluster == v.cluster && e.Index >= OverlayIndex(s.CleanStartStamp) || v.HasLostRegistration(id, e)
+}
+
+func (s *State) addSource(r *metapb.AddSource) {
+	id, node, epoch := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}, message.NodeID(r.GetNode()), epochFromPB(r.GetEpoch())
+	if cur, _ := s.sessions.Get(id.Key()); s.LacksStay(id, node, epoch) {
+		n := *cur
+		n.prependSource(node, epoch, cur.Stamp.Time)
+		s.putSession(cur, &n)
+	}
+}
+
 // ReplicaToPB returns the encoding of a record.
 func ReplicaToPB(r Replica) *metapb.Replica {
 	return &metapb.Replica{

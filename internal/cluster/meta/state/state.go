@@ -195,6 +195,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.deleteRetained(c, op.DeleteRetained), nil
 	case *metapb.Command_StrikeSource:
 		return s.removeSource(op.StrikeSource), nil
+	case *metapb.Command_AddSource:
+		s.addSource(op.AddSource)
 	case *metapb.Command_NoteUser:
 		return s.recordUser(op.NoteUser), nil
 	case *metapb.Command_SetHalf:
