@@ -31,7 +31,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	defer e.mu.Unlock()
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
-		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages),
+		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings),
 	}
 }
 
@@ -168,6 +168,9 @@ func (w *witness) sampleOutages() {
 	if !ok {
 		return
 	}
+	for _, r := range p.Meta.Replicas() {
+		w.recordHolding(r)
+	}
 	if st := p.Meta.Status(); !st.Quorum || st.Provisional {
 		w.recordOutage(record.NoQuorum, "")
 	}
@@ -196,4 +199,17 @@ func (w *witness) recordOutage(lack record.Lack, peer string) {
 	}
 	around := record.Interval{From: now - sampleInterval, To: now + sampleInterval}
 	e.Outages = append(e.Outages, record.Outage{Interval: around, Lack: lack, Node: w.n.Name, Peer: peer})
+}
+
+// recordHolding bridges the times in which no node is running.
+func (w *witness) recordHolding(r state.Replica) {
+	e, now := &w.n.c.evidence, w.n.c.History.Now()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	h := record.Holding{Interval: record.Interval{From: now - sampleInterval, To: now + sampleInterval}, Node: e.names[r.Node], Holder: e.names[r.Holder]}
+	if i := slices.IndexFunc(e.Holdings, func(o record.Holding) bool { return o.Node == h.Node && o.Holder == h.Holder }); i >= 0 {
+		e.Holdings[i].To = h.To
+	} else {
+		e.Holdings = append(e.Holdings, h)
+	}
 }

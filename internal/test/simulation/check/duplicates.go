@@ -142,23 +142,21 @@ func (k *checker) hasRejoinedWithDisk(node string, from, until record.Time) bool
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
 	from, to := again.At-transit, again.At
-	return k.lacksSource(publisher, again.Node, from, to) && (k.isOtherStopped(before.Node, to) || k.hasFurtherTrouble(before.Node, from, to))
+	return k.lacksSource(publisher, again.Node, from, to) && (k.isHolderStopped(before.Node, to) || k.hasFurtherTrouble(before.Node, from, to))
 }
 
-// hasKeptTail reports whether a node has crashed during a PUBLISH, and has started alone while its holder may have been away.
+// hasKeptTail reports whether a node has crashed during a PUBLISH, and has started alone while its holder was away.
 func (k *checker) hasKeptTail(a record.Attempt, until record.Time) bool {
 	return k.servesAlone() && k.hasTrouble(a.At, a.At+transit, func(t trouble) bool {
 		return isCrash(t.Fault) && t.hits(a.Node) && t.From >= a.At && t.repaired < until+transit &&
 			k.hasOutage(record.NoCopy, a.Node, t.repaired, t.repaired+transit) &&
-			(k.isOtherStopped(a.Node, t.repaired) || k.hasFurtherTrouble(a.Node, t.repaired, t.repaired))
+			(k.isHolderStopped(a.Node, t.repaired) || k.hasFurtherTrouble(a.Node, t.repaired, t.repaired))
 	})
 }
 
-// isOtherStopped reports whether any other node, and so perhaps the holder of a node's copy, was stopped at some time.
-func (k *checker) isOtherStopped(node string, at record.Time) bool {
-	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
-		return slices.ContainsFunc(f.Nodes, func(n string) bool { return n != node && k.wasStopped(n, at, at) })
-	})
+// isHolderStopped reports whether the holder of a node's copy was stopped at some time.
+func (k *checker) isHolderStopped(node string, at record.Time) bool {
+	return k.hasHolder(node, at, at, func(holder string) bool { return k.wasStopped(holder, at, at) })
 }
 
 // hasFurtherTrouble reports whether there was a trouble other than that one node being down.

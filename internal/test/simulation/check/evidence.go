@@ -79,6 +79,10 @@ func (k *checker) hasOutage(lack record.Lack, node string, from, to record.Time)
 	return slices.ContainsFunc(k.Outages, func(o record.Outage) bool { return o.Lack == lack && o.Node == node && o.Overlaps(from, to) })
 }
 
+func (k *checker) hasHolder(node string, from, to record.Time, match func(holder string) bool) bool {
+	return slices.ContainsFunc(k.Holdings, func(h record.Holding) bool { return h.Node == node && h.Overlaps(from, to) && match(h.Holder) })
+}
+
 // areApart reports whether a trouble separated two hosts during an interval, directly or by taking their quorum or link.
 func (k *checker) areApart(a, b string, from, to record.Time) bool {
 	return k.hasTrouble(from, to, func(t trouble) bool {

@@ -225,7 +225,10 @@ func (k *checker) wasDoubted(d delivery, from, to record.Time) bool {
 func (k *checker) lacksSource(client, owner string, from, to record.Time) bool {
 	return k.hasPlacement(client, from, to, func(p placement) bool {
 		return p.SeenBy == owner && slices.ContainsFunc(p.Sources, func(source string) bool {
-			return p.awaits(source) && k.cannotFetch(owner, source, max(p.From, from-Patience)-transit, min(p.To, to))
+			since, until := max(p.From, from-Patience)-transit, min(p.To, to)
+			lacksCopy := !slices.Contains(p.Copied, source) && k.hasSuffered(record.Removed, source, 0, until) && // its name may be in use again
+				k.hasHolder(source, since, until, func(holder string) bool { return k.areApart(holder, owner, since, until) })
+			return lacksCopy || p.awaits(source) && k.cannotFetch(owner, source, since, until)
 		})
 	})
 }

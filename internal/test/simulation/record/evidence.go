@@ -44,6 +44,7 @@ type Evidence struct {
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
+	Holdings   []Holding
 }
 
 // Entry says that a message has entered the queue of a client, directly or from an outbox.
@@ -106,4 +107,10 @@ type Outage struct {
 	Interval
 	Lack       Lack
 	Node, Peer string
+}
+
+// Holding is a time in which the metadata of some node named Holder for the second copy of Node.
+type Holding struct {
+	Interval
+	Node, Holder string
 }
