@@ -66,20 +66,23 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 // Database is like Store.Database.
 func (r *Replica) Database() *pebbledb.DB { return r.db }
 
-func (r *Replica) load() (err error) {
+// load changes nothing if it fails, because the replica stays open after a failed read.
+func (r *Replica) load() error {
 	db := writebuf.Direct{Reader: r.db} // these two records are never buffered
-	if r.lineage, err = readLineage(db); err != nil {
+	lineage, err := readLineage(db)
+	if err != nil {
 		return err
 	}
 	v, err := value(db, appendName(nil, keyStore, storeProgress))
 	switch {
 	case err != nil:
 		return err
-	case r.lineage.Store == 0 || v != nil && len(v) != progressSize:
+	case lineage.Store == 0 || v != nil && len(v) != progressSize:
 		return ErrCorrupt
 	case v != nil:
 		r.progress = Progress{numberAt(v, 0), numberAt(v, 1), Position(numberAt(v, 2))}
 	}
+	r.lineage = lineage
 	return nil
 }
 

@@ -3,10 +3,14 @@ package msgstore
 import (
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // TestReplaceTail compares key by key after a tail was dropped and the log has continued.
@@ -70,4 +74,27 @@ func TestWritesOutsideAGroupHaveNoPosition(t *testing.T) {
 		}
 	}
 	closeStore(t, s)
+}
+
+// A replica that named no store made its holder tell the owner that the owner's store was outdated.
+func TestFailedReadLeavesTheReplicaAsItWas(t *testing.T) {
+	var disk faulty
+	fs := disk.wrap(vfs.NewMem())
+	s := open(t, testConfig(fs))
+	defer func() { _ = s.Close() }()
+	s.SetLog(&recordingLog{})
+	commit(t, s, func(b *Batch) { b.PutNote(message.SessionID{ClientID: "c"}, 0, []byte("note")) })
+	r := openTestReplica(t, fs, s)
+	if err := r.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	want := r.lineage
+	disk.set(func(op errorfs.Op) bool { return strings.HasSuffix(op.Path, ".sst") })
+	r.cache.Reserve(replicaCacheBytes)() // empties the cache
+	if _, err := r.ReadTail(); err == nil {
+		t.Fatal("the tail was read from a disk that fails")
+	}
+	if r.lineage != want {
+		t.Errorf("the replica has the lineage %+v, want %+v", r.lineage, want)
+	}
 }
