@@ -285,13 +285,16 @@ func (t *transfer) releaseDoubtful(ctx context.Context) error {
 		return nil
 	}
 	var until uint64
-	undrained := t.undrained(s)
+	undrained, isWaiting := t.undrained(s), false
 	for _, src := range s.Sources {
 		if !src.Copied && slices.Contains(undrained, src.Node) && (r.isMember(src.Node) || r.hasReplica(src.Node)) {
-			until = max(until, src.UntilStamp)
+			until, isWaiting = max(until, src.UntilStamp), true
 		}
 	}
 	r.cfg.Queues.SetMissing(t.id, until, r.cfg.isCurrent(s))
+	if _, wasCopied := s.CopiedFrom(r.cfg.Self); wasCopied && isWaiting { // the stay shows the remaining merges that there was a fork
+		return nil
+	}
 	return r.removeSource(ctx, s, r.cfg.Self)
 }
 

@@ -304,3 +304,40 @@ func TestLaterCleanSessionMissesAMessageOfAFork(t *testing.T) {
 		expect(c, subscriber, "once")
 	})
 }
+
+// Both sides of a cut deliver the same messages. The side on which they are complete can only be read long after the cut has ended.
+func TestForkIsRememberedUntilTheLastSourceIsMerged(t *testing.T) {
+	t.Parallel()
+	for first := range 2 { // the order in which the journals are merged depends on the leader
+		bubble(t, pairWith(), func(c *simulation.Cluster) {
+			home, other := c.Nodes[first], c.Nodes[1-first]
+			awaitCopies(c)
+			sub := leaveSession(c, "sub", home)
+			sent := publishSeries(c, other, 5, 0)
+			c.Split(c.Nodes[:1], c.Nodes[1:])
+			time.Sleep(10 * time.Second)
+			mustResume(c, sub, other)
+			expectOnly(c, sub, sent...)
+			sub.Disconnect()
+			sub.AckOnly = -1
+			mustResume(c, sub, home)
+			time.Sleep(time.Second)
+			sub.Disconnect()
+			if sub.CountUnreleased() == 0 {
+				c.T.Fatal("the second side has begun no exchange")
+			}
+
+			other.FailStore(100, 100)
+			c.Heal()
+			time.Sleep(20 * time.Second)
+			other.FailStore(0, 0)
+			time.Sleep(storeRecovery)
+			sub.AckOnly = 0
+			mustResume(c, sub, home)
+			time.Sleep(5 * time.Second)
+			if open := sub.Unreleased(); len(open) > 0 {
+				c.T.Errorf("the client has no PUBREL for %v", open)
+			}
+		})
+	}
+}
