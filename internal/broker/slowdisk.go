@@ -18,7 +18,8 @@ import (
 )
 
 // A node whose disk hangs still sends heartbeats, so the other nodes would wait for it. It therefore disconnects from them. They
-// then elect another leader and use the second copy of its messages, as they do after a crash.
+// then elect another leader and use the second copy of its messages, as they do after a crash. A node whose disk is full does the
+// same if the others need its vote.
 
 const (
 	diskPoll = 250 * time.Millisecond
@@ -33,13 +34,15 @@ const (
 	probeFile = "probe.tmp"
 )
 
-var errAside = fmt.Errorf("%w: the disk of this node does not respond", session.ErrNotReady)
+var errAside = fmt.Errorf("%w: the disk of this node does not respond or is full", session.ErrNotReady)
 
 // watchedDisk is the meta.Disk of a broker.
 type watchedDisk struct {
 	meta.Disk
 	fs *stallfs.FS
-	// isStalled: an operation has been running for longer than disk.timeout.
+	// blockingPolls counts the polls in a row at which the metadata log has blocked other nodes.
+	blockingPolls atomic.Int64
+	// isStalled: an operation has been running, or the metadata log has blocked other nodes, for longer than disk.timeout.
 	isStalled atomic.Bool
 	// isSlow lasts from a stall until the node serves again, and isAside too if it refuses clients meanwhile.
 	isSlow, isAside atomic.Bool
@@ -60,7 +63,8 @@ func (b *Broker) wrapDisk() error {
 func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 	defer close(stalled)
 	for cadence.Sleep(ctx, diskPoll) {
-		waited, limit := time.Duration(b.disk.fs.Poll())*diskPoll, b.cfg.Duration("disk.timeout")
+		polls := max(int64(b.disk.fs.Poll()), b.disk.blockingPolls.Load())
+		waited, limit := time.Duration(polls)*diskPoll, b.cfg.Duration("disk.timeout")
 		b.disk.isStalled.Store(limit > 0 && waited >= limit)
 		if !b.disk.isStalled.Load() {
 			continue
@@ -76,13 +80,30 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 	}
 }
 
+// watchLog is separate from watchDisk, because the state of the metadata log may be locked while its disk hangs.
+func (b *Broker) watchLog(ctx context.Context) {
+	for cadence.Sleep(ctx, diskPoll) {
+		if b.meta.LogError() != nil && (b.disk.isAside.Load() || b.blocksOthers()) {
+			b.disk.blockingPolls.Add(1)
+		} else {
+			b.disk.blockingPolls.Store(0)
+		}
+	}
+}
+
+// blocksOthers reports whether the linked nodes lack a majority without this one, and would serve clients if it were down.
+func (b *Broker) blocksOthers() bool {
+	linked := len(b.port.Linked())
+	return b.servesAlone() && linked > 0 && linked <= len(b.meta.Status().Voters)/2
+}
+
 func (b *Broker) stepAside(ctx context.Context) {
 	b.disk.isAside.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	b.cluster.StepAside(ctx)
 	b.port.SetIsolated(true)
-	b.sessions.EvictClients("the disk of the node does not respond")
+	b.sessions.EvictClients("the disk of the node does not respond or is full")
 }
 
 // handleStalls reports each stall, and puts the node back into service when the disk responds.
@@ -95,8 +116,12 @@ func (b *Broker) handleStalls(ctx context.Context, stalled <-chan struct{}) {
 			continue
 		}
 		stalls.Inc()
-		b.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", b.cfg.Duration("disk.timeout"),
-			"other_nodes_take_over", b.disk.isAside.Load())
+		if b.disk.blockingPolls.Load() > 0 {
+			b.log.Error("the disk cannot be written; this node leaves its clients to the other nodes until it can", "error", b.meta.LogError())
+		} else {
+			b.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", b.cfg.Duration("disk.timeout"),
+				"other_nodes_take_over", b.disk.isAside.Load())
+		}
 		if time.Since(returnedAt) > maxDiskRest {
 			rest = 0
 		}

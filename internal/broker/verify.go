@@ -30,6 +30,7 @@ type storedPart struct {
 func (b *Broker) superviseDisk(ctx context.Context, group *errgroup.Group) {
 	stalled := make(chan struct{}, 1)
 	group.Go(func() error { b.watchDisk(ctx, stalled); return nil })
+	group.Go(func() error { b.watchLog(ctx); return nil })
 	group.Go(func() error { b.handleStalls(ctx, stalled); return nil })
 	group.Go(func() error { b.scrubFiles(ctx); return nil })
 }

@@ -69,3 +69,23 @@ func TestFollowerWithAFullDiskDoesNotBlockTheOthers(t *testing.T) {
 		c.AwaitSettled()
 	})
 }
+
+// The node with the full disk still answers heartbeats, so the other one would wait for its vote instead of serving alone.
+func TestOneOfTwoWithAFullDiskStepsAside(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(4) {
+		bubble(t, simulation.Options{Seed: seed, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
+			f := newFailover(c, c.Nodes[1])
+			f.home.FillDisk()
+			began := time.Now()
+			if mustResume(c, f.sub, c.Nodes[1]); time.Since(began) > 10*time.Second {
+				c.T.Errorf("the client has waited for %v", time.Since(began))
+			}
+			f.publish(5)
+			f.check()
+			f.home.EmptyDisk()
+			c.AwaitSettled()
+			f.reconnect(f.home)
+		})
+	}
+}

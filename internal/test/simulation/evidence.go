@@ -177,7 +177,13 @@ func (w *witness) sampleOutages() {
 	if w.n.c.o.Settings["message_store.copies"] != "1" && !p.Replica.IsCurrent() {
 		w.recordOutage(record.NoCopy, "")
 	}
+	if p.Port.IsIsolated() {
+		w.recordOutage(record.Aside, "client")
+	}
 	for _, other := range w.n.c.Nodes {
+		if p.Port.IsIsolated() && other != w.n {
+			w.recordOutage(record.Aside, other.Name)
+		}
 		if o, runs := other.Inspect(); runs && other != w.n {
 			if _, isMember := p.Meta.Member(o.Node); isMember && !p.Port.IsUp(o.Node) {
 				w.recordOutage(record.NoLink, other.Name)

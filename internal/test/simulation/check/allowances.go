@@ -288,10 +288,10 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 }
 
 // findQuorumBack returns the end of the outages of a node's quorum during an interval, or 0. Until then only the node itself knows
-// what it has done.
+// what it has done. One of two nodes has a leader, but commits nothing, while the other one cannot write.
 func (k *checker) findQuorumBack(node string, from, to record.Time) (back record.Time) {
 	for _, o := range k.Outages {
-		if o.Lack == record.NoQuorum && o.Node == node && o.Overlaps(from, to) {
+		if (o.Lack == record.NoQuorum && o.Node == node || o.Lack == record.NoDisk && o.Node != node && k.Nodes == 2) && o.Overlaps(from, to) {
 			back = max(back, o.To)
 		}
 	}

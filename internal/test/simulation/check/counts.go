@@ -60,10 +60,17 @@ func (k *checker) hasForked(b imbalance) bool {
 	return (k.servesAlone() || k.Nodes == 2) && slices.ContainsFunc(b.jobs, func(d delivery) bool {
 		return k.wasLentOnBothSides(duplicate{delivery: d, second: arrival{Receipt: record.Receipt{At: k.End}}}) ||
 			slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
-				return k.hasPlacement(l.Client, l.At, k.End, func(p placement) bool {
+				return k.wasBuriedFromCopy(d, l) || k.hasPlacement(l.Client, l.At, k.End, func(p placement) bool {
 					return slices.ContainsFunc(p.Copied, func(n string) bool { return k.wasAlone(n, p.At-transit, p.To) })
 				})
 			})
+	})
+}
+
+// wasBuriedFromCopy reports whether another node has ended a loan, because the copy of the member's node lacked its outcome.
+func (k *checker) wasBuriedFromCopy(d delivery, l record.Loan) bool {
+	return slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+		return x.Payload == d.Payload && x.Client == l.Client && x.Node != l.Node && k.wasAlone(l.Node, l.At, l.At+countDelay)
 	})
 }
 

@@ -58,7 +58,7 @@ func (k *checker) listTroubles() (all []trouble) {
 		case o.Lack == record.NoDisk:
 			f.Effects = []record.Effect{record.BadDisk}
 			add(f)
-		case k.isHastyAbout(o.Lack):
+		case o.Lack == record.Aside || k.isHastyAbout(o.Lack):
 			f.Effects, f.Peers = []record.Effect{record.Cut}, []string{o.Peer}
 			add(f)
 		}

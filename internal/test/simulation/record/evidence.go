@@ -99,6 +99,7 @@ const (
 	NoLink   Lack = "no link"         // to the running member Peer
 	NoQuorum Lack = "no quorum"       // or changes made without one are not merged yet
 	NoCopy   Lack = "no current copy" // of its message store
+	Aside    Lack = "stepped aside"   // from Peer, which is a node or the clients
 	NoDisk   Lack = "disk errors"     // an operation has failed, or the message store has not recovered from that
 )
 
