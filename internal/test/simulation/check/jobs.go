@@ -137,7 +137,10 @@ func (k *checker) wasSentToHungMember(d delay) bool {
 	l, member := k.findLastLoan(d)
 	from := d.due - Patience
 	return member != nil && slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
-		return c.IsAbandoned && c.Node == l.Node && c.From < l.At && c.To < d.due && !slices.ContainsFunc(member.Connections, func(next record.Connection) bool {
+		hasJob := c.Node == l.Node && c.From < l.At || slices.ContainsFunc(k.listEntries(d.delivery, from), func(e entry) bool {
+			return e.Client == member.ID && e.Node == c.Node && c.From < e.At // the job has followed its member
+		})
+		return c.IsAbandoned && hasJob && c.To < d.due && !slices.ContainsFunc(member.Connections, func(next record.Connection) bool {
 			return next.From >= c.To && next.Accepted < from && !k.areApart(next.Node, c.Node, from, d.due) && !k.isOutvoted(next, c)
 		})
 	})
