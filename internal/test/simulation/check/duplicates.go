@@ -213,7 +213,11 @@ func (k *checker) hadSecondVersion(d duplicate) bool {
 
 func (k *checker) wasDeliveredOnBothSides(d duplicate) bool {
 	hasMoved := d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1
-	return hasMoved && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
+	// The other side may have begun the exchange on a connection that the client had left.
+	isResumed := d.second.Dup && slices.ContainsFunc(d.first.by.Connections, func(c record.Connection) bool {
+		return c.Node != d.first.Node && c.From > d.first.At && c.From < d.second.At && k.hasOutage(record.NoQuorum, c.Node, c.From, c.From)
+	})
+	return (hasMoved || isResumed) && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
 		k.wasFetchedFromCopy(d, func(node string) bool { return k.wasAlone(node, d.first.At, d.second.At) })
 }
 
