@@ -147,7 +147,10 @@ func (k *checker) wasOnlyInMemory(d delivery) bool {
 		return !s.Durable && slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
 			if len(entries) == 0 {
 				from, to := d.First().At-transit, d.Acknowledged
-				isApart := func(origin string) bool { return k.areApart(origin, c.Node, from, to) }
+				isApart := func(origin string) bool { // an origin that is cut off from the leader misses subscriptions before it notices
+					return k.areApart(origin, c.Node, from, to) || k.hasOutage(record.NoLink, origin, c.Subscribed, c.Subscribed) &&
+						c.Subscribed > from && k.hasOutage(record.NoQuorum, origin, to, to+transit)
+				}
 				// The leader may have declared the node down, and ended its clean sessions, before the node has noticed.
 				isUnaware := k.IsSet("metadata.leader_timeout", "10s") && k.hasSuffered(record.Cut, c.Node, from, to) &&
 					k.hasOutage(record.NoQuorum, c.Node, from, to+Patience)
