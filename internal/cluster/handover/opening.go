@@ -72,6 +72,7 @@ func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan t
 			err = ErrEnded
 		}
 	case <-limit:
+		t.releaseDoubtful() // a silent source must not hold back what the others have handed over
 		if s, ok := r.cfg.Metadata.Session(t.id); ok {
 			answers.missing = t.undrained(s)
 		}

@@ -253,7 +253,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	if now, ok := r.cfg.Metadata.Session(t.id); ok {
 		a.missing = t.undrained(now)
 	}
-	if err := t.releaseDoubtful(ctx); err != nil {
+	if now := t.releaseDoubtful(); now != nil && r.removeSource(ctx, now, r.cfg.Self) != nil {
 		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
@@ -276,9 +276,9 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	return result, err
 }
 
-// releaseDoubtful releases the messages that no missing member, or removed node with a replica, can have delivered.
-// It also removes the earlier stays of this node from the sources, because their messages are here.
-func (t *transfer) releaseDoubtful(ctx context.Context) error {
+// releaseDoubtful releases the messages that no missing member, or removed node with a replica, can have delivered. It returns the
+// session if the earlier stays of this node can be removed from its sources, because their messages are here.
+func (t *transfer) releaseDoubtful() *state.Session {
 	r := t.r
 	s, ok := r.cfg.Metadata.Session(t.id)
 	if !ok || !s.HasEpoch(t.epoch) || r.cfg.MayHaveSources() {
@@ -295,7 +295,7 @@ func (t *transfer) releaseDoubtful(ctx context.Context) error {
 	if _, wasCopied := s.CopiedFrom(r.cfg.Self); wasCopied && isWaiting { // the stay shows the remaining merges that there was a fork
 		return nil
 	}
-	return r.removeSource(ctx, s, r.cfg.Self)
+	return s
 }
 
 // Reasons for which a source is not asked.
