@@ -199,7 +199,21 @@ func (k *checker) hasWaitedForHolder(d delay) bool {
 		return false
 	}
 	lender, from := loans[len(loans)-1].Lender, d.due-Patience
+	if k.hasHolder(lender, from, d.due, func(holder string) bool { return k.hasOutage(record.NoDisk, holder, d.due, d.due) }) &&
+		!k.servesAlone() && k.countFailedDisks(from, d.due)*2 >= k.Nodes {
+		return true // the lender cannot record that its copy is behind
+	}
 	hasFailed := k.hasSuffered(record.Down, lender, d.First().At, d.due) || k.hasOutage(record.NoQuorum, lender, d.First().At, d.due)
 	return (hasFailed || k.wasStopped(lender, d.First().At, d.due)) && !k.servesAlone() && k.hasOutage(record.NoCopy, lender, from+transit, d.due) &&
 		k.hasTrouble(from, d.due, func(trouble) bool { return true })
+}
+
+func (k *checker) countFailedDisks(from, to record.Time) int {
+	nodes := map[string]bool{}
+	for _, o := range k.Outages {
+		if o.Lack == record.NoDisk && o.Overlaps(from, to) {
+			nodes[o.Node] = true
+		}
+	}
+	return len(nodes)
 }
