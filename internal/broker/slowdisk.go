@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 
 // A node whose disk hangs still sends heartbeats, so the other nodes would wait for it. It therefore disconnects from them. They
 // then elect another leader and use the second copy of its messages, as they do after a crash. A node whose disk is full does the
-// same if the others need its vote.
+// same if the others can continue without it.
 
 const (
 	diskPoll = 250 * time.Millisecond
@@ -40,9 +41,9 @@ var errAside = fmt.Errorf("%w: the disk of this node does not respond or is full
 type watchedDisk struct {
 	meta.Disk
 	fs *stallfs.FS
-	// blockingPolls counts the polls in a row at which the metadata log has blocked other nodes.
-	blockingPolls atomic.Int64
-	// isStalled: an operation has been running, or the metadata log has blocked other nodes, for longer than disk.timeout.
+	// unwritablePolls counts the polls in a row at which the metadata log could not be written, and other nodes could take over.
+	unwritablePolls atomic.Int64
+	// isStalled: an operation has been running, or unwritablePolls has been rising, for longer than disk.timeout.
 	isStalled atomic.Bool
 	// isSlow lasts from a stall until the node serves again, and isAside too if it refuses clients meanwhile.
 	isSlow, isAside atomic.Bool
@@ -63,7 +64,7 @@ func (b *Broker) wrapDisk() error {
 func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 	defer close(stalled)
 	for cadence.Sleep(ctx, diskPoll) {
-		polls := max(int64(b.disk.fs.Poll()), b.disk.blockingPolls.Load())
+		polls := max(int64(b.disk.fs.Poll()), b.disk.unwritablePolls.Load())
 		waited, limit := time.Duration(polls)*diskPoll, b.cfg.Duration("disk.timeout")
 		b.disk.isStalled.Store(limit > 0 && waited >= limit)
 		if !b.disk.isStalled.Load() {
@@ -83,18 +84,24 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 // watchLog is separate from watchDisk, because the state of the metadata log may be locked while its disk hangs.
 func (b *Broker) watchLog(ctx context.Context) {
 	for cadence.Sleep(ctx, diskPoll) {
-		if b.meta.LogError() != nil && (b.disk.isAside.Load() || b.blocksOthers()) {
-			b.disk.blockingPolls.Add(1)
+		if b.meta.LogError() != nil && (b.disk.isAside.Load() || b.canOthersContinue()) {
+			b.disk.unwritablePolls.Add(1)
 		} else {
-			b.disk.blockingPolls.Store(0)
+			b.disk.unwritablePolls.Store(0)
 		}
 	}
 }
 
-// blocksOthers reports whether the linked nodes lack a majority without this one, and would serve clients if it were down.
-func (b *Broker) blocksOthers() bool {
-	linked := len(b.port.Linked())
-	return b.servesAlone() && linked > 0 && linked <= len(b.meta.Status().Voters)/2
+// canOthersContinue reports whether the linked nodes would serve clients without this one.
+func (b *Broker) canOthersContinue() bool {
+	linked, voters := b.port.Linked(), b.meta.Status().Voters
+	votes := 0
+	for _, node := range linked {
+		if slices.Contains(voters, node) {
+			votes++
+		}
+	}
+	return votes > len(voters)/2 || len(linked) > 0 && b.servesAlone()
 }
 
 func (b *Broker) stepAside(ctx context.Context) {
@@ -116,7 +123,7 @@ func (b *Broker) handleStalls(ctx context.Context, stalled <-chan struct{}) {
 			continue
 		}
 		stalls.Inc()
-		if b.disk.blockingPolls.Load() > 0 {
+		if b.disk.unwritablePolls.Load() > 0 {
 			b.log.Error("the disk cannot be written; this node leaves its clients to the other nodes until it can", "error", b.meta.LogError())
 		} else {
 			b.log.Error("the disk does not respond; this node is not ready until it does", "disk.timeout", b.cfg.Duration("disk.timeout"),

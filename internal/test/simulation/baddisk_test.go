@@ -70,17 +70,18 @@ func TestFollowerWithAFullDiskDoesNotBlockTheOthers(t *testing.T) {
 	})
 }
 
-// The node with the full disk still answers heartbeats, so the other one would wait for its vote instead of serving alone.
-func TestOneOfTwoWithAFullDiskStepsAside(t *testing.T) {
+// The node with the full disk still answers heartbeats. The others would wait for its queues, and one of two also for its vote.
+func TestNodeWithAFullDiskStepsAside(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
-		bubble(t, simulation.Options{Seed: seed, Nodes: 2, Settings: servingAlone}, func(c *simulation.Cluster) {
+	for _, o := range []simulation.Options{{Seed: 1, Nodes: 2, Settings: servingAlone}, {Seed: 1, Nodes: 3}} {
+		bubble(t, o, func(c *simulation.Cluster) {
 			f := newFailover(c, c.Nodes[1])
 			f.home.FillDisk()
 			began := time.Now()
 			if mustResume(c, f.sub, c.Nodes[1]); time.Since(began) > 10*time.Second {
 				c.T.Errorf("the client has waited for %v", time.Since(began))
 			}
+			time.Sleep(5 * time.Second) // disk.timeout
 			f.publish(5)
 			f.check()
 			f.home.EmptyDisk()
@@ -88,4 +89,21 @@ func TestOneOfTwoWithAFullDiskStepsAside(t *testing.T) {
 			f.reconnect(f.home)
 		})
 	}
+}
+
+// A former owner that does not answer cannot have delivered a message that was queued after its stay.
+func TestSilentSourceDoesNotHoldBackLaterMessages(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"disk.timeout": "0s"}}, func(c *simulation.Cluster) {
+		leader, followers := splitRoles(c)
+		sub := leaveSession(c, "sub", followers[0])
+		defer followers[0].HangDisk("messages")()
+		mustResume(c, sub, followers[1])
+		sub.Disconnect()
+		pub := connect(c, "publisher", 5, false, leader)
+		publish(c, pub, "t", "first", 2, false)
+		mustResume(c, sub, leader)
+		publish(c, pub, "t", "second", 2, false)
+		expectOnly(c, sub, "first", "second")
+	})
 }

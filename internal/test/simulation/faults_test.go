@@ -180,6 +180,8 @@ func (w *workload) hadDiskFault(n *simulation.Node, since time.Time) bool {
 
 // supervise restarts brokers that end by themselves, until the faults have ended.
 func (w *workload) supervise() {
+	var restarts sync.WaitGroup // one start may wait for another node
+	defer restarts.Wait()
 	for left := 15; left > 0; time.Sleep(time.Second) { // after a long cut, Raft takes up to 10 s to tell a node of its fence
 		if w.ended.Load() {
 			left--
@@ -190,9 +192,11 @@ func (w *workload) supervise() {
 					w.fail(record.KindStart, "%s has ended by itself: %v", n.Name, err)
 				}
 				end := w.timeline.begin(faultKill, fmt.Sprint("ended by itself: ", err), n)
-				w.restart(n)
-				end()
-				w.release(n)
+				restarts.Go(func() {
+					w.restart(n)
+					end()
+					w.release(n)
+				})
 			}
 		}
 	}
