@@ -57,6 +57,7 @@ func listAllowances() rules {
 		},
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
+			{allowUnreachable, (*checker).wasLentWithoutSource},
 			{allowUnreachable, (*checker).hasWaitedForHolder},
 			{allowUnreachable, func(k *checker, d delay) bool { return k.wasDoubted(d.delivery, d.due-Patience, d.due) }},
 			{allowUnreachable, func(k *checker, d delay) bool {
@@ -82,7 +83,9 @@ func listAllowances() rules {
 			{allowDestroyed, (*checker).hasLostCounts},
 			{allowFork, (*checker).hasForked},
 			{allowFork, func(k *checker, b imbalance) bool {
-				return b.isWithin(func(d delivery) bool { return k.wasQueuedWithoutSource(d) || k.wasWithCleanMemberInFault(d) })
+				return b.isWithin(func(d delivery) bool {
+					return k.wasQueuedWithoutSource(d) || k.wasResumedWithoutSource(d) || k.wasWithCleanMemberInFault(d)
+				})
 			}},
 		},
 		will: []rule[willFault]{

@@ -83,3 +83,15 @@ func (k *checker) wasQueuedWithoutSource(d delivery) bool {
 		return slices.ContainsFunc(k.Entries, isSecond) || slices.ContainsFunc(k.Merges, func(m record.Merge) bool { return isSecond(m.Entry) })
 	})
 }
+
+// wasResumedWithoutSource reports whether a member has returned to the node that crashed with the job in flight, and that node
+// lacked the state of the one on which the job was completed meanwhile.
+func (k *checker) wasResumedWithoutSource(d delivery) bool {
+	return slices.ContainsFunc(k.loans[d.Payload], func(l record.Loan) bool {
+		return k.hasSuffered(record.Down, l.Node, l.At, l.At+countDelay) && slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
+			return s.ID == l.Client && slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
+				return c.Node == l.Node && c.From > l.At && k.lacksSource(s.ID, c.Node, c.Accepted, c.Accepted)
+			})
+		})
+	})
+}

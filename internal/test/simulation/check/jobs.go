@@ -33,13 +33,20 @@ func (k *checker) describeRoute(d delivery) string {
 
 // findLastLoan returns the last loan of a job before it was due, with its member. The member is nil if there is none.
 func (k *checker) findLastLoan(d delay) (record.Loan, *record.Subscriber) {
-	loans := k.listLoans(d.delivery, d.due)
+	loans := k.listLoans(d.delivery, d.due-transit/4) // a later loan is the end of the delay, not its cause
 	for _, s := range d.to {
 		if len(loans) > 0 && loans[len(loans)-1].Client == s.ID {
 			return loans[len(loans)-1], s
 		}
 	}
 	return record.Loan{}, nil
+}
+
+// wasLentWithoutSource reports whether a QoS 2 job has reached a member whose node lacked a former owner. The lender may not have
+// known of the move, so that owner may have the job too.
+func (k *checker) wasLentWithoutSource(d delay) bool {
+	l, member := k.findLastLoan(d)
+	return member != nil && d.isAtMostOnce() && k.lacksSource(member.ID, l.Node, l.At, l.At) && k.lacksSource(member.ID, l.Node, d.due, d.due)
 }
 
 // wasLentAcrossFault reports whether the job was lent to a member whose node could not be reached. The lender cannot know
