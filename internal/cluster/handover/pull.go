@@ -150,8 +150,8 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	isForgotten, wasSkipped := now.HasForgottenNode(source), !stay.Copied && now.UpperHalf != stay.UpperHalf
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
-	isBeforeWipe := stay.Epoch.Cluster != s.Epoch.Cluster
-	page.MayBeForked = wasSkipped || isBeforeWipe || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
+	isBeforeWipe, wasConcurrent := stay.Epoch.Cluster != s.Epoch.Cluster, stay.Since == 0 && stay.Until == 0
+	page.MayBeForked = wasSkipped || isBeforeWipe || wasConcurrent || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
 	for i := 0; isForgotten && i < len(page.Entries); i++ {
 		page.Entries[i].Entry = queue.ResetDelivery(page.Entries[i].Entry)
 	}

@@ -311,33 +311,62 @@ func TestForkIsRememberedUntilTheLastSourceIsMerged(t *testing.T) {
 	for first := range 2 { // the order in which the journals are merged depends on the leader
 		bubble(t, pairWith(), func(c *simulation.Cluster) {
 			home, other := c.Nodes[first], c.Nodes[1-first]
-			awaitCopies(c)
-			sub := leaveSession(c, "sub", home)
-			sent := publishSeries(c, other, 5, 0)
-			c.Split(c.Nodes[:1], c.Nodes[1:])
-			time.Sleep(10 * time.Second)
-			mustResume(c, sub, other)
-			expectOnly(c, sub, sent...)
-			sub.Disconnect()
-			sub.AckOnly = -1
-			mustResume(c, sub, home)
-			time.Sleep(time.Second)
-			sub.Disconnect()
-			if sub.CountUnreleased() == 0 {
-				c.T.Fatal("the second side has begun no exchange")
-			}
-
+			sub := forkSession(c, home, other)
 			other.FailStore(100, 100)
 			c.Heal()
 			time.Sleep(20 * time.Second)
 			other.FailStore(0, 0)
 			time.Sleep(storeRecovery)
-			sub.AckOnly = 0
-			mustResume(c, sub, home)
-			time.Sleep(5 * time.Second)
-			if open := sub.Unreleased(); len(open) > 0 {
-				c.T.Errorf("the client has no PUBREL for %v", open)
-			}
+			expectReleases(c, sub, home)
 		})
+	}
+}
+
+// Only the metadata knew of the fork.
+func TestForkIsNoticedAfterAWipe(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, other := c.Nodes[0], c.Nodes[1]
+		sub := forkSession(c, home, other)
+		for _, n := range c.Nodes {
+			n.Stop()
+			if err := n.WipeMetadata(); err != nil {
+				c.T.Fatal(err)
+			}
+		}
+		c.Heal()
+		mustStart(c, home)
+		mustStart(c, other)
+		mustJoin(c, other, home)
+		c.AwaitSettled()
+		expectReleases(c, sub, home)
+	})
+}
+
+// forkSession returns a client that has completed its messages on other, and then begun them again on home. The two stay apart.
+func forkSession(c *simulation.Cluster, home, other *simulation.Node) *simulation.Client {
+	awaitCopies(c)
+	sub := leaveSession(c, "sub", home)
+	sent := publishSeries(c, other, 5, 0)
+	c.Split(c.Nodes[:1], c.Nodes[1:])
+	time.Sleep(10 * time.Second)
+	mustResume(c, sub, other)
+	expectOnly(c, sub, sent...)
+	sub.Disconnect()
+	sub.AckOnly = -1
+	mustResume(c, sub, home)
+	time.Sleep(time.Second)
+	sub.Disconnect()
+	if sub.AckOnly = 0; sub.CountUnreleased() == 0 {
+		c.T.Fatal("the second side has begun no exchange")
+	}
+	return sub
+}
+
+func expectReleases(c *simulation.Cluster, sub *simulation.Client, on *simulation.Node) {
+	mustResume(c, sub, on)
+	time.Sleep(5 * time.Second)
+	if open := sub.Unreleased(); len(open) > 0 {
+		c.T.Errorf("the client has no PUBREL for %v", open)
 	}
 }
