@@ -13,7 +13,11 @@ func (k *checker) wasInFlightAtReset(d duplicate) bool {
 	if k.isImpaired(d.first.Node, d.first.At, min(settled, d.first.Completed+transit)) { // later connections may have been to the other side
 		settled = record.Never
 	}
-	return hasReset(&d.first.by.Client, d.first.At, min(d.second.At, settled))
+	id, until := d.first.by.ID, min(d.second.At, settled)
+	isNewReset := func(p placement) bool { // the client may leave before it is told
+		return p.Forgotten != 0 && !k.hasPlacement(id, 0, d.first.At, func(old placement) bool { return old.Forgotten == p.Forgotten })
+	}
+	return hasReset(&d.first.by.Client, d.first.At, until) || d.first.by != d.second.by && k.hasPlacement(id, d.first.At, until, isNewReset)
 }
 
 func (d duplicate) isOnOneConnection() bool {
@@ -60,7 +64,9 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 		if !t.Has(record.Removed) || from >= t.From+transit {
 			return false
 		}
-		isLost := func(n string) bool { return t.hits(n) && !slices.Contains(t.Copied, n) }
+		isLost := func(n string) bool {
+			return t.hits(n) && (!slices.Contains(t.Copied, n) || k.hasOutage(record.NoCopy, n, d.first.At, d.first.At) && k.hasOutage(record.NoCopy, n, t.From-transit, t.From))
+		}
 		isKept := func(p placement) bool {
 			return slices.Contains(p.Sources, d.first.Node) || slices.ContainsFunc(p.Sources, isLost)
 		}
