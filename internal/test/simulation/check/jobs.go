@@ -187,12 +187,14 @@ func (k *checker) haveAllMembersRestarted(d delivery) bool {
 }
 
 // belongsToOther reports whether by_topic had assigned the topic of a job to another member while the job was waiting. That member
-// has received the topic, or is on a node that could not store it.
+// has received the topic, or is on a node that could not store it or was letting it finish before a stop.
 func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due record.Time) bool {
 	return k.IsSet("shared_subscription_policy", "by_topic") && (member != d.copies[0].by || slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 		from := due - Patience
-		cannotStore := slices.ContainsFunc(k.listHosts(&s.Client, from, due), func(n string) bool { return k.hasOutage(record.NoDisk, n, from, due) })
-		return s != member && (cannotStore || slices.ContainsFunc(s.Receipts, func(r record.Receipt) bool {
+		isBlocked := slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
+			return c.From < from && (c.To > due || c.IsAbandoned) && k.wasStopped(c.Node, due, due)
+		}) || slices.ContainsFunc(k.listHosts(&s.Client, from, due), func(n string) bool { return k.hasOutage(record.NoDisk, n, from, due) })
+		return s != member && (isBlocked || slices.ContainsFunc(s.Receipts, func(r record.Receipt) bool {
 			return strings.Contains(r.Payload, ":"+d.Topic+":") && r.At > from && r.At < due
 		}))
 	}))
