@@ -51,6 +51,7 @@ func listAllowances() rules {
 			{allowUnreachable, (*checker).wasOnOtherSide},
 			{allowUnreachable, (*checker).wasOpenOnOtherSide},
 			{allowUnreachable, (*checker).wasHeldInPartition},
+			{allowUnreachable, (*checker).wasResentPastDeadNode},
 			{allowUnreachable, func(k *checker, s swap) bool {
 				return k.haveParted(s) && (k.wasHeldOnSource(s) || k.wasReleasedByMerge(s) || k.hasWaitedForSource(s))
 			}},

@@ -114,7 +114,7 @@ func (k *checker) wasLostWithCleanMember(d delivery) bool {
 		return true
 	case member == nil || member.Durable:
 		return false
-	case k.hasEndedWithMembers(d) && k.areApart(l.Lender, l.Node, l.At, l.At+Patience):
+	case k.hasEndedWithMembers(d):
 		return true
 	case d.isAtMostOnce():
 		return false
@@ -192,7 +192,7 @@ func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due reco
 	return k.IsSet("shared_subscription_policy", "by_topic") && (member != d.copies[0].by || slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 		from := due - Patience
 		isBlocked := slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
-			return c.From < from && (c.To > due || c.IsAbandoned) && k.wasStopped(c.Node, due, due)
+			return c.From < from && (c.To > due || c.IsAbandoned) && (k.wasStopped(c.Node, due, due) || k.hasSuffered(record.Down, c.Node, due, due))
 		}) || slices.ContainsFunc(k.listHosts(&s.Client, from, due), func(n string) bool { return k.hasOutage(record.NoDisk, n, from, due) })
 		return s != member && (isBlocked || slices.ContainsFunc(s.Receipts, func(r record.Receipt) bool {
 			return strings.Contains(r.Payload, ":"+d.Topic+":") && r.At > from && r.At < due

@@ -297,3 +297,11 @@ func (k *checker) haveParted(s swap) bool {
 	}
 	return !slices.Equal(listMerges(s.Payload, arrived.Completed), listMerges(s.later.Payload, overtaken.Completed))
 }
+
+// wasResentPastDeadNode reports whether a QoS 1 message was waiting on a node that is down, and has first arrived from a later attempt.
+func (k *checker) wasResentPastDeadNode(s swap) bool {
+	sent, overtaken := s.later.First().At, s.later.copies[0].At
+	return s.QoS == 1 && s.Last().At > sent && slices.ContainsFunc(k.listEntries(s.delivery, sent), func(e entry) bool {
+		return !k.isRunning(e.Node, overtaken, overtaken)
+	})
+}
