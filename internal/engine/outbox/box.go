@@ -201,7 +201,9 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 		b.m.recordLoss(loss.SessionEnded, b.target, it.Message)
 		b.m.ended.Inc()
 	} else if !b.settled.Has(it.Entry.Ticket.ID) {
-		b.m.cfg.OnJobUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq)
+		// The holder of this node's replica may have offered a stored job. QoS 0 may be lost, but must not arrive twice.
+		isRisky := b.target.Kind == ToGroups && it.IsStored && it.Message.QoS == 0 && it.Entry.To.ClientID != ""
+		b.m.cfg.OnJobUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
 	}
 	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
 		tx.Sync()

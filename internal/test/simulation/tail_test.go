@@ -370,3 +370,31 @@ func expectReleases(c *simulation.Cluster, sub *simulation.Client, on *simulatio
 		c.T.Errorf("the client has no PUBREL for %v", open)
 	}
 }
+
+// The holder delivers a job from the copy, before its lender has offered it. The lender never hears of that.
+func TestStoredJobOfQoS0IsNotTakenBackFromADeadNode(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		lender, holder := c.Nodes[0], c.Nodes[1]
+		first, second := connect(c, "first", 5, true, holder), connect(c, "second", 5, true, lender)
+		subscribe(c, first, "$share/g/jobs", 2)
+		subscribe(c, second, "$share/g/jobs", 2)
+		second.Disconnect()
+		publisher, mover := connect(c, "publisher", 5, false, lender), leaveSession(c, "mover", lender)
+		awaitCopies(c)
+		declareJobs(c)
+		publish(c, publisher, "jobs", "before", 2, false)
+		time.Sleep(time.Second)
+		c.Net.Partition(holder.Name, lender.Name)
+		publisher.Publish("jobs", "job", 0, false)
+		time.Sleep(7 * time.Second)
+		mustResume(c, mover, holder) // opens the copy
+		expect(c, first, "before", "job")
+		holder.Kill()
+		c.Heal()
+		mustResume(c, second, lender)
+		if time.Sleep(time.Minute); len(second.Got()) > 0 {
+			c.T.Errorf("another member has got %v", second.Got())
+		}
+	})
+}
