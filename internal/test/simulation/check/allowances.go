@@ -185,7 +185,7 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 		return d.First().At < t.From+transit && slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
 			carriers := k.listCarriers(d, s, t.From)
 			entries := k.listEntries(d, t.From)
-			if len(entries) > 0 && !d.to.isGroup() && !k.hasSuffered(record.BadDisk, entries[0].Node, entries[0].At, entries[0].At) {
+			if len(entries) > 0 && !d.to.isGroup() && !k.mayBeUnstored(entries[0]) {
 				// It has left its publisher's node.
 				carriers = append(k.listHosts(&s.Client, entries[0].At, t.From, entries[0].Node), entries[0].Node)
 			}
@@ -227,6 +227,11 @@ func (k *checker) hasMissedJoin(node, client string, at record.Time) bool {
 		isNew := func(p placement) bool { return p.SeenBy == node && p.At > at }
 		return t.Has(record.Wiped) && at > t.repaired && k.hasPlacement(client, at, record.Never, isNew)
 	})
+}
+
+// mayBeUnstored reports whether the disk or the node has failed before an entry was synced.
+func (k *checker) mayBeUnstored(e entry) bool {
+	return k.hasSuffered(record.BadDisk, e.Node, e.At, e.At) || findCrash(k.Run, e.Node, e.At-transit/100) < e.At+transit/10
 }
 
 func (k *checker) wasRoutedWithoutSession(d delivery) bool {
