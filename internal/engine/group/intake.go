@@ -1,6 +1,8 @@
 package group
 
 import (
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -20,7 +22,9 @@ type intake struct {
 
 // receipt identifies an entry in the outbox of a node.
 type receipt struct {
-	from   message.NodeID
+	from message.NodeID
+	// others have offered the same entry meanwhile, because the outbox has a replica. Each node waits for its own settlement.
+	others []message.NodeID
 	ticket ticket.Ticket
 }
 
@@ -35,8 +39,13 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 			return err
 		}
 	}
-	_, isOpen := m.intake.open[e.Job.Loan]
-	m.intake.open[e.Job.Loan] = receipt{from, e.Ticket}
+	r, isOpen := m.intake.open[e.Job.Loan]
+	if !isOpen {
+		r = receipt{from: from, ticket: e.Ticket}
+	} else if from != r.from && !slices.Contains(r.others, from) {
+		r.others = append(r.others, from)
+	}
+	m.intake.open[e.Job.Loan] = r
 	switch {
 	case isOpen:
 		return nil
@@ -65,7 +74,7 @@ func (m *Manager) settle(tx *txn.Tx, loan ticket.ID, isKept bool) {
 	}
 	delete(in.open, loan)
 	in.settled.Add(r.ticket)
-	if in.isUnsaved = true; r.from == m.cfg.Self && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
+	if in.isUnsaved = true; r.from == m.cfg.Self && r.others == nil && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
 		return
 	}
 	if !isKept {

@@ -80,6 +80,9 @@ func (m *Manager) RecordGrant(tx *txn.Tx, from message.NodeID, k Key, clientID s
 }
 
 func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
+	for _, node := range r.others {
+		m.sendSettled(tx, receipt{from: node, ticket: r.ticket})
+	}
 	if r.from == m.cfg.Self {
 		m.RecordSettled(tx, r.from, r.ticket.ID)
 		return
