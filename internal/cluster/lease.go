@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,9 +13,9 @@ import (
 // A member answers a SUBSCRIBE once every member with a lease has applied it. An isolated member
 // loses its lease after a second, and detects a netsplit after netsplit_grace. Until then, and
 // after the netsplit until it has caught up, a PUBLISH on it could miss a subscriber that has its
-// SUBACK. So the node holds the PUBLISHes of its clients meanwhile. If only the leader has failed,
+// SUBACK. So the node holds the PUBLISHes of its clients meanwhile. If only the process of the leader has ended,
 // nothing is held: the other members reach each other, and no SUBSCRIBE is answered before the
-// next leader has contacted them all.
+// next leader has contacted them all. A voter that is merely silent may be leading behind a cut.
 //
 // leaseTick is the interval between two checks of the lease, calmLeaseTick the one while the lease
 // lasts for longer than that.
@@ -81,7 +82,8 @@ func (c *Cluster) updateStale(already bool) bool {
 		return false
 	}
 	isReached := func(id message.NodeID) bool { return !c.cfg.Port.IsSilent(id) }
-	return already || c.lease.behind.Load() || !c.hasMajority(st.Voters, isReached)
+	mayLeadUnseen := func(id message.NodeID) bool { return id != c.cfg.Self && !isReached(id) && !c.cfg.Port.IsRefusing(id) }
+	return already || c.lease.behind.Load() || !c.hasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }
 
 // hasMajority reports whether this node and the voters for which reached is true are a majority.

@@ -99,3 +99,20 @@ func TestLeaderGone(t *testing.T) {
 		}
 	})
 }
+
+// The publisher's node still reaches a majority, but the leader answers a SUBSCRIBE without it.
+func TestSubscribedWhileCutOffFromTheLeaderOnly(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 6, Nodes: 3}, func(c *simulation.Cluster) {
+		leader := c.Leader()
+		rest := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
+		pub, sub := connect(c, "pub", 5, true, rest[0]), connect(c, "sub", 5, true, rest[1])
+		time.Sleep(2 * time.Second)
+		c.Split(rest[:1], []*simulation.Node{leader})
+		subscribe(c, sub, "t", 2)
+		pub.Publish("t", "after SUBACK", 2, false)
+		time.Sleep(500 * time.Millisecond)
+		c.Heal()
+		expect(c, sub, "after SUBACK")
+	})
+}
