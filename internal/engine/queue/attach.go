@@ -51,7 +51,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	err := q.loadHead()
 	if err != nil {
 		q.att = nil
-	} else if !q.move.isIncomplete() || q.resetPending {
+	} else if q.resetPending { // the client discards its identifiers without a packet
 		a.claimInbound()
 	}
 	q.inbound.beginConnection()

@@ -178,10 +178,10 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 		h.stored[e.seq] = true
 		q.backlog.onDisk++
 	}
-	if !h.move.isDoubtful(e) {
+	if h.move.isDoubtful(e) {
+		q.reportMerge(e.msg, true)
+	} else {
 		q.m.withheld.Inc()
-	} else if q.m.cfg.OnMerged != nil {
-		q.m.cfg.OnMerged(q.id, e.msg, true)
 	}
 	return true
 }

@@ -68,8 +68,9 @@ func (q *Queue) SetUpperHalf(upper bool) {
 	q.saveRecord()
 }
 
-// ResetDelivery returns e as if its message had never been sent to the client.
+// ResetDelivery returns e as if its message had never been sent to the client. A QoS 2 job still may not go to another member.
 func ResetDelivery(e msgstore.Entry) msgstore.Entry {
+	e.Job.IsBound = e.Job.IsBound || e.Job.Since != 0 && e.QoS == 2 && e.PacketID != 0
 	e.PacketID, e.State, e.Order = 0, msgstore.Queued, 0
 	return e
 }

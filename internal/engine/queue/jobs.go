@@ -164,6 +164,9 @@ func (c *contents) finishJob(e *entry, o Outcome) {
 	if !e.isJob() {
 		return
 	}
+	if e.job.IsBound && (o == JobReturned || o == JobForbidden) {
+		o = JobAbandoned
+	}
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
@@ -291,7 +294,11 @@ func (q *Queue) returnJobs(isStalled bool) {
 
 // decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
 func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
-	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || q.move.keepsJob(e) {
+	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || e.job.IsBound {
+		return jobOpen
+	}
+	if q.move.keepsJob(e) {
+		q.reportMerge(e.msg, true)
 		return jobOpen
 	}
 	o := q.findObstacle(e.msg, e.group, e.filter)

@@ -93,8 +93,9 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	// An exchange that the present connection has begun has to be finished in any case.
 	e := g.window[ours.Seq]
 	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
+	isHigher := pair.Theirs > pair.Ours || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
 	loser := theirs
-	if pair.Theirs > pair.Ours && !isOpen {
+	if isHigher && !isOpen {
 		if loser = ours; pair.OurIndex >= 0 {
 			g.q.removeStored(ours.Seq, g.window)
 		}
@@ -134,5 +135,11 @@ func (g *merger) mergeInbound() {
 	for pid, in := range p.Inbound {
 		q.inbound.restoreID(pid, in, p.IsForked || !isLater)
 		g.tx.Batch().PutInbound(q.id, pid, q.inbound.byID.find(pid).record())
+	}
+}
+
+func (q *Queue) reportMerge(m *message.Message, isWaiting bool) {
+	if q.m.cfg.OnMerged != nil {
+		q.m.cfg.OnMerged(q.id, m, isWaiting)
 	}
 }

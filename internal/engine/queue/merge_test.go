@@ -618,3 +618,45 @@ func TestPurgedVersionReleasesTheIdentifier(t *testing.T) {
 		})
 	}
 }
+
+// An outdated replica makes the queue complete, but lacks the identifier. A CONNECT that the client has given up must not confirm that.
+func TestSilentConnectionKeepsTheIdentifiersThatAReplicaLacks(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		a := one.connect(OpenRequest{Stamp: 10})
+		one.receive(a, 7)
+		detachDurable(two.connect(OpenRequest{Stamp: 20}))
+		two.mergeFrom(one)
+		if _, state := two.receive(two.connect(OpenRequest{Stamp: 30}), 7); state != InboundResumed {
+			t.Errorf("the repeated PUBLISH has the state %d", state)
+		}
+	})
+}
+
+func TestMergeKeepsAJobBound(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, one, two *rig) {
+		for _, r := range []*rig{one, two} {
+			d := offerOf(1)
+			d.Group, d.Filter, d.Job.Since = "g", "t", 1
+			r.reopen(OpenRequest{})
+			r.must(r.enqueue(d))
+		}
+		a := one.connect(OpenRequest{})
+		one.same([]string{"1"}, payloadsOf(pullSettled(a)))
+		detachDurable(a)
+		one.must(a.q.BeginReset())
+		two.mergeFrom(one)
+		g := &fakeGroups{finished: map[Outcome][]string{}}
+		two.m.SetGroups(g)
+		if two.m.Delete(sid); len(g.finished[JobAbandoned]) != 1 {
+			t.Errorf("the outcome is %v", g.finished)
+		}
+	})
+}
+
+func TestDropsInARecordOfFormat3CountAsLosses(t *testing.T) {
+	withTwoNodes(t, func(t *testing.T, r, _ *rig) {
+		if !r.m.newStoredQueue(&message.SessionRecord{ID: sid, Dropped: 1}).Info().HasLost {
+			t.Error("a merge would not release the packet identifier of the dropped message")
+		}
+	})
+}

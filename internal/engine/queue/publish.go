@@ -26,8 +26,8 @@ func (a *Attachment) HashContent(topic string, payload []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload) | 1
 }
 
-// claimInbound makes the inbound identifiers of this connection replace those of all earlier ones. While a former owner is missing, that
-// waits for the first QoS 2 packet, because a client that has given up meanwhile has released nothing. q.mu is held.
+// claimInbound makes the inbound identifiers of this connection replace those of all earlier ones. That waits for the first QoS 2
+// packet, because a client that has given up before CONNACK has released nothing. q.mu is held.
 func (a *Attachment) claimInbound() {
 	if !a.hasClaimed {
 		a.hasClaimed = true

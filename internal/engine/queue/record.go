@@ -54,8 +54,9 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 		q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
-	q.drops.beforeMove, q.drops.saved, q.drops.isLossSaved = r.Dropped, r.Dropped, r.HasLost
-	q.drops.hasLost.Store(r.HasLost)
+	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
+	q.drops.isLossSaved = r.HasLost || r.Dropped > 0 // older versions store only the count
+	q.drops.hasLost.Store(q.drops.isLossSaved)
 	q.subs.inGroups, q.jobs.isUnread = r.InGroups, r.InGroups
 	return q
 }

@@ -48,9 +48,8 @@ func (q *Queue) addStored(e *entry) {
 
 // insertEntry stores an entry at the place of its ticket, regardless of the limits. q.mu is held.
 func (q *Queue) insertEntry(s Stored) {
-	if s.Seq = q.ledger.add(s.Entry.Ticket); q.m.cfg.OnMerged != nil {
-		q.m.cfg.OnMerged(q.id, s.Message, false)
-	}
+	s.Seq = q.ledger.add(s.Entry.Ticket)
+	q.reportMerge(s.Message, false)
 	e := entryOf(s)
 	q.addStored(e)
 	q.backlog.diskBytes = 0

@@ -20,6 +20,8 @@ type Job struct {
 	Failures uint16
 	// Window is the number of the group's jobs that its member may be sent at a time, or 0.
 	Window uint16
+	// IsBound: the member may have received the job with QoS 2, although the entry has lost its packet identifier.
+	IsBound bool
 	// Death is set in a dead letter.
 	Death *Death
 }
@@ -30,8 +32,14 @@ type Death struct {
 	At             ticket.Time
 }
 
+// The flags of a job.
+const (
+	jobDead  = 0x01
+	jobBound = 0x02
+)
+
 func (j *Job) appendFate(b []byte) []byte {
-	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), fields.Flag(j.Death != nil))
+	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), fields.Flag(j.Death != nil)*jobDead|fields.Flag(j.IsBound)*jobBound)
 	if d := j.Death; d != nil {
 		b = fields.AppendNumbers(fields.AppendStrings(b, d.Reason, d.Member), uint64(d.At))
 	}
@@ -39,7 +47,9 @@ func (j *Job) appendFate(b []byte) []byte {
 }
 
 func (j *Job) readFate(r *fields.Reader) {
-	if j.Failures, j.Window = uint16(r.Number()), uint16(r.Number()); r.Number() != 0 {
+	j.Failures, j.Window = uint16(r.Number()), uint16(r.Number())
+	flags := r.Number()
+	if j.IsBound = flags&jobBound != 0; flags&jobDead != 0 {
 		j.Death = &Death{r.Text(), r.Text(), ticket.Time(r.Number())}
 	}
 }

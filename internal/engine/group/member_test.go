@@ -1,0 +1,34 @@
+package group
+
+import (
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+)
+
+// A reset takes the packet identifier from a job, but the member may have processed it [MQTT-4.8.2-4, MQTT-4.8.2-5].
+func TestSentJobStaysWithItsMemberAfterAReset(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		withRig(t, func(r *rig) {
+			first := r.join("first")
+			r.publish("job")
+			if sent := first.Pull(nil, 10); len(sent) != 1 {
+				r.t.Fatalf("%d packets were sent", len(sent))
+			}
+			first.Detach(queue.DetachOptions{Expiry: 3600})
+			r.must(first.queue.BeginReset())
+			second := r.join("second")
+			if second.complete(); returns {
+				r.connect("first", true).complete("job")
+				return
+			}
+			r.cfg.Queues.Delete(first.queue.ID())
+			second.complete()
+			r.expectCounters(groupinfo.Counters{Accepted: 1, Dead: 1}, 0)
+			_, err := r.ReplayDeadLetters(r.t.Context(), jobsKey, "")
+			r.must(err)
+			second.complete("job")
+		})
+	}
+}
