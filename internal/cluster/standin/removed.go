@@ -82,7 +82,10 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 		return err
 	}
 	defer in.release()
-	if err := cmp.Or(in.revealStays(), in.lendJobs()); err != nil {
+	if err := in.revealStays(); err != nil {
+		return err
+	}
+	if err := in.lendJobs(); err != nil {
 		return err
 	}
 	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
