@@ -89,7 +89,7 @@ func (b *Broker) metadataChecks() readiness.Checks {
 func (b *Broker) storeChecks() readiness.Checks {
 	return readiness.Checks{
 		{
-			Code: "disk_slow", Text: "The disk does not respond", Help: "Check the disk. The node serves again when it can write.",
+			Code: "disk_slow", Text: "The disk does not respond or is full", Help: "Check the disk. The node serves again when it can write.",
 			Fails: b.disk.isSlow.Load,
 		},
 		{

@@ -2,7 +2,7 @@ package peer
 
 import "errors"
 
-var errIsolated = errors.New("this node has disconnected from the cluster because its disk does not respond")
+var errIsolated = errors.New("this node has disconnected from the cluster because its disk does not respond or is full")
 
 // SetIsolated closes all connections and refuses new ones, or ends that. To the other nodes it is a netsplit.
 func (p *Port) SetIsolated(isIsolated bool) {
