@@ -40,6 +40,7 @@ func (b *Broker) openDelivery() (err error) {
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
 		OnLent:           b.sys.OnLent,
+		OnRefused:        b.sys.OnRefused,
 		ListNodes:        func() []message.NodeID { return b.cluster.ListPartitionNodes() },
 		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
 		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),

@@ -77,7 +77,9 @@ func (b *Broker) openClusterPort() error {
 			if !up {
 				b.mixed.OnLinkDown(node)
 			}
-			b.cluster.OnLink(node, up)
+			if b.cluster.OnLink(node, up); b.sys.OnLink != nil {
+				b.sys.OnLink(node, up)
+			}
 		},
 		OnRefused: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
 		MayLackMembers: func() bool {

@@ -70,8 +70,10 @@ type System struct {
 	Observers []meta.Observer
 	// OnMerged is queue.Config.OnMerged.
 	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
-	// OnLent is group.Config.OnLent.
-	OnLent func(lending.Member, *message.Message)
+	// OnLent and OnRefused are as in group.Config.
+	OnLent, OnRefused func(lending.Member, *message.Message)
+	// OnLink is as in peer.Config; it may be nil.
+	OnLink func(node message.NodeID, up bool)
 	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.
 	OnQueued func(message.SessionID, *message.Message)
 }

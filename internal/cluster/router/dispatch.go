@@ -68,7 +68,7 @@ func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) 
 
 func (d *dispatch) recordRefusal(m *candidate, code peer.Code) {
 	d.refused, d.anyFull = append(d.refused, m.ClientID), d.anyFull || code == peer.CodeFull
-	d.r.groups.CountRefusal()
+	d.r.groups.CountRefusal(m.Member, d.message)
 	d.group.recordRefusal(m)
 }
 

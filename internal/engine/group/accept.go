@@ -178,4 +178,8 @@ func (m *Manager) RecordDrop(msg *message.Message, why loss.Reason) {
 }
 
 // CountRefusal counts a member that has refused a QoS 0 message.
-func (m *Manager) CountRefusal() { m.returned.Inc() }
+func (m *Manager) CountRefusal(by lending.Member, msg *message.Message) {
+	if m.returned.Inc(); m.cfg.OnRefused != nil {
+		m.cfg.OnRefused(by, msg)
+	}
+}

@@ -81,8 +81,8 @@ type Config struct {
 	OnlineOnlyTopic func(name string) bool
 	// ListNodes returns the nodes whose stores may have received a job. It may be nil.
 	ListNodes func() []message.NodeID
-	// OnLent lets tests record the path of each job. It may be nil.
-	OnLent func(member lending.Member, job *message.Message)
+	// OnLent and OnRefused let tests record the path of each message. They may be nil.
+	OnLent, OnRefused func(member lending.Member, job *message.Message)
 	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
 	OnForeignSettled func(node message.NodeID, id ticket.ID)
 	Losses           *loss.Ledger

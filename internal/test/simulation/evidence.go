@@ -31,7 +31,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	defer e.mu.Unlock()
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
-		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings),
+		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
 	}
 }
 
@@ -41,6 +41,8 @@ type witness struct {
 	host *endpoint
 	// placed has the text of the last placement of each client. evidence.mu guards it.
 	placed map[string]string
+	// linkLostAt has a record.Time for each node id.
+	linkLostAt sync.Map
 }
 
 // Apply implements meta.Observer.
@@ -128,6 +130,27 @@ func (w *witness) recordLoan(to lending.Member, m *message.Message) {
 	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(m.Payload)})
 }
 
+func (w *witness) recordRefusal(by lending.Member, m *message.Message) {
+	e, h := &w.n.c.evidence, w.n.c.History
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	h.Add(by.ClientID, "refuses %s on %s", m.Payload, e.names[by.Node])
+	e.Refusals = append(e.Refusals, record.Entry{At: h.Now(), Node: e.names[by.Node], Client: by.ClientID, Payload: string(m.Payload)})
+}
+
+// recordLink records the outages that can fall between two samples.
+func (w *witness) recordLink(node message.NodeID, isUp bool) {
+	e, now := &w.n.c.evidence, w.n.c.History.Now()
+	if !isUp {
+		w.linkLostAt.Store(node, now)
+	} else if at, ok := w.linkLostAt.Load(node); ok && now-at.(record.Time) <= sampleInterval {
+		e.mu.Lock()
+		peer := e.names[node]
+		e.mu.Unlock()
+		w.recordOutage(record.NoLink, peer)
+	}
+}
+
 func (w *witness) recordDrop(x loss.Loss) {
 	if w.host.hasLostDisk.Load() {
 		return
@@ -173,6 +196,8 @@ func (w *witness) sampleOutages() {
 	}
 	if st := p.Meta.Status(); !st.Quorum || st.Provisional {
 		w.recordOutage(record.NoQuorum, "")
+	} else if !p.Meta.HasLease() {
+		w.recordOutage(record.NoLease, "")
 	}
 	if w.n.c.o.Settings["message_store.copies"] != "1" && !p.Replica.IsCurrent() {
 		w.recordOutage(record.NoCopy, "")

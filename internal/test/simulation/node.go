@@ -154,6 +154,7 @@ func (n *Node) startOnce() error {
 	if n.c.o.CollectsEvidence {
 		system.Observers = append(system.Observers, w)
 		system.OnQueued, system.OnMerged, system.OnLent = w.recordEntry, w.recordMerge, w.recordLoan
+		system.OnRefused, system.OnLink = w.recordRefusal, w.recordLink
 	}
 	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system})
 	n.defects.suspended.Store(false)

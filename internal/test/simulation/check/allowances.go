@@ -58,7 +58,6 @@ func listAllowances() rules {
 		},
 		late: []rule[delay]{
 			{allowUnreachable, (*checker).wasLentAcrossFault},
-			{allowUnreachable, (*checker).wasLentWithoutSource},
 			{allowUnreachable, (*checker).hasWaitedForHolder},
 			{allowUnreachable, func(k *checker, d delay) bool { return k.wasDoubted(d.delivery, d.due-Patience, d.due) }},
 			{allowUnreachable, func(k *checker, d delay) bool {
@@ -151,14 +150,12 @@ func (k *checker) wasOnlyInMemory(d delivery) bool {
 		return !s.Durable && slices.ContainsFunc(s.Connections, func(c record.Connection) bool {
 			if len(entries) == 0 {
 				from, to := d.First().At-transit, d.Acknowledged
-				isApart := func(origin string) bool { // an origin that is cut off from the leader misses subscriptions before it notices
-					return k.areApart(origin, c.Node, from, to) || k.hasOutage(record.NoLink, origin, c.Subscribed, c.Subscribed) &&
-						c.Subscribed > from && k.hasOutage(record.NoQuorum, origin, to, to+transit)
+				isApart := func(origin string) bool {
+					return k.areApart(origin, c.Node, from, to) ||
+						k.IsSet("allow_publish_during_netsplit", "on") && k.isCutFromLeader(origin, c.Subscribed, c.Subscribed) && k.isCutFromLeader(origin, to, to)
 				}
-				// The leader may have declared the node down, and ended its clean sessions, before the node has noticed.
-				isUnaware := k.IsSet("metadata.leader_timeout", "10s") && k.hasSuffered(record.Cut, c.Node, from, to) &&
-					k.hasOutage(record.NoQuorum, c.Node, from, to+Patience)
-				return c.Overlaps(from, to) && (isUnaware || slices.ContainsFunc(listOrigins(d.Message), isApart))
+				// The leader ends the clean sessions of a node that it cannot reach.
+				return c.Overlaps(from, to) && (k.isCutFromLeader(c.Node, from, to) || slices.ContainsFunc(listOrigins(d.Message), isApart))
 			}
 			e := entries[len(entries)-1]
 			until := k.addWork(s, e.At, transit)
@@ -282,8 +279,8 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 	if w.kind == record.KindWillTwice {
 		first := w.copies[0]
 		isInDoubt := func(node string, known record.Time) bool {
-			known = max(known, k.findQuorumBack(node, min(w.Ended, first.At), first.At))
-			for _, t := range k.troubles { // the failed disk of a watcher delays that delivery, and the record of the publication
+			known = max(known, k.findQuorumBack(node, min(w.Ended, first.At), first.At)+transit) // the record is proposed only then
+			for _, t := range k.troubles {                                                       // the failed disk of a watcher delays that delivery, and the record of the publication
 				isOnPath := t.hits(node) || slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool {
 					return slices.ContainsFunc(k.listHosts(&s.Client, w.Ended, first.At, node), t.hits)
 				})
@@ -300,7 +297,7 @@ func (k *checker) wasWillInDoubt(w willFault) bool {
 }
 
 // findQuorumBack returns the end of the outages of a node's quorum during an interval, or 0. Until then only the node itself knows
-// what it has done. One of two nodes has a leader, but commits nothing, while the other one cannot write.
+// what it has done. In a pair, the leader commits nothing while the other node cannot write.
 func (k *checker) findQuorumBack(node string, from, to record.Time) (back record.Time) {
 	for _, o := range k.Outages {
 		if (o.Lack == record.NoQuorum && o.Node == node || o.Lack == record.NoDisk && o.Node != node && k.Nodes == 2) && o.Overlaps(from, to) {

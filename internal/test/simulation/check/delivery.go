@@ -161,9 +161,6 @@ func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
 		if len(d.copies) == 0 || d.to.isGroup() && !k.IsSet("shared_subscription_policy", "by_topic") {
 			continue
 		}
-		if d.to.isGroup() && d.QoS == 0 && k.limitsQueues() {
-			continue // a full member may have passed it on, and no loan shows its route
-		}
 		if a := d.copies[0]; !a.by.Durable && len(d.Attempts) > 1 && d.First().At < a.by.Connections[a.Connection].Subscribed {
 			continue // it was published before the subscription, and arrived only because it was resent
 		}

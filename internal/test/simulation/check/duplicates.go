@@ -13,11 +13,7 @@ func (k *checker) wasInFlightAtReset(d duplicate) bool {
 	if k.isImpaired(d.first.Node, d.first.At, min(settled, d.first.Completed+transit)) { // later connections may have been to the other side
 		settled = record.Never
 	}
-	id, until := d.first.by.ID, min(d.second.At, settled)
-	isNewReset := func(p placement) bool { // the client may leave before it is told
-		return p.Forgotten != 0 && !k.hasPlacement(id, 0, d.first.At, func(old placement) bool { return old.Forgotten == p.Forgotten })
-	}
-	return hasReset(&d.first.by.Client, d.first.At, until) || d.first.by != d.second.by && k.hasPlacement(id, d.first.At, until, isNewReset)
+	return d.first.by == d.second.by && hasReset(&d.first.by.Client, d.first.At, min(d.second.At, settled))
 }
 
 func (d duplicate) isOnOneConnection() bool {
@@ -219,11 +215,7 @@ func (k *checker) hadSecondVersion(d duplicate) bool {
 
 func (k *checker) wasDeliveredOnBothSides(d duplicate) bool {
 	hasMoved := d.first.Node != d.second.Node || len(k.listHosts(&d.first.by.Client, d.first.At, min(d.first.Completed, d.second.At))) > 1
-	// The other side may have begun the exchange on a connection that the client had left.
-	isResumed := d.second.Dup && slices.ContainsFunc(d.first.by.Connections, func(c record.Connection) bool {
-		return c.Node != d.first.Node && c.From > d.first.At && c.From < d.second.At && k.hasOutage(record.NoQuorum, c.Node, c.From, c.From)
-	})
-	return (hasMoved || isResumed) && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
+	return hasMoved && k.hadSecondVersion(d) && (k.servesAlone() || k.Nodes == 2) &&
 		k.wasFetchedFromCopy(d, func(node string) bool { return k.wasAlone(node, d.first.At, d.second.At) })
 }
 

@@ -41,7 +41,7 @@ func (k *checker) listTroubles() (all []trouble) {
 		repaired := f.To
 		f.To += transit
 		for _, o := range k.Outages {
-			if o.Overlaps(f.To-transit, f.To) {
+			if o.Lack != record.NoLease && o.Overlaps(f.To-transit, f.To) {
 				f.To = o.To + transit
 			}
 		}
@@ -91,6 +91,11 @@ func (k *checker) areApart(a, b string, from, to record.Time) bool {
 			return isBetween && o.Overlaps(max(from, t.From)-transit/4, min(to, t.To))
 		})
 	})
+}
+
+// isCutFromLeader reports whether a cut had taken the lease of a node during an interval, although the node had not noticed a netsplit yet.
+func (k *checker) isCutFromLeader(node string, from, to record.Time) bool {
+	return k.hasSuffered(record.Cut, node, from, to) && k.hasOutage(record.NoLease, node, from, to)
 }
 
 // isImpaired reports whether a trouble touched a node, or took its quorum, during an interval.

@@ -28,6 +28,11 @@ func (k *checker) describeRoute(d delivery) string {
 	for _, l := range k.listLoans(d, d.copies[0].At) {
 		stops = append(stops, d.First().Node, d.Last().Node, l.Lender, l.Client)
 	}
+	for _, r := range k.Refusals {
+		if d.to.isGroup() && r.Payload == d.Payload {
+			stops = append(stops, r.Node, r.Client)
+		}
+	}
 	return strings.Join(stops, " ")
 }
 
@@ -40,13 +45,6 @@ func (k *checker) findLastLoan(d delay) (record.Loan, *record.Subscriber) {
 		}
 	}
 	return record.Loan{}, nil
-}
-
-// wasLentWithoutSource reports whether a QoS 2 job has reached a member whose node lacked a former owner. The lender may not have
-// known of the move, so that owner may have the job too.
-func (k *checker) wasLentWithoutSource(d delay) bool {
-	l, member := k.findLastLoan(d)
-	return member != nil && d.isAtMostOnce() && k.lacksSource(member.ID, l.Node, l.At, l.At) && k.lacksSource(member.ID, l.Node, d.due, d.due)
 }
 
 // wasLentAcrossFault reports whether the job was lent to a member whose node could not be reached. The lender cannot know
@@ -66,7 +64,8 @@ func (k *checker) wasLentAcrossFault(d delay) bool {
 // wasSentToAbsentMember follows from MQTT-4.8.2-4: the job waits for the durable member whose connection broke while it was sent.
 func (k *checker) wasSentToAbsentMember(d delay) bool {
 	l, member := k.findLastLoan(d)
-	return member == d.copies[0].by && member != d.idle && member.Durable && d.isAtMostOnce() && d.copies[0].Dup &&
+	return member == d.copies[0].by && member != d.idle && member.Durable && d.isAtMostOnce() &&
+		(d.copies[0].Dup || hasReset(&member.Client, l.At, d.copies[0].At)) &&
 		slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
 			return (c.Node == l.Node || c.To > l.At) && c.From < d.due && c.To < d.copies[0].At && k.isBroken(c)
 		})

@@ -41,6 +41,7 @@ type Evidence struct {
 	Entries    []Entry
 	Merges     []Merge
 	Loans      []Loan
+	Refusals   []Entry // of QoS 0 messages for a group, which then go to another member
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
@@ -98,6 +99,7 @@ type Lack string
 const (
 	NoLink   Lack = "no link"         // to the running member Peer
 	NoQuorum Lack = "no quorum"       // or changes made without one are not merged yet
+	NoLease  Lack = "no lease"        // so the leader does not wait for it
 	NoCopy   Lack = "no current copy" // of its message store
 	Aside    Lack = "stepped aside"   // from Peer, which is a node or the clients
 	NoDisk   Lack = "disk errors"     // an operation has failed, or the message store has not recovered from that
