@@ -82,11 +82,17 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if opened.ReportAsNew {
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
+	var expectsInbound func(bool) bool
+	if id := r.ID; len(reg.Sources) > 0 {
+		expectsInbound = func(allowNetsplit bool) bool {
+			return c.receiver.ExpectsInbound(id, !allowNetsplit && c.cfg.Meta.Status().NetsplitSince.IsZero())
+		}
+	}
 	return session.Registration{
 		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum || r.AllowNetsplit && c.mayMissRegistrations(),
 		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
-		HandoverWait: (*session.HandoverWait)(opened.Wait),
+		HandoverWait: (*session.HandoverWait)(opened.Wait), ExpectsInbound: expectsInbound,
 	}, nil
 }
 

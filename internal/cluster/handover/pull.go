@@ -159,6 +159,7 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	err := r.cfg.Queues.Merge(ctx, s.ID, page)
 	if err == nil {
 		r.moved.Add(len(page.Entries))
+		r.recordInbound(s, source)
 	}
 	return err
 }

@@ -42,6 +42,7 @@ type transfer struct {
 	state transferState
 	// answeredAt has the sources that were asked. The time is zero until the answer.
 	answeredAt map[message.NodeID]time.Time
+	hasInbound map[message.NodeID]bool // see recordInbound
 	// drained are the sources that have handed over all their messages.
 	drained  []message.NodeID
 	hasAsked bool // every source was asked once
@@ -99,7 +100,7 @@ func (r *Receiver) findTransfer(s *state.Session) *transfer {
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
 	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
-	t.answeredAt = map[message.NodeID]time.Time{}
+	t.answeredAt, t.hasInbound = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
 	r.mu.Lock()
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
 		if old := r.transfers[id]; old != nil {

@@ -156,6 +156,8 @@ type Registration struct {
 	// PreviousIncomplete: the previous owner has not handed over everything in time, so its record of routed QoS 2
 	// messages of the client may be missing.
 	PreviousIncomplete bool
+	// ExpectsInbound reports whether such a record is worth waiting for. Its argument is allow_publish_during_netsplit. It may be nil.
+	ExpectsInbound func(allowNetsplit bool) bool
 	// WithoutQuorum: the client may have been connected to another node since its last connection here, unknown to this node.
 	WithoutQuorum bool
 	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in

@@ -78,6 +78,7 @@ type sessionData struct {
 	previousIncomplete bool                          // see Registration.PreviousIncomplete
 	expiry             uint32                        // session expiry interval in seconds
 	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
+	expectsInbound     func(bool) bool               // see Registration.ExpectsInbound; nil after the first QoS 2 PUBLISH
 	stamp              uint64                        // see Registration.Stamp
 	startedAt          int64                         // Unix nanoseconds
 	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it

@@ -31,6 +31,8 @@ type deferredPackets struct {
 	hasHeld bool // held has ever been set; guarded by packetsLock
 	// fullSince is the time since which no held PUBLISH has found room. Only the goroutine uses it.
 	fullSince time.Time
+	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
+	lacksIdentifiers bool
 
 	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
 	closed      bool           // done is closed or will be at once
@@ -67,11 +69,11 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.publishHold.Load().appliesTo(c.settings)
+		return d != nil || c.m.publishHold.Load().appliesTo(c.settings) || !c.hasIdentifiersFor(p)
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
-		return d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0
+		return d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0 || !c.hasIdentifiersFor(p)
 	case *packet.Pingreq:
 		return false
 	case *packet.Disconnect: // the subscriptions of a clean session end with it
@@ -143,6 +145,8 @@ func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 		case finished:
 			return
 		case d.held.Load() != nil:
+		case d.lacksIdentifiers:
+			c.awaitIdentifiers(d)
 		case len(changes) == 0:
 			c.m.awaitPublishHold(c.ctx, c.settings)
 		default:
@@ -186,7 +190,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 				changes, d.data = append(changes, p), d.data[n:]
 			}
 		}
-		if len(changes) > 0 {
+		if d.lacksIdentifiers = len(changes) == 0 && !c.hasIdentifiersFor(p); d.lacksIdentifiers || len(changes) > 0 {
 			return changes, false
 		}
 		if p, ok := p.(*packet.Publish); ok {

@@ -166,6 +166,7 @@ func (m *Manager) countNotReady(version int) func(PublishResult) {
 // identifier is stored in one batch with the message, so that a repetition after a crash finds both or neither.
 func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	att := c.attachment
+	c.expectsInbound = nil // the identifiers of this connection now replace all others
 
 	id, state := att.ReceivePublish(queue.Incoming{PacketID: slot.pid, Dup: slot.repeated, Sum: slot.sum}, c.m.nextID, slot.formerRoutedFn)
 	if state == queue.InboundRouting { // onFormerRouted completes the slot, perhaps already has

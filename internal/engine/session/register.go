@@ -123,7 +123,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	})
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
-		c.onResetSeen, c.stamp = registration.OnResetSeen, registration.Stamp
+		c.onResetSeen, c.stamp, c.expectsInbound = registration.OnResetSeen, registration.Stamp, registration.ExpectsInbound
 		c.m.addRegistered(c, registration.Epoch)
 	}
 	return registration, err

@@ -96,7 +96,7 @@ func (k *checker) wasPassedOnBeforeWipe(d duplicate, wipe trouble) bool {
 
 func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 	return d.wasResent(func(before, again record.Attempt) bool {
-		isApart := k.skipsSources() || k.areApart(before.Node, again.Node, again.At-transit, again.At) &&
+		isApart := k.areApart(before.Node, again.Node, again.At-transit, again.At) &&
 			(k.wasAlone(before.Node, before.At, d.second.At) || k.haveOwnViews(before, again))
 		hasMoved := len(k.listHosts(&d.from.Client, before.At, again.At, again.Node)) > 1
 		if hasMoved && k.hasClockDecided(before.At, before.At) { // the merge has kept the packet identifiers of the wrong connection

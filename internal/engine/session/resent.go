@@ -1,0 +1,45 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// A client can be connected before its former node has handed over the inbound packet identifiers. Without them a resent QoS 2 PUBLISH
+// would be accepted twice, and a resent PUBREL would make the queue ignore them when they arrive. Both wait as deferredPackets.
+
+const (
+	identifierPoll = 10 * time.Millisecond
+	// maxIdentifierWait ends the connection, so that the client can try a node that reaches its former one.
+	maxIdentifierWait = 5 * time.Second
+)
+
+// hasIdentifiersFor reports whether a packet can be handled with the identifiers that the queue has.
+func (c *conn) hasIdentifiersFor(p packet.Packet) bool {
+	if c.expectsInbound == nil {
+		return true
+	}
+	isResent := false
+	switch p := p.(type) {
+	case *packet.Publish:
+		isResent = p.QoS == 2 && p.Dup
+	case *packet.Ack:
+		isResent = p.Kind == packet.TypePubrel
+	}
+	return !isResent || !c.expectsInbound(c.settings.AllowPublish)
+}
+
+// awaitIdentifiers returns when hasIdentifiersFor lets all packets pass, or the connection has ended. Only the deferring goroutine calls it.
+func (c *conn) awaitIdentifiers(d *deferredPackets) {
+	d.lacksIdentifiers = false
+	ctx, cancel := context.WithTimeout(c.ctx, maxIdentifierWait)
+	defer cancel()
+	if !cadence.Await(ctx, identifierPoll, func() bool { return !c.expectsInbound(c.settings.AllowPublish) }) {
+		d.lock()
+		defer d.unlock()
+		c.fail(packet.ServerBusy, "the client's previous node has not handed over its unfinished QoS 2 messages; connect again")
+	}
+}

@@ -1,0 +1,68 @@
+package simulation_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// leaveBeforePubrec publishes a message that arrives, and ends the publisher's connection before the answer.
+func leaveBeforePubrec(c *simulation.Cluster, pub, sub *simulation.Client) {
+	node := pub.Connected()
+	time.Sleep(2 * time.Second)
+	c.Net.Partition(node.Name, "client")
+	pub.Publish("t", "once", 2, false)
+	expect(c, sub, "once")
+	pub.Drop()
+	c.Net.Restore(node.Name, "client")
+}
+
+func TestResentPublishWaitsForASlowMove(t *testing.T) {
+	t.Parallel()
+	settings := maps.Clone(pairSettings)
+	settings["remote_enqueue_timeout"] = "0"
+	for seed := range uint64(10) { // the packet races with the first page of the queue
+		bubble(t, simulation.Options{Seed: seed, Nodes: 2, Settings: settings}, func(c *simulation.Cluster) {
+			c.Net.SetDelay(20 * time.Millisecond)
+			pub, worker := connect(c, "pub", 4, true, c.Nodes[0]), connect(c, "worker", 4, true, c.Nodes[1])
+			subscribe(c, worker, "$share/g/t", 2)
+			leaveBeforePubrec(c, pub, worker)
+			if _, err := pub.Connect(c.Nodes[1]); err != nil {
+				c.T.Fatal(err)
+			}
+			publish(c, pub, "t", "next", 2, false)
+			expect(c, worker, "once", "next")
+		})
+	}
+}
+
+// The former node is running and keeps its majority, so its copy must not be used. The client gets no answer until the link is back.
+func TestResentPublishWaitsForARunningNodeBehindACut(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		leader := c.Leader()
+		rest := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == leader })
+		pub, sub := connect(c, "pub", 5, true, rest[0]), connect(c, "sub", 5, true, leader)
+		subscribe(c, sub, "t", 2)
+		leaveBeforePubrec(c, pub, sub)
+		c.Split(rest[:1], rest[1:])
+		time.Sleep(3 * time.Second)
+		if _, err := pub.Connect(rest[1]); err != nil {
+			c.T.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if expect(c, sub, "once"); pub.Connected() != nil {
+			c.T.Fatal("the connection is still open, so the client cannot try another node")
+		}
+		c.Heal()
+		c.AwaitSettled()
+		if _, err := pub.Connect(rest[1]); err != nil {
+			c.T.Fatal(err)
+		}
+		publish(c, pub, "t", "next", 2, false)
+		expect(c, sub, "once", "next")
+	})
+}
