@@ -231,3 +231,16 @@ func TestCleanSessionWaitsForAFailedBatch(t *testing.T) {
 		expect(1)
 	})
 }
+
+// The new owner may have read the replica before the entry was in it. Later entries would then overtake it.
+func TestOfferIsRepeatedIfItsSessionMovesBeforeItIsDurable(t *testing.T) {
+	withPair(t, func(t *testing.T, p *pair) {
+		p.connectDurable("mover", p.there)
+		resume := p.there.replica.Delay()
+		done := p.here.send(1, session.PublishOptions{})
+		p.connectDurable("mover", p.here)
+		resume()
+		must(t, errors.Join((<-done).Err, (<-p.here.send(2, session.PublishOptions{})).Err))
+		p.here.expect("mover", 1, 2)
+	})
+}

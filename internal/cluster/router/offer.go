@@ -59,11 +59,20 @@ func (r *Router) receiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 		switch {
 		case refused == len(o.Entries):
 			done(peer.CodeNoSession)
-		case refused > 0 || err != nil:
+		case refused > 0 || err != nil || r.hasMoved(o):
 			done(peer.CodeError)
 		default:
 			done(peer.CodeAccepted)
 		}
+	})
+}
+
+// hasMoved reports whether a session has left while an offer was being stored. Its owner may have read a replica without the entry, so the
+// sender has to offer it there before any later one.
+func (r *Router) hasMoved(o *outbox.Offer) bool {
+	return o.Kind == outbox.ToSession && slices.ContainsFunc(o.Entries, func(e outbox.Offered) bool {
+		s, ok := r.cfg.Metadata.Session(message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID})
+		return ok && s.Owner != r.cfg.Self && !isLaterSession(s, e.To)
 	})
 }
 
