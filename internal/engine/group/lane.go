@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -60,7 +61,8 @@ func (p *partition) addLane(store disklist.Store, name message.SessionID, on msg
 // add appends a job.
 func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	e := &it.Entry
-	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: p.m.cfg.Cluster.ClusterID()}}
+	cluster := cmp.Or(e.To.Cluster, p.m.cfg.Cluster.ClusterID()) // see findDropReason
+	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: cluster}}
 	if e.Job.Loan = (ticket.ID{}); e.Job.Death != nil {
 		c = classDead
 	}

@@ -2,9 +2,11 @@ package group
 
 import (
 	"testing"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
 // A reset takes the packet identifier from a job, but the member may have processed it [MQTT-4.8.2-4, MQTT-4.8.2-5].
@@ -31,4 +33,19 @@ func TestSentJobStaysWithItsMemberAfterAReset(t *testing.T) {
 			second.complete("job")
 		})
 	}
+}
+
+// After a wipe of the metadata, a node knows no member until it has joined the others.
+func TestJobFromBeforeAWipeWaitsForItsGroup(t *testing.T) {
+	withRig(t, func(r *rig) {
+		job := r.newLoan("worker")
+		job.Entry.To.Cluster = r.cluster.ClusterID() + 1
+		r.cfg.Txns.Do(func(tx *txn.Tx) {
+			r.cluster.hasEnded = true
+			r.TakeBack(tx, &job, false)
+		})
+		time.Sleep(time.Hour)
+		r.cfg.Txns.Do(func(*txn.Tx) { r.cluster.hasEnded = false })
+		r.join("other").complete("job")
+	})
 }

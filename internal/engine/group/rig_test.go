@@ -175,6 +175,7 @@ func (w *worker) complete(want ...string) {
 type fakeCluster struct {
 	declaration groupinfo.Declaration
 	members     []lending.Member
+	hasEnded    bool
 	// settledWith has the receiver of each settlement.
 	settledWith []message.NodeID
 }
@@ -182,13 +183,19 @@ type fakeCluster struct {
 func (c *fakeCluster) Version() uint64                         { return uint64(len(c.members)) }
 func (c *fakeCluster) Members() []lending.Member               { return slices.Clone(c.members) }
 func (c *fakeCluster) Declaration() *groupinfo.Declaration     { return &c.declaration }
-func (c *fakeCluster) FindRoster(Key) Roster                   { return c }
 func (c *fakeCluster) EachRoster(yield func(Key, Roster) bool) { yield(jobsKey, c) }
 func (*fakeCluster) CanLendTo(message.NodeID) bool             { return true }
 func (*fakeCluster) ClusterID() message.ClusterID              { return 1 }
 func (*fakeCluster) CountLoan(message.NodeID)                  {}
 func (*fakeCluster) KnowsAllMembers() bool                     { return true }
 func (*fakeCluster) HasCurrentView() bool                      { return true }
+
+func (c *fakeCluster) FindRoster(Key) Roster {
+	if c.hasEnded {
+		return nil
+	}
+	return c
+}
 
 func (c *fakeCluster) SendNotes(node message.NodeID, notes []byte, _ wake.Waker, _ func()) bool {
 	for r := (&fields.Reader{Rest: notes}); len(r.Rest) > 0; ticket.ReadID(r) {
