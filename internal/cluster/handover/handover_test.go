@@ -133,25 +133,27 @@ func TestFetchResumesWithTheStore(t *testing.T) {
 
 // Sources that answer are no reason for a reset. If their messages cannot be stored here, the client has to try again.
 func TestFailedStoreDoesNotResetTheSession(t *testing.T) {
-	w := newWorld(t)
-	a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
-	a.connect()
-	a.deliver("1")
-	w.setDown(a, true)
-	b.connect()
-	b.deliver("2")
-	w.setDown(a, false)
-	replica := storetest.Attach(c.store)
-	replica.Refuses.Store(true)
-	got, err := c.receiver.Open(t.Context(), openRequest(), w.register(c))
-	if s, _ := w.Session(sid); !errors.Is(err, msgstore.ErrNoCopy) || got.ReportAsNew || s.Forgotten != 0 {
-		t.Fatalf("error %v, result %+v, forgotten %d", err, got, s.Forgotten)
-	}
-	replica.Refuses.Store(false)
-	got, att, client := c.connect()
-	if messages := client.receive(t, att, 2); got.ReportAsNew || !slices.Equal(messages, []string{"1", "2"}) {
-		t.Errorf("result %+v, messages %v", got, messages)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+		a.connect()
+		a.deliver("1")
+		w.setDown(a, true)
+		b.connect()
+		b.deliver("2")
+		w.setDown(a, false)
+		replica := storetest.Attach(c.store)
+		replica.Refuses.Store(true)
+		got, err := c.receiver.Open(t.Context(), openRequest(), w.register(c))
+		if s, _ := w.Session(sid); !errors.Is(err, msgstore.ErrNoCopy) || got.ReportAsNew || s.Forgotten != 0 {
+			t.Fatalf("error %v, result %+v, forgotten %d", err, got, s.Forgotten)
+		}
+		replica.Refuses.Store(false)
+		got, att, client := c.connect()
+		if messages := client.receive(t, att, 2); got.ReportAsNew || !slices.Equal(messages, []string{"1", "2"}) {
+			t.Errorf("result %+v, messages %v", got, messages)
+		}
+	})
 }
 
 // A client that has ended its session on one node gets a new one on another, even if the end reaches the
@@ -550,6 +552,21 @@ func TestMessageWaitsForTheCopyOfARemovedNode(t *testing.T) {
 		owner.deliver("new")
 		if got := client.receive(t, att, 1); got[0] != "new" {
 			t.Errorf("the client got %v", got)
+		}
+	})
+}
+
+func TestClientWaitsWhileTheStoreRefusesItsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b := w.nodes[1], w.nodes[2]
+		a.connect()
+		a.deliver("1")
+		replica := storetest.Attach(b.store)
+		replica.Refuses.Store(true)
+		time.AfterFunc(storePoll/2, func() { replica.Refuses.Store(false) })
+		if got, _, _ := b.connect(); got.PreviousIncomplete || got.Queue.Info().Inflight != 1 {
+			t.Errorf("the client is served without its queue: %+v", got)
 		}
 	})
 }

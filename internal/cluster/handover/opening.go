@@ -54,6 +54,12 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	began := time.Now()
 	t := r.Start(result.Queue.ID(), reg.Epoch)
 	answers, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
+	if err == nil && answers.storeErr != nil { // the transfer continues as soon as the store works again
+		waiting, cancel := context.WithTimeout(ctx, r.cfg.Timeout()-time.Since(began))
+		defer cancel()
+		cadence.Await(waiting, storePoll, func() bool { return len(t.listMissing()) == 0 })
+		answers.missing = t.listMissing()
+	}
 	result.Wait = t.countWait(began)
 	if err == nil && len(answers.missing) > 0 {
 		result.PreviousIncomplete = slices.Contains(answers.missing, reg.Previous)
@@ -73,9 +79,7 @@ func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan t
 		}
 	case <-limit:
 		t.releaseDoubtful() // a silent source must not hold back what the others have handed over
-		if s, ok := r.cfg.Metadata.Session(t.id); ok {
-			answers.missing = t.undrained(s)
-		}
+		answers.missing = t.listMissing()
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

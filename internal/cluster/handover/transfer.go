@@ -251,9 +251,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 			a.storeErr = errs[i]
 		}
 	}
-	if now, ok := r.cfg.Metadata.Session(t.id); ok {
-		a.missing = t.undrained(now)
-	}
+	a.missing = t.listMissing()
 	if now := t.releaseDoubtful(); now != nil && r.removeSource(ctx, now, r.cfg.Self) != nil {
 		complete, a.onlyRemoved = false, false
 	}
@@ -349,6 +347,14 @@ func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
 		}
 	}
 	return missing
+}
+
+// listMissing is undrained for the present sources.
+func (t *transfer) listMissing() []message.NodeID {
+	if s, ok := t.r.cfg.Metadata.Session(t.id); ok {
+		return t.undrained(s)
+	}
+	return nil
 }
 
 func (r *Receiver) isMember(node message.NodeID) bool {
