@@ -98,6 +98,27 @@ func (s story) lend(completed int) story {
 	return s
 }
 
+// repeatAfterRemoval removes n2, which has had no copy since some time, and lets n1 deliver m8 again.
+func (s story) repeatAfterRemoval(uncopiedSince record.Time) {
+	s.disturb("n2", record.Down, record.Removed)
+	s.Placements = []record.Placement{{SeenBy: "n2", Client: "sub", Owner: "n2"}}
+	s.Outages = []record.Outage{{Interval: record.Interval{From: uncopiedSince, To: 101 * sec}, Lack: record.NoCopy, Node: "n2"}}
+	s.sub.Connections[0].To = 101 * sec
+	s.sub.Connections = append(s.sub.Connections, record.Connection{Interval: record.Interval{From: 102 * sec, To: record.Never}, Node: "n1"})
+	s.Entries = append(s.Entries, record.Entry{At: 103 * sec, Node: "n1", Client: "sub", Payload: "m8"})
+	s.receive("m8", 103*sec)
+	s.sub.Receipts[10].Node, s.sub.Receipts[10].Connection = "n1", 1
+}
+
+// missSubscription lets a clean subscriber miss m9, because n1 was cut off from the leader n3 when it subscribed.
+func (s story) missSubscription(allowPublish string) {
+	cut := record.Interval{From: 98 * sec, To: 101 * sec}
+	s.lose("m9").Settings["allow_publish_during_netsplit"] = allowPublish
+	s.sub.Durable, s.sub.Connections[0].Subscribed, s.Entries = false, 99*sec, s.Entries[:9]
+	s.Faults = []record.Fault{{Interval: cut, Nodes: []string{"n1"}, Peers: []string{"n3"}, Effects: []record.Effect{record.Cut}}}
+	s.Outages = []record.Outage{{Interval: cut, Lack: record.NoLease, Node: "n1"}}
+}
+
 func TestVerdicts(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil   func(story)
@@ -119,6 +140,11 @@ func TestVerdicts(t *testing.T) {
 		"resent after another node's crash":   {func(s story) { s.resend().disturb("n3", record.Down) }, "twice ×1", noAllowance},
 		"another message repeats in a cut":    {func(s story) { s.resend().disturb("n1", record.Cut).receive("m8", 102*sec) }, "twice ×1", allowFork},
 		"swapped on one path in a cut":        {func(s story) { s.disturb("n1", record.Cut).sub.Receipts[8].Position = 1e6 }, "order ×1", noAllowance},
+		"delivered alone before a removal":    {func(s story) { s.repeatAfterRemoval(85 * sec) }, "", allowDestroyed},
+		"copied before a removal":             {func(s story) { s.repeatAfterRemoval(95 * sec) }, "twice ×1", noAllowance},
+		"may publish without the leader":      {func(s story) { s.missSubscription("on") }, "", allowMemory},
+		"may not publish without the leader":  {func(s story) { s.missSubscription("off") }, "lost ×1", noAllowance},
+		"resent with a short timeout":         {func(s story) { s.resend().Settings["remote_enqueue_timeout"] = "0" }, "twice ×1", noAllowance},
 		"the counts add up":                   {func(s story) { s.lend(10) }, "", noAllowance},
 		"a job is not counted":                {func(s story) { s.lend(9).disturb("n2") }, "counts ×1", noAllowance},
 		"a job in a crash is counted twice":   {func(s story) { s.lend(11).disturb("n2", record.Down) }, "", allowMemory},

@@ -60,6 +60,9 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 		if !t.Has(record.Removed) || from >= t.From+transit {
 			return false
 		}
+		if !d.isOnOneConnection() && slices.ContainsFunc(t.Nodes, func(n string) bool { return k.heldOnlyRecord(n, d.first, t.From) }) {
+			return true
+		}
 		isLost := func(n string) bool {
 			return t.hits(n) && (!slices.Contains(t.Copied, n) || k.hasOutage(record.NoCopy, n, d.first.At, d.first.At) && k.hasOutage(record.NoCopy, n, t.From-transit, t.From))
 		}
@@ -68,11 +71,22 @@ func (k *checker) wasProgressLost(d duplicate) bool {
 		}
 		isRepeated := !d.isOnOneConnection() && d.first.At < t.From+transit && k.hasPlacement(d.first.by.ID, t.From, d.second.At, isKept)
 		hasOldOutbox := isLost(d.First().Node) && isUncopied(d.First().Node) // the outdated copy of the publisher's node offers it again
-		isLastCopy := func(n string) bool { return isLost(n) && (isUncopied(n) || hasOldOutbox) }
+		isLastCopy := func(n string) bool {
+			return isLost(n) && (isUncopied(n) || hasOldOutbox)
+		}
 		return isRepeated && slices.ContainsFunc(append(k.listHosts(&d.first.by.Client, t.From, t.From, t.Nodes...), d.first.Node), isLastCopy) || len(loans) > 1 && slices.ContainsFunc(loans, func(l record.Loan) bool {
 			return l.At <= d.first.At && isLost(l.Lender) && (isUncopied(l.Lender) || k.hasSuffered(record.Down, d.First().Node, from, l.At))
 		}) ||
 			d.wasResent(func(before, again record.Attempt) bool { return isLost(before.Node) && again.At > t.From })
+	})
+}
+
+// heldOnlyRecord reports whether a node has owned a session during or after a delivery, and had no current copy from then on.
+func (k *checker) heldOnlyRecord(node string, a arrival, until record.Time) bool {
+	return a.At < until && k.hasPlacement(a.by.ID, a.At, until, func(p placement) bool {
+		return p.Owner == node && p.SeenBy == node && slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
+			return o.Lack == record.NoCopy && o.Node == node && o.Contains(max(p.At, a.At)) && o.To >= until-transit/10
+		})
 	})
 }
 
