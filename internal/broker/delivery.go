@@ -76,5 +76,6 @@ type lateCluster struct{ b *Broker }
 
 func (l lateCluster) HasCurrentView() bool { return l.b.cluster.HasCurrentView() }
 
+func (l lateCluster) IsStarting() bool                   { return l.b.cluster.IsStarting() }
 func (l lateCluster) KnowsAllMembers() bool              { return l.b.cluster.KnowsAllMembers() }
 func (l lateCluster) CanLendTo(node message.NodeID) bool { return l.b.cluster.CanLendTo(node) }

@@ -113,6 +113,9 @@ func (c *Cluster) IsCatchingUp() bool {
 	return u.isWaiting
 }
 
+// IsStarting implements router.Cluster.
+func (c *Cluster) IsStarting() bool { return c.catchUp.finished.Load() == 0 && c.IsCatchingUp() }
+
 // HoldsAllClients is IsCatchingUp, except on a survivor whose partner is returning. Only the clients that need a queue from
 // the partner wait there.
 func (c *Cluster) HoldsAllClients() bool {

@@ -244,3 +244,16 @@ func TestOfferIsRepeatedIfItsSessionMovesBeforeItIsDurable(t *testing.T) {
 		p.here.expect("mover", 1, 2)
 	})
 }
+
+// The metadata on the disk of a starting node still names it as the owner of a session that is being fetched from its replica.
+func TestStartingNodeTakesNoOffers(t *testing.T) {
+	withPair(t, func(t *testing.T, p *pair) {
+		p.connectDurable("mover", p.there)
+		p.there.links.isStarting.Store(true)
+		must(t, (<-p.here.send(1, session.PublishOptions{})).Err)
+		p.connectDurable("mover", p.here)
+		must(t, (<-p.here.send(2, session.PublishOptions{})).Err)
+		time.Sleep(time.Second)
+		p.here.expect("mover", 1, 2)
+	})
+}

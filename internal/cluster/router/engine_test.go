@@ -28,6 +28,7 @@ import (
 type fakeCluster struct{ links *fakeLinks }
 
 func (fakeCluster) HasCurrentView() bool                 { return true }
+func (c fakeCluster) IsStarting() bool                   { return c.links.isStarting.Load() }
 func (fakeCluster) KnowsAllMembers() bool                { return true }
 func (c fakeCluster) CanLendTo(node message.NodeID) bool { return c.links.IsUp(node) }
 

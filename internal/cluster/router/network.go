@@ -18,6 +18,8 @@ import (
 type Cluster interface {
 	// HasCurrentView reports whether a session or member that the metadata lacks has ended.
 	HasCurrentView() bool
+	// IsStarting reports whether this node is still learning which of its sessions have moved while it was down.
+	IsStarting() bool
 	// These are described in group.Cluster.
 	KnowsAllMembers() bool
 	CanLendTo(node message.NodeID) bool

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,12 +36,13 @@ const (
 func clientID(id string) message.SessionID { return message.SessionID{ClientID: id} }
 
 type fakeLinks struct {
-	answer func(to message.NodeID, f sentFrame) (peer.Code, error)
-	down   map[message.NodeID]bool
-	asked  int // number of calls of IsUp
-	linked []message.NodeID
-	mu     sync.Mutex
-	sent   []sentFrame
+	isStarting atomic.Bool // for fakeCluster
+	answer     func(to message.NodeID, f sentFrame) (peer.Code, error)
+	down       map[message.NodeID]bool
+	asked      int // number of calls of IsUp
+	linked     []message.NodeID
+	mu         sync.Mutex
+	sent       []sentFrame
 	// envelopes carries offers and notes to the other node; see withPair.
 	envelopes chan envelope
 }
