@@ -107,7 +107,8 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 			}
 		}
 		if _, err := n.Ended(); errors.Is(err, broker.ErrCopyUsed) && slices.Contains(via, n) { // the program would restart by itself
-			return errors.Join(simulation.ErrDown, w.startOnce(n))
+			w.restart(n)
+			return simulation.ErrDown
 		}
 		return pick(rng, via...).Remove(n.FullName())
 	})
