@@ -218,6 +218,8 @@ func (r *rebalance) awaitReturn(ctx context.Context, expected uint64) ([]uint64,
 }
 
 func (r *rebalance) moveBetween(ctx context.Context, m move) (uint64, error) {
+	// MinAge is too low by the time that the step needs to reach its node, so no client may return that soon after the start.
+	cadence.Pause(ctx, settlePoll-time.Since(r.started))
 	step := &pb.RebalanceStep{Count: m.count, MinAge: durationpb.New(time.Since(r.started))}
 	for _, to := range r.req.GetRedirects() {
 		if to.GetNode() == r.nodes[m.to].GetNode() {
