@@ -256,7 +256,7 @@ func (r *Receiver) FetchAll() {
 	}
 }
 
-// findSourcesUntil returns queue.OpenRequest.SourcesUntil before any source has been asked.
+// findSourcesUntil returns queue.OpenRequest.SourcesUntil for the sources that have not answered.
 func findSourcesUntil(sources []state.Source, self message.NodeID) (until uint64) {
 	const beforeAllEntries = 1 // the queue is incomplete, but no entry is doubtful
 	for _, src := range sources {

@@ -252,7 +252,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 		}
 	}
 	a.missing = t.listMissing()
-	if now := t.releaseDoubtful(); now != nil && r.removeSource(ctx, now, r.cfg.Self) != nil {
+	if t.releaseDoubtful(); t.removeOwnStays(ctx) != nil {
 		complete, a.onlyRemoved = false, false
 	}
 	return a, complete
@@ -275,26 +275,38 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	return result, err
 }
 
-// releaseDoubtful releases the messages that no missing member, or removed node with a replica, can have delivered. It returns the
-// session if the earlier stays of this node can be removed from its sources, because their messages are here.
-func (t *transfer) releaseDoubtful() *state.Session {
-	r := t.r
-	s, ok := r.cfg.Metadata.Session(t.id)
-	if !ok || !s.HasEpoch(t.epoch) || r.cfg.MayHaveSources() {
+// releaseDoubtful releases the messages that no awaited source can have delivered.
+func (t *transfer) releaseDoubtful() {
+	if s, ok := t.findKnownSession(); ok {
+		t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
+	}
+}
+
+// removeOwnStays removes the earlier stays of this node from the sources, because their messages are here. A stay whose replica was used
+// is kept for the remaining merges, to which it shows the fork.
+func (t *transfer) removeOwnStays(ctx context.Context) error {
+	s, ok := t.findKnownSession()
+	if !ok {
 		return nil
 	}
-	var until uint64
-	undrained, isWaiting := t.undrained(s), false
-	for _, src := range s.Sources {
-		if !src.Copied && slices.Contains(undrained, src.Node) && (r.isMember(src.Node) || r.hasReplica(src.Node)) {
-			until, isWaiting = max(until, src.UntilStamp), true
-		}
-	}
-	r.cfg.Queues.SetMissing(t.id, until, r.cfg.isCurrent(s))
-	if _, wasCopied := s.CopiedFrom(r.cfg.Self); wasCopied && isWaiting { // the stay shows the remaining merges that there was a fork
+	if _, wasCopied := s.CopiedFrom(t.r.cfg.Self); wasCopied && len(t.listAwaited(s)) > 0 {
 		return nil
 	}
-	return s
+	return t.r.removeSource(ctx, s, t.r.cfg.Self)
+}
+
+// findKnownSession returns false if the session has another registration, or may have sources that the metadata lacks.
+func (t *transfer) findKnownSession() (*state.Session, bool) {
+	s, ok := t.r.cfg.Metadata.Session(t.id)
+	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.MayHaveSources()
+}
+
+// listAwaited returns the missing stays on members, and on removed nodes with a replica.
+func (t *transfer) listAwaited(s *state.Session) []state.Source {
+	undrained := t.undrained(s)
+	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
+		return src.Copied || !slices.Contains(undrained, src.Node) || !t.r.isMember(src.Node) && !t.r.hasReplica(src.Node)
+	})
 }
 
 // Reasons for which a source is not asked.
