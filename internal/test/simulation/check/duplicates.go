@@ -110,7 +110,7 @@ func (k *checker) wasPassedOnBeforeWipe(d duplicate, wipe trouble) bool {
 
 func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 	return d.wasResent(func(before, again record.Attempt) bool {
-		isApart := k.areApart(before.Node, again.Node, again.At-transit, again.At) &&
+		isApart := k.areApart(before.Node, again.Node, again.At-transit, again.At) && k.mayForgo(before, again) &&
 			(k.wasAlone(before.Node, before.At, d.second.At) || k.haveOwnViews(before, again))
 		hasMoved := len(k.listHosts(&d.from.Client, before.At, again.At, again.Node)) > 1
 		if hasMoved && k.hasClockDecided(before.At, before.At) { // the merge has kept the packet identifiers of the wrong connection
@@ -123,6 +123,16 @@ func (k *checker) wasAcceptedOnBothSides(d duplicate) bool {
 			(isApart || k.hasReturnedAfterRemoval(before, d.second.At) || k.lacksNodeAndCopy(d.from.ID, before, again) ||
 				k.hasKeptTail(before, d.second.At))
 	})
+}
+
+// mayForgo reports whether a resent PUBLISH need not wait for its former node. It must if the netsplit settings are off and a current copy
+// exists on a working node.
+func (k *checker) mayForgo(before, again record.Attempt) bool {
+	from, to := before.At, again.At+Patience
+	return k.servesAlone() || k.Nodes == 2 || k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, before.Node, from, to) ||
+		k.hasHolder(before.Node, from, to, func(holder string) bool {
+			return !k.isRunning(holder, from, to) || k.hasOutage(record.NoQuorum, holder, from, to)
+		})
 }
 
 // hasReturnedAlone reports whether a node has crashed during a PUBLISH, and has accepted it again before it could reach its copy, from which
@@ -158,7 +168,8 @@ func (k *checker) hasRejoinedWithDisk(node string, from, until record.Time) bool
 // lacksNodeAndCopy reports whether a publisher was served without its former node, and more than the failure of that node was the reason.
 func (k *checker) lacksNodeAndCopy(publisher string, before, again record.Attempt) bool {
 	from, to := again.At-transit, again.At
-	return k.lacksSource(publisher, again.Node, from, to) && (k.isHolderStopped(before.Node, to) || k.hasFurtherTrouble(before.Node, from, to))
+	return k.mayForgo(before, again) && k.lacksSource(publisher, again.Node, from, to) &&
+		(k.isHolderStopped(before.Node, to) || k.hasFurtherTrouble(before.Node, from, to))
 }
 
 // hasKeptTail reports whether a node has crashed during a PUBLISH, and has started alone while its holder was away.
