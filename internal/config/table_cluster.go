@@ -220,7 +220,8 @@ func storeSettings() []Setting {
 		{
 			Key: "disk.timeout", Type: TypeDuration, Default: "4s",
 			Doc: "How long one read, write or sync in data_dir or message_store.directory may take. After this time the node is not ready, " +
-				"and leaves its clients to the other nodes until the disk responds again. 0s means no limit.",
+				"and leaves its clients to the other nodes until the disk responds again. The same applies to a disk that stays completely full " +
+				"for this time. 0s means no limit.",
 		},
 		{
 			Key: "disk.scrub_interval", Type: TypeDuration, Default: "24h",
