@@ -146,10 +146,26 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *
 		t.notify(f)
 	}
 	t.mu.Unlock()
-	if err != nil && !isHeartbeat(req) {
+	switch {
+	case isHeartbeat(req):
+	case err != nil:
 		t.awaitContact(id)
+	case !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term:
+		t.replaceBackoff(resp)
 	}
 	return err
+}
+
+// storeRetry is the pause after a follower could not store an entry.
+const storeRetry = 500 * time.Millisecond
+
+// replaceBackoff pauses in place of Raft, whose pause would grow to ten seconds and outlast the follower's full disk.
+func (t *transport) replaceBackoff(resp *raft.AppendEntriesResponse) {
+	select {
+	case <-time.After(storeRetry):
+		resp.NoRetryBackoff = true
+	case <-t.stopping:
+	}
 }
 
 // InstallSnapshot implements raft.Transport.

@@ -107,3 +107,20 @@ func TestSilentSourceDoesNotHoldBackLaterMessages(t *testing.T) {
 		expectOnly(c, sub, "first", "second")
 	})
 }
+
+// Raft doubles its pause after each entry that a follower could not store. Sessions cannot leave that node until it has caught up.
+func TestFollowerCatchesUpSoonAfterAFullDisk(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"disk.timeout": "0s"}}, func(c *simulation.Cluster) {
+		leader, follower := c.Nodes[0], c.Nodes[2]
+		cl := connect(c, "c", 5, false, leader)
+		follower.FillDisk()
+		cl.Publish("state", "on", 1, true)
+		time.Sleep(22 * time.Second)
+		follower.EmptyDisk()
+		index := leader.Parts().Meta.Applied()
+		if time.Sleep(3 * time.Second); follower.Parts().Meta.Applied() < index {
+			c.T.Errorf("the follower has applied %d of %d entries", follower.Parts().Meta.Applied(), index)
+		}
+	})
+}
