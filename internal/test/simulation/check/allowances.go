@@ -82,6 +82,7 @@ func listAllowances() rules {
 			{allowMemory, func(k *checker, b imbalance) bool { return b.isWithin(k.wasWithCleanMemberInFault) }},
 			{allowDestroyed, (*checker).hasLostCounts},
 			{allowFork, (*checker).hasForked},
+			{allowFork, (*checker).wasCountedOnlyInCopy},
 			{allowFork, func(k *checker, b imbalance) bool {
 				return b.isWithin(func(d delivery) bool {
 					return k.wasQueuedWithoutSource(d) || k.wasResumedWithoutSource(d) || k.wasWithCleanMemberInFault(d)
@@ -186,9 +187,21 @@ func (k *checker) wasOnLostDisk(d delivery) bool {
 				// It has left its publisher's node.
 				carriers = append(k.listHosts(&s.Client, entries[0].At, t.From, entries[0].Node), entries[0].Node)
 			}
-			return slices.ContainsFunc(carriers, func(n string) bool { return t.losesDisk(n) || k.hasLostCopy(t, n, s.ID) }) && k.findDue(d, s, transit) > t.From
+			return slices.ContainsFunc(carriers, func(n string) bool { return t.losesDisk(n) || k.hasLostCopy(t, n, s.ID) }) &&
+				k.findDue(k.sinceLastMerge(d, s, t), s, transit) > t.From
 		})
 	})
+}
+
+// sinceLastMerge returns a delivery as if it had been acknowledged when a merge brought it to the disk that a trouble destroys.
+func (k *checker) sinceLastMerge(d delivery, s *record.Subscriber, t trouble) delivery {
+	d.Message = new(*d.Message)
+	for _, m := range k.Merges {
+		if m.Payload == d.Payload && m.Client == s.ID && !m.IsWaiting && m.At < t.From && t.losesDisk(m.Node) {
+			d.Acknowledged = max(d.Acknowledged, m.At)
+		}
+	}
+	return d
 }
 
 // wasLentToLostDisk reports whether the node of a member failed with a job that had no copy, and lost its disk without serving in between.
@@ -228,7 +241,9 @@ func (k *checker) hasMissedJoin(node, client string, at record.Time) bool {
 
 // mayBeUnstored reports whether the disk or the node has failed before an entry was synced.
 func (k *checker) mayBeUnstored(e entry) bool {
-	return k.hasSuffered(record.BadDisk, e.Node, e.At, e.At) || findCrash(k.Run, e.Node, e.At-transit/100) < e.At+transit/10
+	return k.hasSuffered(record.BadDisk, e.Node, e.At, e.At) || k.hasTrouble(e.At, e.At+transit/10, func(t trouble) bool {
+		return (isCrash(t.Fault) || t.Has(record.DiskLost)) && t.hits(e.Node) && t.From > e.At-transit/100
+	})
 }
 
 func (k *checker) wasRoutedWithoutSession(d delivery) bool {

@@ -95,3 +95,14 @@ func (k *checker) wasResumedWithoutSource(d delivery) bool {
 		})
 	})
 }
+
+// wasCountedOnlyInCopy reports whether a job came from a batch that its node had lost, together with the counts in that batch.
+func (k *checker) wasCountedOnlyInCopy(b imbalance) bool {
+	return b.surplus > 0 && slices.ContainsFunc(b.jobs, func(d delivery) bool {
+		if len(d.copies) < 2 {
+			return false
+		}
+		twice := duplicate{d, d.copies[0], d.copies[1]}
+		return twice.wasResent(func(_, again record.Attempt) bool { return k.hasLeftTailInCopy(twice, d.First(), again) })
+	})
+}

@@ -148,8 +148,9 @@ func (k *checker) hasReturnedAlone(d duplicate, before, again record.Attempt) bo
 // alone, and accepted it again.
 func (k *checker) hasLeftTailInCopy(d duplicate, before, again record.Attempt) bool {
 	return k.servesAlone() && k.hadSecondVersion(d) && k.hasSuffered(record.BadDisk, before.Node, before.At, before.At+transit) &&
-		!k.isRunning(before.Node, before.At, again.At) && k.hasOutage(record.NoQuorum, again.Node, again.At, again.At) &&
-		k.hasOutage(record.NoCopy, again.Node, again.At, again.At)
+		!k.isRunning(before.Node, before.At, again.At) && k.hasOutage(record.NoCopy, again.Node, again.At, again.At) &&
+		(k.hasOutage(record.NoQuorum, again.Node, again.At, again.At) ||
+			k.hasHolder(again.Node, before.At, before.At, func(holder string) bool { return !k.isRunning(holder, again.At, again.At) }))
 }
 
 // hasReturnedAfterRemoval reports whether a node has failed during a PUBLISH, was removed, and came back with its disk. Its copy is gone by
