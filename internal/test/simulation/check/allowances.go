@@ -346,13 +346,8 @@ func (k *checker) hasReturnedToOtherSide(w willFault) bool {
 }
 
 func (k *checker) wasWillInLostMetadata(w willFault) bool {
-	if w.kind == record.KindWillTwice { // a recovery has continued from a node that had missed the first publication
-		at := w.copies[0].At
-		return k.hasTrouble(at, w.copies[1].At, func(t trouble) bool {
-			return t.Has(record.MetadataLost) && slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
-				return o.Lack == record.NoQuorum && !t.hits(o.Node) && o.From <= at && o.To >= t.From
-			})
-		})
+	if w.kind == record.KindWillTwice {
+		return k.hasTrouble(w.copies[0].At, w.copies[1].At, func(t trouble) bool { return k.hasSurvivorMissed(t, w.copies[0].At) })
 	}
 	if w.isAfterReturn() {
 		return k.hasLostMetadata(w.Connections[len(w.Connections)-1].Node, w.Returned)

@@ -202,7 +202,15 @@ func (k *checker) findSettled(a arrival) record.Time {
 func (k *checker) hasLostMetadata(node string, at record.Time) bool {
 	return k.hasTrouble(at, record.Never, func(t trouble) bool {
 		isUnshared := at > t.From-WillMargin || k.isImpaired(node, at, at+transit) || k.hasOutage(record.NoQuorum, node, at, at)
-		return t.Has(record.Wiped) || isUnshared && (t.Has(record.MetadataLost) || t.Has(record.Removed) && t.hits(node) && k.servesAlone())
+		return t.Has(record.Wiped) || k.hasSurvivorMissed(t, at) ||
+			isUnshared && (t.Has(record.MetadataLost) || t.Has(record.Removed) && t.hits(node) && k.servesAlone())
+	})
+}
+
+// hasSurvivorMissed reports whether a recovery has continued from a node that had been without a leader since some time.
+func (k *checker) hasSurvivorMissed(t trouble, at record.Time) bool {
+	return t.Has(record.MetadataLost) && slices.ContainsFunc(k.Outages, func(o record.Outage) bool {
+		return o.Lack == record.NoQuorum && !t.hits(o.Node) && o.From <= at && o.To >= t.From
 	})
 }
 
