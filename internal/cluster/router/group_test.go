@@ -2,7 +2,6 @@ package router
 
 import (
 	"fmt"
-	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,10 +47,7 @@ func TestWorkForAGroupDoesNotGrow(t *testing.T) {
 				l, tr := w.countWork(t)
 				links[i], refusals[i] = float64(l), float64(tr)
 				m := &message.Message{Topic: "t"}
-				allocations[i] = math.Inf(1)
-				for range 5 { // the count includes other goroutines
-					allocations[i] = min(allocations[i], testing.AllocsPerRun(20, func() { w.publish(t, m) }))
-				}
+				allocations[i] = testing.AllocsPerRun(10*n, func() { w.publish(t, m) }) // equally many for each queue, which grows with them
 			}
 			if links[0] != links[1] || refusals != [2]float64{} || allocations[1] > allocations[0]+2 {
 				t.Errorf("%s, %s: with 10 and 300 members the state of links was read %v times, %v members refused, %v allocations", name, policy, links, refusals, allocations)
