@@ -225,7 +225,7 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.Queues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
-		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf,
+		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf, FormerTickets: c.cfg.Groups.FormerTickets,
 		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, MayHaveSources: c.holdsOldMessages, IsProvisional: func() bool { return c.cfg.Meta.Status().Provisional },

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // ErrEnded means that the client had ended the session on its former node before it connected here.
@@ -95,4 +97,21 @@ func (s *EndingSessions) Await(ctx context.Context, id message.SessionID) error 
 func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) bool {
 	s, ok := r.cfg.Metadata.Session(id)
 	return ok && (stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay)) // see choosePacketIDs
+}
+
+// encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a lender that
+// had no answer may have offered them to the new owner too.
+func (s *Sender) encodeEnded(id message.SessionID) []byte {
+	if s.cfg.FormerTickets == nil {
+		return nil
+	}
+	seen := s.cfg.FormerTickets(id)
+	return EncodePage(&queue.Page{Span: ticket.Span{Until: seen.Latest()}, Seen: seen, IsLast: true})
+}
+
+// mergeEnded merges the result of encodeEnded. The session ends even if that fails, which at worst leaves a needless dead letter.
+func (r *Receiver) mergeEnded(ctx context.Context, id message.SessionID, encoded []byte) {
+	if page, err := DecodePage(encoded); err == nil && len(page.Seen) > 0 {
+		_ = r.cfg.Queues.Merge(ctx, id, page)
+	}
 }

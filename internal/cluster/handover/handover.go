@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -58,6 +59,8 @@ type Config struct {
 	// NameOf returns the name of a member, for operators.
 	NameOf func(message.NodeID) string
 	Ending *EndingSessions
+	// FormerTickets returns the tickets of a group member whose session has ended on this node. It may be nil.
+	FormerTickets func(message.SessionID) ticket.Set
 	// DropCopied deletes the messages of a session that an older version has fetched from this node's replica. It may be nil.
 	DropCopied func(context.Context, *state.Session) error
 	// MayHaveSources returns queue.OpenRequest.MayHaveSources. EndDoubts has to follow its change to false.

@@ -570,3 +570,20 @@ func TestClientWaitsWhileTheStoreRefusesItsQueue(t *testing.T) {
 		}
 	})
 }
+
+// A lender that got no answer has offered a job to both nodes. The former one has returned it to the group when the session ended.
+func TestEndedSourceAccountsForItsJobs(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.nodes[1], w.nodes[2]
+	a.connect()
+	job := ticket.Ticket{ID: ticket.ID{Run: 9, Time: 2}, Previous: 1}
+	a.sender.cfg.FormerTickets = func(message.SessionID) (seen ticket.Set) {
+		seen.Add(job)
+		return seen
+	}
+	s, _ := w.Session(sid)
+	a.sender.cfg.Ending.Begin(sid, s.Epoch)(true)
+	if _, err := b.receiver.Open(t.Context(), openRequest(), w.register(b)); !errors.Is(err, ErrEnded) || !b.receiver.cfg.Queues.HasSeen(sid, job.ID) {
+		t.Errorf("the new owner would make a dead letter of the job too; error %v", err)
+	}
+}

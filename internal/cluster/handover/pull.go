@@ -84,6 +84,7 @@ func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message
 	case err != nil:
 		return missing, err
 	case q.last.GetEnded() && !r.hasContinuedWithout(s.ID, lastStay(s, node)):
+		r.mergeEnded(ctx, s.ID, q.last.GetPage())
 		return ended, nil
 	}
 	t.markDrained(node)

@@ -66,7 +66,7 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 	if session, ok := s.cfg.Metadata.Session(id); ok && slices.ContainsFunc(session.Sources, func(src state.Source) bool {
 		return src.Node == s.cfg.Self && s.cfg.Ending.wasLate(id, src.Epoch)
 	}) {
-		return &clusterpb.ReadQueueResponse{Ended: true}, nil
+		return &clusterpb.ReadQueueResponse{Ended: true, Page: s.encodeEnded(id)}, nil
 	}
 	page, err := s.cfg.Queues.Export(ctx, id, ticket.Time(req.GetAfter()), int(req.GetLimit()), isTheirs)
 	if err != nil {

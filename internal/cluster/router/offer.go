@@ -68,11 +68,11 @@ func (r *Router) receiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 }
 
 // hasMoved reports whether a session has left while an offer was being stored. Its owner may have read a replica without the entry, so the
-// sender has to offer it there before any later one.
+// sender has to offer it there before any later one. A job stays, because a second version would have to be traced if its member ends.
 func (r *Router) hasMoved(o *outbox.Offer) bool {
 	return o.Kind == outbox.ToSession && slices.ContainsFunc(o.Entries, func(e outbox.Offered) bool {
 		s, ok := r.cfg.Metadata.Session(message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID})
-		return ok && s.Owner != r.cfg.Self && !isLaterSession(s, e.To)
+		return ok && e.Job.Since == 0 && s.Owner != r.cfg.Self && !isLaterSession(s, e.To)
 	})
 }
 

@@ -43,6 +43,18 @@ func (m *Manager) EndMember(tx *txn.Tx, id message.SessionID, seen ticket.Set) {
 	tx.Batch().PutNote(message.SessionID{ClientID: nameFormer}, f.number%maxFormerMembers, note)
 }
 
+// FormerTickets returns the tickets of the last session with an id that has ended on this node as a member.
+func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for _, f := range m.former {
+			if f.id == id {
+				seen = f.seen
+			}
+		}
+	})
+	return seen
+}
+
 // IsVisiting reports whether an entry for the groups of a node is a job that visits the nodes to look for its former member.
 // Its Job.Loan is the ticket that it had for that member.
 func IsVisiting(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == visitStamp }
