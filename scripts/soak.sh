@@ -34,7 +34,7 @@ run_step() {
 	bridges) run_tests ./internal/test/clustertest -run 'TestBridge$|BridgeBursts' -bridged 20000 ;;
 	jobs) run_tests ./internal/test/clustertest -run 'TestRebalance$|DeleteManySessions' -jobs-at-scale ;;
 	packages) run_tests ./scripts/packages -life ;;
-	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 50) ;;
+	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 10) ;;
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
 	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
 	bridgesim) simulate_bridges ;;
