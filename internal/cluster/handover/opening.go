@@ -213,6 +213,9 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.MayHaveSources = r.cfg.MayHaveSources()
+	if !reg.Present && o.Durable && (reg.CleanStartStamp == 0 || reg.WithoutQuorum) && r.cfg.FormerTickets != nil {
+		o.Done = r.cfg.FormerTickets(o.ID) // without a tombstone, lenders take the session for its predecessor
+	}
 	q, err := r.cfg.Queues.Open(o)
 	if o.MayHaveSources != r.cfg.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)

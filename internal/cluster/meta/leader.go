@@ -70,6 +70,8 @@ type leadership struct {
 
 	// trimQueue has the indexes that planTrims left to propose. It belongs to run.
 	trimQueue []uint64
+	// recentlyApplied belongs to delayTrim.
+	recentlyApplied [trimDelay]uint64
 }
 
 // runLeader is the session with this node as the leader.

@@ -24,9 +24,10 @@ func (l *leadership) planTrims() {
 		_, isMember := st.Member(r.Node)
 		allApplied = allApplied && isMember
 	}
+	last = l.delayTrim(last, allApplied)
 	count := st.CountTombstones()
 	surplus := count - s.cfg.MaxTombstones
-	if count == 0 || !allApplied && surplus <= 0 {
+	if count == 0 || allApplied && last == 0 || !allApplied && surplus <= 0 {
 		return
 	}
 	if !allApplied {
@@ -38,6 +39,22 @@ func (l *leadership) planTrims() {
 	}
 	l.trimQueue = st.TrimSteps(last)
 	l.proposeNextTrim()
+}
+
+// trimDelay is the number of rounds for which a tombstone stays after all members have it. They use the time to delete their outbox entries
+// for an ended session, which a new session of that client would otherwise accept.
+const trimDelay = 3
+
+// delayTrim returns the index of trimDelay calls ago, or 0 if a member has been missing since.
+func (l *leadership) delayTrim(applied uint64, allApplied bool) uint64 {
+	recent := l.recentlyApplied[:]
+	if !allApplied {
+		clear(recent)
+		return 0
+	}
+	oldest := recent[0]
+	recent[copy(recent, recent[1:])] = applied
+	return oldest
 }
 
 // proposeNextTrim proposes the next planned deletion of tombstones.

@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 func (m *Manager) newQueue(r OpenRequest) *Queue {
@@ -54,6 +55,9 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 		if err := q.createRecord(r.Subscriptions); err != nil {
 			return nil, err
 		}
+		if err := q.recordDone(r.Done); err != nil {
+			return nil, err
+		}
 		if m.registerQueue(q) {
 			m.setup.Inc()
 			q.updateSubscriptions(r.Subscriptions)
@@ -83,6 +87,20 @@ func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) er
 		return fmt.Errorf("storing the session %s: %w", q.id, err)
 	}
 	return nil
+}
+
+func (q *Queue) recordDone(done ticket.Set) error {
+	if len(done) == 0 || !q.stored {
+		return nil
+	}
+	return q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
+		err := q.loadExtent()
+		if err == nil {
+			q.ledger.addAll(done)
+			tx.Sync()
+		}
+		return err
+	})
 }
 
 // reopen assigns the queue to a new registration on this node.

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Errors of this package.
@@ -159,6 +160,8 @@ type OpenRequest struct {
 	IsReturning bool
 	// MayHaveSources: an owner that the metadata does not show yet may have delivered the entries of the previous process.
 	MayHaveSources bool
+	// Done has tickets that a new queue treats as finished.
+	Done ticket.Set
 	// Stamp orders the registrations of the session on all nodes.
 	Stamp   uint64
 	Options Options

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -164,5 +166,28 @@ func TestCleanMemberFinishesItsJobsBeforeALeave(t *testing.T) {
 		q.must(b.Leave(a.FullName()))
 		q.join(q.newWorker("w", false, 0), b)
 		q.expectFigures(groupFigures{completed: 100})
+	})
+}
+
+// A member ends its session, and begins another one on the survivor after the tombstone of the first is gone. The lender may have lost the
+// answer for a completed job, and offer it again at its return.
+func TestNewSessionOnASurvivorDoesNotRepeatAJob(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings}, func(c *simulation.Cluster) {
+		home, lender := c.Nodes[0], c.Nodes[1]
+		declareJobs(c)
+		worker := connect(c, "worker", 5, true, home)
+		subscribe(c, worker, "$share/g/jobs", 2)
+		publish(c, connect(c, "pub", 5, true, lender), "jobs", "once", 2, false)
+		expect(c, worker, "once")
+		worker.End()
+		time.Sleep(10 * time.Second)
+		lender.Kill()
+		connect(c, "worker", 5, true, home)
+		id := message.SessionID{ClientID: "worker"}
+		job := home.Parts().Groups.FormerTickets(id)[0]
+		if !home.Parts().Queues.HasSeen(id, ticket.ID{Run: job.Run, Time: job.Spans.Latest()}) {
+			c.T.Error("the new session would accept the job again")
+		}
 	})
 }
