@@ -258,7 +258,6 @@ func (m *machine) ackRelease(pid uint16) {
 func (m *machine) purge() {
 	_, err := m.m.Purge(context.Background(), sid)
 	m.must(err)
-	m.unread = false
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for n := range m.live {
