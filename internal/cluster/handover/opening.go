@@ -58,6 +58,7 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 		waiting, cancel := context.WithTimeout(ctx, r.cfg.Timeout()-time.Since(began))
 		defer cancel()
 		cadence.Await(waiting, storePoll, func() bool { return len(t.listMissing()) == 0 })
+		t.releaseDoubtful() // the transfer may still be waiting for a source whose replica is merged
 		answers.missing = t.listMissing()
 	}
 	result.Wait = t.countWait(began)
