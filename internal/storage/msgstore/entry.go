@@ -14,14 +14,24 @@ type Job struct {
 	Policy string
 	// Loan identifies the present attempt to deliver the job.
 	Loan ticket.ID
-	// Refusers are the hashes of the members that may not read the job's topic.
+	// Refusers are the hashes of the members that may not read the job's topic, or for which it is too large.
 	Refusers []uint64
-	// Failures is the number of connections that have failed while this was their oldest job.
+	// Due is the time before which no member gets the job, or 0.
+	Due ticket.Time
+	// Failures is the number of attempts that a member has refused, or that have ended with its connection.
 	Failures uint16
 	// Window is the number of the group's jobs that its member may be sent at a time, or 0.
 	Window uint16
 	// IsBound: the member may have received the job with QoS 2, although the entry has lost its packet identifier.
 	IsBound bool
+	// WasRefused: the last failure was a member's answer, so the job is not suspected of breaking connections.
+	WasRefused bool
+	// IsTooLarge: one of the Refusers does not accept a packet of this size.
+	IsTooLarge bool
+	// ShowsAttempt: an MQTT 5 member is told the number of the attempt.
+	ShowsAttempt bool
+	// LeavesRoom: the partition could have lent another job to the member, so the member's window is large enough.
+	LeavesRoom bool
 	// Death is set in a dead letter.
 	Death *Death
 }
@@ -30,18 +40,41 @@ type Job struct {
 type Death struct {
 	Reason, Member string
 	At             ticket.Time
+	// Code is the reason code with which the member has rejected the job, or 0.
+	Code byte
 }
 
-// The flags of a job.
+// The flags of a job. Release e86dd4ae ignores flags that it does not know, but cannot skip the fields that jobDue and jobCode
+// announce. Those may be set only when all nodes are upgraded.
 const (
-	jobDead  = 0x01
-	jobBound = 0x02
+	jobDead = 1 << iota
+	jobBound
+	jobRefused
+	jobTooLarge
+	jobShowsAttempt
+	jobLeavesRoom
+	jobDue
+	jobCode
 )
 
 func (j *Job) appendFate(b []byte) []byte {
-	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), fields.Flag(j.Death != nil)*jobDead|fields.Flag(j.IsBound)*jobBound)
+	flags := fields.Flag(j.Death != nil)*jobDead |
+		fields.Flag(j.IsBound)*jobBound |
+		fields.Flag(j.WasRefused)*jobRefused |
+		fields.Flag(j.IsTooLarge)*jobTooLarge |
+		fields.Flag(j.ShowsAttempt)*jobShowsAttempt |
+		fields.Flag(j.LeavesRoom)*jobLeavesRoom |
+		fields.Flag(j.Due != 0)*jobDue |
+		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode
+	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), flags)
+	if flags&jobDue != 0 {
+		b = fields.AppendNumbers(b, uint64(j.Due))
+	}
 	if d := j.Death; d != nil {
 		b = fields.AppendNumbers(fields.AppendStrings(b, d.Reason, d.Member), uint64(d.At))
+	}
+	if flags&jobCode != 0 {
+		b = fields.AppendNumbers(b, uint64(j.Death.Code))
 	}
 	return b
 }
@@ -49,8 +82,20 @@ func (j *Job) appendFate(b []byte) []byte {
 func (j *Job) readFate(r *fields.Reader) {
 	j.Failures, j.Window = uint16(r.Number()), uint16(r.Number())
 	flags := r.Number()
-	if j.IsBound = flags&jobBound != 0; flags&jobDead != 0 {
-		j.Death = &Death{r.Text(), r.Text(), ticket.Time(r.Number())}
+	j.IsBound = flags&jobBound != 0
+	j.WasRefused = flags&jobRefused != 0
+	j.IsTooLarge = flags&jobTooLarge != 0
+	j.ShowsAttempt = flags&jobShowsAttempt != 0
+	j.LeavesRoom = flags&jobLeavesRoom != 0
+	if flags&jobDue != 0 {
+		j.Due = ticket.Time(r.Number())
+	}
+	if flags&jobDead == 0 {
+		return
+	}
+	j.Death = &Death{Reason: r.Text(), Member: r.Text(), At: ticket.Time(r.Number())}
+	if flags&jobCode != 0 {
+		j.Death.Code = byte(r.Number())
 	}
 }
 
