@@ -42,3 +42,10 @@ func (s *Store) KeepsLogins() bool {
 	defer s.mu.RUnlock()
 	return s.activeState().Level() >= state.LevelSeals
 }
+
+// SupportsRetries reports whether all nodes can read the records and notes of state.LevelRetries.
+func (s *Store) SupportsRetries() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Level() >= state.LevelRetries
+}

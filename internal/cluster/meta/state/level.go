@@ -33,8 +33,10 @@ const (
 	LevelReplicas
 	// LevelSeals: a stopping node seals its replica, and a returning node asks before it serves.
 	LevelSeals
+	// LevelRetries: a group can retry its jobs later, and nodes tell each other which topics of a group they hold.
+	LevelRetries
 	// Level is the highest level that this version knows.
-	Level = LevelSeals
+	Level = LevelRetries
 )
 
 // LevelOf returns the level that a command belongs to.
