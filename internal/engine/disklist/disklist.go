@@ -63,6 +63,7 @@ type List struct {
 	durable       uint64       // unread items up to this sequence number can be read
 	last          uint64       // the highest sequence number
 	skipped       ticket.Spans // were taken while they were unread; the store may still have them
+	leaving       ticket.Spans // former spans of skipped, until their deletion is durable
 	count, stored int
 	bytes         int64
 	isOnDisk      bool // the store has a header for the list
@@ -176,11 +177,43 @@ func (l *List) Load() (bool, error) {
 
 // Peek returns a page of the items that follow a sequence number. Those behind the front have to be durable.
 func (l *List) Peek(after uint64) ([]*Item, error) {
-	front := l.Front()
-	if i, _ := slices.BinarySearchFunc(front, after+1, func(it *Item, seq uint64) int { return cmp.Compare(it.Seq, seq) }); i < len(front) {
-		return slices.Clone(front[i:min(i+pageSize, len(front))]), nil
+	if front := l.FrontAfter(after); len(front) > 0 {
+		return slices.Clone(front[:min(pageSize, len(front))]), nil
 	}
 	return l.readUnread(max(after, l.position))
+}
+
+// FrontAfter returns the part of Front that follows a sequence number.
+func (l *List) FrontAfter(after uint64) []*Item {
+	i, _ := slices.BinarySearchFunc(l.Front(), after+1, func(it *Item, seq uint64) int { return cmp.Compare(it.Seq, seq) })
+	return l.Front()[i:]
+}
+
+// IsReadable reports whether Peek and Find see all items.
+func (l *List) IsReadable() bool { return l.unread == 0 || l.durable == l.last }
+
+// Find returns the item with a sequence number, or nil if there is none or it is not durable yet.
+func (l *List) Find(seq uint64) (found *Item, err error) {
+	if front := l.FrontAfter(seq - 1); len(front) > 0 && front[0].Seq == seq {
+		return front[0], nil
+	}
+	if seq > l.position && l.isPresent(seq) {
+		var page []msgstore.Stored
+		page, err = l.store.ReadQueue(l.Name, seq, 1)
+		if len(page) > 0 && page[0].Seq == seq {
+			found = newStoredItem(page[0])
+		}
+	}
+	return found, err
+}
+
+// isPresent reports whether an unread item that the store returns belongs to the list.
+func (l *List) isPresent(seq uint64) bool {
+	return seq <= l.durable && !l.skipped.Has(ticket.Time(seq)) && !l.leaving.Has(ticket.Time(seq))
+}
+
+func newStoredItem(s msgstore.Stored) *Item {
+	return &Item{Stored: s, IsStored: true, size: s.Message.Size()}
 }
 
 func (l *List) readUnread(after uint64) (items []*Item, err error) {
@@ -195,15 +228,15 @@ func (l *List) readUnread(after uint64) (items []*Item, err error) {
 			return nil, err
 		}
 		for _, s := range page {
-			if after = s.Seq; s.Seq <= l.durable && !l.skipped.Has(ticket.Time(s.Seq)) {
-				items = append(items, &Item{Stored: s, IsStored: true, size: s.Message.Size()})
+			if after = s.Seq; l.isPresent(s.Seq) {
+				items = append(items, newStoredItem(s))
 			}
 		}
 	}
 	return items, nil
 }
 
-// Take removes an item that Front or Peek has returned in this transaction. It stays on disk and in the counts until Delete.
+// Take removes an item that Front, Peek or Find has returned in this transaction. It stays on disk and in the counts until Delete.
 func (l *List) Take(it *Item) {
 	if it.Seq > l.position {
 		l.unread--
@@ -232,7 +265,14 @@ func (l *List) Delete(tx *txn.Tx, it *Item) {
 	if l.Uncount(it); it.IsStored {
 		tx.LazyBatch().Dequeue(l.Name, it.Seq)
 	}
+	if len(l.skipped) >= maxSkipped && l.leaving == nil {
+		l.skipped, l.leaving = nil, l.skipped
+		tx.OnDurable(func(*txn.Tx) { l.leaving = nil })
+	}
 }
+
+// maxSkipped is the number of gaps among the unread items from which the list relies on the store to remember them.
+const maxSkipped = 256
 
 // Uncount is Delete for a list in another node's store, which must not be changed.
 func (l *List) Uncount(it *Item) {

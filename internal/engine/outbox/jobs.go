@@ -47,3 +47,13 @@ func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, co
 		}
 	}
 }
+
+// IsUnderway reports whether an outbox has a job that its receiver has not accepted yet.
+func (m *Manager) IsUnderway(_ *txn.Tx, t Target, id ticket.ID) bool {
+	b := m.boxes[t]
+	if b == nil {
+		return false
+	}
+	_, ok := b.jobs[id]
+	return ok && !b.loans[id].isAnswered
+}
