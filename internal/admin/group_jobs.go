@@ -83,7 +83,10 @@ func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadL
 		return nil, err
 	}
 	if req.GetLocalOnly() {
-		n, err := v.changeDeadLetters(ctx, req, req.GetId(), v.s.cfg.Groups.ReplayDeadLetters)
+		n, err := v.changeDeadLetters(ctx, req, req.GetId(), func(ctx context.Context, k groupinfo.Key, s groupinfo.Selection) (int, error) {
+			n, err := v.s.cfg.Groups.ReplayDeadLetters(ctx, k, s)
+			return n.Done, err
+		})
 		return &pb.ReplayDeadLettersResponse{Effect: newEffect(req, counts{"dead_letters_replayed": n}), Failures: v.describeOwnFailure(err)}, nil
 	}
 	localize := func(k groupinfo.Key) *pb.ReplayDeadLettersRequest {
@@ -118,12 +121,12 @@ func checkDeadLetterID(id *string) error {
 
 // changeDeadLetters calls change, or in a dry run counts the selected dead letters of this node.
 func (v groupService) changeDeadLetters(ctx context.Context, req partitionRequest, id string,
-	change func(context.Context, groupinfo.Key, string) (int, error),
+	change func(context.Context, groupinfo.Key, groupinfo.Selection) (int, error),
 ) (n int, err error) {
 	k := groupspec.KeyOf(req)
 	switch {
 	case !req.GetDryRun():
-		return change(ctx, k, id)
+		return change(ctx, k, groupinfo.Selection{ID: id})
 	case id == "":
 		return int(v.readOwnFigures(k).GetDeadLetters()), nil
 	}

@@ -36,6 +36,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -340,7 +341,7 @@ func (b *Broker) openQueues() (err error) {
 		BridgeOptions:   b.bridgeSessions.adjustOptions,
 		OnStored:        b.notifier.OfflineMessage,
 		Refuses:         func() bool { return b.routing.Load().QueuesRefuse },
-		DeliveryLimit:   func(job *queue.Stored) int { return b.groups.FindDeliveryLimit(job) },
+		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return b.groups.FindDeclaration(job) },
 		OnlineOnlyTopic: b.onlineOnly.match,
 		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
 	})

@@ -39,6 +39,7 @@ func (b *Broker) openDelivery() (err error) {
 		Limits:           func() queue.Options { return b.settings.load().Options },
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
+		AreAllUpgraded:   b.meta.SupportsRetries,
 		OnLent:           b.sys.OnLent,
 		OnRefused:        b.sys.OnRefused,
 		ListNodes:        func() []message.NodeID { return b.cluster.ListPartitionNodes() },

@@ -48,7 +48,10 @@ func routerSettings(c *config.Config) *router.Settings {
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
 		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
 		QueuesRefuse: c.Enum("queue_overflow") == "refuse",
-		Groups:       group.Settings{Refuses: c.Enum("shared_subscription_overflow") == "refuse", MaxDeadLetters: c.Int("max_dead_letters")},
+		Groups: group.Settings{
+			Refuses: c.Enum("shared_subscription_overflow") == "refuse", LookAhead: c.Int("shared_subscription_look_ahead"),
+			MaxDeadLetters: c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),
+		},
 	}
 }
 

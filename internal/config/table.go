@@ -284,7 +284,19 @@ func overloadSettings() []Setting {
 		},
 		{
 			Key: "max_dead_letters", Type: TypeInt, Min: 0, Max: atLeast, Default: "10000", Runtime: true,
-			Doc: "The maximum number of dead letters that a node keeps for each shared group. Beyond this limit, the node deletes the oldest ones.",
+			Doc: "The maximum number of dead letters that a node keeps for each shared group. At this limit, a group that refuses publishers " +
+				"when it is full sends no more jobs to the members on that node. Any other group deletes its oldest dead letters. " +
+				"With 0, no group keeps dead letters.",
+		},
+		{
+			Key: "max_dead_letter_bytes", Type: TypeBytes, Default: "1GB", Runtime: true,
+			Doc: "The maximum size of the dead letters that a node keeps for each shared group. It has the same effect as `max_dead_letters`. " +
+				"0 means no limit.",
+		},
+		{
+			Key: "shared_subscription_look_ahead", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000", Runtime: true,
+			Doc: "With the policy `by_topic`, the maximum number of jobs of a group that a node passes over to find work for an idle member. " +
+				"Each takes about 30 bytes of memory, and each of their topics about 250.",
 		},
 		{
 			Key: "shared_subscription_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/storetest"
@@ -360,7 +361,7 @@ func TestMessageOfAMissingOwnerIsNotRepeated(t *testing.T) {
 			a.missesDeletion.Store(true)
 			_, att, c := b.connect()
 			c.receive(t, att, 1)
-			if err := errors.Join(att.Pubrec(c.lastID, false), att.Pubcomp(c.lastID)); err != nil {
+			if err := errors.Join(att.Pubrec(c.lastID, packet.Success), att.Pubcomp(c.lastID)); err != nil {
 				t.Fatal(err)
 			}
 			a.missesDeletion.Store(false)
@@ -523,7 +524,7 @@ func TestSourceFromBeforeAWipeReleasesItsIdentifiers(t *testing.T) {
 		_, att, second := b.connect()
 		b.queues.Deliver(sid, d, func(error) {})
 		second.receive(t, att, 1)
-		if err := errors.Join(att.Pubrec(second.lastID, false), att.Pubcomp(second.lastID)); err != nil {
+		if err := errors.Join(att.Pubrec(second.lastID, packet.Success), att.Pubcomp(second.lastID)); err != nil {
 			t.Fatal(err)
 		}
 		w.change(func(s *state.Session) { s.Sources = []state.Source{{Node: a.id, Epoch: message.Epoch{Cluster: 9}}} })

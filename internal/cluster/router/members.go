@@ -92,7 +92,8 @@ func (r *Router) updatePresence(id message.SessionID, s *state.Session) {
 	}
 	p.session.Store(s)
 	for g := range p.groups.All() {
-		if g.version.Add(1); s == nil {
+		g.recordSession(p)
+		if s == nil {
 			g.size.Add(-1)
 		}
 	}

@@ -43,7 +43,7 @@ func (r *Router) checkRoom(m *message.Message, o *session.PublishOptions) error 
 func (a *acceptance) checkGroups(tx *txn.Tx) error {
 	for _, g := range a.jobs {
 		if err := a.r.groups.Check(tx, new(a.arrivalAt(g))); errors.Is(err, groupinfo.ErrFull) {
-			return &session.FullError{Destination: "the group " + g.key.String()}
+			return &session.FullError{Destination: "the group " + g.key.String(), Subscription: g.key.Subscription()}
 		} else if err != nil {
 			return err
 		}

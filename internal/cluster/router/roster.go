@@ -2,10 +2,12 @@ package router
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/smallmap"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
@@ -21,6 +23,8 @@ type roster struct {
 	mu      sync.Mutex // guards the fields below; taken after tables.sessionsMu and Queue.mu
 	members smallmap.Map[*presence, *lending.Member]
 	lineup  lineup
+	// changes has one element for each of the last versions. Elements never change, so readers need no copy.
+	changes []lending.Change
 }
 
 // isBefore orders groups by mountpoint, filter and name.
@@ -40,11 +44,64 @@ func (g *roster) isEmpty() bool { return g.size.Load() == 0 && g.Declaration() =
 func (g *roster) setMember(p *presence, m *lending.Member) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.version.Add(1); m != nil {
+	if m != nil {
 		g.members.Set(p, m)
-	} else {
-		g.members.Delete(p)
+		g.addChange(lending.Change{Member: describeMember(m, p.session.Load())})
+		return
 	}
+	former, ok := g.members.Get(p)
+	g.members.Delete(p)
+	if ok && p.session.Load() != nil { // otherwise recordSession has reported it, and the next session may be a member by now
+		g.addChange(lending.Change{Member: *former, HasLeft: true})
+	}
+}
+
+// recordSession reports that the registration of a member has changed or ended.
+func (g *roster) recordSession(p *presence) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	m, ok := g.members.Get(p)
+	if !ok {
+		return
+	}
+	if s := p.session.Load(); s != nil {
+		g.addChange(lending.Change{Member: describeMember(m, s)})
+	} else {
+		g.addChange(lending.Change{Member: *m, HasLeft: true})
+	}
+}
+
+// minTracked is the number of members from which a roster keeps its changes. It keeps at most one for each member, because listing
+// all members is cheaper than reading more.
+const minTracked = 16
+
+func (g *roster) addChange(c lending.Change) {
+	g.version.Add(1)
+	switch n := g.members.Len(); {
+	case n < minTracked:
+		g.changes = nil
+	case len(g.changes) >= n:
+		g.changes = append(slices.Clone(g.changes[len(g.changes)-n/2:]), c)
+	default:
+		g.changes = append(g.changes, c)
+	}
+}
+
+// ChangesSince implements group.Roster.
+func (g *roster) ChangesSince(version uint64) (changes []lending.Change, ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	n := g.Version() - version
+	if n > uint64(len(g.changes)) {
+		return nil, false
+	}
+	return g.changes[len(g.changes)-int(n):], true
+}
+
+func describeMember(subscriber *lending.Member, s *state.Session) lending.Member {
+	m := *subscriber
+	m.Node, m.Stamp, m.IsOnline = s.Owner, s.Stamp.Time, s.IsConnected()
+	return m
 }
 
 // Members implements group.Roster.
@@ -59,8 +116,7 @@ func (g *roster) listMembers() []lending.Member {
 	list := make([]lending.Member, 0, g.members.Len())
 	for p, m := range g.members.All() {
 		if s := p.session.Load(); s != nil {
-			m.Node, m.Stamp, m.IsOnline = s.Owner, s.Stamp.Time, s.IsConnected()
-			list = append(list, *m)
+			list = append(list, describeMember(m, s))
 		}
 	}
 	return list

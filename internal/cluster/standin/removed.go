@@ -134,8 +134,8 @@ type heirs struct {
 	txns *txn.Manager
 }
 
-func (h heirs) FinishJob(_ *txn.Tx, member message.SessionID, job *queue.Stored, o queue.Outcome) {
-	h.txns.Do(func(tx *txn.Tx) { h.Manager.FinishJob(tx, member, job, o) })
+func (h heirs) FinishJob(_ *txn.Tx, member message.SessionID, job *queue.Stored, end queue.JobEnd) {
+	h.txns.Do(func(tx *txn.Tx) { h.Manager.FinishJob(tx, member, job, end) })
 }
 
 func (h heirs) EndMember(_ *txn.Tx, id message.SessionID, seen ticket.Set) {

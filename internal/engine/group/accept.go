@@ -56,6 +56,10 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
 	it.Message = a.Message
 	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: msgstore.Job{Since: tx.Time(), Policy: string(a.Policy)}}
+	if j := &it.Entry.Job; p.isByTopic(j) { // the time orders the jobs of a topic, even if the clock is coarse or is set back
+		p.lastSince = max(j.Since, p.lastSince+1)
+		j.Since = p.lastSince
+	}
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
 		return true
@@ -64,9 +68,9 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		p.drop(tx, &it, loss.NoMember)
 		return false
 	}
-	if waiting, _ := p.measure(); waiting == 0 && m.isRunning && !p.isPaused() {
+	if p.measure((*lane).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
 		if b := p.choose(tx, &it); b != nil {
-			p.lend(tx, b, &it, a.IsOwned)
+			p.lend(tx, b, &it, origin{isOwned: a.IsOwned})
 			return true
 		}
 	}
@@ -103,11 +107,15 @@ func (p *partition) makeRoom(a *Arrival) bool {
 		return true
 	}
 	overflow := p.overflow()
-	p.mustTrim = overflow == groupinfo.DropOld
-	return p.mustTrim || overflow == groupinfo.Refuse && a.MayRefuse // Check has admitted it
+	if overflow == groupinfo.DropOld {
+		p.displaced.count++
+		p.displaced.bytes += int64(a.Message.Size())
+		return true
+	}
+	return overflow == groupinfo.Refuse && a.MayRefuse // Check has admitted it
 }
 
-// findLimits returns the limits for the waiting jobs; -1 is no limit. Without a declaration, they are what the queues of all members
+// findLimits returns the limits for the waiting and retrying jobs; -1 is no limit. Without a declaration, they are what the queues of all members
 // could hold together.
 func (p *partition) findLimits() (count, bytes int64) {
 	if d := p.declared; d != nil {
@@ -126,7 +134,8 @@ func (p *partition) findLimits() (count, bytes int64) {
 }
 
 func (p *partition) isFullFor(a *Arrival) bool {
-	count, bytes := p.measure()
+	load := p.measure((*lane).isLimited)
+	count, bytes := load.count, load.bytes
 	if a.MayOverdraw {
 		if own := p.m.accounts[message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: a.Message.Publisher}][p.key]; own != nil {
 			count, bytes = count-int64(own.Len()), bytes-own.Bytes()
@@ -155,10 +164,21 @@ func (p *partition) isFull(count, bytes int64) bool {
 	return true
 }
 
-// isSurplus reports whether the oldest job has to make room for newer ones.
-func (p *partition) isSurplus(oldest *disklist.Item) bool {
-	count, bytes := p.measure()
-	return p.isFull(count-1, bytes-int64(oldest.Message.Size()))
+// displace reports whether the oldest job has to make room for newer ones. A partition that was beyond its limit already, as after the
+// return of many jobs, stays so: a new job displaces only one job, or its own size.
+func (p *partition) displace(oldest *disklist.Item) bool {
+	if p.displaced == (amount{}) {
+		return false
+	}
+	size, load := int64(oldest.Message.Size()), p.measure((*lane).isLimited)
+	_, maxBytes := p.findLimits()
+	isOwed := p.displaced.count > 0 || p.displaced.bytes > 0 && maxBytes >= 0 && load.bytes-size >= maxBytes
+	if !isOwed || !p.isFull(load.count-1, load.bytes-size) {
+		p.displaced = amount{}
+		return false
+	}
+	p.displaced = amount{count: max(p.displaced.count-1, 0), bytes: max(p.displaced.bytes-size, 0)}
+	return true
 }
 
 // drop counts the loss of a job that is in no lane.

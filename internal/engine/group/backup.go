@@ -115,7 +115,7 @@ func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (
 		suffix = "0"
 	}
 	return r, m.moveJobs(ctx, func(l *lane) bool { return l.isOwn() && strings.HasSuffix(l.id(), suffix) }, func(tx *txn.Tx, l *lane, _ *disklist.Item) {
-		l.p.count(tx).Dropped += fields.Flag(l.class != classDead)
+		l.p.count(tx).Dropped += fields.Flag(l.hasJobs())
 	}, m.cfg.Txns.Flush)
 }
 
@@ -134,10 +134,18 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 				c = classDead
 			}
 			job.Entry = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: m.cfg.Cluster.ClusterID()}}
-			p.findLane(nameLane(p.key, c, r.id)).Spill(tx, &disklist.Item{Stored: job})
+			r.chooseLane(tx, p, c, &job.Entry.Job).Spill(tx, &disklist.Item{Stored: job})
 		}
 		tx.Answer(func(err error, _ wake.Waker) { done(err) })
 	})
+}
+
+func (r *Restorer) chooseLane(tx *txn.Tx, p *partition, c class, j *msgstore.Job) *lane {
+	if c == classNew && j.Due > tx.Time() {
+		return p.openRetryLane(tx, j.Due, r.id.Run)
+	}
+	j.Due = 0
+	return p.findLane(nameLane(p.key, c, r.id))
 }
 
 func (p *partition) findLane(name message.SessionID) *lane {

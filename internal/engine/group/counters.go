@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -35,16 +36,29 @@ func (t tallies) addTo(sum groupinfo.Counters) groupinfo.Counters {
 func addCounters(a, b groupinfo.Counters) groupinfo.Counters {
 	return groupinfo.Counters{
 		Accepted: a.Accepted + b.Accepted, Completed: a.Completed + b.Completed, Dead: a.Dead + b.Dead,
-		Dropped: a.Dropped + b.Dropped, Refused: a.Refused + b.Refused,
+		Dropped: a.Dropped + b.Dropped, Refused: a.Refused + b.Refused, Moved: a.Moved + b.Moved, Unconfirmed: a.Unconfirmed + b.Unconfirmed,
 	}
 }
 
+// moreCounters announces the counters that release e86dd4ae cannot read. They stay 0 until all nodes are upgraded. Without them, the
+// next number is the id of a node.
+const moreCounters = math.MaxUint64
+
 func appendCounters(b []byte, c groupinfo.Counters) []byte {
-	return fields.AppendNumbers(b, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused)
+	b = fields.AppendNumbers(b, c.Accepted, c.Completed, c.Dead, c.Dropped, c.Refused)
+	if c.Moved > 0 || c.Unconfirmed > 0 {
+		b = fields.AppendNumbers(b, moreCounters, c.Moved, c.Unconfirmed)
+	}
+	return b
 }
 
 func readCounters(r *fields.Reader) groupinfo.Counters {
-	return groupinfo.Counters{Accepted: r.Number(), Completed: r.Number(), Dead: r.Number(), Dropped: r.Number(), Refused: r.Number()}
+	c := groupinfo.Counters{Accepted: r.Number(), Completed: r.Number(), Dead: r.Number(), Dropped: r.Number(), Refused: r.Number()}
+	if next := *r; next.Number() == moreCounters {
+		c.Moved, c.Unconfirmed = next.Number(), next.Number()
+		*r = next
+	}
+	return c
 }
 
 func readTallies(r *fields.Reader) (t tallies) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -15,72 +14,76 @@ import (
 // Dead letters are jobs in lanes of their own, so they fail over and move like waiting jobs.
 
 // bury makes a dead letter of a job that no other member may get.
-func (p *partition) bury(tx *txn.Tx, member string, job *msgstore.Stored, o queue.Outcome) {
-	death, why := &msgstore.Death{Member: member, At: tx.Time()}, loss.DeadLetter
-	switch o {
-	case queue.JobRejected:
-		death.Reason = "rejected"
-	case queue.JobFailed:
-		death.Reason = "delivery_limit"
-	case queue.JobGivenUp:
-		death.Reason = "operator"
-	case queue.JobTooLarge:
-		death.Reason = "too_large"
-	case queue.JobForbidden:
-		death.Reason, why = "not_authorized", loss.NotAuthorized
-	default:
-		death.Reason, why = "session_ended", loss.SessionEnded
+func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death) {
+	death.At = tx.Time()
+	if !p.m.cfg.AreAllUpgraded() {
+		death.Code = 0
 	}
 	dead := *job
-	if dead.Entry.Job.Death = death; o == queue.JobRejected {
-		dead.Entry.Job.Failures++
-	}
+	dead.Entry.Job.Death, dead.Entry.Job.Due = &death, 0
 	p.count(tx).Dead++
-	if p.addStored(tx, classDead, &dead); o == queue.JobTooLarge {
-		return
+	p.addStored(tx, classDead, &dead)
+
+	why := loss.DeadLetter
+	switch death.Reason {
+	case groupinfo.ReasonNotAuthorized:
+		why = loss.NotAuthorized
+	case groupinfo.ReasonSessionEnded:
+		why = loss.SessionEnded
+	case groupinfo.ReasonTooLarge:
+		why = loss.TooLarge
 	}
-	p.m.cfg.Losses.Add(loss.Loss{
-		Reason: why, Client: message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: member}, Topic: job.Message.Topic, Message: job.Message,
-	})
+	member := message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: death.Member}
+	p.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: member, Topic: job.Message.Topic, Message: job.Message})
 }
 
-// discard is drop, except that a declared group keeps a job that no member may read.
+// discard is drop, except that a job which is too large for all members becomes a dead letter. In a declared group, so does a job
+// that no member may read.
 func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
-	if why == loss.NotAuthorized && p.declared != nil {
-		p.bury(tx, "", &it.Stored, queue.JobForbidden)
-	} else {
+	switch {
+	case why == loss.TooLarge:
+		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonTooLarge})
+	case why == loss.NotAuthorized && p.declared != nil:
+		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonNotAuthorized})
+	default:
 		p.drop(tx, it, why)
 	}
 }
 
-// countDeadLetters returns the number of all dead letters, and of those in this node's store.
-func (p *partition) countDeadLetters() (all, own int) {
-	for _, l := range p.lanes {
-		if l.class != classDead {
-			continue
-		}
-		if all += l.Len(); l.isOwn() {
-			own += l.Len()
-		}
-	}
-	return all, own
+func (l *lane) hasOwnDead() bool { return l.isDead() && l.isOwn() }
+
+// keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
+func (p *partition) keepsAllDead() bool {
+	return p.overflow() == groupinfo.Refuse && p.m.cfg.Settings().MaxDeadLetters > 0
 }
 
-// maxEvictions limits the dead letters that one transaction deletes.
-const maxEvictions = 1024
-
-// trimDeadLetters deletes dead letters beyond the limit, if l has the oldest ones.
-func (p *partition) trimDeadLetters(tx *txn.Tx, l *lane) {
-	_, surplus := p.countDeadLetters()
-	if !p.isForgettable(tx) {
-		surplus -= p.m.cfg.Settings().MaxDeadLetters
+// hasNoRoomForDead reports whether the members on this node have to stop, because each job that they fail would add a dead letter.
+func (p *partition) hasNoRoomForDead() bool {
+	dead := p.measure((*lane).hasOwnDead)
+	if dead.count == 0 || !p.keepsAllDead() {
+		return false
 	}
-	oldest := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.class == classDead && l.isOwn() && l.Len() > 0 })
-	if surplus <= 0 || l.isHeld || p.lanes[oldest] != l {
+	s := p.m.cfg.Settings()
+	return dead.count >= int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes >= s.MaxDeadLetterBytes
+}
+
+func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
+	if p.isForgettable(tx) {
+		return true
+	}
+	dead, s := p.measure((*lane).hasOwnDead), p.m.cfg.Settings()
+	isOverLimit := dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
+	return isOverLimit && !p.keepsAllDead()
+}
+
+// trimDeadLetters deletes dead letters beyond the limits, if l has the oldest ones.
+func (p *partition) trimDeadLetters(tx *txn.Tx, l *lane) {
+	oldest := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.hasOwnDead() && l.Len() > 0 })
+	if l.isHeld || oldest < 0 || p.lanes[oldest] != l {
 		return
 	}
-	for n := 0; n < surplus && l.findFirst() != nil; n++ {
-		if n == maxEvictions {
+	for n := 0; p.hasSurplusDead(tx) && l.findFirst() != nil; n++ {
+		if n == maxMoves {
 			p.continueLater(tx)
 			return
 		}
@@ -89,28 +92,19 @@ func (p *partition) trimDeadLetters(tx *txn.Tx, l *lane) {
 	}
 }
 
+func (l *lane) describeDead(it *disklist.Item) groupinfo.DeadLetter {
+	d := it.Entry.Job.Death
+	return groupinfo.DeadLetter{Job: l.describe(it), Reason: d.Reason, Code: d.Code, Member: d.Member, Died: timeOf(d.At)}
+}
+
 // DeadLetters implements groupinfo.Reader.
-func (m *Manager) DeadLetters(k Key, from string, visit func(groupinfo.DeadLetter) bool) (err error) {
+func (m *Manager) DeadLetters(k Key, from string, visit func(groupinfo.DeadLetter) bool) error {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, true, "") })
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).isDead, "") })
 	laneID, seq := parseID(from)
-	for _, c := range cursors {
-		if c.lane.id() == laneID {
-			c.after = max(seq, 1) - 1
-		}
-		for c.lane.id() >= laneID && c.after < c.last {
-			var page []groupinfo.DeadLetter
-			m.cfg.Txns.Do(func(*txn.Tx) {
-				err = c.visitPage(func(it *disklist.Item) error {
-					d := it.Entry.Job.Death
-					page = append(page, groupinfo.DeadLetter{Job: c.lane.describe(it), Reason: d.Reason, Member: d.Member, Died: timeOf(d.At)})
-					return nil
-				})
-			})
-			if err != nil || slices.ContainsFunc(page, func(d groupinfo.DeadLetter) bool { return !visit(d) }) {
-				return err
-			}
-		}
+	cursors = slices.DeleteFunc(cursors, func(c cursor) bool { return c.lane.id() < laneID })
+	if len(cursors) > 0 && cursors[0].lane.id() == laneID {
+		cursors[0].after = max(seq, 1) - 1
 	}
-	return nil
+	return visitLanes(m, cursors, (*lane).describeDead, visit)
 }

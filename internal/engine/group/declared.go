@@ -18,21 +18,20 @@ func (m *Manager) findDeclaration(k Key) *groupinfo.Declaration {
 	return nil
 }
 
-// FindDeliveryLimit is queue.Config.DeliveryLimit.
-func (m *Manager) FindDeliveryLimit(job *msgstore.Stored) int {
-	if d := m.findDeclaration(keyOf(job)); d != nil {
-		return d.DeliveryLimit
-	}
-	return 0
+// FindDeclaration is queue.Config.FindDeclaration.
+func (m *Manager) FindDeclaration(job *msgstore.Stored) *groupinfo.Declaration {
+	return m.findDeclaration(keyOf(job))
 }
 
 func (p *partition) isPaused() bool { return p.declared != nil && p.declared.Paused }
 
-func (p *partition) policyOf(it *disklist.Item) lending.Policy {
-	if p.declared != nil && p.declared.Policy != "" {
-		return lending.Policy(p.declared.Policy)
+func (p *partition) policyOf(j *msgstore.Job) lending.Policy { return findPolicy(p.declared, j) }
+
+func findPolicy(declared *groupinfo.Declaration, j *msgstore.Job) lending.Policy {
+	if declared != nil && declared.Policy != "" {
+		return lending.Policy(declared.Policy)
 	}
-	return lending.Policy(it.Entry.Job.Policy)
+	return lending.Policy(j.Policy)
 }
 
 // isOverdue applies the message expiry of the group. A job may come from a node whose clock is ahead.
@@ -72,7 +71,7 @@ func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
 	if p.endedAt.IsZero() {
 		p.endedAt = tx.Now()
 	}
-	if waiting, _ := p.measure(); waiting > 0 || !p.isForgettable(tx) {
+	if p.measure((*lane).hasJobs).count > 0 || !p.isForgettable(tx) {
 		return false
 	}
 	p.clearCounters(tx)

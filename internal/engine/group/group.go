@@ -33,6 +33,8 @@ type Roster interface {
 	// Version changes with the members.
 	Version() uint64
 	Members() []lending.Member
+	// ChangesSince returns one change for each later version. It may instead return false.
+	ChangesSince(version uint64) ([]lending.Change, bool)
 	// Declaration returns nil unless the group is declared.
 	Declaration() *groupinfo.Declaration
 }
@@ -61,8 +63,11 @@ type Cluster interface {
 type Settings struct {
 	// Refuses: a full group that is not declared refuses publishers instead of dropping jobs.
 	Refuses bool
-	// MaxDeadLetters limits the dead letters of a partition.
-	MaxDeadLetters int
+	// MaxDeadLetters and MaxDeadLetterBytes limit the dead letters of a partition. Only the second is off with 0.
+	MaxDeadLetters     int
+	MaxDeadLetterBytes int64
+	// LookAhead limits the jobs in the topicIndex of a partition; 0 means no limit.
+	LookAhead int
 }
 
 // Config has the dependencies and settings of a Manager.
@@ -81,6 +86,8 @@ type Config struct {
 	OnlineOnlyTopic func(name string) bool
 	// ListNodes returns the nodes whose stores may have received a job. It may be nil.
 	ListNodes func() []message.NodeID
+	// AreAllUpgraded reports whether every node can read the notes and fields that release e86dd4ae lacks. It may be nil.
+	AreAllUpgraded func() bool
 	// OnLent and OnRefused let tests record the path of each message. They may be nil.
 	OnLent, OnRefused func(member lending.Member, job *message.Message)
 	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
@@ -118,12 +125,15 @@ type Manager struct {
 	isDeferred, hasMail bool
 }
 
-type meters struct{ noMember, returned, lost, evicted, timeouts *metrics.Counter }
+type meters struct{ noMember, returned, lost, evicted, timeouts, retried, unconfirmed *metrics.Counter }
 
 // New returns a Manager with the partitions that a store has. Their jobs are held back until Release.
 func New(cfg Config) (*Manager, error) {
 	if cfg.Settings == nil {
 		cfg.Settings = func() Settings { return Settings{} }
+	}
+	if cfg.AreAllUpgraded == nil {
+		cfg.AreAllUpgraded = func() bool { return true }
 	}
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
@@ -142,8 +152,10 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.lost = r.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+
 		"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
 		"The failed node may have delivered the message before it went down.")
-	m.evicted = r.Counter("dead_letters_evicted", "Dead letters that were deleted because of max_dead_letters, or because their group had ended.")
+	m.evicted = r.Counter("dead_letters_evicted", "Dead letters that were deleted because of a limit, or because their group had ended.")
 	m.timeouts = r.Counter("job_ack_timeouts", "Connections that were closed because a job was not acknowledged within the ack timeout of its group.")
+	m.retried = r.Counter("job_retries", "Jobs that a member has refused, and that their group tries again.")
+	m.unconfirmed = r.Counter("job_unconfirmed", "QoS 2 jobs whose exchange was interrupted after PUBREC, so that the work may not have been done.")
 	r.Counter("router_shared_copies_full", "Always 0, because a message waits in its shared subscription until a subscriber has room.")
 }
 
@@ -222,8 +234,7 @@ func (m *Manager) FinishTx(tx *txn.Tx) {
 // CountWaiting returns the number of jobs that no member holds.
 func (m *Manager) CountWaiting() (n int64) {
 	m.visit(func(p *partition, _ *txn.Tx) {
-		count, _ := p.measure()
-		n += count
+		n += p.measure((*lane).hasJobs).count
 	})
 	return n
 }

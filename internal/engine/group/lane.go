@@ -32,6 +32,11 @@ type lane struct {
 	taken *takenJobs
 	// mayFork: that node may be lending the same jobs.
 	mayFork bool
+	// indexed is the sequence number up to which its jobs are in the topicIndex.
+	indexed uint64
+	// For classRetry: the run in its name, and the time at which its last job is due.
+	run     ticket.Run
+	lastDue ticket.Time
 }
 
 // class orders the lanes. It is a part of their names.
@@ -41,9 +46,17 @@ const (
 	classReturned class = '0'
 	classNew      class = '1'
 	classDead     class = '2'
+	classRetry    class = '3'
 )
 
-func (l *lane) isOwn() bool { return l.taken == nil }
+func (l *lane) isOwn() bool      { return l.taken == nil }
+func (l *lane) isDead() bool     { return l.class == classDead }
+func (l *lane) hasJobs() bool    { return l.class != classDead }
+func (l *lane) isRetrying() bool { return l.class == classRetry }
+func (l *lane) isWaiting() bool  { return l.class == classReturned || l.class == classNew }
+
+// isLimited excludes the jobs of a node that is down, because they were accepted under that node's limits.
+func (l *lane) isLimited() bool { return l.isOwn() && l.hasJobs() }
 
 // decodedBytes is about what message.Message.Size counts beyond the stored form, so that limits mean the same after a restart.
 const decodedBytes = 140
@@ -58,26 +71,40 @@ func (p *partition) addLane(store disklist.Store, name message.SessionID, on msg
 	return l
 }
 
-// add appends a job.
+// add appends a job. A dead letter, and a job whose time has not come, go to lanes of their own classes instead of c.
 func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	e := &it.Entry
 	cluster := cmp.Or(e.To.Cluster, p.m.cfg.Cluster.ClusterID()) // see findDropReason
 	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: cluster}}
-	if e.Job.Loan = (ticket.ID{}); e.Job.Death != nil {
-		c = classDead
-	}
-	l := p.openLane(tx, c)
+	e.Job.Loan = ticket.ID{}
+	l := p.chooseLane(tx, c, &e.Job)
 	if l.isIdle = false; it.IsStored && l.CountStored() < l.Len() {
 		l.SecureAll(tx)
 	}
-	if it.IsStored && l.Len() > 0 && (c == classDead || p.pool.Online == 0 || p.isPaused()) { // it will not be needed soon
+	isNeededSoon := l.isWaiting() && p.pool.Online > 0 && !p.isPaused()
+	if it.IsStored && l.Len() > 0 && !isNeededSoon {
 		l.Spill(tx, it)
 	} else if l.Append(tx, it); it.IsStored {
 		tx.Answer(it.TakeDone())
 	} else {
 		p.startTimer()
 	}
+	if l.hasAttempted() && l.indexed == it.Seq-1 && p.isByTopic(&e.Job) { // later jobs of the topic have to wait from now on
+		p.topics.add(l, it)
+	}
 	p.schedule(tx)
+}
+
+func (p *partition) chooseLane(tx *txn.Tx, c class, j *msgstore.Job) *lane {
+	switch {
+	case j.Death != nil:
+		c = classDead
+	case j.Due > tx.Time():
+		return p.openRetryLane(tx, j.Due, p.m.cfg.Txns.Run())
+	case j.Due != 0:
+		c, j.Due = classReturned, 0
+	}
+	return p.openLane(tx, c)
 }
 
 // addStored appends a job that comes from a member or from another lane.
@@ -109,6 +136,7 @@ func (l *lane) take(tx *txn.Tx, it *disklist.Item) *disklist.Item {
 }
 
 func (l *lane) remove(tx *txn.Tx, it *disklist.Item) {
+	l.p.topics.remove(l, it)
 	if l.Take(it); l.isOwn() {
 		l.Delete(tx, it)
 	} else {

@@ -3,17 +3,14 @@ package group
 import (
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // account is the state of a member on this node. Guarded by the transaction lock.
@@ -31,9 +28,11 @@ type account struct {
 	declared  *groupinfo.Declaration // as of the last review; may be nil
 	completed uint64
 	lastAck   time.Time
-	// oldest has been the first job that the member has to finish at least since oldestSince.
-	oldest      queue.OldestJob
+	// oldest has been the job that the member works on at least since oldestSince.
+	oldest      queue.CurrentJob
 	oldestSince time.Time
+	// timedOutAt is the time at which the ack timeout has closed the member's connection, or zero.
+	timedOutAt time.Time
 }
 
 // stallTime is how long a job may stay unsent in the queue of a member while another member is online.
@@ -67,7 +66,7 @@ func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 }
 
 func (a *account) limitsOf(c queue.Capacity) lending.Limits {
-	limits := lending.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing}
+	limits := lending.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing || c.IsPublishing}
 	if a.declared != nil {
 		limits.Fixed = a.declared.Window
 	}
@@ -78,7 +77,9 @@ func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
 	a.isDue = false
 	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
-	a.Divide(a.limitsOf(c), tx.Time(), func(node message.NodeID, g lending.Grant) {
+	limits := a.limitsOf(c)
+	limits.IsStalled = limits.IsStalled || m.findPartition(a.key).hasNoRoomForDead()
+	a.Divide(limits, tx.Time(), func(node message.NodeID, g lending.Grant) {
 		m.sendGrant(tx, node, a, g)
 	})
 }
@@ -86,7 +87,15 @@ func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
 // Borrow puts a job that a node has lent into the queue of a member on this node. The errors are those of queue.Manager.Enqueue.
 func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
-	isNew := a.Open(d.Job.Loan, lending.Loan{Lender: lender, Since: tx.Time(), Bytes: d.Message.Size()})
+	loan := lending.Loan{Lender: lender, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
+	if findPolicy(a.declared, &d.Job) == lending.ByTopic {
+		loan.Topic = lending.Hash(d.Message.Topic)
+	}
+	isNew := a.Open(d.Job.Loan, loan)
+	if isNew && loan.Topic != 0 {
+		m.findPartition(a.key).recordHeld(tx, lender, loan.Topic, heldJob{loan: d.Job.Loan, member: lending.Hash(id.ClientID), since: d.Job.Since})
+	}
+	d.Job.ShowsAttempt = a.declared != nil && a.declared.HasRetries()
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
 	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
 	if d.Job.Window = 0; limits.Fixed > 0 || a.Len() > a.Window(limits) {
@@ -97,68 +106,25 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 		err = m.cfg.Queues.Enqueue(tx, &a.place, id, d)
 	}
 	if err != nil && isNew {
-		a.Close(d.Job.Loan, false, 0)
+		m.closeLoan(tx, a, d.Job.Loan)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
 	}
 	return err
 }
 
-// FinishJob implements queue.Groups.
-func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, o queue.Outcome) {
-	k, loan := keyOf(job), job.Entry.Job.Loan
-	a := m.findAccount(tx, member, k)
-	a.Close(loan, o == queue.JobCompleted, tx.Time())
-	if o == queue.JobUnconfirmed && m.findDeclaration(k) == nil {
-		o = queue.JobCompleted // as MQTT sees it
+// closeLoan returns false if the account does not have the loan.
+func (m *Manager) closeLoan(tx *txn.Tx, a *account, id ticket.ID) (lending.Loan, bool) {
+	loan, ok := a.Close(id)
+	if loan.Topic != 0 {
+		m.findPartition(a.key).forgetHeld(tx, loan.Topic, id)
 	}
-	switch p := m.findPartition(k); o {
-	case queue.JobCompleted:
-		p.count(tx).Completed++
-		a.completed, a.lastAck = a.completed+1, tx.Now()
-	case queue.JobForbidden:
-		job.Entry.Job.Refusers = append(slices.Clip(job.Entry.Job.Refusers), lending.Hash(member.ClientID))
-		fallthrough
-	case queue.JobReturned:
-		m.returned.Inc()
-		p.addStored(tx, classReturned, job)
-	case queue.JobFetched:
-	case queue.JobDropped:
-		p.count(tx).Dropped++
-	default:
-		p.bury(tx, member.ClientID, job, o)
-	}
-	m.settle(tx, loan, o != queue.JobCompleted || a.declared != nil) // the counters of a declared group have to survive a crash
+	return loan, ok
 }
 
-// IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat.
-func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) != 1 }
-
-// OnUndelivered is outbox.Config.OnJobUndelivered.
-func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-	needsTrace := kind == outbox.ToSession && mayHaveArrived || kind == outbox.ToGroups && IsVisiting(job.Entry.To)
-	if !needsTrace || m.cfg.ListNodes == nil {
-		m.TakeBack(tx, job, mayHaveArrived)
-	} else if !m.traceJob(tx, *job) {
-		job.Entry.Job.Refusers = nil
-		m.TakeBack(tx, job, true)
-	}
-}
-
-// TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
-func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-	p := m.findPartition(keyOf(job))
-	if isLent := job.Entry.To.ClientID != ""; isLent && mayHaveArrived && IsBound(job) {
-		m.lost.Inc()
-		p.bury(tx, job.Entry.To.ClientID, job, queue.JobAbandoned)
-		return
-	}
-	m.returned.Inc()
-	p.addStored(tx, classReturned, job)
-}
-
-// WantsBack implements queue.Groups.
-func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string) bool {
-	return m.isRunning && m.hasOtherOnline(tx, member, Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter})
+// WantsBack implements queue.Groups. A declared group needs no other member to keep the jobs of one that is offline.
+func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string, isOffline bool) bool {
+	k := Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}
+	return m.isRunning && (isOffline && m.findDeclaration(k) != nil || m.hasOtherOnline(tx, member, k))
 }
 
 // HasOtherOnline reports whether a member other than the given one is online on a reachable node.
@@ -192,12 +158,16 @@ func (m *Manager) OnCapacityChanged(member message.SessionID) {
 // reviewAccounts takes the unsent jobs from members that do not keep up, and deletes unused accounts.
 func (m *Manager) reviewAccounts() {
 	var stalled []message.SessionID
-	var overdue []queue.OldestJob
+	var overdue []queue.CurrentJob
+	var absent []*account
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for id, accounts := range m.accounts {
 			for k, a := range accounts {
 				if a.declared = m.findDeclaration(k); m.reviewOldest(tx, a) {
 					overdue = append(overdue, a.oldest)
+				}
+				if a.reviewTimeout(tx) {
+					absent = append(absent, a)
 				}
 				if m.reviewAccount(tx, a) {
 					delete(accounts, k)
@@ -216,19 +186,39 @@ func (m *Manager) reviewAccounts() {
 		m.timeouts.Inc()
 		job.TimeOut()
 	}
+	for _, a := range absent {
+		m.cfg.Queues.TimeOutJobs(a.id, a.key.Name, a.key.Filter)
+	}
 	for _, id := range stalled {
 		m.cfg.Queues.ReturnUnsentJobs(id)
 	}
 }
 
 // reviewOldest reports whether a member has exceeded the ack timeout. The time of a job begins when the jobs before it are finished,
-// so it does not depend on the window.
+// so it depends neither on the window nor on other groups.
 func (m *Manager) reviewOldest(tx *txn.Tx, a *account) (isOverdue bool) {
-	if oldest := m.cfg.Queues.FindOldestJob(a.id, a.key.Name, a.key.Filter); oldest != a.oldest || oldest == (queue.OldestJob{}) {
+	if oldest := m.cfg.Queues.FindCurrentJob(a.id, a.key.Name, a.key.Filter); oldest != a.oldest || oldest == (queue.CurrentJob{}) {
 		a.oldest, a.oldestSince = oldest, tx.Now()
 		return false
 	}
-	return a.declared != nil && a.declared.AckTimeout > 0 && tx.Now().Sub(a.oldestSince) >= a.declared.AckTimeout
+	if !a.hasExceededTimeout(tx, a.oldestSince) {
+		return false
+	}
+	a.timedOutAt = tx.Now()
+	return true
+}
+
+func (a *account) hasExceededTimeout(tx *txn.Tx, since time.Time) bool {
+	return a.declared != nil && a.declared.AckTimeout > 0 && tx.Now().Sub(since) >= a.declared.AckTimeout
+}
+
+// reviewTimeout reports once that a member has had another ack timeout in which to return and finish its QoS 2 jobs.
+func (a *account) reviewTimeout(tx *txn.Tx) (hasPassed bool) {
+	if a.timedOutAt.IsZero() || !a.hasExceededTimeout(tx, a.timedOutAt) {
+		return false
+	}
+	a.timedOutAt = time.Time{}
+	return true
 }
 
 func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
@@ -237,11 +227,11 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	isOverdue, patience := false, stallTime
 	if p := m.partitions[a.key]; p != nil && !p.pool.HasRoom() { // returning the job would only move it to this node
-		patience += 2 * a.RoundTrip()
+		patience += 2 * a.JobTime()
 	}
 	for id, loan := range a.Loans() {
 		if c.Waiting+c.InFlight == 0 { // the job has moved with its session, or was finished on another node
-			a.Close(id, false, 0)
+			m.closeLoan(tx, a, id)
 			m.settle(tx, id, true)
 		}
 		isOverdue = isOverdue || loan.Since+patience <= tx.Time()

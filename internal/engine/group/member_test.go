@@ -28,7 +28,7 @@ func TestSentJobStaysWithItsMemberAfterAReset(t *testing.T) {
 			r.cfg.Queues.Delete(first.queue.ID())
 			second.complete()
 			r.expectCounters(groupinfo.Counters{Accepted: 1, Dead: 1}, 0)
-			_, err := r.ReplayDeadLetters(r.t.Context(), jobsKey, "")
+			_, err := r.ReplayDeadLetters(r.t.Context(), jobsKey, groupinfo.Selection{})
 			r.must(err)
 			second.complete("job")
 		})

@@ -75,7 +75,7 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 // With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(l *lane) bool {
-		return l.isOwn() && (!onlyWanted || !l.isHeld && l.class != classDead && l.p.pool.Online > l.p.pool.OnlineLocal)
+		return l.isOwn() && (!onlyWanted || !l.isHeld && l.hasJobs() && l.p.pool.Online > l.p.pool.OnlineLocal)
 	}
 	send := func(tx *txn.Tx, _ *lane, it *disklist.Item) {
 		it.Entry.Job.Loan = tx.Issuer().NewID(tx.Time())

@@ -21,6 +21,10 @@ const (
 	noteQuestion = iota + 1 // member
 	noteGrant               // member, run, room, last loan, spare
 	noteSettled             // ticket
+	// These may be sent only when all nodes are upgraded.
+	noteSlowGrant // as noteGrant, and then slow and trial
+	noteTopicQuestion
+	noteTopicReport
 )
 
 // maxNoteBytes is the size at which notes are sent without waiting for the end of the transaction.
@@ -65,8 +69,24 @@ func (m *Manager) sendGrant(tx *txn.Tx, to message.NodeID, a *account, g lending
 		return
 	}
 	n := m.notesFor(tx, to)
-	n.hints = appendMember(n.hints, noteGrant, a.key, a.id.ClientID)
+	kind := uint64(noteGrant)
+	if g.Slow > 0 && m.cfg.AreAllUpgraded() {
+		kind = noteSlowGrant
+	}
+	n.hints = appendMember(n.hints, kind, a.key, a.id.ClientID)
 	n.hints = g.Last.AppendBinary(fields.AppendNumbers(n.hints, uint64(run), uint64(g.Room), uint64(g.Spare)))
+	if kind == noteSlowGrant {
+		n.hints = fields.AppendNumbers(n.hints, uint64(g.Slow), uint64(g.Trial))
+	}
+}
+
+func readGrant(r *fields.Reader, kind uint64) (ticket.Run, lending.Grant) {
+	run := ticket.Run(r.Number())
+	g := lending.Grant{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(r)}
+	if kind == noteSlowGrant {
+		g.Slow, g.Trial = int(r.Number()), int(r.Number())
+	}
+	return run, g
 }
 
 // RecordGrant applies the grant of a node for one of its members.
@@ -74,6 +94,7 @@ func (m *Manager) RecordGrant(tx *txn.Tx, from message.NodeID, k Key, clientID s
 	if p := m.partitions[k]; p != nil {
 		if b := p.pool.Find(clientID); b != nil && b.Node == from {
 			p.pool.RecordGrant(b, run, g)
+			p.topics.wake(b)
 			p.schedule(tx)
 		}
 	}
@@ -124,14 +145,16 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 	defer tx.Commit()
 	r := fields.Reader{Rest: b}
 	for len(r.Rest) > 0 {
-		switch r.Number() {
+		switch kind := r.Number(); kind {
 		case noteQuestion:
 			k, id := readMember(&r)
 			m.findAccount(tx, id, k).RecordQuestion(from)
-		case noteGrant:
+		case noteGrant, noteSlowGrant:
 			k, id := readMember(&r)
-			run := ticket.Run(r.Number())
-			m.RecordGrant(tx, from, k, id.ClientID, run, lending.Grant{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(&r)})
+			run, g := readGrant(&r, kind)
+			m.RecordGrant(tx, from, k, id.ClientID, run, g)
+		case noteTopicQuestion, noteTopicReport:
+			m.receiveTopicNote(tx, from, kind, &r)
 		case noteSettled:
 			m.RecordSettled(tx, from, ticket.ReadID(&r))
 		default:

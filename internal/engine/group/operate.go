@@ -4,150 +4,190 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// id is the part of a lane's name that is unique in the cluster. It begins with the time of its creation.
-func (l *lane) id() string {
-	id, _, _ := strings.Cut(l.Name.ClientID[len(prefixLane)+1:], "\x00")
-	return id
-}
+// This file has the commands of operators.
 
-func (l *lane) describe(it *disklist.Item) groupinfo.Job {
-	j := &it.Entry.Job
-	return groupinfo.Job{ID: fmt.Sprintf("%s-%08x", l.id(), it.Seq), Message: it.Message, Accepted: timeOf(j.Since), Attempts: int(j.Failures)}
-}
+// errNoRoomYet makes changeEach try the same job again.
+var errNoRoomYet = errors.New("the group is full, but has workers")
 
-// parseID returns the sequence number 0 for an invalid ID.
-func parseID(id string) (laneID string, seq uint64) {
-	laneID, number, _ := strings.Cut(id, "-")
-	seq, err := strconv.ParseUint(number, 16, 63)
-	if err != nil {
-		return laneID, 0
-	}
-	return laneID, seq
-}
+// heldPatience is how long a command waits for held lanes. A node that answers releases them much sooner.
+const heldPatience = 5 * time.Second
 
-func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
-
-// cursor is a range of a lane that is visited in several transactions.
-type cursor struct {
-	lane        *lane
-	after, last uint64
-}
-
-// selectLanes selects the present dead letters or waiting jobs of a group, or only the one with an ID.
-func (m *Manager) selectLanes(k Key, isDead bool, id string) (cursors []cursor) {
-	p := m.partitions[k]
-	if p == nil {
-		return nil
-	}
-	laneID, seq := parseID(id)
-	for _, l := range p.lanes {
-		switch {
-		case (l.class == classDead) != isDead || l.Len() == 0:
-		case id == "":
-			cursors = append(cursors, cursor{l, 0, l.Last()})
-		case l.id() == laneID && seq > 0:
-			cursors = append(cursors, cursor{l, seq - 1, seq})
-		}
-	}
-	return cursors
-}
-
-// visitPage calls fn for the next jobs, inside a transaction.
-func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
-	l := c.lane
-	if l.Len() > 0 && !slices.Contains(l.p.lanes, l) {
-		return errors.New("a node has returned and taken its jobs back; repeat the command")
-	}
-	page, err := l.Peek(c.after)
-	if len(page) == 0 {
-		c.after = c.last
-	}
-	for _, it := range page {
-		if c.after = it.Seq; err == nil && it.Seq <= c.last && !l.gone.Has(ticket.Time(it.Seq)) {
-			err = fn(it)
-		}
-	}
-	return err
-}
-
-// takeEach calls take for the jobs that selectLanes selects, and returns the number of its successes.
-func (m *Manager) takeEach(ctx context.Context, k Key, isDead bool, id string, take func(*txn.Tx, *lane, *disklist.Item) error) (n int, err error) {
+// selectReadable is selectLanes, and waits until the jobs can be read.
+func (m *Manager) selectReadable(ctx context.Context, k Key, isSelected func(*lane) bool, id string) ([]cursor, error) {
 	var cursors []cursor
-	err = m.cfg.Txns.DoAndWait(ctx, func(*txn.Tx) error { // makes them readable
-		cursors = m.selectLanes(k, isDead, id)
+	err := m.cfg.Txns.DoAndWait(ctx, func(*txn.Tx) error {
+		cursors = m.selectLanes(k, isSelected, id)
 		return nil
 	})
+	return cursors, err
+}
+
+// changeEach calls change for some jobs, one page in each transaction. After an error it returns the jobs that are left.
+func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(*txn.Tx, *lane, *disklist.Item) error) (left []cursor, err error) {
+	heldUntil := time.Now().Add(heldPatience)
 	for pages := 1; err == nil && len(cursors) > 0; pages++ {
-		c, isHeld := &cursors[0], false
+		c := &cursors[0]
 		m.cfg.Txns.Do(func(tx *txn.Tx) {
-			if isHeld = c.lane.isHeld; isHeld {
+			if c.lane.isHeld {
+				err = groupinfo.ErrHeld
 				return
 			}
-			c.lane.p.updateMembers(tx, m.cfg.Cluster.FindRoster(k))
-			before := c.lane.Len()
-			err = c.visitPage(func(it *disklist.Item) error { return take(tx, c.lane, it) })
-			n += before - c.lane.Len()
+			c.lane.p.updateMembers(tx, m.cfg.Cluster.FindRoster(c.lane.p.key))
+			err = c.visitPage(func(it *disklist.Item) error { return change(tx, c.lane, it) })
 		})
 		switch {
-		case isHeld:
+		case errors.Is(err, errNoRoomYet), errors.Is(err, groupinfo.ErrHeld) && time.Now().Before(heldUntil):
 			cadence.Pause(ctx, movePoll)
 			err = ctx.Err()
+		case err != nil:
 		case c.after >= c.last:
 			cursors = cursors[1:]
 		case pages%(4*maxPages) == 0:
-			err = cmp.Or(err, m.cfg.Txns.Flush(ctx))
+			err = m.cfg.Txns.Flush(ctx)
 		}
 	}
-	return n, cmp.Or(m.cfg.Txns.Flush(ctx), err)
+	return cursors, cmp.Or(m.cfg.Txns.Flush(ctx), err)
 }
 
 // Purge implements groupinfo.Engine.
-func (m *Manager) Purge(ctx context.Context, k Key) (int, error) {
-	return m.takeEach(ctx, k, false, "", func(tx *txn.Tx, l *lane, it *disklist.Item) error {
+func (m *Manager) Purge(ctx context.Context, k Key) (n int, err error) {
+	err = m.changeJobs(ctx, k, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
 		l.p.drop(tx, l.take(tx, it), loss.Purged)
+		n++
 		return nil
 	})
+	return n, err
+}
+
+// changeJobs calls change for the retrying jobs, and then for the waiting ones, which a retrying job may have joined meanwhile.
+func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *lane, *disklist.Item) error) error {
+	for _, isSelected := range []func(*lane) bool{(*lane).isRetrying, (*lane).isWaiting} {
+		cursors, err := m.selectReadable(ctx, k, isSelected, "")
+		if err == nil {
+			_, err = m.changeEach(ctx, cursors, change)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Move implements groupinfo.Engine.
+func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer, err error) {
+	switch {
+	case from == to || from.Mountpoint != to.Mountpoint:
+		return n, errors.New("jobs can move only to another group in the same mountpoint")
+	case !m.cfg.AreAllUpgraded():
+		return n, groupinfo.ErrOldNode
+	}
+	err = m.changeJobs(ctx, from, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
+		if !topic.Match(to.Filter, it.Message.Topic) { // a client library would acknowledge it without calling a handler
+			n.Skipped++
+			return nil
+		}
+		target := m.findPartition(to)
+		if err := target.checkTransfer(tx, false); err != nil {
+			return err
+		}
+		job := l.take(tx, it).Stored
+		tx.Answer(it.TakeDone())
+		job.Entry.Group, job.Entry.Filter = to.Name, to.Filter
+		job.Entry.Job.Refusers, job.Entry.Job.IsTooLarge = nil, false
+		l.p.count(tx).Moved++
+		target.count(tx).Accepted++
+		target.addStored(tx, classNew, &job)
+		n.Done++
+		return nil
+	})
+	if err != nil {
+		m.cfg.Txns.Do(func(*txn.Tx) { n.Left = max(int(m.findPartition(from).measure((*lane).hasJobs).count)-n.Skipped, 0) })
+	}
+	return n, err
+}
+
+// checkTransfer returns the reason why a command cannot add a job to the partition, or nil.
+func (p *partition) checkTransfer(tx *txn.Tx, mayExceed bool) error {
+	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+	switch load := p.measure((*lane).isLimited); {
+	case p.roster == nil:
+		return groupinfo.ErrEnded
+	case mayExceed || !p.isFull(load.count, load.bytes):
+		return p.m.cfg.Txns.Admit()
+	case p.pool.Online > 0 && !p.isPaused():
+		return errNoRoomYet
+	}
+	return groupinfo.ErrFull
 }
 
 // DeleteDeadLetters implements groupinfo.Engine.
-func (m *Manager) DeleteDeadLetters(ctx context.Context, k Key, id string) (int, error) {
-	return m.takeEach(ctx, k, true, id, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
-		l.take(tx, it)
+func (m *Manager) DeleteDeadLetters(ctx context.Context, k Key, s groupinfo.Selection) (n int, err error) {
+	cursors, err := m.selectReadable(ctx, k, (*lane).isDead, s.ID)
+	if err != nil {
+		return 0, err
+	}
+	_, err = m.changeEach(ctx, cursors, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
+		if s.Matches(new(l.describeDead(it))) {
+			l.take(tx, it)
+			n++
+		}
 		return nil
 	})
+	return n, err
 }
 
-// ReplayDeadLetters implements groupinfo.Engine. A group that has ended has no room.
-func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, id string) (int, error) {
-	return m.takeEach(ctx, k, true, id, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
-		if l.p.isFull(l.p.measure()) {
-			return groupinfo.ErrFull
+// ReplayDeadLetters implements groupinfo.Engine.
+func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Selection) (n groupinfo.Transfer, err error) {
+	cursors, err := m.selectReadable(ctx, k, (*lane).isDead, s.ID)
+	if err != nil {
+		return n, err
+	}
+	left, err := m.changeEach(ctx, cursors, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
+		if !s.Matches(new(l.describeDead(it))) {
+			return nil
 		}
-		if err := m.cfg.Txns.Admit(); err != nil {
+		if it.Message.Expired(tx.Now().UnixMilli()) {
+			n.Skipped++
+			return nil
+		}
+		// Members that wait for fewer dead letters would never make room.
+		if err := l.p.checkTransfer(tx, l.p.hasNoRoomForDead()); err != nil {
 			return err
 		}
 		job := l.take(tx, it).Stored
 		job.Entry.Job = msgstore.Job{Since: tx.Time(), Policy: job.Entry.Job.Policy}
 		l.p.count(tx).Accepted++
 		l.p.addStored(tx, classNew, &job)
+		n.Done++
 		return nil
 	})
+	countErr := visitLanes(m, left, (*lane).describeDead, func(d groupinfo.DeadLetter) bool {
+		if s.Matches(&d) {
+			n.Left++
+		}
+		return true
+	})
+	return n, cmp.Or(err, countErr)
+}
+
+// ReleaseJobs implements groupinfo.Engine.
+func (m *Manager) ReleaseJobs(ctx context.Context, k Key, clientID string, isDryRun bool) (returned, dead int, err error) {
+	member := message.SessionID{Mountpoint: k.Mountpoint, ClientID: clientID}
+	n, err := m.cfg.Queues.ReleaseJobs(ctx, member, queue.Release{Group: k.Name, Filter: k.Filter, IsDryRun: isDryRun})
+	return n.Returned, n.Dead, err
 }
 
 // GiveUp implements groupinfo.Engine.

@@ -4,15 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -29,8 +25,16 @@ type partition struct {
 	// isDeleted: the group has ended by losing its declaration.
 	isDeleted bool
 	// endedAt is the time since which the group has had neither members nor a declaration, or zero.
-	endedAt  time.Time
-	mustTrim bool // see makeRoom
+	endedAt time.Time
+	// displaced is the room that the oldest jobs have to make for newer ones; see makeRoom.
+	displaced amount
+	topics    topicIndex
+	// lastSince is the Job.Since of the latest job with the policy by_topic.
+	lastSince ticket.Time
+	wakesAt   ticket.Time // see wakeAt
+	// These keep the log short; see logWarnings.
+	unloggedUnconfirmed int
+	hasLoggedNoRoom     bool
 
 	counters     groupinfo.Counters
 	countersName message.SessionID // in the store
@@ -47,7 +51,7 @@ const (
 	memoryTime = 20 * time.Millisecond
 	// localTime is how long a job waits for a member on this node with the policy prefer_local.
 	localTime = 100 * time.Millisecond
-	// lookAhead is the number of jobs that may wait for a particular member while later ones are lent to others.
+	// lookAhead is the number of jobs that may wait for members that have not refused them, while later ones are lent.
 	lookAhead = 1000
 )
 
@@ -75,24 +79,28 @@ func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
 	return &p.counters
 }
 
-func (p *partition) measure() (count, bytes int64) {
+// amount is a number of jobs and their size.
+type amount struct{ count, bytes int64 }
+
+func (p *partition) measure(isSelected func(*lane) bool) (sum amount) {
 	for _, l := range p.lanes {
-		if l.class != classDead {
-			count, bytes = count+int64(l.Len()), bytes+l.Bytes()
+		if isSelected(l) {
+			sum.count += int64(l.Len())
+			sum.bytes += l.Bytes()
 		}
 	}
-	return count, bytes
+	return sum
 }
 
 func (p *partition) hasStoredJobs() bool {
-	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.class != classDead && l.CountStored() > 0 })
+	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.isWaiting() && l.CountStored() > 0 })
 }
 
 // hasBacklog reports whether a new job would probably wait for longer than memoryTime. Stored jobs alone do not show that: after
 // one short delay, a group that is never quite empty would keep using the disk.
 func (p *partition) hasBacklog(tx *txn.Tx) bool {
 	return slices.ContainsFunc(p.lanes, func(l *lane) bool {
-		return l.class != classDead && l.CountStored() > 0 && (len(l.Front()) == 0 || hasWaited(tx, l.Front()[0], memoryTime))
+		return l.isWaiting() && l.CountStored() > 0 && (len(l.Front()) == 0 || hasWaited(tx, l.Front()[0], memoryTime))
 	})
 }
 
@@ -125,165 +133,59 @@ func (p *partition) startTimer() {
 func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 	var version uint64
 	if r != nil {
-		version, p.declared, p.isDeleted, p.endedAt = r.Version(), r.Declaration(), false, time.Time{}
+		version, p.isDeleted, p.endedAt = r.Version(), false, time.Time{}
+		p.setDeclaration(r.Declaration())
 	} else if p.declared != nil {
-		p.declared, p.isDeleted = nil, true
+		p.isDeleted = true
+		p.setDeclaration(nil)
 	}
 	edition := p.m.linkEdition.Load()
-	if r == p.roster && version == p.version && edition == p.linkEdition {
+	isSameView := r == p.roster && edition == p.linkEdition
+	if isSameView && version == p.version {
 		return
 	}
-	p.roster, p.version, p.linkEdition = r, version, edition
+	if !isSameView || !p.applyChanges(tx, r) {
+		p.roster, p.version, p.linkEdition = r, version, edition
+		p.replaceMembers(tx, r)
+	}
+	p.topics.dissolveLines()
+}
+
+func (p *partition) setDeclaration(d *groupinfo.Declaration) {
+	if d != p.declared { // the policy or the retries may have changed
+		p.declared = d
+		p.resetIndex()
+	}
+}
+
+// applyChanges reports whether the roster still had all changes since p.version.
+func (p *partition) applyChanges(tx *txn.Tx, r Roster) bool {
+	changes, ok := r.ChangesSince(p.version)
+	for _, c := range changes {
+		c.IsOnline = p.isReachable(&c.Member)
+		if b := p.pool.Apply(c); b != nil {
+			p.m.askForRoom(tx, p.key, b)
+		}
+	}
+	p.version += uint64(len(changes))
+	return ok
+}
+
+func (p *partition) replaceMembers(tx *txn.Tx, r Roster) {
 	var members []lending.Member
 	if r != nil {
 		members = r.Members()
 	}
 	for i := range members {
-		m := &members[i]
-		m.IsOnline = m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanLendTo(m.Node))
+		members[i].IsOnline = p.isReachable(&members[i])
 	}
 	for _, b := range p.pool.Replace(members) {
 		p.m.askForRoom(tx, p.key, b)
 	}
 }
 
-// advance lends jobs while members have room, and drops those that nobody will get.
-func (p *partition) advance(tx *txn.Tx) {
-	defer func() { p.isDue = false }()
-	if !p.m.isRunning || !slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.Len() > 0 }) {
-		return
-	}
-	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
-	hasEnded := p.hasEnded()
-	mayLend := !p.isPaused()
-	for _, l := range p.lanes {
-		switch {
-		case l.Len() == 0:
-		case !l.sweepGone(tx):
-			mayLend = false
-		case l.class == classDead:
-			p.trimDeadLetters(tx, l)
-		case l.isHeld:
-			mayLend = mayLend && p.m.hold.isLong
-		default:
-			mayLend = p.advanceLane(tx, l, mayLend, hasEnded && l.isOwn())
-		}
-	}
-}
-
-// advanceLane reports whether the jobs of later lanes may be lent.
-func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend, hasEnded bool) bool {
-	for i, pages := 0, 0; i < lookAhead; {
-		if i == len(l.Front()) {
-			if pages++; pages > maxPages {
-				p.continueLater(tx)
-				return false
-			}
-			if !l.readPage() {
-				return mayLend && !l.HasUnread()
-			}
-			continue
-		}
-		it := l.Front()[i]
-		if l.mayFork && it.Message.QoS == 0 && !p.m.cfg.Limits().UpgradeQoS {
-			l.Take(it) // it must not arrive twice, so it counts as waiting until its node returns or is removed
-			continue
-		}
-		if why, ok := p.findDropReason(tx, it, hasEnded); ok {
-			p.discard(tx, l.take(tx, it), why)
-			continue
-		}
-		if !mayLend || !p.pool.HasRoom() {
-			return false
-		}
-		if b := p.choose(tx, it); b != nil {
-			p.lend(tx, b, l.take(tx, it), false)
-			continue
-		}
-		if !hasWaited(tx, it, localTime) {
-			p.startTimer()
-		}
-		if p.policyOf(it) != lending.ByTopic && len(it.Entry.Job.Refusers) == 0 {
-			return false
-		}
-		i++
-	}
-	return false
-}
-
-// maxPages limits the pages that one transaction reads from a lane.
-const maxPages = 4
-
-func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
-	p.mustTrim = p.mustTrim && p.isSurplus(it)
-	switch refusers := it.Entry.Job.Refusers; {
-	case it.Message.Expired(tx.Now().UnixMilli()) || p.isOverdue(tx, it):
-		return loss.Expired, true
-	case p.mustTrim:
-		return loss.QueueFull, true
-	case len(refusers) > 0 && p.pool.HaveAllRefused(refusers):
-		return loss.NotAuthorized, true
-	}
-	// After a wipe of the metadata, the members may still arrive with the nodes that have their sessions.
-	return loss.NoMember, hasEnded && it.Entry.To.Cluster == p.m.cfg.Cluster.ClusterID()
-}
-
-// continueLater divides long work among transactions.
-func (p *partition) continueLater(tx *txn.Tx) {
-	tx.Sync()
-	tx.OnDurable(p.schedule)
-}
-
-// hasWaited is true as well if the clock has been set back.
-func hasWaited(tx *txn.Tx, it *disklist.Item, d time.Duration) bool {
-	return tx.Time()-it.Entry.Job.Since >= ticket.Time(d.Microseconds())
-}
-
-func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *lending.Borrower {
-	j := &it.Entry.Job
-	return p.pool.Choose(lending.Request{
-		Policy: p.policyOf(it), Topic: it.Message.Topic, Refusers: j.Refusers, HasWaited: hasWaited(tx, it, localTime),
-	})
-}
-
-// lend moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk.
-// isOwned is as in Arrival.
-func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item, isOwned bool) {
-	m, e := p.m, it.Entry
-	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
-	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
-	p.pool.RecordLoan(b, e.Job.Loan)
-	// No queue stores QoS 0, so the lender keeps such a job as it does for a clean member.
-	isKept := b.IsDurable && b.QoS > 0 && (it.Message.QoS > 0 || m.cfg.Limits().UpgradeQoS)
-	target := p.targetOf(b, isKept)
-	if m.cfg.Cluster.CountLoan(b.Node); m.cfg.OnLent != nil {
-		m.cfg.OnLent(b.Member, it.Message)
-	}
-	if b.Node == m.cfg.Self && (isKept && !m.cfg.Outboxes.Has(tx, target) || !isKept && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
-		d := queue.DeliveryOf(it.Message, &e)
-		if d.Clean, d.Owned = !b.IsDurable, isOwned; m.Borrow(tx, m.cfg.Self, p.sessionOf(b), &d) == nil {
-			tx.Answer(it.TakeDone())
-			return
-		}
-	}
-	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !isKept {
-		e.To.Stamp = uint64(b.Run)
-	}
-	if it.IsStored {
-		tx.Answer(it.TakeDone())
-	}
-	m.cfg.Outboxes.Add(tx, target, &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: e}, IsStored: it.IsStored, Done: it.TakeDone()}, 1)
-}
-
-func (p *partition) sessionOf(b *lending.Borrower) message.SessionID {
-	return message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: b.ClientID}
-}
-
-func (p *partition) targetOf(b *lending.Borrower, isKept bool) outbox.Target {
-	if isKept {
-		return outbox.Target{Kind: outbox.ToSession, Session: p.sessionOf(b)}
-	}
-	return outbox.Target{Kind: outbox.ToGroups, Node: b.Node}
+func (p *partition) isReachable(m *lending.Member) bool {
+	return m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanLendTo(m.Node))
 }
 
 // tick repeats the questions whose answers may be lost, saves the counters, and deletes what is no longer used.
@@ -303,6 +205,24 @@ func (p *partition) tick(tx *txn.Tx) {
 			p.m.askForRoom(tx, p.key, b)
 		}
 	}
+	p.checkClaims(tx)
+	p.logWarnings()
 	p.save(tx)
 	p.schedule(tx)
+}
+
+// logWarnings logs what has happened since the last tick and needs an operator.
+func (p *partition) logWarnings() {
+	log := p.m.cfg.Logger
+	if p.unloggedUnconfirmed > 0 {
+		log.Warn("QoS 2 jobs were interrupted after PUBREC, so their work may not have been done",
+			"group", p.key.String(), "jobs", p.unloggedUnconfirmed)
+		p.unloggedUnconfirmed = 0
+	}
+	hasNoRoom := p.hasNoRoomForDead()
+	if hasNoRoom && !p.hasLoggedNoRoom {
+		log.Warn("the dead letters of a group have reached max_dead_letters or max_dead_letter_bytes; "+
+			"its members on this node get no jobs until you replay or delete some", "group", p.key.String())
+	}
+	p.hasLoggedNoRoom = hasNoRoom
 }

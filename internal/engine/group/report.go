@@ -68,7 +68,7 @@ func (s *survey) listMembers() map[message.SessionID]bool {
 			}
 			if member.Node == s.m.cfg.Self {
 				r := s.findReport(k)
-				r.Members = append(r.Members, groupinfo.MemberReport{ClientID: member.ClientID, Online: member.IsOnline})
+				r.Members = append(r.Members, groupinfo.MemberReport{ClientID: member.ClientID, Online: member.IsOnline, QoS: member.QoS})
 			}
 		}
 	}
@@ -77,18 +77,25 @@ func (s *survey) listMembers() map[message.SessionID]bool {
 
 func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	p.updateMembers(tx, s.m.cfg.Cluster.FindRoster(p.key))
-	waiting, bytes := p.measure()
-	dead, _ := p.countDeadLetters()
-	if waiting == 0 && dead == 0 && s.reports[p.key] == nil && p.hasEnded() {
+	waiting, retrying, dead := p.measure((*lane).isWaiting), p.measure((*lane).isRetrying), p.measure((*lane).isDead)
+	if waiting.count+retrying.count+dead.count == 0 && s.reports[p.key] == nil && p.hasEnded() {
 		return
 	}
 	r := s.findReport(p.key)
-	r.Counters, r.Waiting, r.WaitingBytes, r.DeadLetters = p.sumCounters(), waiting, bytes, int64(dead)
-	r.Own = p.counters
+	r.Counters, r.Own = p.sumCounters(), p.counters
+	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
+	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
+	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes
+	r.Held = p.measure(func(l *lane) bool { return l.isHeld && l.hasJobs() }).count
+	r.HasNoRoomForDead, r.IsLookAheadFull = p.hasNoRoomForDead(), p.isLookAheadFull()
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
 	for _, l := range p.lanes {
-		if l.class != classDead && l.findFirst() != nil {
+		switch {
+		case l.isDead() || l.findFirst() == nil:
+		case l.isRetrying():
+			r.NextRetry = earlier(r.NextRetry, timeOf(l.Front()[0].Entry.Job.Due))
+		default:
 			r.Oldest = earlier(r.Oldest, timeOf(l.Front()[0].Entry.Job.Since))
 		}
 	}
@@ -108,7 +115,8 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 	if a == nil {
 		a = &account{declared: s.m.findDeclaration(k)}
 	}
-	r.Window, r.InFlight = a.Window(a.limitsOf(s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter))), s.held[membership{k, r.ClientID}]
+	c := s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter)
+	r.Window, r.InFlight, r.IsPublishing = a.Window(a.limitsOf(c)), s.held[membership{k, r.ClientID}], c.IsPublishing
 	if r.Completed, r.LastAck = a.completed, a.lastAck; r.InFlight == 0 {
 		return
 	}
@@ -123,7 +131,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 // OldestJobs implements groupinfo.Reader.
 func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
-		for _, c := range m.selectLanes(k, false, "") {
+		for _, c := range m.selectLanes(k, (*lane).isWaiting, "") {
 			for goal := len(jobs) + limit; err == nil && len(jobs) < goal && c.after < c.last; {
 				err = c.visitPage(func(it *disklist.Item) error {
 					jobs = append(jobs, c.lane.describe(it))
@@ -134,4 +142,11 @@ func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error)
 	})
 	slices.SortStableFunc(jobs, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
 	return jobs[:min(limit, len(jobs))], err
+}
+
+// EachJob implements groupinfo.Reader.
+func (m *Manager) EachJob(k Key, visit func(groupinfo.Job) bool) error {
+	var cursors []cursor
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).hasJobs, "") })
+	return visitLanes(m, cursors, (*lane).describe, visit)
 }

@@ -162,7 +162,7 @@ func (w *worker) complete(want ...string) {
 				continue
 			}
 			got = append(got, string(out.Message.Payload))
-			w.r.must(w.Pubrec(out.PacketID, false))
+			w.r.must(w.Pubrec(out.PacketID, packet.Success))
 		}
 		rest()
 	}

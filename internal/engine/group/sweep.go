@@ -16,10 +16,11 @@ func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 		more = false
 		m.visit(func(p *partition, tx *txn.Tx) {
 			for _, l := range p.lanes {
-				if !m.isRunning || !l.isOwn() || l.isHeld || l.class == classDead || !l.sweepGone(tx) {
+				if !m.isRunning || !l.isOwn() || l.isHeld || l.isDead() || !l.sweepGone(tx) {
 					continue
 				}
 				hasMore, err := l.DropExpired(tx, func(it *disklist.Item) bool {
+					p.topics.remove(l, it)
 					p.drop(tx, it, loss.Expired)
 					return true
 				})

@@ -76,6 +76,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayFor
 			l := m.findPartition(k).addLane(store, name, on)
 			l.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
 			l.gone, m.taken[name], l.mayFork = slices.Clone(l.taken.seqs), l.taken, mayFork
+			l.p.resetIndex()
 			l.p.schedule(tx)
 		}
 	})
@@ -96,7 +97,11 @@ func (m *Manager) DropReplica(node message.NodeID) {
 
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	for _, p := range m.partitions {
+		before := len(p.lanes)
 		p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return !l.isOwn() && l.taken.node == node })
+		if len(p.lanes) < before {
+			p.resetIndex()
+		}
 		delete(p.adopted, node)
 		p.schedule(tx)
 	}
@@ -158,6 +163,7 @@ func (m *Manager) Hold() {
 		for l := range m.ownLanes {
 			if l.CountStored() > 0 {
 				l.isHeld, l.isOpen = true, false
+				l.p.resetIndex()
 			}
 		}
 	})
@@ -202,7 +208,10 @@ func (m *Manager) DeleteTaken(taken Lanes) {
 func (m *Manager) Release(edition uint64) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for l := range m.ownLanes {
-			l.isHeld = l.isHeld && edition != m.hold.edition
+			if l.isHeld && edition == m.hold.edition {
+				l.isHeld = false
+				l.p.resetIndex() // its jobs precede those that have overtaken it
+			}
 			l.p.schedule(tx)
 		}
 	})

@@ -1,34 +1,40 @@
 package queue
 
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
 // Puback completes a QoS 1 message. It returns ErrUnknownPacketID if no message with the
 // identifier is in flight, and ErrWrongAck if that message has another QoS.
 func (a *Attachment) Puback(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobCompleted)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobCompleted, packet.Success)
 }
 
 // Reject is Puback with a reason code of 0x80 or above.
-func (a *Attachment) Reject(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobRejected)
+func (a *Attachment) Reject(pid uint16, code packet.Reason) error {
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobRejected, code)
 }
 
 // Pubcomp completes a QoS 2 message.
 func (a *Attachment) Pubcomp(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, JobCompleted)
+	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, JobCompleted, packet.Success)
 }
 
 // Pubrec answers a QoS 2 message with PUBREL; in a durable session PUBREL waits until PUBREC
-// is on disk. With failed (reason 0x80 or above) it completes the message [MQTT-4.3.3-4].
-func (a *Attachment) Pubrec(pid uint16, failed bool) error {
+// is on disk. With a code of 0x80 or above it completes the message [MQTT-4.3.3-4].
+func (a *Attachment) Pubrec(pid uint16, code packet.Reason) error {
 	outcome := jobOpen
-	if failed {
+	if code.Failed() {
 		outcome = JobRejected
 	}
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, outcome)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, outcome, code)
 }
 
 // acknowledge finds the message with identifier pid, checks it with fits, and completes it
 // or records its PUBREC. It does not wait for the disk: the next Pull commits the change.
-func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Outcome) (err error) {
+func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Outcome, code packet.Reason) (err error) {
 	q := a.q
 	q.lock()
 	switch e := q.inflight.byID.find(pid); {
@@ -40,10 +46,12 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 		err = ErrWrongAck
 	case outcome != jobOpen:
 		q.inflight.recordProgress(e)
+		e.recordAnswer(code)
 		q.finishJob(e, outcome)
 		q.completeEntry(e)
 	default:
 		q.inflight.recordProgress(e)
+		e.recordAnswer(code)
 		q.recordPubrec(e)
 	}
 	q.mu.Unlock()
@@ -51,6 +59,28 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 		a.consumer.Wake()
 	}
 	return err
+}
+
+// recordAnswer records an acknowledgement of a job, before its state changes.
+func (e *entry) recordAnswer(code packet.Reason) {
+	if !e.isJob() {
+		return
+	}
+	if code.Failed() {
+		e.code = byte(code)
+	}
+	if e.qos < 2 {
+		return
+	}
+	var took time.Duration
+	if e.sentAt != 0 {
+		took = time.Since(e.sentAt.Time())
+	}
+	if e.state == entrySent {
+		e.work, e.isReceivedHere = took, true
+	} else {
+		e.work = (took - e.work).Abs()
+	}
 }
 
 // completeEntry removes e, which is completely acknowledged, from the window and the disk.
@@ -81,6 +111,10 @@ func (c *contents) recordPubrec(e *entry) {
 
 // Discard completes a message that cannot be sent: it is larger than what the
 // client accepts [MQTT-3.1.2-25].
-func (a *Attachment) Discard(pid uint16) {
-	_ = a.acknowledge(pid, func(*entry) bool { return true }, JobTooLarge) // an error means that the message is not in flight any more
+func (a *Attachment) Discard(o *Out) {
+	outcome := JobUnfit
+	if o.Dup && o.QoS == 2 { // a former connection may have received it
+		outcome = JobTooLarge
+	}
+	_ = a.acknowledge(o.PacketID, func(*entry) bool { return true }, outcome, packet.Success) // an error means that the message is not in flight any more
 }

@@ -10,10 +10,13 @@ import (
 // Attachment is the right of one connection to use a queue. After Detach, or when another
 // connection has attached, its methods do nothing.
 type Attachment struct {
-	q          *Queue
-	consumer   Consumer
-	hasClaimed bool // see claimInbound; guarded by q.mu
-	defersJobs bool // guarded by q.mu
+	q        *Queue
+	consumer Consumer
+
+	// Guarded by q.mu.
+	hasClaimed   bool // see claimInbound
+	defersJobs   bool
+	isPublishing bool
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -71,7 +72,7 @@ func BenchmarkDelivery(b *testing.B) {
 				case 1:
 					r.must(a.Puback(out[0].PacketID))
 				case 2:
-					r.must(a.Pubrec(out[0].PacketID, false))
+					r.must(a.Pubrec(out[0].PacketID, packet.Success))
 					out = a.Pull(out[:0], 10)
 					s.confirm()
 					out = a.Pull(out[:0], 10)

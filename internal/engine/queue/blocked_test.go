@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // allBut forbids the topic and the group of one name.
@@ -55,7 +56,7 @@ func runRandomRestrictions(t *testing.T, seed uint64) {
 				r.must(a.Pubcomp(p.PacketID))
 			default:
 				got[p.Message.Topic] = append(got[p.Message.Topic], p.Message.ID.Sequence)
-				r.must(a.Pubrec(p.PacketID, false))
+				r.must(a.Pubrec(p.PacketID, packet.Success))
 			}
 		}
 		return len(packets)

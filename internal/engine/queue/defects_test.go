@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // A clean start must not see what the store has not yet deleted.
@@ -76,12 +77,12 @@ func TestRepeatedPubrecIsAnsweredOnce(t *testing.T) {
 	r.must(err)
 	o := pullNext(a, c)
 	for range 1000 {
-		r.must(a.Pubrec(o.PacketID, false))
+		r.must(a.Pubrec(o.PacketID, packet.Success))
 	}
 	if out := a.Pull(nil, 2000); len(out) != 1 || !out[0].Pubrel {
 		t.Fatalf("%d packets wait for the client, want one PUBREL", len(out))
 	}
-	r.must(a.Pubrec(o.PacketID, false))
+	r.must(a.Pubrec(o.PacketID, packet.Success))
 	if out := a.Pull(nil, 2000); len(out) != 1 {
 		t.Fatalf("%d packets answer a PUBREC after the PUBREL, want one", len(out))
 	}

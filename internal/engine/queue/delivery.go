@@ -54,7 +54,10 @@ type Out struct {
 	QoS      byte
 	Retain   bool
 	PacketID uint16 // 0 with QoS 0
-	owned    bool   // see Delivery.Owned
+	// IsJob: a shared group has lent the message. Attempt is the number that the client is told, or 0.
+	IsJob   bool
+	owned   bool // see Delivery.Owned
+	Attempt uint32
 	// Message is nil with Pubrel.
 	Message         *message.Message
 	SubscriptionIDs []uint32

@@ -34,7 +34,7 @@ type DetachOptions struct {
 	Reason string
 	// IsObserver says that the client only watched messages, so those left at the end of its session are not losses.
 	IsObserver bool
-	// HasFailed says that the connection broke or timed out, which a job may have caused.
+	// HasFailed says that the client has ended the connection or has timed out, which a job may have caused.
 	HasFailed bool
 }
 

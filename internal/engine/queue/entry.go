@@ -51,7 +51,7 @@ type entryOrigin struct {
 	ticket        ticket.Ticket
 	job           msgstore.Job
 	stamp         uint64 // see Delivery.Stamp; 0 if it is not known
-	turn          turn   // only for a job
+	attempt              // only for a job
 }
 
 func (o *entryOrigin) isJob() bool { return o.job.Since != 0 }
@@ -64,10 +64,10 @@ func (c *contents) originFor(d *Delivery) *entryOrigin {
 	switch {
 	case d.isJob() && d.Clean:
 		o := originPool.Get().(*entryOrigin)
-		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, turnNone}
+		*o = entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, attempt{}}
 		return o
 	case d.SubscriptionIDs != nil || !d.Ticket.IsZero() || d.isJob():
-		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, turnNone}
+		return &entryOrigin{d.SubscriptionIDs, d.Group, d.Filter, d.Ticket, d.Job, d.Stamp, attempt{}}
 	case d.Group == "":
 		return &plainOrigin
 	}
@@ -105,7 +105,7 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp, turnNone}
+	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp, attempt{}}
 	return e
 }
 

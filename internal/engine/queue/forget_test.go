@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -34,7 +35,7 @@ func testForget(t *testing.T, elsewhere, lifo bool) {
 		_, err := r.deliver(2)
 		r.must(err)
 	}
-	r.must(a.Pubrec(pullNext(a, c).PacketID, false))
+	r.must(a.Pubrec(pullNext(a, c).PacketID, packet.Success))
 	pullNext(a, c)
 	pullNext(a, c)
 	a.Detach(DetachOptions{Expiry: message.NeverExpires})
@@ -124,7 +125,7 @@ func TestIdentifiersBeginApart(t *testing.T) {
 				t.Errorf("upper half %v: identifier %d", upper, o.PacketID)
 			}
 			ids = append(ids, o.PacketID)
-			r.must(a.Pubrec(o.PacketID, true))
+			r.must(a.Pubrec(o.PacketID, packet.UnspecifiedError))
 		}
 		r.stop()
 	}

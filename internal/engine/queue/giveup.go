@@ -3,10 +3,12 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -91,35 +93,75 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 	return n, err
 }
 
-// chargeFailure counts a failure for the oldest job of each group with a delivery limit. The client probably worked on that one.
-func (a *Attachment) chargeFailure() {
-	q := a.q
-	q.mu.Lock()
-	hasJobs := q.att == a && q.inflight.turns.begun > 0
-	q.mu.Unlock()
-	if !hasJobs || q.m.cfg.DeliveryLimit == nil {
-		return
-	}
-	q.commit(func(tx *txn.Tx) {
-		for _, e := range q.inflight.findOldestJobs() {
-			if limit := q.m.cfg.DeliveryLimit(new(e.asStored())); limit > 0 && q.att == a {
-				q.chargeJob(tx, e, limit)
-			}
-		}
-	})
+// Release describes a call of ReleaseJobs.
+type Release struct {
+	Group, Filter string
+	IsDryRun      bool
 }
 
-func (q *Queue) chargeJob(tx *txn.Tx, e *entry, limit int) {
-	if e.job.Failures++; e.job.Failures == 1 {
-		q.inflight.turns.suspects++
+// Released counts the jobs that a member has lost.
+type Released struct{ Returned, Dead int }
+
+// ReleaseJobs takes all jobs of a group from a member. It closes the member's connections, which would otherwise get the next jobs.
+func (m *Manager) ReleaseJobs(ctx context.Context, id message.SessionID, r Release) (n Released, err error) {
+	queues := m.queuesOf(id)
+	if len(queues) == 0 {
+		return n, ErrNoSession
 	}
-	if int(e.job.Failures) < limit {
-		q.updateStored(e)
-		return
+	for _, q := range queues {
+		var att *Attachment
+		err = cmp.Or(err, q.commitAndWait(ctx, func(tx *txn.Tx) error {
+			if err := q.releaseJobs(tx, r, JobGivenUp, &n); err != nil || r.IsDryRun || q.att == nil {
+				return err
+			}
+			att = q.att
+			att.defersJobs = true
+			return nil
+		}))
+		att.close(packet.AdministrativeAction)
 	}
-	was := *e
-	q.finishJob(e, JobFailed)
-	q.inflight.removeEntry(e)
-	q.deleteStored(e.seq)
-	q.retireID(tx, &was)
+	return n, err
+}
+
+// TimeOutJobs takes the jobs of a group from a member that is offline.
+func (m *Manager) TimeOutJobs(id message.SessionID, group, filter string) {
+	for _, q := range m.queuesOf(id) {
+		q.commit(func(tx *txn.Tx) {
+			if q.att != nil {
+				return
+			}
+			if err := q.releaseJobs(tx, Release{Group: group, Filter: filter}, JobTimedOut, new(Released)); !errors.Is(err, ErrMoving) {
+				m.logCommit(err)
+			}
+		})
+	}
+}
+
+// releaseJobs returns the jobs that another member may get, and ends the others with the outcome ifBound. q.mu is held.
+func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released) error {
+	if q.closed || q.isBeingDrained() || q.stored && q.hasMoved() || !q.isSettled() {
+		return ErrMoving
+	}
+	if err := q.loadHead(); err != nil {
+		return err
+	}
+	var taken []entry
+	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) Outcome {
+		o := JobReturned
+		if e.qos == 2 && e.state >= entrySent || e.job.IsBound || q.move.keepsJob(e) {
+			o = ifBound
+			n.Dead++
+		} else {
+			n.Returned++
+		}
+		if r.IsDryRun {
+			return jobOpen
+		}
+		taken = append(taken, *e)
+		return o
+	})
+	for i := range taken {
+		q.retireID(tx, &taken[i])
+	}
+	return err
 }

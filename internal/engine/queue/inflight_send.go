@@ -65,7 +65,7 @@ func (w *inflight) sendPublish(e *entry, p *pull) {
 // sendPacket adds a packet to p and marks it as sent.
 func (w *inflight) sendPacket(o packetOut, p *pull) {
 	e := o.e
-	if e.pid != 0 && w.withhold(o) {
+	if e.pid != 0 && w.withhold(o, p.now) {
 		return
 	}
 	e.sentAt = p.instant
@@ -75,6 +75,10 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 		return
 	}
 	out.Dup, out.Retain, out.Message, out.SubscriptionIDs, out.owned = e.state == entrySent, e.retain, e.msg, e.ids, e.owned
+	out.IsJob = e.isJob()
+	if e.job.ShowsAttempt {
+		out.Attempt = uint32(e.job.Failures) + 1
+	}
 	p.bytes += len(e.msg.Payload)
 	p.publishes++
 	if e.qos == 0 {
@@ -107,7 +111,7 @@ func (w *inflight) resendAll() {
 	w.turns, w.retiredHere = turns{suspects: w.turns.suspects}, 0
 	for _, e := range w.entries() {
 		if e.isJob() {
-			e.turn = turnNone
+			e.turn, e.isReceivedHere = turnNone, false
 		}
 		if e.isRetired() && !w.carryRetired(e) {
 			continue
@@ -120,7 +124,8 @@ func (w *inflight) resendAll() {
 }
 
 // resendOlder queues the packets again that were sent at the given time
-// or before. They go before messages that wait because the window is full.
+// or before. They go before messages that wait because the window is full. A job is never repeated, because a slow worker would do
+// it twice.
 func (w *inflight) resendOlder(than monotonic.Instant) {
 	progress := cmp.Or(w.progressOrder, math.MaxUint64)
 	w.progressOrder = 0
@@ -130,7 +135,7 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 	waiting := w.toSend.All()
 	w.toSend.Clear()
 	for _, e := range w.entries() {
-		if e.state >= entrySent && e.sentAt <= than && e.order < progress && !e.isRetired() {
+		if e.state >= entrySent && e.sentAt <= than && e.order < progress && !e.isRetired() && !e.isJob() {
 			w.queuePacket(e)
 		}
 	}

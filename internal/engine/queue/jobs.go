@@ -15,46 +15,16 @@ import (
 type Groups interface {
 	// FinishJob is called in the transaction in which a job leaves the queue of a member. It must not call the queues, or keep
 	// the message of a completed job.
-	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, o Outcome)
+	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, end JobEnd)
 	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
-	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string) bool
+	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, isOffline bool) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.
 	OnCapacityChanged(member message.SessionID)
 	// CountWaiting returns the number of jobs that no member holds.
 	CountWaiting() int64
 }
-
-// Outcome says why a job has left the queue of a member.
-type Outcome byte
-
-// The outcomes.
-const (
-	jobOpen Outcome = iota
-	// JobCompleted: the client has acknowledged the job.
-	JobCompleted
-	// JobReturned: any member may get the job.
-	JobReturned
-	// JobForbidden: only another member may get the job.
-	JobForbidden
-	// JobRejected: the client has answered with an error, so no other member may get the job [MQTT-4.8.2-6].
-	JobRejected
-	// JobAbandoned: the session has ended during a QoS 2 exchange, so no other member may get the job [MQTT-4.8.2-5].
-	JobAbandoned
-	// JobDropped: the job was deleted, and its loss is reported.
-	JobDropped
-	// JobUnconfirmed: the session has ended between PUBREC and PUBCOMP. Some clients begin their work only at PUBREL.
-	JobUnconfirmed
-	// JobFailed: the job has reached the delivery limit of its group.
-	JobFailed
-	// JobGivenUp: an operator has removed the job.
-	JobGivenUp
-	// JobTooLarge: the client does not accept a packet of this size. The loss is reported.
-	JobTooLarge
-	// JobFetched: another node accounts for the job; see Config.WasFetched.
-	JobFetched
-)
 
 // jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.
 type jobs struct {
@@ -68,7 +38,7 @@ type groupKey struct{ group, filter string }
 
 type finishedJob struct {
 	Stored
-	outcome Outcome
+	end     JobEnd
 	isOwned bool // see Delivery.Owned
 }
 
@@ -90,6 +60,8 @@ type Capacity struct {
 	MaxBytes int64
 	// Waiting and InFlight count all messages of the session.
 	Waiting, InFlight int
+	// IsPublishing: see Attachment.SetPublishing.
+	IsPublishing bool
 }
 
 // Capacity describes a member of a group.
@@ -111,6 +83,7 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	if q.isReceiving() && !q.att.defersJobs && !q.backlog.blocked.isGroupForbidden(group, filter) {
 		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
+		c.IsPublishing = c.IsPublishing || q.att.isPublishing
 	}
 }
 
@@ -121,6 +94,25 @@ func (a *Attachment) DeferJobs(on bool) {
 	a.defersJobs = on
 	a.q.mu.Unlock()
 	a.q.reportCapacity()
+}
+
+// SetPublishing says whether a PUBLISH of the connection waits for a full destination. Meanwhile it gets no further jobs, so the
+// back-pressure reaches its groups. Its jobs do not time out either, because it may acknowledge them only after that PUBLISH.
+func (a *Attachment) SetPublishing(on bool) {
+	a.q.mu.Lock()
+	hasChanged := a.isPublishing != on
+	a.isPublishing = on
+	a.q.mu.Unlock()
+	if hasChanged {
+		a.q.reportCapacity()
+	}
+}
+
+// HoldsJobs reports whether the connection has been sent a job that it has not finished.
+func (a *Attachment) HoldsJobs() bool {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	return a.q.att == a && a.q.inflight.turns.begun > 0
 }
 
 func (q *Queue) isReceiving() bool { return q.att != nil && !q.m.isStopping.Load() }
@@ -164,21 +156,18 @@ func (c *contents) finishJob(e *entry, o Outcome) {
 	if !e.isJob() {
 		return
 	}
-	if e.job.IsBound && (o == JobReturned || o == JobForbidden) {
-		o = JobAbandoned
-	}
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
-	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), o, e.owned})
+	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), e.describeEnd(o), e.owned})
 }
 
 // reportFinished passes the finished jobs to their groups.
 func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionID) {
 	for i := 0; groups != nil && i < len(j.finished); i++ {
 		f := &j.finished[i]
-		groups.FinishJob(tx, member, &f.Stored, f.outcome)
-		if f.isOwned && f.outcome == JobCompleted {
+		groups.FinishJob(tx, member, &f.Stored, f.end)
+		if f.isOwned && f.end.Outcome == JobCompleted {
 			f.Message.Release()
 		}
 	}
@@ -282,7 +271,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 		}
 		hasLeft := false
 		err := q.takeJobs(func(g groupKey) bool {
-			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter) && q.isSettled()
+			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.att == nil) && q.isSettled()
 			hasLeft = hasLeft || !isWanted
 			return isWanted
 		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })

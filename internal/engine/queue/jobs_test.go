@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
@@ -20,11 +21,12 @@ type fakeGroups struct {
 	finished       map[Outcome][]string
 }
 
-func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, o Outcome) {
+func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, end JobEnd) {
+	o := end.Outcome
 	g.finished[o] = append(g.finished[o], string(job.Message.Payload))
 }
 
-func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string) bool {
+func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool) bool {
 	return g.hasOtherMember
 }
 func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}
@@ -41,7 +43,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 		isStoredOnly bool
 	}{
 		"acknowledged": {func(r *rig, a *Attachment, _ *fakeGroups) {
-			r.must(errors.Join(a.Puback(1), a.Pubrec(2, true)))
+			r.must(errors.Join(a.Puback(1), a.Pubrec(2, packet.UnspecifiedError)))
 			r.expect(a, "3", "4")
 		}, outcomes{JobCompleted: {"1", "3"}, JobRejected: {"2"}}, false},
 		"session ends":                 {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.Delete(sid) }, ended, false},
@@ -122,7 +124,7 @@ func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
 		memory.Release()
 		out := pullAll(a)[0]
 		out.Release()
-		r.must(a.Reject(out.PacketID))
+		r.must(a.Reject(out.PacketID, packet.UnspecifiedError))
 		for range 100 {
 			newMessage("new")
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -77,7 +78,7 @@ func TestIdentifiersAheadOfTheirTurn(t *testing.T) {
 		r.must(err)
 	}
 	first := pullNext(a, c)
-	r.must(a.Pubrec(first.PacketID, false))
+	r.must(a.Pubrec(first.PacketID, packet.Success))
 	if p := pullNext(a, c); !p.Pubrel {
 		t.Fatalf("%+v with a window of 1", p)
 	}
@@ -92,7 +93,7 @@ func TestIdentifiersAheadOfTheirTurn(t *testing.T) {
 	if p := pullNext(a, c); !p.Dup {
 		t.Errorf("%+v is a repetition", p)
 	} else {
-		r.must(a.Pubrec(p.PacketID, true))
+		r.must(a.Pubrec(p.PacketID, packet.UnspecifiedError))
 	}
 	if p := pullNext(a, c); p.Dup || string(p.Message.Payload) != "3" {
 		t.Errorf("%+v was never sent", p)

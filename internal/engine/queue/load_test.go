@@ -22,7 +22,7 @@ func TestInFlightBehindWaiting(t *testing.T) {
 	defer r.stop()
 	o.LIFO = false
 	a, k = r.attach(o)
-	r.must(a.Pubrec(last.PacketID, false)) // the answer to the former connection
+	r.must(a.Pubrec(last.PacketID, packet.Success)) // the answer to the former connection
 	r.must(a.Pubcomp(last.PacketID))
 	for i, got := range r.drain(a, k, 19) {
 		if got != numberRange(1, 19)[i] {

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -231,7 +232,7 @@ func (m *machine) ackPublish(pid uint16) {
 	qos := m.pubs[pid]
 	delete(m.pubs, pid)
 	if qos == 1 {
-		if err := m.a.Pubrec(pid, false); !errors.Is(err, ErrWrongAck) {
+		if err := m.a.Pubrec(pid, packet.Success); !errors.Is(err, ErrWrongAck) {
 			m.t.Fatalf("PUBREC of a QoS 1 message: %v", err)
 		}
 		m.must(m.a.Puback(pid))
@@ -244,7 +245,7 @@ func (m *machine) ackPublish(pid uint16) {
 	if err := m.a.Pubcomp(pid); !errors.Is(err, ErrWrongAck) {
 		m.t.Fatalf("PUBCOMP before PUBREC: %v", err)
 	}
-	m.must(m.a.Pubrec(pid, false))
+	m.must(m.a.Pubrec(pid, packet.Success))
 	m.received[m.owner[pid]] = true
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -67,8 +68,8 @@ type Config struct {
 	OnlineOnlyTopic func(name string) bool
 	// Refuses reports whether publishers are refused for a full queue, which then drops no QoS 1 or 2 message. It may be nil.
 	Refuses func() bool
-	// DeliveryLimit returns the number of failures after which a job is given up, or 0. It is called under any lock, and may be nil.
-	DeliveryLimit func(job *Stored) int
+	// FindDeclaration returns nil unless the group of a job is declared. It is called under any lock, and may be nil.
+	FindDeclaration func(job *Stored) *groupinfo.Declaration
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Losses counts every message that a client does not get; may be nil.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
@@ -105,7 +106,7 @@ func (c *receiver) take(r *rig, a *Attachment, n int) {
 		case p.Pubrel:
 			r.must(a.Pubcomp(p.PacketID))
 		default:
-			r.must(a.Pubrec(p.PacketID, false))
+			r.must(a.Pubrec(p.PacketID, packet.Success))
 		}
 	}
 }
@@ -448,7 +449,7 @@ func TestReturningSessionKnowsItsMessagesInFlight(t *testing.T) {
 		one.mergeFrom(two)
 		a, err := q.Attach(newConsumer())
 		one.must(err)
-		one.must(a.Pubrec(sent.PacketID, false))
+		one.must(a.Pubrec(sent.PacketID, packet.Success))
 		one.expect(a)
 	})
 }

@@ -51,6 +51,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 			q.inflight.timesHeavy = 0
 		}
 		a.startRetryTimer()
+		a.startDueTimer()
 		q.spare.release()
 		read := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
 		hasPending := q.hasPendingChanges()

@@ -220,7 +220,7 @@ func (r *rig) drain(a *Attachment, c *consumer, want int) []string {
 			open--
 		case o.QoS == 2:
 			got = append(got, string(o.Message.Payload))
-			r.must(a.Pubrec(o.PacketID, false))
+			r.must(a.Pubrec(o.PacketID, packet.Success))
 			open++
 		default:
 			got = append(got, string(o.Message.Payload))

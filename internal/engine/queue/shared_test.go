@@ -75,7 +75,7 @@ func TestShareFanout(t *testing.T) {
 		t.Fatalf("%+v", i)
 	}
 	for _, o := range fromA { // unacknowledged until the other connection has its copy
-		r.must(a.Pubrec(o.PacketID, false))
+		r.must(a.Pubrec(o.PacketID, packet.Success))
 	}
 	for range fromA {
 		r.must(a.Pubcomp(pullNext(a, ka).PacketID))
@@ -141,7 +141,7 @@ func TestShareBalance(t *testing.T) {
 	fromA, fromB := pullUntil(a, ka, 3), pullUntil(b, kb, 3)
 	r.same([]string{"1", "3", "5"}, payloadsOf(fromA))
 	r.same([]string{"2", "4", "6"}, payloadsOf(fromB))
-	r.must(a.Pubrec(fromA[0].PacketID, false)) // its client has it
+	r.must(a.Pubrec(fromA[0].PacketID, packet.Success)) // its client has it
 	detachDurable(a)
 	r.same([]string{"3", "5"}, payloadsOf(pullUntil(b, kb, 2)))
 	detachDurable(b) // the last connection merges its state into the session
@@ -283,7 +283,7 @@ func TestShareComeAndGo(t *testing.T) {
 						continue
 					}
 					seen[string(o.Message.Payload)] = true
-					r.must(a.Pubrec(o.PacketID, false))
+					r.must(a.Pubrec(o.PacketID, packet.Success))
 				}
 			}
 			var list []*Attachment
@@ -324,7 +324,7 @@ func TestShareComeAndGo(t *testing.T) {
 					r.must(a.Pubcomp(o.PacketID))
 				} else {
 					seen[string(o.Message.Payload)] = true
-					r.must(a.Pubrec(o.PacketID, false))
+					r.must(a.Pubrec(o.PacketID, packet.Success))
 				}
 			}
 			if len(seen) != 300 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // deliverExpiring delivers n messages with a lifetime.
@@ -69,7 +71,7 @@ func TestDropExpiredKeepsMessagesInFlightAndMakesRoom(t *testing.T) {
 		first := pullNext(a, k)
 		time.Sleep(time.Second)
 		r.must(r.m.DropExpired(t.Context()))
-		r.must(a.Pubrec(first.PacketID, false))
+		r.must(a.Pubrec(first.PacketID, packet.Success))
 		r.must(a.Pubcomp(pullNext(a, k).PacketID))
 		if n := q.Waiting(); n != 19 {
 			t.Fatalf("%d messages wait", n)

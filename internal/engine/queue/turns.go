@@ -2,22 +2,27 @@ package queue
 
 import (
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// turns delays the packets of jobs in the window, without delaying other messages. While a job with failures is in the window, the
-// client gets one job at a time, so that the next failure is charged to the right one. Several partitions may also exceed the member's
-// window together. Guarded by Queue.mu.
+// turns delays the packets of jobs in the window, without delaying other messages. While a suspect is in the window, the client gets
+// one job at a time, so that the next failure is charged to the right one. Several partitions may also exceed the member's window
+// together, and a bound job may have to wait for its next attempt. Guarded by Queue.mu.
 type turns struct {
-	suspects int // jobs with failures
+	suspects int // see isSuspect
 	begun    int // jobs with turnBegun
 	parked   []packetOut
 	// hasChanged: a job has left the window since the packets were parked.
 	hasChanged bool
+	// due is the latest time for which a parked job waits, and timerDue the latest one for which a timer was started.
+	due, timerDue ticket.Time
 }
+
+// isSuspect reports whether a job may have broken a connection.
+func (e *entry) isSuspect() bool { return e.job.Failures > 0 && !e.job.WasRefused }
 
 // turn is the progress of a job on the present connection.
 type turn byte
@@ -32,7 +37,7 @@ const (
 func (w *inflight) countSpecial(e *entry, change int) {
 	switch t := &w.turns; {
 	case e.isJob():
-		if e.job.Failures > 0 {
+		if e.isSuspect() {
 			t.suspects += change
 		}
 		if e.turn == turnBegun {
@@ -46,20 +51,47 @@ func (w *inflight) countSpecial(e *entry, change int) {
 	}
 }
 
-// withhold reports whether a packet must not be sent now. It parks the packet of a job.
-func (w *inflight) withhold(o packetOut) bool {
+// withhold reports whether a packet must not be sent now. It parks the packet of a job. now is in Unix milliseconds.
+func (w *inflight) withhold(o packetOut, now int64) bool {
 	switch e, t := o.e, &w.turns; {
 	case !e.isJob():
 		return !e.sentHere && e.isRetired()
 	case e.turn != turnNone:
+	case !o.pubrel && int64(e.job.Due)/1000 > now:
+		t.due = max(t.due, e.job.Due)
+		t.park(o)
 	case t.suspects > 0 && t.begun > 0 || w.isGroupWindowFull(e):
-		e.turn, t.parked = turnParked, append(t.parked, o)
-		e.queued++
+		t.park(o)
 	default:
 		e.turn = turnBegun
 		t.begun++
 	}
 	return o.e.turn == turnParked
+}
+
+func (t *turns) park(o packetOut) {
+	t.parked = append(t.parked, o)
+	o.e.turn = turnParked
+	o.e.queued++
+}
+
+// startDueTimer has the parked packets looked at again when their pause has ended. q.mu is held.
+func (a *Attachment) startDueTimer() {
+	q := a.q
+	t := &q.inflight.turns
+	if t.due == t.timerDue {
+		return
+	}
+	t.timerDue = t.due
+	time.AfterFunc(time.Until(time.UnixMicro(int64(t.due))), func() {
+		q.mu.Lock()
+		if q.att == a {
+			t := &q.inflight.turns
+			t.hasChanged, t.due, t.timerDue = true, 0, 0
+		}
+		q.mu.Unlock()
+		a.wake()
+	})
 }
 
 func (w *inflight) isGroupWindowFull(e *entry) bool {
@@ -94,44 +126,6 @@ func (w *inflight) unpark() {
 		w.toSend.Push(o)
 	}
 }
-
-// findOldestJobs returns for each group the first job that the client has to finish.
-func (w *inflight) findOldestJobs() map[groupKey]*entry {
-	oldest := map[groupKey]*entry{}
-	for _, e := range w.entries() {
-		if k := (groupKey{e.group, e.filter}); e.turn == turnBegun && (oldest[k] == nil || oldest[k].state < e.state) {
-			oldest[k] = e
-		}
-	}
-	return oldest
-}
-
-// OldestJob is the first job of a group that a connection has to finish. Values are comparable.
-type OldestJob struct {
-	// Loan is zero if there is no job.
-	Loan ticket.ID
-	att  *Attachment
-}
-
-// FindOldestJob looks at all connections of a member.
-func (m *Manager) FindOldestJob(id message.SessionID, group, filter string) (oldest OldestJob) {
-	for _, q := range m.queuesOf(id) {
-		q.mu.Lock()
-		if q.att != nil && q.inflight.turns.begun > 0 {
-			if e := q.inflight.findOldestJobs()[groupKey{group, filter}]; e != nil && (oldest.att == nil || e.job.Loan.Time < oldest.Loan.Time) {
-				oldest = OldestJob{e.job.Loan, q.att}
-			}
-		}
-		q.mu.Unlock()
-	}
-	return oldest
-}
-
-// AckTimeout is the reason with which a Consumer is closed because a job is overdue.
-const AckTimeout = packet.QuotaExceeded
-
-// TimeOut closes the connection that has the job.
-func (j OldestJob) TimeOut() { j.att.close(AckTimeout) }
 
 // listAsBorrower includes the queue in CountJobs. q.mu is held.
 func (q *Queue) listAsBorrower() {

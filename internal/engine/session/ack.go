@@ -260,12 +260,12 @@ func (c *conn) onAck(p *packet.Ack) bool {
 	switch p.Kind {
 	case packet.TypePuback:
 		if p.Reason.Failed() {
-			err = att.Reject(p.PacketID)
+			err = att.Reject(p.PacketID, p.Reason)
 		} else {
 			err = att.Puback(p.PacketID)
 		}
 	case packet.TypePubrec:
-		err = att.Pubrec(p.PacketID, p.Reason.Failed())
+		err = att.Pubrec(p.PacketID, p.Reason)
 	case packet.TypePubcomp:
 		err = att.Pubcomp(p.PacketID)
 	default:

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -42,6 +43,8 @@ type conn struct {
 	batch    *publishBatch  // nil unless PUBLISHes are being handled
 	partial  *partialPacket // nil unless a large packet is being received
 	rate     *rateLimit     // nil until a limit applies
+	// jobAnswers has the results of the requests that applyJobRequestEarly has applied, until their packets are handled.
+	jobAnswers fifo.Queue[error]
 
 	// Writing, and work that must not block the reader.
 	netio.Writer  // of out
@@ -102,9 +105,10 @@ type closeReason struct {
 // isTakeover reports whether another connection or node has the session, or its registration is gone.
 func (e *closeReason) isTakeover() bool { return e.notify && e.code == packet.SessionTakenOver }
 
-// isFailure reports whether the connection broke or timed out, or the client reported an error.
+// isFailure reports whether a job may have ended the connection. That includes a normal DISCONNECT, which the clean-up code of a failing
+// worker sends too.
 func (e *closeReason) isFailure() bool {
-	return !e.notify && e.code.Failed() || e.code == packet.KeepAliveTimeout || e.text == ackTimeoutText
+	return !e.notify || e.code == packet.KeepAliveTimeout || e.text == ackTimeoutText
 }
 
 // isNormal reports whether the client has disconnected without requesting its will.
@@ -198,6 +202,7 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 			c.onResetSeen()
 			c.onResetSeen = nil
 		}
+		c.applyJobRequestEarly(p)
 		ok := c.hasToWait(p) && c.deferPacket(p, b[size:size+n]) || c.handlePacket(p)
 		size += n
 		if !ok {

@@ -29,6 +29,8 @@ type deferredPackets struct {
 	// held is a PUBLISH that precedes data and waits for room, or nil.
 	held    atomic.Pointer[heldPublish]
 	hasHeld bool // held has ever been set; guarded by packetsLock
+	// isAwaited: the reader waits for all packets, so it would not notice an acknowledgement or the end of the connection.
+	isAwaited atomic.Bool
 	// fullSince is the time since which no held PUBLISH has found room. Only the goroutine uses it.
 	fullSince time.Time
 	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
@@ -130,6 +132,7 @@ func (d *deferredPackets) add(p packet.Packet, raw []byte) {
 func (c *conn) awaitDeferred() {
 	if d := c.deferred; d != nil {
 		c.busy.Store(true) // the keep-alive must not run while the client is not read
+		d.isAwaited.Store(true)
 		<-d.done.Done()
 		c.deferred = nil
 	}
@@ -168,6 +171,9 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 	defer func() {
 		if d.closed = finished; finished {
 			d.data = nil // d stays until the next packet
+		}
+		if finished && d.hasHeld {
+			c.attachment.SetPublishing(false)
 		}
 	}()
 	c.round.Begin(&c.Writer)

@@ -278,6 +278,9 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	*p = packet.Publish{}
 	p.Dup, p.Retain, p.QoS, p.PacketID, p.SubscriptionIDs = o.Dup, o.Retain, o.QoS, o.PacketID, o.SubscriptionIDs
 	p.Topic, p.Payload, p.Properties = m.Topic, m.Payload, m.Properties
+	if o.Attempt > 0 && c.version == packet.V5 {
+		p.Properties = addAttempt(m.Properties, o.Attempt)
+	}
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
 		left := m.Expires - time.Now().UnixMilli()
 		p.Expiry, p.HasExpiry = uint32(max(left+999, 1000)/1000), true
@@ -314,12 +317,16 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 
 // dropTooLarge discards a message that exceeds the client's maximum packet size.
 func (c *conn) dropTooLarge(o *queue.Out, att *queue.Attachment) {
+	if o.IsJob && o.PacketID != 0 { // its group tries the other members
+		att.Discard(o)
+		return
+	}
 	c.m.cfg.Losses.Add(loss.Loss{Reason: loss.TooLarge, Client: c.client.ID, Topic: o.Message.Topic})
 	if c.listener.Chain.Has(hook.PointOnMessageDrop) {
 		c.listener.Chain.OnMessageDrop(&hook.Message{Session: c.client.ID, Message: o.Message, QoS: o.QoS, Reason: "max_packet_size_exceeded"})
 	}
 	if o.PacketID != 0 {
-		att.Discard(o.PacketID)
+		att.Discard(o)
 	}
 }
 
@@ -329,7 +336,7 @@ func (c *conn) isTooLarge(size int) bool { return c.maxPacket > 0 && size > int(
 // applyDeliverHooks lets plugins change the message before it is sent.
 func (c *conn) applyDeliverHooks(p *packet.Publish, m *message.Message) {
 	d := &hook.Deliver{
-		Client: c.client, Topic: m.Topic, Payload: m.Payload, QoS: p.QoS, Retain: p.Retain, Properties: m.Properties,
+		Client: c.client, Topic: m.Topic, Payload: m.Payload, QoS: p.QoS, Retain: p.Retain, Properties: p.Properties,
 		Expiry: p.Expiry, HasExpiry: p.HasExpiry, SubscriptionIDs: p.SubscriptionIDs,
 	}
 	c.listener.Chain.OnDeliver(c.ctx, d)

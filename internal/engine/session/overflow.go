@@ -20,7 +20,11 @@ import (
 var ErrFull = errors.New("a shared group or a queue is full")
 
 // FullError is ErrFull with the name of the destination.
-type FullError struct{ Destination string }
+type FullError struct {
+	Destination string
+	// Subscription is the filter of the members if the destination is a group.
+	Subscription string
+}
 
 // Error implements error.
 func (e *FullError) Error() string { return e.Destination + " is full; try again later" }
@@ -32,6 +36,8 @@ const (
 	// The pauses between two attempts of the first publisher in a line.
 	firstRoomPoll = time.Millisecond
 	maxRoomPoll   = 32 * time.Millisecond
+	// workerPoll is the time after which isWorking is asked again.
+	workerPoll = time.Second
 	// maxDeferredForConsumer replaces maxDeferred; see mustReadOn.
 	maxDeferredForConsumer = 8 << 20
 )
@@ -54,6 +60,13 @@ func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot
 	d := c.startDeferring()
 	d.hasOthers, d.hasHeld = true, true
 	d.held.Store(&heldPublish{m, o, slot, slot.full})
+	c.attachment.SetPublishing(!c.isMemberOf(slot.full))
+}
+
+// isMemberOf reports whether the client works for the group that is full. It must then go on getting jobs, or no room would appear.
+func (c *conn) isMemberOf(full *FullError) bool {
+	_, ok := c.m.cfg.Router.Subscription(c.client.ID, full.Subscription)
+	return ok
 }
 
 // mustReadOn reports whether acknowledgements that would make room may be behind the packets of a held publisher.
@@ -72,7 +85,11 @@ func (c *conn) publishHeld(d *deferredPackets) {
 	if d.fullSince.IsZero() {
 		d.fullSince = time.Now()
 	}
-	if c.awaitRoom(h, d.fullSince.Add(c.m.cfg.Settings().OverflowWait)) {
+	isRouted := c.awaitRoom(h, d.fullSince.Add(c.m.cfg.Settings().OverflowWait))
+	for !isRouted && !d.isAwaited.Load() && c.isWorking(h) {
+		isRouted = c.awaitRoom(h, time.Now().Add(workerPoll))
+	}
+	if isRouted {
 		d.fullSince = time.Time{}
 		return
 	}
@@ -92,6 +109,11 @@ func (c *conn) publishHeld(d *deferredPackets) {
 	}
 	h.options.Full = nil
 	c.m.cfg.Router.Publish(h.msg, h.options, h.slot.routedFn)
+}
+
+// isWorking reports whether a held PUBLISH may be the result of a job that the client still holds. A refusal would fail that job.
+func (c *conn) isWorking(h *heldPublish) bool {
+	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HoldsJobs() && !c.isMemberOf(h.full)
 }
 
 // awaitRoom reports whether the router has taken the message before the deadline.

@@ -28,8 +28,13 @@ func isReserved(topic string) bool {
 // onPublish handles a PUBLISH from the client (MQTT 5.0 §3.3.4, §4.3).
 func (c *conn) onPublish(p *packet.Publish) bool {
 	c.m.count.publishReceived[c.versionIndex()].Inc()
+	hasAliasOnly := p.Topic == ""
 	if !c.resolveAlias(p) {
 		return false
+	}
+	var jobAnswer error
+	if isJobRequest(p.Topic) {
+		jobAnswer = c.takeJobAnswer(p.Topic, hasAliasOnly)
 	}
 	if c.ignorePublish(p) {
 		return true
@@ -49,7 +54,12 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 			slot.sum = c.attachment.HashContent(p.Topic, p.Payload)
 		}
 	}
-	throttle, ok := c.authorizeMessage(p, slot)
+	throttle, ok := time.Duration(0), true
+	if isJobRequest(p.Topic) {
+		c.answerJobRequest(p.Topic, jobAnswer, slot)
+	} else {
+		throttle, ok = c.authorizeMessage(p, slot)
+	}
 	if slot != nil {
 		c.queueAck(slot)
 	}

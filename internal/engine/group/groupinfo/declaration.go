@@ -72,6 +72,30 @@ type Declaration struct {
 	Policy string
 	// Paused: the group accepts jobs, but sends none.
 	Paused bool
+	// RetryDelay is the pause after the first failed attempt. It doubles with each further one.
+	RetryDelay time.Duration
+	// MaxRetryDelay limits the pause. 0 stands for DefaultMaxRetryDelay, or for RetryDelay if that is longer.
+	MaxRetryDelay time.Duration
+	// RetriesRejected (on-reject=retry): an error code in an acknowledgement is a failed attempt, and does not end the job.
+	RetriesRejected bool
+	// BuriesUnconfirmed (unconfirmed=dead): an unconfirmed job becomes a dead letter. See Counters.Unconfirmed.
+	BuriesUnconfirmed bool
+}
+
+// DefaultMaxRetryDelay applies if Declaration.MaxRetryDelay is 0.
+const DefaultMaxRetryDelay = 10 * time.Minute
+
+// HasRetries reports whether the group pauses between attempts, or retries rejected jobs.
+func (d *Declaration) HasRetries() bool { return d.RetryDelay > 0 || d.RetriesRejected }
+
+// PauseAfter returns the time that a job waits after a number of failed attempts.
+func (d *Declaration) PauseAfter(failures int) time.Duration {
+	longest := cmp.Or(d.MaxRetryDelay, max(DefaultMaxRetryDelay, d.RetryDelay))
+	doublings := max(failures-1, 0)
+	if d.RetryDelay > longest>>doublings {
+		return longest
+	}
+	return d.RetryDelay << doublings
 }
 
 // NewDeclaration returns a declaration with the default settings.
@@ -112,6 +136,9 @@ func (d Declaration) Validate() error {
 		{d.DeliveryLimit >= 0 && d.DeliveryLimit <= math.MaxUint16, "delivery_limit", "must be between 0 and 65535"},
 		{isTime(d.AckTimeout), "ack_timeout", timeRule},
 		{isTime(d.MessageExpiry), "message_expiry", timeRule},
+		{isTime(d.RetryDelay), "retry_delay", timeRule},
+		{isTime(d.MaxRetryDelay), "max_retry_delay", timeRule},
+		{d.MaxRetryDelay == 0 || d.MaxRetryDelay >= d.RetryDelay, "max_retry_delay", "must not be shorter than the retry delay"},
 		{d.Window >= 0 && d.Window <= math.MaxUint16, "window", "must be between 0 and 65535"},
 		{d.Policy == "" || slices.Contains(Policies(), d.Policy), "policy", "must be one of " + strings.Join(Policies(), ", ")},
 	} {

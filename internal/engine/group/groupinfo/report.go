@@ -1,18 +1,13 @@
 package groupinfo
 
 import (
-	"context"
-	"errors"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// ErrFull reports that a partition has no room for a replayed dead letter.
-var ErrFull = errors.New("the group is full")
-
 // Counters count the events of a group on one node. They are stored, and only their sums over the cluster add up:
-// Accepted = Waiting + InFlight + Completed + Dead + Dropped.
+// Accepted = Waiting + Retrying + InFlight + Completed + Dead + Dropped + Moved.
 type Counters struct {
 	// Accepted includes replayed dead letters and the jobs that DropNew has dropped.
 	Accepted  uint64
@@ -23,6 +18,11 @@ type Counters struct {
 	Dropped uint64
 	// Refused counts the messages that were not accepted.
 	Refused uint64
+	// Moved counts the jobs that an operator has moved to another group, which counts them as accepted.
+	Moved uint64
+	// Unconfirmed counts the QoS 2 jobs whose exchange was interrupted after PUBREC, so that the work may not have been done. Each is
+	// also in Completed or in Dead.
+	Unconfirmed uint64
 }
 
 // Report is the state of a group on one node.
@@ -31,12 +31,25 @@ type Report struct {
 	Counters
 	// Own is Counters without those that this node reports for nodes that are down or removed. Rates are computed from it.
 	Own Counters
-	// Waiting and WaitingBytes describe the jobs that no member holds.
+	// Waiting and WaitingBytes describe the jobs that wait for a member.
 	Waiting, WaitingBytes int64
+	// Retrying and RetryingBytes describe the jobs that wait for the time of their next attempt. They count against the limits too.
+	Retrying, RetryingBytes int64
+	// NextRetry is the earliest of these times, or zero.
+	NextRetry time.Time
+	// Held is the part of Waiting and Retrying that no member gets at present, because another node may have delivered these jobs
+	// from the second copy, and has not said which.
+	Held int64
+	// IsLookAheadFull: with by_topic, so many jobs wait for busy topics that the node does not search the later ones.
+	IsLookAheadFull bool
 	// InFlight is the number of jobs that members hold. Exactly one node counts each of them.
 	InFlight int64
 	// DeadLetters is the number of stored dead letters.
 	DeadLetters int64
+	// DeadLetterBytes is their size.
+	DeadLetterBytes int64
+	// HasNoRoomForDead: the dead letters have reached a limit and the group may not delete them, so the members on this node get no jobs.
+	HasNoRoomForDead bool
 	// Oldest is the time at which the oldest waiting job was accepted, or zero.
 	Oldest time.Time
 	// MaxMessages and MaxBytes are the limits that apply to the partition now, also in an undeclared group. 0 is no limit.
@@ -49,6 +62,10 @@ type Report struct {
 type MemberReport struct {
 	ClientID string
 	Online   bool
+	// QoS is that of the subscription. With 0, a job counts as completed when it is sent.
+	QoS byte
+	// IsPublishing: a PUBLISH of the member waits for a full destination, so the member gets no further jobs.
+	IsPublishing bool
 	// Window is the number of jobs that the member may hold, and InFlight the number that it holds.
 	Window, InFlight int
 	// Completed counts the member's jobs. It may restart at 0 with a new connection.
@@ -67,40 +84,38 @@ type Job struct {
 	Accepted time.Time
 	// Attempts is the number of failed deliveries.
 	Attempts int
+	// Due is the time of the next attempt of a job that waits for a retry, and otherwise zero.
+	Due time.Time
 }
 
 // DeadLetter is a job that the group has given up.
 type DeadLetter struct {
 	Job
-	// Reason is one word: delivery_limit, rejected, session_ended, not_authorized, too_large or operator.
+	// Reason is one of Reasons.
 	Reason string
+	// Code is the reason code with which a member has last rejected the job, or 0.
+	Code byte
 	// Member is the client id of the member that last held the job.
 	Member string
 	Died   time.Time
 }
 
-// Reader reads the groups of one node. A group that the node does not have is empty, and causes no error.
-type Reader interface {
-	// Reports describes every group with a partition, counters or a member on this node, in any order. It is called every
-	// few seconds, and its cost must not depend on the number of jobs. The caller owns the result.
-	Reports() []Report
-	// OldestJobs returns up to limit waiting jobs, the oldest first.
-	OldestJobs(k Key, limit int) ([]Job, error)
-	// DeadLetters calls visit with the dead letters whose ID is at least from, in the order of their IDs, until it returns false.
-	DeadLetters(k Key, from string, visit func(DeadLetter) bool) error
-}
+// The reasons of dead letters.
+const (
+	ReasonDeliveryLimit = "delivery_limit"
+	ReasonRejected      = "rejected"
+	ReasonSessionEnded  = "session_ended"
+	ReasonUnconfirmed   = "unconfirmed"
+	ReasonAckTimeout    = "ack_timeout"
+	ReasonNotAuthorized = "not_authorized"
+	ReasonTooLarge      = "too_large"
+	ReasonOperator      = "operator"
+)
 
-// Engine reads and changes the groups of one node. Each change is on disk when its method returns. n is the number of
-// changed messages, also after an error. An unknown group or ID gives 0 and no error.
-type Engine interface {
-	Reader
-	// Purge drops the jobs that are waiting now.
-	Purge(ctx context.Context, k Key) (n int, err error)
-	// ReplayDeadLetters turns a dead letter into a new job of this group, or all present ones if id is empty. It stops with ErrFull.
-	ReplayDeadLetters(ctx context.Context, k Key, id string) (n int, err error)
-	// DeleteDeadLetters deletes a dead letter, or all if id is empty.
-	DeleteDeadLetters(ctx context.Context, k Key, id string) (n int, err error)
-	// GiveUp removes the message at a position of a session's queue, even if it is in flight. A job becomes a dead letter,
-	// and any other message is counted as purged. The errors are those of a purge of that queue.
-	GiveUp(ctx context.Context, session message.SessionID, position uint64) (n int, err error)
+// Reasons returns all values of DeadLetter.Reason.
+func Reasons() []string {
+	return []string{
+		ReasonDeliveryLimit, ReasonRejected, ReasonSessionEnded, ReasonUnconfirmed, ReasonAckTimeout, ReasonNotAuthorized, ReasonTooLarge,
+		ReasonOperator,
+	}
 }

@@ -9,52 +9,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// The bounds of a window. A QoS 2 job that was sent is bound to its member, so a slow member should hold only a few.
-const (
-	firstWindow = 8
-	minWindow   = 2
-	maxWindow   = 256
-)
-
-const (
-	// reserve is the work that a member holds beyond two round trips.
-	reserve ticket.Time = 100_000
-	// activeTime is how long a partition keeps its share of a window after its last loan.
-	activeTime ticket.Time = 1_000_000
-)
-
-// window adapts to the speed of a member, once for each full window of completed jobs.
-type window struct {
-	size, completed int
-	began           ticket.Time
-	// roundTrip is the shortest time of a job since the window was last at its minimum. With a larger window, even the first job
-	// can wait for the others, because its PUBREL is behind them.
-	roundTrip ticket.Time
-}
-
-func (w *window) get() int { return cmp.Or(w.size, firstWindow) }
-
-func (w *window) recordCompletion(loan Loan, now ticket.Time) {
-	if took := now - min(loan.Since, now); w.roundTrip == 0 || took < w.roundTrip || loan.ahead < minWindow && w.get() == minWindow {
-		w.roundTrip = took
-	}
-	if w.completed == 0 {
-		w.began = max(w.began, loan.Since)
-	}
-	if w.completed++; w.completed < w.get() {
-		return
-	}
-	elapsed := max(now-min(w.began, now), 1)
-	wanted := (ticket.Time(w.completed)*(2*w.roundTrip+reserve) + elapsed - 1) / elapsed
-	w.size, w.completed, w.began = max(int(min(wanted, ticket.Time(2*w.get()), maxWindow)), minWindow), 0, now
-}
+// activeTime is how long a partition keeps its share of a window after its last loan.
+const activeTime ticket.Time = 1_000_000
 
 // Loan is a job that a member holds.
 type Loan struct {
 	Lender message.NodeID
 	Since  ticket.Time
 	Bytes  int
-	ahead  int // the jobs that the member held when this one arrived
+	// Topic is the hash of the topic if the policy is ByTopic, and otherwise 0.
+	Topic uint64
+	// LeavesRoom: the partition could have lent another job to the member.
+	LeavesRoom bool
 }
 
 // Account divides the window of a member among the partitions.
@@ -70,9 +36,17 @@ type lender struct {
 	held   int
 	last   ticket.ID
 	lastAt ticket.Time
-	// room is what the partition has left of its last grant.
-	room     int
+	// grant is what the partition has left of its last grant.
+	grant    places
 	hasAsked bool
+}
+
+// places are the numbers of a Grant that change with each job.
+type places struct{ room, slow, trial int }
+
+func (p places) takeOne() places {
+	left := max(p.room-1, 0)
+	return places{room: p.room - 1, slow: min(p.slow, left), trial: min(p.trial, left)}
 }
 
 func (a *Account) findLender(node message.NodeID) *lender {
@@ -97,24 +71,30 @@ func (a *Account) Open(id ticket.ID, loan Loan) bool {
 		a.loans = map[ticket.ID]Loan{}
 	}
 	l := a.findLender(loan.Lender)
-	l.held, l.room, l.last, l.lastAt = l.held+1, l.room-1, id, loan.Since
-	loan.ahead = len(a.loans)
+	l.held++
+	l.grant = l.grant.takeOne()
+	l.last, l.lastAt = id, loan.Since
+	a.window.recordArrival(loan, len(a.loans))
 	a.loans[id] = loan
 	a.bytes += int64(loan.Bytes)
 	return true
 }
 
-// Close records that the member no longer holds a job.
-func (a *Account) Close(id ticket.ID, isCompleted bool, now ticket.Time) {
+// Close records that the member no longer holds a job. It returns false if the account does not have the job.
+func (a *Account) Close(id ticket.ID) (Loan, bool) {
 	loan, ok := a.loans[id]
-	if !ok {
-		return
+	if ok {
+		delete(a.loans, id)
+		a.bytes -= int64(loan.Bytes)
+		a.findLender(loan.Lender).held--
 	}
-	delete(a.loans, id)
-	a.bytes -= int64(loan.Bytes)
-	if a.findLender(loan.Lender).held--; isCompleted {
-		a.window.recordCompletion(loan, now)
-	}
+	return loan, ok
+}
+
+// RecordCompletion follows Close for a job that the member has completed. boundWork is the time that the member has worked on a
+// QoS 2 job, without the network's. It is 0 for any other job.
+func (a *Account) RecordCompletion(loan Loan, now, boundWork ticket.Time) {
+	a.window.recordCompletion(loan, len(a.loans), now, boundWork)
 }
 
 // Len returns the number of jobs that the member holds.
@@ -123,8 +103,8 @@ func (a *Account) Len() int { return len(a.loans) }
 // Bytes returns their size.
 func (a *Account) Bytes() int64 { return a.bytes }
 
-// RoundTrip returns the time that the member needs for a job, or 0 if it has completed none.
-func (a *Account) RoundTrip() ticket.Time { return a.window.roundTrip }
+// JobTime returns the time that the member needs for a job, or 0 if it has completed none.
+func (a *Account) JobTime() ticket.Time { return a.window.jobTime }
 
 // Loans lists the jobs that the member holds. The caller may close them meanwhile.
 func (a *Account) Loans() iter.Seq2[ticket.ID, Loan] { return maps.All(a.loans) }
@@ -142,13 +122,14 @@ type Limits struct {
 
 // Window returns the number of jobs that the member may hold.
 func (a *Account) Window(limits Limits) int {
-	return min(cmp.Or(limits.Fixed, a.window.get()), limits.Jobs)
+	return min(cmp.Or(limits.Fixed, a.window.size()), limits.Jobs)
 }
 
 // Divide calls send for each partition whose room has changed. Each partition that is lending gets an equal share of the window,
 // at least 1, as far as the window is free. The partitions may use the same free place at once; the surplus then waits in the
 // member's queue.
 func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeID, Grant)) {
+	a.window.review(len(a.loans), now)
 	size := a.Window(limits)
 	free := size - len(a.loans)
 	if limits.IsStalled || limits.Bytes > 0 && a.bytes >= limits.Bytes {
@@ -162,12 +143,29 @@ func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeI
 			}
 		}
 		room := max(min(max(size/sharers, 1)-l.held, free), 0)
-		if room == 0 && l.held == 0 && l.room > 0 && size > 0 && !limits.IsStalled {
+		if room == 0 && l.held == 0 && l.grant.room > 0 && size > 0 && !limits.IsStalled {
 			room = 1 // otherwise the nearest partition would take each free place first, and the others would starve
 		}
-		if room != l.room || l.hasAsked {
-			l.room, l.hasAsked = room, false
-			send(l.node, Grant{Room: room, Last: l.last, Spare: limits.Jobs - size})
+		if g := a.ratePlaces(room, limits); g != l.grant || l.hasAsked {
+			l.grant, l.hasAsked = g, false
+			send(l.node, Grant{Room: g.room, Slow: g.slow, Trial: g.trial, Last: l.last, Spare: limits.Jobs - size})
 		}
 	}
+}
+
+// ratePlaces finds the places in which a job would wait behind a slow one.
+func (a *Account) ratePlaces(room int, limits Limits) places {
+	p := places{room: room}
+	if room == 0 || !a.window.isSlow() {
+		return p
+	}
+	p.slow = room
+	if len(a.loans) == 0 {
+		p.slow--
+	}
+	if limits.Fixed == 0 && a.window.trial > 0 {
+		proven := a.window.size() - a.window.trial
+		p.trial = min(max(len(a.loans)+room-proven, 0), p.slow)
+	}
+	return p
 }

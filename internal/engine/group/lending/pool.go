@@ -9,7 +9,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
@@ -51,6 +50,9 @@ type Member struct {
 // Grant tells a partition how many more jobs it may lend to a member.
 type Grant struct {
 	Room int
+	// Slow counts the last places of the room, in which a job may wait behind a slow one. Trial counts the last of those, which only
+	// test whether a larger window makes the member faster.
+	Slow, Trial int
 	// Last is the latest loan of the partition that has arrived. Later ones use up the room.
 	Last ticket.ID
 	// Spare is the number of jobs beyond the window that the client would have accepted.
@@ -66,8 +68,11 @@ type Borrower struct {
 
 	hash     uint64
 	underway fifo.Queue[ticket.ID] // the loans after Grant.Last
-	turn     uint64                // its place in a line; 0 if it is in none
+	place
 }
+
+// Hash identifies the member among the refusers of a job.
+func (b *Borrower) Hash() uint64 { return b.hash }
 
 // HasRoom reports whether the member may get another job.
 func (b *Borrower) HasRoom() bool { return b.IsOnline && b.Room > b.underway.Len() }
@@ -84,43 +89,77 @@ type Pool struct {
 	Census
 
 	members map[string]*Borrower
-	// local and remote have the members with room, in the order of their turns. They may also have some that have lost it.
-	local, remote fifo.Queue[*Borrower]
+	// local and remote have the members with room.
+	local, remote [ranks]line
 	lastTurn      uint64
-	byTopic       map[string]*Borrower // a cache
+	byTopic       map[uint64]*Borrower // a cache
 }
 
 // Census counts the members.
 type Census struct{ All, Online, Durable, OnlineDurable, Local, OnlineLocal int }
 
+// Change is a member that has joined, changed or left.
+type Change struct {
+	Member
+	HasLeft bool
+}
+
 // Replace sets the members. It returns the online ones whose grant is missing or outdated.
 func (p *Pool) Replace(members []Member) (toAsk []*Borrower) {
-	former := p.members
-	p.members, p.byTopic, p.Census = make(map[string]*Borrower, len(members)), nil, Census{}
+	gone := maps.Clone(p.members)
 	for _, m := range members {
-		b := former[m.ClientID]
-		if b == nil || b.Node != m.Node || b.Stamp != m.Stamp || b.IsOnline != m.IsOnline {
-			if b = (&Borrower{hash: Hash(m.ClientID)}); m.IsOnline {
-				toAsk = append(toAsk, b)
-			}
+		delete(gone, m.ClientID)
+		if b := p.Apply(Change{Member: m}); b != nil {
+			toAsk = append(toAsk, b)
 		}
-		b.Member, p.members[m.ClientID] = m, b
-		p.count(m)
 	}
-	isMember := func(b *Borrower) bool { return p.members[b.ClientID] == b }
-	p.local.Filter(isMember)
-	p.remote.Filter(isMember)
+	for _, b := range gone {
+		p.remove(b)
+	}
 	return toAsk
 }
 
-func (p *Pool) count(m Member) {
-	online := int(fields.Flag(m.IsOnline))
-	p.All, p.Online = p.All+1, p.Online+online
+// Apply changes one member in constant time. It returns the member if it is online, and its grant is missing or outdated.
+func (p *Pool) Apply(c Change) (toAsk *Borrower) {
+	if b := p.members[c.ClientID]; b != nil {
+		if !c.HasLeft && b.Node == c.Node && b.Stamp == c.Stamp && b.IsOnline == c.IsOnline {
+			p.count(b.Member, -1)
+			b.Member = c.Member
+			p.count(b.Member, 1)
+			return nil
+		}
+		p.remove(b)
+	}
+	if c.HasLeft {
+		return nil
+	}
+	if p.members == nil {
+		p.members = map[string]*Borrower{}
+	}
+	b := &Borrower{Member: c.Member, hash: Hash(c.ClientID)}
+	p.members[c.ClientID], p.byTopic = b, nil
+	p.count(b.Member, 1)
+	if !b.IsOnline {
+		return nil
+	}
+	return b
+}
+
+func (p *Pool) remove(b *Borrower) {
+	delete(p.members, b.ClientID)
+	p.byTopic = nil
+	p.count(b.Member, -1)
+	b.leaveLine()
+}
+
+func (p *Pool) count(m Member, change int) {
+	online := change * int(fields.Flag(m.IsOnline))
+	p.All, p.Online = p.All+change, p.Online+online
 	if m.IsDurable {
-		p.Durable, p.OnlineDurable = p.Durable+1, p.OnlineDurable+online
+		p.Durable, p.OnlineDurable = p.Durable+change, p.OnlineDurable+online
 	}
 	if m.Node == p.Self {
-		p.Local, p.OnlineLocal = p.Local+1, p.OnlineLocal+online
+		p.Local, p.OnlineLocal = p.Local+change, p.OnlineLocal+online
 	}
 }
 
@@ -142,65 +181,61 @@ func (p *Pool) RecordGrant(b *Borrower, run ticket.Run, g Grant) {
 // RecordLoan uses up room of a member, and ends its turn.
 func (p *Pool) RecordLoan(b *Borrower, id ticket.ID) {
 	b.underway.Push(id)
-	if line := p.lineOf(b); line.Len() > 0 && line.Front() == b {
-		line.PopFront().turn = 0
-		p.lineUp(b)
-	}
+	b.leaveLine()
+	p.lineUp(b)
 }
 
-func (p *Pool) lineOf(b *Borrower) *fifo.Queue[*Borrower] {
-	if b.Node == p.Self {
-		return &p.local
-	}
-	return &p.remote
-}
-
+// lineUp puts a member into the line for its next place. It keeps its turn if it is there already.
 func (p *Pool) lineUp(b *Borrower) {
-	if b.turn == 0 && b.HasRoom() {
+	if !b.HasRoom() {
+		b.leaveLine()
+		return
+	}
+	l := &p.remote[b.findRank()]
+	if b.Node == p.Self {
+		l = &p.local[b.findRank()]
+	}
+	if b.line != l {
+		b.leaveLine()
 		p.lastTurn++
-		b.turn = p.lastTurn
-		p.lineOf(b).Push(b)
+		l.push(b, p.lastTurn)
 	}
 }
 
-// findFirst returns the first member in a line that has room and has not refused the job.
-func findFirst(line *fifo.Queue[*Borrower], refusers []uint64) *Borrower {
-	for line.Len() > 0 && !line.Front().HasRoom() {
-		line.PopFront().turn = 0
-	}
-	for _, b := range line.All() {
-		if b.HasRoom() && !slices.Contains(refusers, b.hash) {
-			return b
+// HasRoom reports whether any member may get a job.
+func (p *Pool) HasRoom() bool { return p.local != [ranks]line{} || p.remote != [ranks]line{} }
+
+// Request describes a job that needs a member.
+type Request struct {
+	// Policy is not ByTopic; see FindByTopic.
+	Policy Policy
+	// Refusers are the hashes of the members that may not get the job.
+	Refusers  []uint64
+	HasWaited bool
+	// Waiting is the number of jobs in the partition.
+	Waiting int64
+}
+
+// Choose returns the member for a job, or nil if the job has to wait. RecordLoan has to follow.
+func (p *Pool) Choose(r Request) *Borrower {
+	for rank := range ranks {
+		if rank == rankTrial && r.Waiting <= int64(p.Online) { // another member might become idle while the job waits
+			break
+		}
+		local, remote := p.local[rank].findFirst(r.Refusers), p.remote[rank].findFirst(r.Refusers)
+		if r.Policy == LocalOnly && p.Local > 0 { // a job whose members have all left this node follows them
+			remote = nil
+		}
+		if local != nil || remote != nil {
+			return p.applyPolicy(r, local, remote)
 		}
 	}
 	return nil
 }
 
-// HasRoom reports whether any member may get a job.
-func (p *Pool) HasRoom() bool {
-	return findFirst(&p.local, nil) != nil || findFirst(&p.remote, nil) != nil
-}
-
-// Request describes a job that needs a member.
-type Request struct {
-	Policy Policy
-	Topic  string
-	// Refusers are the hashes of the members that may not get the job.
-	Refusers  []uint64
-	HasWaited bool
-}
-
-// Choose returns the member for a job, or nil if the job has to wait. RecordLoan has to follow.
-func (p *Pool) Choose(r Request) *Borrower {
-	if r.Policy == ByTopic {
-		if b := p.findByTopic(r); b != nil && b.HasRoom() {
-			return b
-		}
-		return nil
-	}
-	local, remote := findFirst(&p.local, r.Refusers), findFirst(&p.remote, r.Refusers)
+func (p *Pool) applyPolicy(r Request, local, remote *Borrower) *Borrower {
 	switch {
-	case remote == nil, r.Policy == LocalOnly && p.Local > 0: // a job whose members have all left this node follows them
+	case remote == nil:
 		return local
 	case r.Policy == Random && (local == nil || remote.turn < local.turn), local == nil && (p.OnlineLocal == 0 || r.HasWaited):
 		return remote
@@ -221,21 +256,21 @@ func (p *Pool) HaveAllRefused(refusers []uint64) bool {
 // maxCachedTopics limits Pool.byTopic.
 const maxCachedTopics = 4096
 
-func (p *Pool) findByTopic(r Request) (chosen *Borrower) {
-	if b := p.byTopic[r.Topic]; b != nil && len(r.Refusers) == 0 {
+// FindByTopic returns the online member for the hash of a topic, even if it has no room, or nil.
+func (p *Pool) FindByTopic(topic uint64, refusers []uint64) (chosen *Borrower) {
+	if b := p.byTopic[topic]; b != nil && len(refusers) == 0 {
 		return b
 	}
-	topic := Hash(r.Topic)
 	for _, b := range p.members {
-		if b.IsOnline && !slices.Contains(r.Refusers, b.hash) && (chosen == nil || Weight(b.hash, topic) > Weight(chosen.hash, topic)) {
+		if b.IsOnline && !slices.Contains(refusers, b.hash) && (chosen == nil || Weight(b.hash, topic) > Weight(chosen.hash, topic)) {
 			chosen = b
 		}
 	}
 	if p.byTopic == nil || len(p.byTopic) >= maxCachedTopics {
-		p.byTopic = map[string]*Borrower{}
+		p.byTopic = map[uint64]*Borrower{}
 	}
-	if len(r.Refusers) == 0 {
-		p.byTopic[strings.Clone(r.Topic)] = chosen
+	if len(refusers) == 0 {
+		p.byTopic[topic] = chosen
 	}
 	return chosen
 }

@@ -1,0 +1,108 @@
+package group
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// id is the part of a lane's name that is unique in the cluster. It begins with the time of its creation.
+func (l *lane) id() string {
+	id, _, _ := strings.Cut(l.Name.ClientID[len(prefixLane)+1:], "\x00")
+	return id
+}
+
+func (l *lane) describe(it *disklist.Item) groupinfo.Job {
+	j := &it.Entry.Job
+	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", l.id(), it.Seq), Message: it.Message, Accepted: timeOf(j.Since), Attempts: int(j.Failures)}
+	if l.isRetrying() {
+		job.Due = timeOf(j.Due)
+	}
+	return job
+}
+
+// parseID returns the sequence number 0 for an invalid ID.
+func parseID(id string) (laneID string, seq uint64) {
+	laneID, number, _ := strings.Cut(id, "-")
+	seq, err := strconv.ParseUint(number, 16, 63)
+	if err != nil {
+		return laneID, 0
+	}
+	return laneID, seq
+}
+
+func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
+
+// cursor is a range of a lane that is visited in several transactions.
+type cursor struct {
+	lane        *lane
+	after, last uint64
+}
+
+// selectLanes selects the present jobs in some lanes of a group, or only the one with an ID.
+func (m *Manager) selectLanes(k Key, isSelected func(*lane) bool, id string) (cursors []cursor) {
+	p := m.partitions[k]
+	if p == nil {
+		return nil
+	}
+	laneID, seq := parseID(id)
+	for _, l := range p.lanes {
+		switch {
+		case !isSelected(l) || l.Len() == 0:
+		case id == "":
+			cursors = append(cursors, cursor{l, 0, l.Last()})
+		case l.id() == laneID && seq > 0:
+			cursors = append(cursors, cursor{l, seq - 1, seq})
+		}
+	}
+	return cursors
+}
+
+// visitPage calls fn for the next jobs, inside a transaction. After an error, the cursor is before the job that has failed.
+func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
+	l := c.lane
+	if l.Len() > 0 && !slices.Contains(l.p.lanes, l) {
+		return errors.New("a node has returned and taken its jobs back; repeat the command")
+	}
+	page, err := l.Peek(c.after)
+	if len(page) == 0 {
+		c.after = c.last
+	}
+	for _, it := range page {
+		if err == nil && it.Seq <= c.last && !l.gone.Has(ticket.Time(it.Seq)) {
+			err = fn(it)
+		}
+		if err != nil {
+			return err
+		}
+		c.after = it.Seq
+	}
+	return err
+}
+
+// visitLanes calls visit outside of a transaction, with the descriptions of some jobs, until it returns false.
+func visitLanes[T groupinfo.Job | groupinfo.DeadLetter](m *Manager, cursors []cursor, describe func(*lane, *disklist.Item) T, visit func(T) bool) (err error) {
+	for _, c := range cursors {
+		for c.after < c.last {
+			var page []T
+			m.cfg.Txns.Do(func(*txn.Tx) {
+				err = c.visitPage(func(it *disklist.Item) error {
+					page = append(page, describe(c.lane, it))
+					return nil
+				})
+			})
+			if err != nil || slices.ContainsFunc(page, func(job T) bool { return !visit(job) }) {
+				return err
+			}
+		}
+	}
+	return nil
+}

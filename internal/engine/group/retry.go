@@ -1,0 +1,84 @@
+package group
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// The lanes of classRetry are an index of due times on disk. Each lane is sorted by that time, so the node needs only its first job to
+// know when to wake up. A job goes to a lane in which it would be the last one due. Jobs with the same pause are due in the order of
+// their arrival, so a partition has about one lane for each step of the schedule. Being lanes, they fail over and move like the others.
+
+// retry counts an attempt that a member has refused, and keeps the job for the next one.
+func (p *partition) retry(tx *txn.Tx, member string, job *msgstore.Stored, code byte) {
+	rules := cmp.Or(p.m.findDeclaration(p.key), new(groupinfo.NewDeclaration(p.key)))
+	j := &job.Entry.Job
+	j.WasRefused, j.IsBound = true, false
+	if !queue.CountFailure(tx, j, rules) {
+		p.bury(tx, job, msgstore.Death{Reason: groupinfo.ReasonDeliveryLimit, Member: member, Code: code})
+		return
+	}
+	p.m.retried.Inc()
+	p.addStored(tx, classReturned, job)
+}
+
+// openRetryLane returns the lane of a run that stays sorted with a job, and leaves the smallest gap before it.
+func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *lane) {
+	for _, l := range p.lanes {
+		fits := l.isRetrying() && l.isOpen && l.run == run && (l.lastDue <= due || l.Len() == 0)
+		if fits && (best == nil || l.lastDue > best.lastDue) {
+			best = l
+		}
+	}
+	if best == nil {
+		id := ticket.ID{Run: run, Time: tx.Issuer().NewID(tx.Time()).Time}
+		best = p.addLane(p.m.cfg.Store, nameLane(p.key, classRetry, id), msgstore.QueueInfo{})
+		best.isOpen, best.run = true, run
+	}
+	best.lastDue, best.isIdle = due, false
+	return best
+}
+
+// releaseDue moves the jobs whose time has come to the waiting ones. If the group has ended, it moves all, so that they are dropped.
+func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
+	for moved := 0; ; moved++ {
+		it := l.findFirst()
+		switch {
+		case it == nil:
+			return
+		case it.Entry.Job.Due > tx.Time() && !hasEnded:
+			p.wakeAt(tx, it.Entry.Job.Due)
+			return
+		case moved == maxMoves:
+			p.continueLater(tx)
+			return
+		}
+		job := l.take(tx, it).Stored
+		job.Entry.Job.Due = 0
+		p.addStored(tx, classReturned, &job)
+	}
+}
+
+// maxMoves limits the jobs that one transaction moves or deletes.
+const maxMoves = 1024
+
+// wakeAt schedules the partition at a time before the next tick. Jobs that are due close together share one wake-up.
+func (p *partition) wakeAt(tx *txn.Tx, due ticket.Time) {
+	wait := timeOf(due).Sub(tx.Now())
+	if wait > tickInterval || p.wakesAt != 0 && p.wakesAt <= due {
+		return
+	}
+	p.wakesAt = due
+	time.AfterFunc(max(wait, memoryTime), func() {
+		p.m.cfg.Txns.Do(func(tx *txn.Tx) {
+			p.wakesAt = 0
+			p.schedule(tx)
+		})
+	})
+}

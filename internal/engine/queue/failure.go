@@ -1,0 +1,127 @@
+package queue
+
+import (
+	"math"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file finds the job that a client is working on, so that only this job times out, or is blamed for the end of a connection.
+
+// CurrentJob is the job with the earliest unanswered packet of a connection. Two values are equal if the client has made no progress
+// with it in between. The zero value stands for no job.
+type CurrentJob struct {
+	att  *Attachment
+	loan ticket.ID
+	// order changes with PUBREC, and ahead with each earlier message that is not a job.
+	order      uint64
+	ahead      int
+	extensions uint32
+}
+
+// FindCurrentJob returns the oldest job of a group that is the current one on a connection of a member.
+func (m *Manager) FindCurrentJob(id message.SessionID, group, filter string) (oldest CurrentJob) {
+	for _, q := range m.queuesOf(id) {
+		job := q.findCurrentJob(groupKey{group, filter})
+		if oldest.att == nil || job.att != nil && job.loan.Time < oldest.loan.Time {
+			oldest = job
+		}
+	}
+	return oldest
+}
+
+func (q *Queue) findCurrentJob(g groupKey) CurrentJob {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.att == nil || q.att.isPublishing || q.inflight.turns.begun == 0 {
+		return CurrentJob{}
+	}
+	var first *entry
+	all := q.inflight.byID.all()
+	for _, e := range all {
+		if e.turn == turnBegun && (first == nil || e.order < first.order) {
+			first = e
+		}
+	}
+	if first == nil || (groupKey{first.group, first.filter}) != g {
+		return CurrentJob{}
+	}
+	job := CurrentJob{att: q.att, loan: first.job.Loan, order: first.order, extensions: first.extensions}
+	for _, e := range all {
+		if e.order < first.order {
+			job.ahead++
+		}
+	}
+	return job
+}
+
+// AckTimeout is the reason with which a Consumer is closed because a job is overdue.
+const AckTimeout = packet.QuotaExceeded
+
+// TimeOut closes the connection that has the job.
+func (j CurrentJob) TimeOut() { j.att.close(AckTimeout) }
+
+// chargeFailure counts a failed attempt for the job of a declared group that the client has probably worked on.
+func (a *Attachment) chargeFailure() {
+	q := a.q
+	if !a.HoldsJobs() || q.m.cfg.FindDeclaration == nil {
+		return
+	}
+	q.commit(func(tx *txn.Tx) {
+		if q.att != a {
+			return
+		}
+		if e, d := q.findCulprit(); e != nil {
+			q.chargeJob(tx, e, d)
+		}
+	})
+}
+
+// findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. q.mu is held.
+func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
+	for _, e := range q.inflight.entries() {
+		if e.turn != turnBegun || e.request != jobOpen || culprit != nil && culprit.state >= e.state {
+			continue
+		}
+		if d := q.m.cfg.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {
+			culprit, rules = e, d
+		}
+	}
+	return culprit, rules
+}
+
+func (q *Queue) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
+	if !e.isSuspect() {
+		q.inflight.turns.suspects++
+	}
+	e.job.WasRefused = false
+	if CountFailure(tx, &e.job, rules) {
+		q.updateStored(e)
+		return
+	}
+	was := *e
+	q.finishJob(e, JobFailed)
+	q.inflight.removeEntry(e)
+	q.deleteStored(e.seq)
+	q.retireID(tx, &was)
+}
+
+// CountFailure records a failed attempt and the time of the next one. It returns false if the job has reached the delivery limit.
+func CountFailure(tx *txn.Tx, job *msgstore.Job, rules *groupinfo.Declaration) (mayRetry bool) {
+	if job.Failures < math.MaxUint16 {
+		job.Failures++
+	}
+	job.Due = 0
+	if rules.DeliveryLimit > 0 && int(job.Failures) >= rules.DeliveryLimit {
+		return false
+	}
+	if pause := rules.PauseAfter(int(job.Failures)); pause > 0 {
+		job.Due = tx.Time() + ticket.Time(pause.Microseconds())
+	}
+	return true
+}
