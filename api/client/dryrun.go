@@ -16,7 +16,8 @@ import (
 const DryRunPrefix = "dryrun."
 
 // GuardDryRuns returns a connection whose dry runs an older broker refuses with the status Unimplemented. Without it, such a
-// broker would ignore the field dry_run and make the change. The connections of Dial are already guarded.
+// broker would ignore the field dry_run and make the change. The same applies to fields with the option revision. The connections
+// of Dial are already guarded.
 func GuardDryRuns(conn grpc.ClientConnInterface) grpc.ClientConnInterface { return guardedConn{conn} }
 
 type guardedConn struct{ conn grpc.ClientConnInterface }
@@ -43,11 +44,14 @@ func guardStream(
 	return openGuarded(ctx, desc, method, func(method string) (grpc.ClientStream, error) { return open(ctx, desc, conn, method, opts...) })
 }
 
-// chooseMethod returns the second name of the method if the request sets a guarded dry_run field, and otherwise method.
+// chooseMethod returns another name of the method if the request sets a field that an older broker would ignore.
 func chooseMethod(method string, req any) string {
 	m, ok := req.(proto.Message)
 	if !ok {
 		return method
+	}
+	if needsRevision(m.ProtoReflect()) {
+		return "/" + RevisionPrefix + method[1:]
 	}
 	field := m.ProtoReflect().Descriptor().Fields().ByName("dry_run")
 	if field == nil || !m.ProtoReflect().Has(field) || !proto.HasExtension(field.Options(), pb.E_Guarded) {

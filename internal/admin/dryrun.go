@@ -32,40 +32,47 @@ func oneIf(changed bool) int {
 	return 0
 }
 
-// twoNames registers each service under its own name and under the name for dry runs, which older nodes do not serve.
-type twoNames struct{ grpc.ServiceRegistrar }
+// guardPrefixes precede the names of services that older nodes do not serve.
+var guardPrefixes = []string{client.DryRunPrefix, client.RevisionPrefix}
+
+// guardedNames registers each service under its own name and with each of guardPrefixes.
+type guardedNames struct{ grpc.ServiceRegistrar }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (r twoNames) RegisterService(desc *grpc.ServiceDesc, service any) {
-	second := *desc
-	second.ServiceName = client.DryRunPrefix + desc.ServiceName
+func (r guardedNames) RegisterService(desc *grpc.ServiceDesc, service any) {
 	r.ServiceRegistrar.RegisterService(desc, service)
-	r.ServiceRegistrar.RegisterService(&second, service)
+	for _, prefix := range guardPrefixes {
+		guarded := *desc
+		guarded.ServiceName = prefix + desc.ServiceName
+		r.ServiceRegistrar.RegisterService(&guarded, service)
+	}
 }
 
 // ownName returns the name under which a method has its role and its entries in the audit log.
 func ownName(method string) string {
-	if rest, ok := strings.CutPrefix(method, "/"+client.DryRunPrefix); ok {
-		return "/" + rest
+	for _, prefix := range guardPrefixes {
+		if rest, ok := strings.CutPrefix(method, "/"+prefix); ok {
+			return "/" + rest
+		}
 	}
 	return method
 }
 
-// describedServices hides the second names from reflection, because they have no descriptors.
+// describedServices hides the guarded names from reflection, because they have no descriptors.
 type describedServices struct{ *grpc.Server }
 
 // GetServiceInfo implements reflection.ServiceInfoProvider.
 func (s describedServices) GetServiceInfo() map[string]grpc.ServiceInfo {
 	services := s.Server.GetServiceInfo()
 	for name := range services {
-		if strings.HasPrefix(name, client.DryRunPrefix) {
+		if ownName("/"+name) != "/"+name {
 			delete(services, name)
 		}
 	}
 	return services
 }
 
-// guardedPeers makes sure that an older node refuses a dry run instead of making the change.
+// guardedPeers makes sure that an older node refuses a request with a guarded field instead of ignoring that field.
 type guardedPeers struct{ Peers }
 
 // Conn implements Peers.

@@ -78,6 +78,9 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 
 // SetGroup starts again if another call has changed the group, so that neither change is lost.
 func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
+	if req.GetLocalOnly() {
+		return nil, errNotWritten
+	}
 	if proto.Size(req.GetSettings()) == 0 {
 		return nil, missing("settings", "specify at least one setting")
 	}

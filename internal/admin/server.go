@@ -235,7 +235,7 @@ func (s *Server) Serve(l net.Listener, transport credentials.TransportCredential
 
 // Register adds the services to an existing gRPC server, made with ServerOptions.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
-	r = twoNames{r}
+	r = guardedNames{r}
 	pb.RegisterClusterServiceServer(r, clusterService{s: s})
 	pb.RegisterNodeServiceServer(r, nodeService{s: s})
 	pb.RegisterSessionServiceServer(r, sessionService{s: s})

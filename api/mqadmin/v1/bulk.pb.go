@@ -343,7 +343,12 @@ type CloseSessionsResult struct {
 	// Nodes that could not finish processing their sessions.
 	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The call was a dry run.
-	DryRun        bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Number of jobs that were deleted because an undeclared group lost its last member.
+	DeletedJobs uint64 `protobuf:"varint,7,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
+	// The groups that lose members on this node. Only the response to a request with local_only has
+	// this field.
+	Departures    []*GroupDeparture `protobuf:"bytes,8,rep,name=departures,proto3" json:"departures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -420,6 +425,93 @@ func (x *CloseSessionsResult) GetDryRun() bool {
 	return false
 }
 
+func (x *CloseSessionsResult) GetDeletedJobs() uint64 {
+	if x != nil {
+		return x.DeletedJobs
+	}
+	return 0
+}
+
+func (x *CloseSessionsResult) GetDepartures() []*GroupDeparture {
+	if x != nil {
+		return x.Departures
+	}
+	return nil
+}
+
+// GroupDeparture counts the members that a shared group loses.
+type GroupDeparture struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Topic filter of the group.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Number of members whose sessions end.
+	Members       int64 `protobuf:"varint,4,opt,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupDeparture) Reset() {
+	*x = GroupDeparture{}
+	mi := &file_mqadmin_v1_bulk_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupDeparture) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupDeparture) ProtoMessage() {}
+
+func (x *GroupDeparture) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_bulk_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupDeparture.ProtoReflect.Descriptor instead.
+func (*GroupDeparture) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_bulk_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GroupDeparture) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *GroupDeparture) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *GroupDeparture) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *GroupDeparture) GetMembers() int64 {
+	if x != nil {
+		return x.Members
+	}
+	return 0
+}
+
 var File_mqadmin_v1_bulk_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_bulk_proto_rawDesc = "" +
@@ -443,14 +535,25 @@ const file_mqadmin_v1_bulk_proto_rawDesc = "" +
 	"\x05event\"7\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total\"\xe6\x01\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\"\xc5\x02\n" +
 	"\x13CloseSessionsResult\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\x04R\fdisconnected\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12)\n" +
 	"\x10deleted_messages\x18\x03 \x01(\x04R\x0fdeletedMessages\x12\x18\n" +
 	"\askipped\x18\x04 \x01(\x04R\askipped\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun*\x91\x01\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12!\n" +
+	"\fdeleted_jobs\x18\a \x01(\x04R\vdeletedJobs\x12:\n" +
+	"\n" +
+	"departures\x18\b \x03(\v2\x1a.mqadmin.v1.GroupDepartureR\n" +
+	"departures\"t\n" +
+	"\x0eGroupDeparture\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x03 \x01(\tR\n" +
+	"mountpoint\x12\x18\n" +
+	"\amembers\x18\x04 \x01(\x03R\amembers*\x91\x01\n" +
 	"\vCloseAction\x12\x1c\n" +
 	"\x18CLOSE_ACTION_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17CLOSE_ACTION_DISCONNECT\x10\x01\x12\x1f\n" +
@@ -472,31 +575,33 @@ func file_mqadmin_v1_bulk_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_bulk_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_bulk_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_mqadmin_v1_bulk_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_mqadmin_v1_bulk_proto_goTypes = []any{
 	(CloseAction)(0),              // 0: mqadmin.v1.CloseAction
 	(*CloseSessionsRequest)(nil),  // 1: mqadmin.v1.CloseSessionsRequest
 	(*CloseSessionsResponse)(nil), // 2: mqadmin.v1.CloseSessionsResponse
 	(*JobProgress)(nil),           // 3: mqadmin.v1.JobProgress
 	(*CloseSessionsResult)(nil),   // 4: mqadmin.v1.CloseSessionsResult
-	(*Filter)(nil),                // 5: mqadmin.v1.Filter
-	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
-	(*NodeFailure)(nil),           // 7: mqadmin.v1.NodeFailure
+	(*GroupDeparture)(nil),        // 5: mqadmin.v1.GroupDeparture
+	(*Filter)(nil),                // 6: mqadmin.v1.Filter
+	(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
+	(*NodeFailure)(nil),           // 8: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_bulk_proto_depIdxs = []int32{
 	0, // 0: mqadmin.v1.CloseSessionsRequest.action:type_name -> mqadmin.v1.CloseAction
-	5, // 1: mqadmin.v1.CloseSessionsRequest.filters:type_name -> mqadmin.v1.Filter
-	6, // 2: mqadmin.v1.CloseSessionsRequest.offline_for:type_name -> google.protobuf.Duration
+	6, // 1: mqadmin.v1.CloseSessionsRequest.filters:type_name -> mqadmin.v1.Filter
+	7, // 2: mqadmin.v1.CloseSessionsRequest.offline_for:type_name -> google.protobuf.Duration
 	3, // 3: mqadmin.v1.CloseSessionsResponse.progress:type_name -> mqadmin.v1.JobProgress
 	4, // 4: mqadmin.v1.CloseSessionsResponse.result:type_name -> mqadmin.v1.CloseSessionsResult
-	7, // 5: mqadmin.v1.CloseSessionsResult.failures:type_name -> mqadmin.v1.NodeFailure
-	1, // 6: mqadmin.v1.BulkSessionService.CloseSessions:input_type -> mqadmin.v1.CloseSessionsRequest
-	2, // 7: mqadmin.v1.BulkSessionService.CloseSessions:output_type -> mqadmin.v1.CloseSessionsResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	8, // 5: mqadmin.v1.CloseSessionsResult.failures:type_name -> mqadmin.v1.NodeFailure
+	5, // 6: mqadmin.v1.CloseSessionsResult.departures:type_name -> mqadmin.v1.GroupDeparture
+	1, // 7: mqadmin.v1.BulkSessionService.CloseSessions:input_type -> mqadmin.v1.CloseSessionsRequest
+	2, // 8: mqadmin.v1.BulkSessionService.CloseSessions:output_type -> mqadmin.v1.CloseSessionsResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_bulk_proto_init() }
@@ -516,7 +621,7 @@ func file_mqadmin_v1_bulk_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_bulk_proto_rawDesc), len(file_mqadmin_v1_bulk_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,9 +27,9 @@ const (
 // field keeps its value, or its default in a new group.
 type GroupSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Maximum number of jobs on each node.
+	// Maximum number of waiting and retrying jobs on each node.
 	MaxMessages *int64 `protobuf:"varint,1,opt,name=max_messages,json=maxMessages,proto3,oneof" json:"max_messages,omitempty"`
-	// Maximum size of the jobs on each node.
+	// Maximum size of these jobs on each node.
 	MaxBytes *int64 `protobuf:"varint,2,opt,name=max_bytes,json=maxBytes,proto3,oneof" json:"max_bytes,omitempty"`
 	// The action at a limit: refuse (the default), drop_new or drop_old.
 	Overflow *string `protobuf:"bytes,3,opt,name=overflow,proto3,oneof" json:"overflow,omitempty"`
@@ -44,7 +44,18 @@ type GroupSettings struct {
 	// A value of shared_subscription_policy. If it is empty, that setting applies.
 	Policy *string `protobuf:"bytes,8,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	// If true, the group accepts jobs but sends none.
-	Paused        *bool `protobuf:"varint,9,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
+	Paused *bool `protobuf:"varint,9,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
+	// The pause after a job's first failed attempt. It doubles with each further one. With 0, the
+	// default, a job is delivered again at once.
+	RetryDelay *durationpb.Duration `protobuf:"bytes,10,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
+	// The longest pause. With 0, it is 10 minutes, or retry_delay if that is longer.
+	MaxRetryDelay *durationpb.Duration `protobuf:"bytes,11,opt,name=max_retry_delay,json=maxRetryDelay,proto3" json:"max_retry_delay,omitempty"`
+	// The effect of an error code in an acknowledgement: dead (the default) makes the job a dead
+	// letter, and retry counts a failed attempt.
+	OnReject *string `protobuf:"bytes,12,opt,name=on_reject,json=onReject,proto3,oneof" json:"on_reject,omitempty"`
+	// The end of a QoS 2 job whose exchange was interrupted after PUBREC, so that the work may not have
+	// been done: complete (the default) or dead.
+	Unconfirmed   *string `protobuf:"bytes,13,opt,name=unconfirmed,proto3,oneof" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,8 +153,37 @@ func (x *GroupSettings) GetPaused() bool {
 	return false
 }
 
-// Group has the figures of a group. Counts survive restarts, and accepted = waiting + in_flight +
-// completed + dead + dropped. Rates are jobs per second over the last 10 seconds.
+func (x *GroupSettings) GetRetryDelay() *durationpb.Duration {
+	if x != nil {
+		return x.RetryDelay
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetMaxRetryDelay() *durationpb.Duration {
+	if x != nil {
+		return x.MaxRetryDelay
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetOnReject() string {
+	if x != nil && x.OnReject != nil {
+		return *x.OnReject
+	}
+	return ""
+}
+
+func (x *GroupSettings) GetUnconfirmed() string {
+	if x != nil && x.Unconfirmed != nil {
+		return *x.Unconfirmed
+	}
+	return ""
+}
+
+// Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
+// in_flight + completed + dead + dropped + moved. Rates are jobs per second over the last 10
+// seconds.
 type Group struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name of the group.
@@ -160,7 +200,7 @@ type Group struct {
 	Members int64 `protobuf:"varint,6,opt,name=members,proto3" json:"members,omitempty"`
 	// Number of connected members.
 	OnlineMembers int64 `protobuf:"varint,7,opt,name=online_members,json=onlineMembers,proto3" json:"online_members,omitempty"`
-	// Number of jobs that no member holds.
+	// Number of jobs that wait for a member.
 	Waiting int64 `protobuf:"varint,8,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Size of the waiting jobs.
 	WaitingBytes int64 `protobuf:"varint,9,opt,name=waiting_bytes,json=waitingBytes,proto3" json:"waiting_bytes,omitempty"`
@@ -197,9 +237,31 @@ type Group struct {
 	// ack_timeout if that is longer.
 	StalledMembers []*GroupMember `protobuf:"bytes,24,rep,name=stalled_members,json=stalledMembers,proto3" json:"stalled_members,omitempty"`
 	// The state of the group in words, the most important finding first.
-	Verdict       []*GroupFinding `protobuf:"bytes,25,rep,name=verdict,proto3" json:"verdict,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Verdict []*GroupFinding `protobuf:"bytes,25,rep,name=verdict,proto3" json:"verdict,omitempty"`
+	// Number of jobs that wait for the time of their next attempt.
+	Retrying int64 `protobuf:"varint,26,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// Size of the retrying jobs.
+	RetryingBytes int64 `protobuf:"varint,27,opt,name=retrying_bytes,json=retryingBytes,proto3" json:"retrying_bytes,omitempty"`
+	// Number of jobs that were moved to another group.
+	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
+	// Number of QoS 2 jobs whose exchange was interrupted after PUBREC, so that the work may not have
+	// been done. Each is also counted as completed or as dead.
+	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// Time until the first retrying job is due. The field is absent if no job is retrying.
+	NextRetrySeconds *float64 `protobuf:"fixed64,30,opt,name=next_retry_seconds,json=nextRetrySeconds,proto3,oneof" json:"next_retry_seconds,omitempty"`
+	// Size of the stored dead letters.
+	DeadLetterBytes int64 `protobuf:"varint,31,opt,name=dead_letter_bytes,json=deadLetterBytes,proto3" json:"dead_letter_bytes,omitempty"`
+	// Time since a job was last unconfirmed. The field is absent if that has not happened since the
+	// nodes started.
+	LastUnconfirmedSeconds *float64 `protobuf:"fixed64,32,opt,name=last_unconfirmed_seconds,json=lastUnconfirmedSeconds,proto3,oneof" json:"last_unconfirmed_seconds,omitempty"`
+	// Number of members that have subscribed with QoS 0.
+	Qos0MemberCount int64 `protobuf:"varint,33,opt,name=qos0_member_count,json=qos0MemberCount,proto3" json:"qos0_member_count,omitempty"`
+	// Up to five of these members.
+	Qos0Members []*GroupMember `protobuf:"bytes,34,rep,name=qos0_members,json=qos0Members,proto3" json:"qos0_members,omitempty"`
+	// Number of members that get no jobs, because a message that they publish waits for room.
+	PublishingMembers int64 `protobuf:"varint,35,opt,name=publishing_members,json=publishingMembers,proto3" json:"publishing_members,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -407,17 +469,90 @@ func (x *Group) GetVerdict() []*GroupFinding {
 	return nil
 }
 
+func (x *Group) GetRetrying() int64 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *Group) GetRetryingBytes() int64 {
+	if x != nil {
+		return x.RetryingBytes
+	}
+	return 0
+}
+
+func (x *Group) GetMoved() uint64 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *Group) GetUnconfirmed() uint64 {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return 0
+}
+
+func (x *Group) GetNextRetrySeconds() float64 {
+	if x != nil && x.NextRetrySeconds != nil {
+		return *x.NextRetrySeconds
+	}
+	return 0
+}
+
+func (x *Group) GetDeadLetterBytes() int64 {
+	if x != nil {
+		return x.DeadLetterBytes
+	}
+	return 0
+}
+
+func (x *Group) GetLastUnconfirmedSeconds() float64 {
+	if x != nil && x.LastUnconfirmedSeconds != nil {
+		return *x.LastUnconfirmedSeconds
+	}
+	return 0
+}
+
+func (x *Group) GetQos0MemberCount() int64 {
+	if x != nil {
+		return x.Qos0MemberCount
+	}
+	return 0
+}
+
+func (x *Group) GetQos0Members() []*GroupMember {
+	if x != nil {
+		return x.Qos0Members
+	}
+	return nil
+}
+
+func (x *Group) GetPublishingMembers() int64 {
+	if x != nil {
+		return x.PublishingMembers
+	}
+	return 0
+}
+
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of paused, no_members, full, stalled, growing, shrinking, steady, idle and dead_letters.
+	// One of paused, held, dead_letters_full, no_members, full, stalled, qos0, publishing,
+	// look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
 	IsProblem bool `protobuf:"varint,2,opt,name=is_problem,json=isProblem,proto3" json:"is_problem,omitempty"`
 	// The statement.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	// Advice. It may be empty.
-	Help          string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
+	Help string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
+	// A command line that follows the advice, quoted for a POSIX shell. It may be empty.
+	Command       string `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +615,13 @@ func (x *GroupFinding) GetHelp() string {
 	return ""
 }
 
+func (x *GroupFinding) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 // GroupPartition describes the jobs of a group on one node.
 type GroupPartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -500,6 +642,23 @@ type GroupPartition struct {
 	// Time until the partition is full. It is 0 from 95 % of a limit on, and while the partition
 	// refuses jobs.
 	FullInSeconds *float64 `protobuf:"fixed64,8,opt,name=full_in_seconds,json=fullInSeconds,proto3,oneof" json:"full_in_seconds,omitempty"`
+	// Number of retrying jobs.
+	Retrying int64 `protobuf:"varint,9,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// Size of the retrying jobs.
+	RetryingBytes int64 `protobuf:"varint,10,opt,name=retrying_bytes,json=retryingBytes,proto3" json:"retrying_bytes,omitempty"`
+	// Size of the stored dead letters.
+	DeadLetterBytes int64 `protobuf:"varint,11,opt,name=dead_letter_bytes,json=deadLetterBytes,proto3" json:"dead_letter_bytes,omitempty"`
+	// Number of waiting and retrying jobs that no member gets at present, because another node may
+	// have delivered them from their second copy, and has not yet reported which.
+	Held int64 `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
+	// The node that has the second copy of the held jobs, if it is known.
+	HeldFor string `protobuf:"bytes,13,opt,name=held_for,json=heldFor,proto3" json:"held_for,omitempty"`
+	// Whether the members on this node get no jobs, because the dead letters have reached a limit and
+	// the group may not delete them.
+	DeadLettersFull bool `protobuf:"varint,14,opt,name=dead_letters_full,json=deadLettersFull,proto3" json:"dead_letters_full,omitempty"`
+	// Whether so many jobs wait for busy topics that the node does not search the later jobs. See the
+	// setting shared_subscription_look_ahead.
+	LookAheadFull bool `protobuf:"varint,15,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -590,6 +749,55 @@ func (x *GroupPartition) GetFullInSeconds() float64 {
 	return 0
 }
 
+func (x *GroupPartition) GetRetrying() int64 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetRetryingBytes() int64 {
+	if x != nil {
+		return x.RetryingBytes
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetDeadLetterBytes() int64 {
+	if x != nil {
+		return x.DeadLetterBytes
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetHeld() int64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetHeldFor() string {
+	if x != nil {
+		return x.HeldFor
+	}
+	return ""
+}
+
+func (x *GroupPartition) GetDeadLettersFull() bool {
+	if x != nil {
+		return x.DeadLettersFull
+	}
+	return false
+}
+
+func (x *GroupPartition) GetLookAheadFull() bool {
+	if x != nil {
+		return x.LookAheadFull
+	}
+	return false
+}
+
 // GroupMember is a session that subscribes to a group.
 type GroupMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -611,6 +819,11 @@ type GroupMember struct {
 	OldestSeconds float64 `protobuf:"fixed64,8,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
 	// Time for which the member has held jobs without acknowledging one.
 	SilentSeconds float64 `protobuf:"fixed64,9,opt,name=silent_seconds,json=silentSeconds,proto3" json:"silent_seconds,omitempty"`
+	// QoS of the subscription. With 0, a job counts as completed when it is sent. Older brokers do
+	// not send the field.
+	Qos *uint32 `protobuf:"varint,10,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
+	// Whether the member gets no jobs, because a message that it publishes waits for room.
+	IsPublishing  bool `protobuf:"varint,11,opt,name=is_publishing,json=isPublishing,proto3" json:"is_publishing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -708,6 +921,20 @@ func (x *GroupMember) GetSilentSeconds() float64 {
 	return 0
 }
 
+func (x *GroupMember) GetQos() uint32 {
+	if x != nil && x.Qos != nil {
+		return *x.Qos
+	}
+	return 0
+}
+
+func (x *GroupMember) GetIsPublishing() bool {
+	if x != nil {
+		return x.IsPublishing
+	}
+	return false
+}
+
 // GroupJob is a waiting job or a dead letter.
 type GroupJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -725,13 +952,28 @@ type GroupJob struct {
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	// Number of failed deliveries.
 	Attempts int64 `protobuf:"varint,7,opt,name=attempts,proto3" json:"attempts,omitempty"`
-	// Why the job is a dead letter: delivery_limit, rejected, session_ended, not_authorized,
-	// too_large or operator.
+	// Why the job is a dead letter: delivery_limit, rejected, session_ended, unconfirmed,
+	// ack_timeout, not_authorized, too_large or operator.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Client id of the member that last held the dead letter.
 	Member string `protobuf:"bytes,9,opt,name=member,proto3" json:"member,omitempty"`
 	// When the job became a dead letter.
-	DeadAt        *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
+	DeadAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=dead_at,json=deadAt,proto3" json:"dead_at,omitempty"`
+	// The reason code with which a member last rejected the dead letter, or 0.
+	Code uint32 `protobuf:"varint,11,opt,name=code,proto3" json:"code,omitempty"`
+	// When the message expires. The field is absent if it has no expiry interval.
+	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	// The MQTT 5 properties of a dead letter.
+	Properties *MessageProperties `protobuf:"bytes,13,opt,name=properties,proto3" json:"properties,omitempty"`
+	// Whether the properties were left out because they exceed 4,096 bytes. A request that names an id
+	// always gets them.
+	PropertiesOmitted bool `protobuf:"varint,14,opt,name=properties_omitted,json=propertiesOmitted,proto3" json:"properties_omitted,omitempty"`
+	// Name of the dead letter's group.
+	Group string `protobuf:"bytes,15,opt,name=group,proto3" json:"group,omitempty"`
+	// Topic filter of that group.
+	GroupTopic string `protobuf:"bytes,16,opt,name=group_topic,json=groupTopic,proto3" json:"group_topic,omitempty"`
+	// Mountpoint of that group.
+	Mountpoint    string `protobuf:"bytes,17,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +1076,55 @@ func (x *GroupJob) GetDeadAt() *timestamppb.Timestamp {
 		return x.DeadAt
 	}
 	return nil
+}
+
+func (x *GroupJob) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *GroupJob) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
+}
+
+func (x *GroupJob) GetProperties() *MessageProperties {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *GroupJob) GetPropertiesOmitted() bool {
+	if x != nil {
+		return x.PropertiesOmitted
+	}
+	return false
+}
+
+func (x *GroupJob) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GroupJob) GetGroupTopic() string {
+	if x != nil {
+		return x.GroupTopic
+	}
+	return ""
+}
+
+func (x *GroupJob) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
 }
 
 // GroupSample has the figures of a group at a past time.
@@ -1180,9 +1471,12 @@ type InspectGroupResponse struct {
 	// groups.
 	History []*GroupSample `protobuf:"bytes,4,rep,name=history,proto3" json:"history,omitempty"`
 	// Nodes that did not respond or failed. The result does not cover them.
-	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Nodes that are down, and whose jobs another node delivers from their second copy. They are also
+	// in failures, but the figures include their jobs.
+	TakenOverNodes []string `protobuf:"bytes,6,rep,name=taken_over_nodes,json=takenOverNodes,proto3" json:"taken_over_nodes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InspectGroupResponse) Reset() {
@@ -1246,6 +1540,13 @@ func (x *InspectGroupResponse) GetHistory() []*GroupSample {
 func (x *InspectGroupResponse) GetFailures() []*NodeFailure {
 	if x != nil {
 		return x.Failures
+	}
+	return nil
+}
+
+func (x *InspectGroupResponse) GetTakenOverNodes() []string {
+	if x != nil {
+		return x.TakenOverNodes
 	}
 	return nil
 }
@@ -1335,7 +1636,8 @@ func (x *AddGroupRequest) GetDryRun() bool {
 // AddGroupResponse reports the change.
 type AddGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the call changed. It counts groups_added.
+	// What the call changed. It counts groups_added, and as jobs_deleted the jobs that have waited
+	// for longer than message_expiry.
 	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1391,7 +1693,10 @@ type SetGroupRequest struct {
 	// The settings to change.
 	Settings *GroupSettings `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, nothing is changed, and the response counts the jobs on this node that have waited for
+	// longer than message_expiry. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,10 +1766,18 @@ func (x *SetGroupRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *SetGroupRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
 // SetGroupResponse reports the change.
 type SetGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the call changed. It counts groups_changed.
+	// What the call changed. It counts groups_changed, and as jobs_deleted the jobs that have waited
+	// for longer than a new message_expiry.
 	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1782,7 +2095,15 @@ type ShowDeadLettersRequest struct {
 	// The next_page_token of the previous response.
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// Selects the dead letters with this reason. It must not be empty.
+	Reason *string `protobuf:"bytes,8,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	// Selects the dead letters whose topic matches this filter. It must not be empty.
+	MessageTopic *string `protobuf:"bytes,9,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	// Selects the jobs that became dead letters at this time or later.
+	Since *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`
+	// Selects the jobs that became dead letters before this time.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1866,6 +2187,34 @@ func (x *ShowDeadLettersRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *ShowDeadLettersRequest) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *ShowDeadLettersRequest) GetMessageTopic() string {
+	if x != nil && x.MessageTopic != nil {
+		return *x.MessageTopic
+	}
+	return ""
+}
+
+func (x *ShowDeadLettersRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ShowDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 // ShowDeadLettersResponse contains a page of dead letters.
 type ShowDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1940,13 +2289,21 @@ type ReplayDeadLettersRequest struct {
 	// Mountpoint. An empty value means the default mountpoint if topic is set, and otherwise any
 	// mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Selects one dead letter, and must not be empty. If the field is absent, all dead letters of
-	// the group are selected.
+	// Selects one dead letter, and must not be empty. Without this field and the other selectors, all
+	// dead letters of the group are selected.
 	Id *string `protobuf:"bytes,4,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// Selects the dead letters with this reason. It must not be empty.
+	Reason *string `protobuf:"bytes,7,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	// Selects the dead letters whose topic matches this filter. It must not be empty.
+	MessageTopic *string `protobuf:"bytes,8,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	// Selects the jobs that became dead letters at this time or later.
+	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
+	// Selects the jobs that became dead letters before this time.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2023,13 +2380,45 @@ func (x *ReplayDeadLettersRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *ReplayDeadLettersRequest) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *ReplayDeadLettersRequest) GetMessageTopic() string {
+	if x != nil && x.MessageTopic != nil {
+		return *x.MessageTopic
+	}
+	return ""
+}
+
+func (x *ReplayDeadLettersRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *ReplayDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 // ReplayDeadLettersResponse reports the change.
 type ReplayDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the call changed. It counts dead_letters_replayed.
 	Effect *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	// Nodes that did not respond or failed. The result does not cover them.
-	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Number of selected dead letters that were kept because they have expired.
+	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Number of selected dead letters that were not reached because of a failure.
+	Left          uint64 `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2078,6 +2467,20 @@ func (x *ReplayDeadLettersResponse) GetFailures() []*NodeFailure {
 	return nil
 }
 
+func (x *ReplayDeadLettersResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *ReplayDeadLettersResponse) GetLeft() uint64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
 // DeleteDeadLettersRequest selects dead letters.
 type DeleteDeadLettersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2088,13 +2491,21 @@ type DeleteDeadLettersRequest struct {
 	// Mountpoint. An empty value means the default mountpoint if topic is set, and otherwise any
 	// mountpoint.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Selects one dead letter, and must not be empty. If the field is absent, all dead letters of
-	// the group are selected.
+	// Selects one dead letter, and must not be empty. Without this field and the other selectors, all
+	// dead letters of the group are selected.
 	Id *string `protobuf:"bytes,4,opt,name=id,proto3,oneof" json:"id,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// Selects the dead letters with this reason. It must not be empty.
+	Reason *string `protobuf:"bytes,7,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	// Selects the dead letters whose topic matches this filter. It must not be empty.
+	MessageTopic *string `protobuf:"bytes,8,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	// Selects the jobs that became dead letters at this time or later.
+	Since *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
+	// Selects the jobs that became dead letters before this time.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2171,6 +2582,34 @@ func (x *DeleteDeadLettersRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *DeleteDeadLettersRequest) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *DeleteDeadLettersRequest) GetMessageTopic() string {
+	if x != nil && x.MessageTopic != nil {
+		return *x.MessageTopic
+	}
+	return ""
+}
+
+func (x *DeleteDeadLettersRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *DeleteDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 // DeleteDeadLettersResponse reports the change.
 type DeleteDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2226,12 +2665,516 @@ func (x *DeleteDeadLettersResponse) GetFailures() []*NodeFailure {
 	return nil
 }
 
+// SearchDeadLettersRequest selects the dead letters that meet all given conditions.
+type SearchDeadLettersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Selects the groups with this topic filter.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint if topic is set, and otherwise any
+	// mountpoint.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Selects one dead letter.
+	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// Maximum number of rows. The default is 100, and a page has at most 1,000.
+	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The next_page_token of the previous response.
+	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Selects the dead letters with this reason. It must not be empty.
+	Reason *string `protobuf:"bytes,6,opt,name=reason,proto3,oneof" json:"reason,omitempty"`
+	// Selects the dead letters whose topic matches this filter. It must not be empty.
+	MessageTopic *string `protobuf:"bytes,7,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
+	// Selects the jobs that became dead letters at this time or later.
+	Since *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=since,proto3" json:"since,omitempty"`
+	// Selects the jobs that became dead letters before this time.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchDeadLettersRequest) Reset() {
+	*x = SearchDeadLettersRequest{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchDeadLettersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchDeadLettersRequest) ProtoMessage() {}
+
+func (x *SearchDeadLettersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchDeadLettersRequest.ProtoReflect.Descriptor instead.
+func (*SearchDeadLettersRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *SearchDeadLettersRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SearchDeadLettersRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetReason() string {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetMessageTopic() string {
+	if x != nil && x.MessageTopic != nil {
+		return *x.MessageTopic
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *SearchDeadLettersRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
+// SearchDeadLettersResponse contains a page of dead letters.
+type SearchDeadLettersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The dead letters, ordered by group and id.
+	DeadLetters []*GroupJob `protobuf:"bytes,1,rep,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// The value to send as page_token to get the next page. It is empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchDeadLettersResponse) Reset() {
+	*x = SearchDeadLettersResponse{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchDeadLettersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchDeadLettersResponse) ProtoMessage() {}
+
+func (x *SearchDeadLettersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchDeadLettersResponse.ProtoReflect.Descriptor instead.
+func (*SearchDeadLettersResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *SearchDeadLettersResponse) GetDeadLetters() []*GroupJob {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return nil
+}
+
+func (x *SearchDeadLettersResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *SearchDeadLettersResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// MoveJobsRequest identifies two groups.
+type MoveJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Topic filter of the group. It is needed only if several groups have this name.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint if topic is set, and otherwise any
+	// mountpoint.
+	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Name of the group that receives the jobs.
+	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// Topic filter of that group. It is needed only if several other groups have that name.
+	ToTopic string `protobuf:"bytes,5,opt,name=to_topic,json=toTopic,proto3" json:"to_topic,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, the call covers only this node. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,7,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveJobsRequest) Reset() {
+	*x = MoveJobsRequest{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveJobsRequest) ProtoMessage() {}
+
+func (x *MoveJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveJobsRequest.ProtoReflect.Descriptor instead.
+func (*MoveJobsRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *MoveJobsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MoveJobsRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *MoveJobsRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *MoveJobsRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *MoveJobsRequest) GetToTopic() string {
+	if x != nil {
+		return x.ToTopic
+	}
+	return ""
+}
+
+func (x *MoveJobsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *MoveJobsRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
+// MoveJobsResponse reports the change.
+type MoveJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts jobs_moved.
+	Effect *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Number of jobs that stay because their topic does not match the filter of the other group.
+	Skipped uint64 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// Number of jobs that were not reached because of a failure.
+	Left          uint64 `protobuf:"varint,4,opt,name=left,proto3" json:"left,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveJobsResponse) Reset() {
+	*x = MoveJobsResponse{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveJobsResponse) ProtoMessage() {}
+
+func (x *MoveJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveJobsResponse.ProtoReflect.Descriptor instead.
+func (*MoveJobsResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *MoveJobsResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
+func (x *MoveJobsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *MoveJobsResponse) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *MoveJobsResponse) GetLeft() uint64 {
+	if x != nil {
+		return x.Left
+	}
+	return 0
+}
+
+// ReleaseJobsRequest identifies a member of a group.
+type ReleaseJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the group.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Topic filter of the group. It is needed only if several groups have this name.
+	Topic string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Mountpoint. An empty value means the default mountpoint if topic is set, and otherwise any
+	// mountpoint.
+	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// MQTT client id of the member.
+	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, the call covers only this node. Nodes set this field when they call each other.
+	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseJobsRequest) Reset() {
+	*x = ReleaseJobsRequest{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseJobsRequest) ProtoMessage() {}
+
+func (x *ReleaseJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseJobsRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseJobsRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ReleaseJobsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReleaseJobsRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *ReleaseJobsRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *ReleaseJobsRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ReleaseJobsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *ReleaseJobsRequest) GetLocalOnly() bool {
+	if x != nil {
+		return x.LocalOnly
+	}
+	return false
+}
+
+// ReleaseJobsResponse reports the change.
+type ReleaseJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts jobs_returned and dead_letters_added.
+	Effect *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseJobsResponse) Reset() {
+	*x = ReleaseJobsResponse{}
+	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseJobsResponse) ProtoMessage() {}
+
+func (x *ReleaseJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_group_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseJobsResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseJobsResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_group_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ReleaseJobsResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
+func (x *ReleaseJobsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
 var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xdb\x03\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\xd9\x05\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -2242,7 +3185,13 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0emessage_expiry\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\rmessageExpiry\x12\x1b\n" +
 	"\x06window\x18\a \x01(\x03H\x04R\x06window\x88\x01\x01\x12\x1b\n" +
 	"\x06policy\x18\b \x01(\tH\x05R\x06policy\x88\x01\x01\x12\x1b\n" +
-	"\x06paused\x18\t \x01(\bH\x06R\x06paused\x88\x01\x01B\x0f\n" +
+	"\x06paused\x18\t \x01(\bH\x06R\x06paused\x88\x01\x01\x12@\n" +
+	"\vretry_delay\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\n" +
+	"retryDelay\x12G\n" +
+	"\x0fmax_retry_delay\x18\v \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\rmaxRetryDelay\x12&\n" +
+	"\ton_reject\x18\f \x01(\tB\x04\xe8\xc1\x18\x02H\aR\bonReject\x88\x01\x01\x12+\n" +
+	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01B\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -2250,7 +3199,11 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0f_delivery_limitB\t\n" +
 	"\a_windowB\t\n" +
 	"\a_policyB\t\n" +
-	"\a_paused\"\x99\a\n" +
+	"\a_pausedB\f\n" +
+	"\n" +
+	"_on_rejectB\x0e\n" +
+	"\f_unconfirmed\"\xfd\n" +
+	"\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2282,15 +3235,28 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"partitions\x18\x17 \x03(\v2\x1a.mqadmin.v1.GroupPartitionR\n" +
 	"partitions\x12@\n" +
 	"\x0fstalled_members\x18\x18 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0estalledMembers\x122\n" +
-	"\averdict\x18\x19 \x03(\v2\x18.mqadmin.v1.GroupFindingR\averdictB\x13\n" +
+	"\averdict\x18\x19 \x03(\v2\x18.mqadmin.v1.GroupFindingR\averdict\x12\x1a\n" +
+	"\bretrying\x18\x1a \x01(\x03R\bretrying\x12%\n" +
+	"\x0eretrying_bytes\x18\x1b \x01(\x03R\rretryingBytes\x12\x14\n" +
+	"\x05moved\x18\x1c \x01(\x04R\x05moved\x12 \n" +
+	"\vunconfirmed\x18\x1d \x01(\x04R\vunconfirmed\x121\n" +
+	"\x12next_retry_seconds\x18\x1e \x01(\x01H\x02R\x10nextRetrySeconds\x88\x01\x01\x12*\n" +
+	"\x11dead_letter_bytes\x18\x1f \x01(\x03R\x0fdeadLetterBytes\x12=\n" +
+	"\x18last_unconfirmed_seconds\x18  \x01(\x01H\x03R\x16lastUnconfirmedSeconds\x88\x01\x01\x12*\n" +
+	"\x11qos0_member_count\x18! \x01(\x03R\x0fqos0MemberCount\x12:\n" +
+	"\fqos0_members\x18\" \x03(\v2\x17.mqadmin.v1.GroupMemberR\vqos0Members\x12-\n" +
+	"\x12publishing_members\x18# \x01(\x03R\x11publishingMembersB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
-	"\x10_full_in_seconds\"i\n" +
+	"\x10_full_in_secondsB\x15\n" +
+	"\x13_next_retry_secondsB\x1b\n" +
+	"\x19_last_unconfirmed_seconds\"\x83\x01\n" +
 	"\fGroupFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1d\n" +
 	"\n" +
 	"is_problem\x18\x02 \x01(\bR\tisProblem\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
-	"\x04help\x18\x04 \x01(\tR\x04help\"\xa4\x02\n" +
+	"\x04help\x18\x04 \x01(\tR\x04help\x12\x18\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\"\x96\x04\n" +
 	"\x0eGroupPartition\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12#\n" +
@@ -2299,8 +3265,16 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\fdead_letters\x18\x05 \x01(\x03R\vdeadLetters\x12!\n" +
 	"\fmax_messages\x18\x06 \x01(\x03R\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\a \x01(\x03R\bmaxBytes\x12+\n" +
-	"\x0ffull_in_seconds\x18\b \x01(\x01H\x00R\rfullInSeconds\x88\x01\x01B\x12\n" +
-	"\x10_full_in_seconds\"\x97\x02\n" +
+	"\x0ffull_in_seconds\x18\b \x01(\x01H\x00R\rfullInSeconds\x88\x01\x01\x12\x1a\n" +
+	"\bretrying\x18\t \x01(\x03R\bretrying\x12%\n" +
+	"\x0eretrying_bytes\x18\n" +
+	" \x01(\x03R\rretryingBytes\x12*\n" +
+	"\x11dead_letter_bytes\x18\v \x01(\x03R\x0fdeadLetterBytes\x12\x12\n" +
+	"\x04held\x18\f \x01(\x03R\x04held\x12\x19\n" +
+	"\bheld_for\x18\r \x01(\tR\aheldFor\x12*\n" +
+	"\x11dead_letters_full\x18\x0e \x01(\bR\x0fdeadLettersFull\x12&\n" +
+	"\x0flook_ahead_full\x18\x0f \x01(\bR\rlookAheadFullB\x12\n" +
+	"\x10_full_in_seconds\"\xdb\x02\n" +
 	"\vGroupMember\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +
@@ -2310,7 +3284,11 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\tcompleted\x18\x06 \x01(\x04R\tcompleted\x12\x19\n" +
 	"\bout_rate\x18\a \x01(\x01R\aoutRate\x12%\n" +
 	"\x0eoldest_seconds\x18\b \x01(\x01R\roldestSeconds\x12%\n" +
-	"\x0esilent_seconds\x18\t \x01(\x01R\rsilentSeconds\"\xbf\x02\n" +
+	"\x0esilent_seconds\x18\t \x01(\x01R\rsilentSeconds\x12\x15\n" +
+	"\x03qos\x18\n" +
+	" \x01(\rH\x00R\x03qos\x88\x01\x01\x12#\n" +
+	"\ris_publishing\x18\v \x01(\bR\fisPublishingB\x06\n" +
+	"\x04_qos\"\xd3\x04\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -2323,7 +3301,20 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x16\n" +
 	"\x06member\x18\t \x01(\tR\x06member\x123\n" +
 	"\adead_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x06deadAt\"\x92\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x06deadAt\x12\x12\n" +
+	"\x04code\x18\v \x01(\rR\x04code\x129\n" +
+	"\n" +
+	"expires_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12=\n" +
+	"\n" +
+	"properties\x18\r \x01(\v2\x1d.mqadmin.v1.MessagePropertiesR\n" +
+	"properties\x12-\n" +
+	"\x12properties_omitted\x18\x0e \x01(\bR\x11propertiesOmitted\x12\x14\n" +
+	"\x05group\x18\x0f \x01(\tR\x05group\x12\x1f\n" +
+	"\vgroup_topic\x18\x10 \x01(\tR\n" +
+	"groupTopic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x11 \x01(\tR\n" +
+	"mountpoint\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -2355,14 +3346,15 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\ahistory\x18\x04 \x01(\bR\ahistory\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\x91\x02\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\xbb\x02\n" +
 	"\x14InspectGroupResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.mqadmin.v1.GroupR\x05group\x121\n" +
 	"\amembers\x18\x02 \x03(\v2\x17.mqadmin.v1.GroupMemberR\amembers\x125\n" +
 	"\voldest_jobs\x18\x03 \x03(\v2\x14.mqadmin.v1.GroupJobR\n" +
 	"oldestJobs\x121\n" +
 	"\ahistory\x18\x04 \x03(\v2\x17.mqadmin.v1.GroupSampleR\ahistory\x123\n" +
-	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xab\x01\n" +
+	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12(\n" +
+	"\x10taken_over_nodes\x18\x06 \x03(\tR\x0etakenOverNodes\"\xab\x01\n" +
 	"\x0fAddGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2372,7 +3364,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\">\n" +
 	"\x10AddGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xab\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd0\x01\n" +
 	"\x0fSetGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2380,7 +3372,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x125\n" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\">\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12#\n" +
+	"\n" +
+	"local_only\x18\x06 \x01(\bB\x04\xe8\xc1\x18\x02R\tlocalOnly\">\n" +
 	"\x10SetGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"w\n" +
 	"\x12DeleteGroupRequest\x12\x12\n" +
@@ -2403,7 +3397,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"local_only\x18\x05 \x01(\bR\tlocalOnly\"u\n" +
 	"\x12PurgeGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xc6\x01\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa6\x03\n" +
 	"\x16ShowDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2415,11 +3409,18 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\a \x01(\bR\tlocalOnly\"\xaf\x01\n" +
+	"local_only\x18\a \x01(\bR\tlocalOnly\x12!\n" +
+	"\x06reason\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x00R\x06reason\x88\x01\x01\x12.\n" +
+	"\rmessage_topic\x18\t \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\fmessageTopic\x88\x01\x01\x126\n" +
+	"\x05since\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
+	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\t\n" +
+	"\a_reasonB\x10\n" +
+	"\x0e_message_topic\"\xaf\x01\n" +
 	"\x17ShowDeadLettersResponse\x127\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
-	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xb8\x01\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x98\x03\n" +
 	"\x18ReplayDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2429,11 +3430,20 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tH\x00R\x02id\x88\x01\x01\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnlyB\x05\n" +
-	"\x03_id\"|\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12!\n" +
+	"\x06reason\x18\a \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\x06reason\x88\x01\x01\x12.\n" +
+	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
+	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
+	"\x05until\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\x05\n" +
+	"\x03_idB\t\n" +
+	"\a_reasonB\x10\n" +
+	"\x0e_message_topic\"\xaa\x01\n" +
 	"\x19ReplayDeadLettersResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xb8\x01\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
+	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x12\n" +
+	"\x04left\x18\x04 \x01(\x04R\x04left\"\x98\x03\n" +
 	"\x18DeleteDeadLettersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -2443,11 +3453,66 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tH\x00R\x02id\x88\x01\x01\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnlyB\x05\n" +
-	"\x03_id\"|\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\x12!\n" +
+	"\x06reason\x18\a \x01(\tB\x04\xe8\xc1\x18\x02H\x01R\x06reason\x88\x01\x01\x12.\n" +
+	"\rmessage_topic\x18\b \x01(\tB\x04\xe8\xc1\x18\x02H\x02R\fmessageTopic\x88\x01\x01\x126\n" +
+	"\x05since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05since\x126\n" +
+	"\x05until\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe8\xc1\x18\x02R\x05untilB\x05\n" +
+	"\x03_idB\t\n" +
+	"\a_reasonB\x10\n" +
+	"\x0e_message_topic\"|\n" +
 	"\x19DeleteDeadLettersResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\xa9\b\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xdd\x02\n" +
+	"\x18SearchDeadLettersRequest\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x1b\n" +
+	"\x06reason\x18\x06 \x01(\tH\x00R\x06reason\x88\x01\x01\x12(\n" +
+	"\rmessage_topic\x18\a \x01(\tH\x01R\fmessageTopic\x88\x01\x01\x120\n" +
+	"\x05since\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05untilB\t\n" +
+	"\a_reasonB\x10\n" +
+	"\x0e_message_topic\"\xb1\x01\n" +
+	"\x19SearchDeadLettersResponse\x127\n" +
+	"\fdead_letters\x18\x01 \x03(\v2\x14.mqadmin.v1.GroupJobR\vdeadLetters\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x123\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbe\x01\n" +
+	"\x0fMoveJobsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x03 \x01(\tR\n" +
+	"mountpoint\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x19\n" +
+	"\bto_topic\x18\x05 \x01(\tR\atoTopic\x12\x17\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"local_only\x18\a \x01(\bR\tlocalOnly\"\xa1\x01\n" +
+	"\x10MoveJobsResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12\x18\n" +
+	"\askipped\x18\x03 \x01(\x04R\askipped\x12\x12\n" +
+	"\x04left\x18\x04 \x01(\x04R\x04left\"\xb3\x01\n" +
+	"\x12ReleaseJobsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x03 \x01(\tR\n" +
+	"mountpoint\x12\x1b\n" +
+	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x1d\n" +
+	"\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\"v\n" +
+	"\x13ReleaseJobsResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\x8e\v\n" +
 	"\fGroupService\x12`\n" +
 	"\n" +
 	"ShowGroups\x12\x1d.mqadmin.v1.ShowGroupsRequest\x1a\x1e.mqadmin.v1.ShowGroupsResponse\"\x13\xc8\xc1\x18\x01\xd2\xc1\x18\vGET /groups\x12m\n" +
@@ -2456,7 +3521,10 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bSetGroup\x12\x1b.mqadmin.v1.SetGroupRequest\x1a\x1c.mqadmin.v1.SetGroupResponse\"\x1b\xc8\xc1\x18\x02\xd2\xc1\x18\x13POST /groups/{name}\x12m\n" +
 	"\vDeleteGroup\x12\x1e.mqadmin.v1.DeleteGroupRequest\x1a\x1f.mqadmin.v1.DeleteGroupResponse\"\x1d\xc8\xc1\x18\x02\xd2\xc1\x18\x15DELETE /groups/{name}\x12o\n" +
 	"\n" +
-	"PurgeGroup\x12\x1d.mqadmin.v1.PurgeGroupRequest\x1a\x1e.mqadmin.v1.PurgeGroupResponse\"\"\xc8\xc1\x18\x02\xd2\xc1\x18\x1aDELETE /groups/{name}/jobs\x12\x83\x01\n" +
+	"PurgeGroup\x12\x1d.mqadmin.v1.PurgeGroupRequest\x1a\x1e.mqadmin.v1.PurgeGroupResponse\"\"\xc8\xc1\x18\x02\xd2\xc1\x18\x1aDELETE /groups/{name}/jobs\x12l\n" +
+	"\bMoveJobs\x12\x1b.mqadmin.v1.MoveJobsRequest\x1a\x1c.mqadmin.v1.MoveJobsResponse\"%\xc8\xc1\x18\x02\xd2\xc1\x18\x1dPOST /groups/{name}/jobs/move\x12x\n" +
+	"\vReleaseJobs\x12\x1e.mqadmin.v1.ReleaseJobsRequest\x1a\x1f.mqadmin.v1.ReleaseJobsResponse\"(\xc8\xc1\x18\x02\xd2\xc1\x18 POST /groups/{name}/jobs/release\x12{\n" +
+	"\x11SearchDeadLetters\x12$.mqadmin.v1.SearchDeadLettersRequest\x1a%.mqadmin.v1.SearchDeadLettersResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /dead-letters\x12\x83\x01\n" +
 	"\x0fShowDeadLetters\x12\".mqadmin.v1.ShowDeadLettersRequest\x1a#.mqadmin.v1.ShowDeadLettersResponse\"'\xc8\xc1\x18\x01\xd2\xc1\x18\x1fGET /groups/{name}/dead-letters\x12\x91\x01\n" +
 	"\x11ReplayDeadLetters\x12$.mqadmin.v1.ReplayDeadLettersRequest\x1a%.mqadmin.v1.ReplayDeadLettersResponse\"/\xc8\xc1\x18\x02\xd2\xc1\x18'POST /groups/{name}/dead-letters/replay\x12\x8c\x01\n" +
 	"\x11DeleteDeadLetters\x12$.mqadmin.v1.DeleteDeadLettersRequest\x1a%.mqadmin.v1.DeleteDeadLettersResponse\"*\xc8\xc1\x18\x02\xd2\xc1\x18\"DELETE /groups/{name}/dead-lettersB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
@@ -2473,7 +3541,7 @@ func file_mqadmin_v1_group_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_group_proto_rawDescData
 }
 
-var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_mqadmin_v1_group_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*GroupSettings)(nil),             // 0: mqadmin.v1.GroupSettings
 	(*Group)(nil),                     // 1: mqadmin.v1.Group
@@ -2500,63 +3568,95 @@ var file_mqadmin_v1_group_proto_goTypes = []any{
 	(*ReplayDeadLettersResponse)(nil), // 22: mqadmin.v1.ReplayDeadLettersResponse
 	(*DeleteDeadLettersRequest)(nil),  // 23: mqadmin.v1.DeleteDeadLettersRequest
 	(*DeleteDeadLettersResponse)(nil), // 24: mqadmin.v1.DeleteDeadLettersResponse
-	(*durationpb.Duration)(nil),       // 25: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),     // 26: google.protobuf.Timestamp
-	(*NodeFailure)(nil),               // 27: mqadmin.v1.NodeFailure
-	(*Effect)(nil),                    // 28: mqadmin.v1.Effect
+	(*SearchDeadLettersRequest)(nil),  // 25: mqadmin.v1.SearchDeadLettersRequest
+	(*SearchDeadLettersResponse)(nil), // 26: mqadmin.v1.SearchDeadLettersResponse
+	(*MoveJobsRequest)(nil),           // 27: mqadmin.v1.MoveJobsRequest
+	(*MoveJobsResponse)(nil),          // 28: mqadmin.v1.MoveJobsResponse
+	(*ReleaseJobsRequest)(nil),        // 29: mqadmin.v1.ReleaseJobsRequest
+	(*ReleaseJobsResponse)(nil),       // 30: mqadmin.v1.ReleaseJobsResponse
+	(*durationpb.Duration)(nil),       // 31: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),     // 32: google.protobuf.Timestamp
+	(*MessageProperties)(nil),         // 33: mqadmin.v1.MessageProperties
+	(*NodeFailure)(nil),               // 34: mqadmin.v1.NodeFailure
+	(*Effect)(nil),                    // 35: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_group_proto_depIdxs = []int32{
-	25, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
-	25, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
-	0,  // 2: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
-	3,  // 3: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
-	4,  // 4: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
-	2,  // 5: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
-	26, // 6: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	26, // 7: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	1,  // 8: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	27, // 9: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 10: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	4,  // 11: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	5,  // 12: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	6,  // 13: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	27, // 14: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	0,  // 15: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	28, // 16: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 17: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	28, // 18: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	28, // 19: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	28, // 20: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	27, // 21: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	5,  // 22: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	27, // 23: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	28, // 24: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	27, // 25: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	28, // 26: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	27, // 27: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	7,  // 28: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	9,  // 29: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	11, // 30: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	13, // 31: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	15, // 32: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	17, // 33: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	19, // 34: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	21, // 35: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	23, // 36: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	8,  // 37: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	10, // 38: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	12, // 39: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	14, // 40: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	16, // 41: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	18, // 42: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	20, // 43: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	22, // 44: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	24, // 45: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	37, // [37:46] is the sub-list for method output_type
-	28, // [28:37] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	31, // 0: mqadmin.v1.GroupSettings.ack_timeout:type_name -> google.protobuf.Duration
+	31, // 1: mqadmin.v1.GroupSettings.message_expiry:type_name -> google.protobuf.Duration
+	31, // 2: mqadmin.v1.GroupSettings.retry_delay:type_name -> google.protobuf.Duration
+	31, // 3: mqadmin.v1.GroupSettings.max_retry_delay:type_name -> google.protobuf.Duration
+	0,  // 4: mqadmin.v1.Group.settings:type_name -> mqadmin.v1.GroupSettings
+	3,  // 5: mqadmin.v1.Group.partitions:type_name -> mqadmin.v1.GroupPartition
+	4,  // 6: mqadmin.v1.Group.stalled_members:type_name -> mqadmin.v1.GroupMember
+	2,  // 7: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
+	4,  // 8: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
+	32, // 9: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	32, // 10: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	32, // 11: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	33, // 12: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	1,  // 13: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	34, // 14: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 15: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	4,  // 16: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	5,  // 17: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	6,  // 18: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	34, // 19: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	0,  // 20: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	35, // 21: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 22: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	35, // 23: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 24: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 25: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	34, // 26: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	32, // 27: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	32, // 28: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	5,  // 29: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	34, // 30: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	32, // 31: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	32, // 32: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	35, // 33: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	34, // 34: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	32, // 35: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	32, // 36: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	35, // 37: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	34, // 38: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	32, // 39: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	32, // 40: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	5,  // 41: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	34, // 42: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 43: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	34, // 44: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	35, // 45: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	34, // 46: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	7,  // 47: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	9,  // 48: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	11, // 49: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	13, // 50: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	15, // 51: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	17, // 52: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	27, // 53: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	29, // 54: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	25, // 55: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	19, // 56: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	21, // 57: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	23, // 58: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	8,  // 59: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	10, // 60: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	12, // 61: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	14, // 62: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	16, // 63: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	18, // 64: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	28, // 65: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	30, // 66: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	26, // 67: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	20, // 68: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	22, // 69: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	24, // 70: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	59, // [59:71] is the sub-list for method output_type
+	47, // [47:59] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -2567,18 +3667,22 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
+	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[3].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[4].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[19].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[21].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[23].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_group_proto_rawDesc), len(file_mqadmin_v1_group_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,9 @@ const (
 	GroupService_SetGroup_FullMethodName          = "/mqadmin.v1.GroupService/SetGroup"
 	GroupService_DeleteGroup_FullMethodName       = "/mqadmin.v1.GroupService/DeleteGroup"
 	GroupService_PurgeGroup_FullMethodName        = "/mqadmin.v1.GroupService/PurgeGroup"
+	GroupService_MoveJobs_FullMethodName          = "/mqadmin.v1.GroupService/MoveJobs"
+	GroupService_ReleaseJobs_FullMethodName       = "/mqadmin.v1.GroupService/ReleaseJobs"
+	GroupService_SearchDeadLetters_FullMethodName = "/mqadmin.v1.GroupService/SearchDeadLetters"
 	GroupService_ShowDeadLetters_FullMethodName   = "/mqadmin.v1.GroupService/ShowDeadLetters"
 	GroupService_ReplayDeadLetters_FullMethodName = "/mqadmin.v1.GroupService/ReplayDeadLetters"
 	GroupService_DeleteDeadLetters_FullMethodName = "/mqadmin.v1.GroupService/DeleteDeadLetters"
@@ -68,6 +71,7 @@ type GroupServiceClient interface {
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	SetGroup(ctx context.Context, in *SetGroupRequest, opts ...grpc.CallOption) (*SetGroupResponse, error)
 	// DeleteGroup deletes a declaration. A group with members continues as an undeclared group. A
 	// group without members ends, and its jobs and dead letters are deleted.
@@ -78,7 +82,7 @@ type GroupServiceClient interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error)
-	// PurgeGroup deletes the waiting jobs. It keeps jobs in flight and dead letters.
+	// PurgeGroup deletes the waiting and the retrying jobs. It keeps jobs in flight and dead letters.
 	//
 	// The call can fail with these status codes:
 	//
@@ -86,6 +90,35 @@ type GroupServiceClient interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	PurgeGroup(ctx context.Context, in *PurgeGroupRequest, opts ...grpc.CallOption) (*PurgeGroupResponse, error)
+	// MoveJobs moves the waiting and the retrying jobs to another group in the same mountpoint. It
+	// skips jobs whose topic does not match that group's filter. If that group is full, the call waits
+	// for room as long as the group has workers, so give the call a long deadline.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	MoveJobs(ctx context.Context, in *MoveJobsRequest, opts ...grpc.CallOption) (*MoveJobsResponse, error)
+	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
+	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
+	// others return to the group. If the client holds no job, the call changes nothing.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	ReleaseJobs(ctx context.Context, in *ReleaseJobsRequest, opts ...grpc.CallOption) (*ReleaseJobsResponse, error)
+	// SearchDeadLetters lists the dead letters of all groups, one group after the other.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	SearchDeadLetters(ctx context.Context, in *SearchDeadLettersRequest, opts ...grpc.CallOption) (*SearchDeadLettersResponse, error)
 	// ShowDeadLetters lists the jobs that a group has given up, the oldest job first.
 	//
 	// The call can fail with these status codes:
@@ -94,14 +127,18 @@ type GroupServiceClient interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	ShowDeadLetters(ctx context.Context, in *ShowDeadLettersRequest, opts ...grpc.CallOption) (*ShowDeadLettersResponse, error)
-	// ReplayDeadLetters turns dead letters into new jobs of the same group.
+	// ReplayDeadLetters turns dead letters into new jobs of the same group. It skips those that have
+	// expired. If the group is full, the call waits for room as long as the group has workers, so give
+	// the call a long deadline.
 	//
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	ReplayDeadLetters(ctx context.Context, in *ReplayDeadLettersRequest, opts ...grpc.CallOption) (*ReplayDeadLettersResponse, error)
 	// DeleteDeadLetters deletes dead letters.
 	//
@@ -110,6 +147,7 @@ type GroupServiceClient interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	DeleteDeadLetters(ctx context.Context, in *DeleteDeadLettersRequest, opts ...grpc.CallOption) (*DeleteDeadLettersResponse, error)
 }
 
@@ -175,6 +213,36 @@ func (c *groupServiceClient) PurgeGroup(ctx context.Context, in *PurgeGroupReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgeGroupResponse)
 	err := c.cc.Invoke(ctx, GroupService_PurgeGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) MoveJobs(ctx context.Context, in *MoveJobsRequest, opts ...grpc.CallOption) (*MoveJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MoveJobsResponse)
+	err := c.cc.Invoke(ctx, GroupService_MoveJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) ReleaseJobs(ctx context.Context, in *ReleaseJobsRequest, opts ...grpc.CallOption) (*ReleaseJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseJobsResponse)
+	err := c.cc.Invoke(ctx, GroupService_ReleaseJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *groupServiceClient) SearchDeadLetters(ctx context.Context, in *SearchDeadLettersRequest, opts ...grpc.CallOption) (*SearchDeadLettersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SearchDeadLettersResponse)
+	err := c.cc.Invoke(ctx, GroupService_SearchDeadLetters_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -249,6 +317,7 @@ type GroupServiceServer interface {
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	SetGroup(context.Context, *SetGroupRequest) (*SetGroupResponse, error)
 	// DeleteGroup deletes a declaration. A group with members continues as an undeclared group. A
 	// group without members ends, and its jobs and dead letters are deleted.
@@ -259,7 +328,7 @@ type GroupServiceServer interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error)
-	// PurgeGroup deletes the waiting jobs. It keeps jobs in flight and dead letters.
+	// PurgeGroup deletes the waiting and the retrying jobs. It keeps jobs in flight and dead letters.
 	//
 	// The call can fail with these status codes:
 	//
@@ -267,6 +336,35 @@ type GroupServiceServer interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	PurgeGroup(context.Context, *PurgeGroupRequest) (*PurgeGroupResponse, error)
+	// MoveJobs moves the waiting and the retrying jobs to another group in the same mountpoint. It
+	// skips jobs whose topic does not match that group's filter. If that group is full, the call waits
+	// for room as long as the group has workers, so give the call a long deadline.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	MoveJobs(context.Context, *MoveJobsRequest) (*MoveJobsResponse, error)
+	// ReleaseJobs takes back all jobs of a group that one member holds, and closes that member's
+	// connection. A job that the member may have received with QoS 2 becomes a dead letter, and the
+	// others return to the group. If the client holds no job, the call changes nothing.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
+	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	ReleaseJobs(context.Context, *ReleaseJobsRequest) (*ReleaseJobsResponse, error)
+	// SearchDeadLetters lists the dead letters of all groups, one group after the other.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason INVALID_ARGUMENT
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	SearchDeadLetters(context.Context, *SearchDeadLettersRequest) (*SearchDeadLettersResponse, error)
 	// ShowDeadLetters lists the jobs that a group has given up, the oldest job first.
 	//
 	// The call can fail with these status codes:
@@ -275,14 +373,18 @@ type GroupServiceServer interface {
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	ShowDeadLetters(context.Context, *ShowDeadLettersRequest) (*ShowDeadLettersResponse, error)
-	// ReplayDeadLetters turns dead letters into new jobs of the same group.
+	// ReplayDeadLetters turns dead letters into new jobs of the same group. It skips those that have
+	// expired. If the group is full, the call waits for room as long as the group has workers, so give
+	// the call a long deadline.
 	//
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	ReplayDeadLetters(context.Context, *ReplayDeadLettersRequest) (*ReplayDeadLettersResponse, error)
 	// DeleteDeadLetters deletes dead letters.
 	//
@@ -291,6 +393,7 @@ type GroupServiceServer interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason GROUP_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
 	DeleteDeadLetters(context.Context, *DeleteDeadLettersRequest) (*DeleteDeadLettersResponse, error)
 	mustEmbedUnimplementedGroupServiceServer()
 }
@@ -319,6 +422,15 @@ func (UnimplementedGroupServiceServer) DeleteGroup(context.Context, *DeleteGroup
 }
 func (UnimplementedGroupServiceServer) PurgeGroup(context.Context, *PurgeGroupRequest) (*PurgeGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeGroup not implemented")
+}
+func (UnimplementedGroupServiceServer) MoveJobs(context.Context, *MoveJobsRequest) (*MoveJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MoveJobs not implemented")
+}
+func (UnimplementedGroupServiceServer) ReleaseJobs(context.Context, *ReleaseJobsRequest) (*ReleaseJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseJobs not implemented")
+}
+func (UnimplementedGroupServiceServer) SearchDeadLetters(context.Context, *SearchDeadLettersRequest) (*SearchDeadLettersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SearchDeadLetters not implemented")
 }
 func (UnimplementedGroupServiceServer) ShowDeadLetters(context.Context, *ShowDeadLettersRequest) (*ShowDeadLettersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShowDeadLetters not implemented")
@@ -458,6 +570,60 @@ func _GroupService_PurgeGroup_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _GroupService_MoveJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MoveJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).MoveJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_MoveJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).MoveJobs(ctx, req.(*MoveJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_ReleaseJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).ReleaseJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_ReleaseJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).ReleaseJobs(ctx, req.(*ReleaseJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _GroupService_SearchDeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SearchDeadLettersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(GroupServiceServer).SearchDeadLetters(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: GroupService_SearchDeadLetters_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(GroupServiceServer).SearchDeadLetters(ctx, req.(*SearchDeadLettersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _GroupService_ShowDeadLetters_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ShowDeadLettersRequest)
 	if err := dec(in); err != nil {
@@ -542,6 +708,18 @@ var GroupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PurgeGroup",
 			Handler:    _GroupService_PurgeGroup_Handler,
+		},
+		{
+			MethodName: "MoveJobs",
+			Handler:    _GroupService_MoveJobs_Handler,
+		},
+		{
+			MethodName: "ReleaseJobs",
+			Handler:    _GroupService_ReleaseJobs_Handler,
+		},
+		{
+			MethodName: "SearchDeadLetters",
+			Handler:    _GroupService_SearchDeadLetters_Handler,
 		},
 		{
 			MethodName: "ShowDeadLetters",

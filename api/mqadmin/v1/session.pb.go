@@ -881,7 +881,9 @@ type DisconnectSessionResponse struct {
 	// Whether the session's subscriptions and queued messages were deleted.
 	Cleaned bool `protobuf:"varint,2,opt,name=cleaned,proto3" json:"cleaned,omitempty"`
 	// Node that held the session. The field is empty if no node held the session.
-	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	// Number of jobs that were deleted because an undeclared group lost its last member.
+	DeletedJobs   uint64 `protobuf:"varint,4,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -935,6 +937,13 @@ func (x *DisconnectSessionResponse) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *DisconnectSessionResponse) GetDeletedJobs() uint64 {
+	if x != nil {
+		return x.DeletedJobs
+	}
+	return 0
 }
 
 // DisconnectSessionsRequest gives either the client ids to disconnect or the
@@ -1520,7 +1529,8 @@ func (x *UnsubscribeSessionRequest) GetDryRun() bool {
 // UnsubscribeSessionResponse is empty.
 type UnsubscribeSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the call changed. It counts subscriptions_removed.
+	// What the call changed. It counts subscriptions_removed, and jobs_deleted if an undeclared group
+	// loses its last member.
 	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2044,11 +2054,12 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\acleanup\x18\x03 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"m\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x90\x01\n" +
 	"\x19DisconnectSessionResponse\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\bR\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\bR\acleaned\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node\"\x92\x02\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12!\n" +
+	"\fdeleted_jobs\x18\x04 \x01(\x04R\vdeletedJobs\"\x92\x02\n" +
 	"\x19DisconnectSessionsRequest\x12\x1d\n" +
 	"\n" +
 	"client_ids\x18\x01 \x03(\tR\tclientIds\x12\x14\n" +

@@ -45,9 +45,13 @@ type ChangeReport struct {
 	Warnings []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The sessions that the change affects. It is absent if the change takes no permission away, or
 	// if it affects no session.
-	Affected      *AffectedSessions `protobuf:"bytes,20,opt,name=affected,proto3" json:"affected,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Affected *AffectedSessions `protobuf:"bytes,20,opt,name=affected,proto3" json:"affected,omitempty"`
+	// Number of jobs that are lost because their group is deleted, or gets a shorter message expiry.
+	JobsDeleted uint64 `protobuf:"varint,21,opt,name=jobs_deleted,json=jobsDeleted,proto3" json:"jobs_deleted,omitempty"`
+	// Number of dead letters that are lost because their group is deleted.
+	DeadLettersDeleted uint64 `protobuf:"varint,22,opt,name=dead_letters_deleted,json=deadLettersDeleted,proto3" json:"dead_letters_deleted,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ChangeReport) Reset() {
@@ -148,6 +152,20 @@ func (x *ChangeReport) GetAffected() *AffectedSessions {
 		return x.Affected
 	}
 	return nil
+}
+
+func (x *ChangeReport) GetJobsDeleted() uint64 {
+	if x != nil {
+		return x.JobsDeleted
+	}
+	return 0
+}
+
+func (x *ChangeReport) GetDeadLettersDeleted() uint64 {
+	if x != nil {
+		return x.DeadLettersDeleted
+	}
+	return 0
 }
 
 // AffectedSessions counts the sessions that lose the rule for a subscription, whose user is
@@ -1662,7 +1680,7 @@ var File_mqadmin_v1_user_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/user.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\xbc\x03\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x91\x04\n" +
 	"\fChangeReport\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12-\n" +
@@ -1673,7 +1691,9 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\bsettings\x18\a \x01(\v2\x17.mqadmin.v1.ChangeCountR\bsettings\x12/\n" +
 	"\x06groups\x18\t \x01(\v2\x17.mqadmin.v1.ChangeCountR\x06groups\x12\x1a\n" +
 	"\bwarnings\x18\b \x03(\tR\bwarnings\x128\n" +
-	"\baffected\x18\x14 \x01(\v2\x1c.mqadmin.v1.AffectedSessionsR\baffected\"h\n" +
+	"\baffected\x18\x14 \x01(\v2\x1c.mqadmin.v1.AffectedSessionsR\baffected\x12!\n" +
+	"\fjobs_deleted\x18\x15 \x01(\x04R\vjobsDeleted\x120\n" +
+	"\x14dead_letters_deleted\x18\x16 \x01(\x04R\x12deadLettersDeleted\"h\n" +
 	"\x10AffectedSessions\x12\x18\n" +
 	"\aclients\x18\x01 \x01(\x04R\aclients\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x1e\n" +

@@ -19,9 +19,17 @@ import (
 // defaultPolicy is the text for a group that follows shared_subscription_policy.
 const defaultPolicy = "default"
 
+// The values of on_reject and unconfirmed.
+const (
+	endDead     = "dead"
+	endRetry    = "retry"
+	endComplete = "complete"
+)
+
 // Text has settings as an operator writes them. An empty value was not given.
 type Text struct {
 	MaxMessages, MaxBytes, Overflow, DeliveryLimit, AckTimeout, MessageExpiry, Window, Policy string
+	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed                                          string
 }
 
 // Field describes one setting of a Text.
@@ -43,6 +51,10 @@ func (t *Text) Fields() []Field {
 		{"message_expiry", "drop a job that has waited for this time; 0 is never", &t.MessageExpiry, nil},
 		{"window", "number of jobs that a member may hold; 0 adapts to its speed", &t.Window, nil},
 		{"policy", "how a member is chosen", &t.Policy, append(groupinfo.Policies(), defaultPolicy)},
+		{"retry_delay", "pause after a job's first failed attempt, which then doubles; 0 is none", &t.RetryDelay, nil},
+		{"max_retry_delay", "longest pause between two attempts; 0 is 10m", &t.MaxRetryDelay, nil},
+		{"on_reject", "what becomes of a job that a member answers with an error code", &t.OnReject, []string{endDead, endRetry}},
+		{"unconfirmed", "what becomes of a QoS 2 job that may not have been done", &t.Unconfirmed, []string{endComplete, endDead}},
 	}
 }
 
@@ -80,6 +92,13 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 		MaxMessages: count("max_messages", t.MaxMessages), MaxBytes: number("max_bytes", t.MaxBytes, "a size such as 500MB, or 0", config.ParseSize),
 		DeliveryLimit: count("delivery_limit", t.DeliveryLimit), Window: count("window", t.Window),
 		AckTimeout: duration("ack_timeout", t.AckTimeout), MessageExpiry: duration("message_expiry", t.MessageExpiry),
+		RetryDelay: duration("retry_delay", t.RetryDelay), MaxRetryDelay: duration("max_retry_delay", t.MaxRetryDelay),
+	}
+	if t.OnReject != "" {
+		s.OnReject = new(t.OnReject)
+	}
+	if t.Unconfirmed != "" {
+		s.Unconfirmed = new(t.Unconfirmed)
 	}
 	if t.Overflow != "" {
 		s.Overflow = new(t.Overflow)
@@ -117,15 +136,26 @@ func Format(s *pb.GroupSettings) *Text {
 		MaxMessages: count(s.GetMaxMessages()), MaxBytes: count(size) + units[0], Overflow: s.GetOverflow(),
 		DeliveryLimit: strconv.FormatInt(s.GetDeliveryLimit(), 10), AckTimeout: duration(s.GetAckTimeout()),
 		MessageExpiry: duration(s.GetMessageExpiry()), Window: count(s.GetWindow()), Policy: s.GetPolicy(),
+		RetryDelay: duration(s.GetRetryDelay()), MaxRetryDelay: duration(s.GetMaxRetryDelay()),
+		// Older versions can read a manifest without these keys.
+		OnReject: strings.TrimPrefix(s.GetOnReject(), endDead), Unconfirmed: strings.TrimPrefix(s.GetUnconfirmed(), endComplete),
 	}
 }
 
 // ToProto returns all settings of a declaration.
 func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
+	onReject, unconfirmed := endDead, endComplete
+	if d.RetriesRejected {
+		onReject = endRetry
+	}
+	if d.BuriesUnconfirmed {
+		unconfirmed = endDead
+	}
 	return &pb.GroupSettings{
 		MaxMessages: new(d.MaxMessages), MaxBytes: new(d.MaxBytes), Overflow: new(string(d.Overflow)), DeliveryLimit: new(int64(d.DeliveryLimit)),
 		AckTimeout: durationpb.New(d.AckTimeout), MessageExpiry: durationpb.New(d.MessageExpiry), Window: new(int64(d.Window)),
 		Policy: new(d.Policy), Paused: new(d.Paused),
+		RetryDelay: durationpb.New(d.RetryDelay), MaxRetryDelay: durationpb.New(d.MaxRetryDelay), OnReject: &onReject, Unconfirmed: &unconfirmed,
 	}
 }
 
@@ -136,12 +166,24 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 	d = groupinfo.Declaration{
 		Key: d.Key, MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
 		DeliveryLimit: int(s.GetDeliveryLimit()), Window: int(s.GetWindow()), Policy: s.GetPolicy(), Paused: s.GetPaused(),
+		RetriesRejected: s.GetOnReject() == endRetry, BuriesUnconfirmed: BuriesUnconfirmed(s),
 		// Merge combines the seconds and nanoseconds of two durations, and ignores 0.
 		AckTimeout:    cmp.Or(changes.GetAckTimeout(), s.GetAckTimeout()).AsDuration(),
 		MessageExpiry: cmp.Or(changes.GetMessageExpiry(), s.GetMessageExpiry()).AsDuration(),
+		RetryDelay:    cmp.Or(changes.GetRetryDelay(), s.GetRetryDelay()).AsDuration(),
+		MaxRetryDelay: cmp.Or(changes.GetMaxRetryDelay(), s.GetMaxRetryDelay()).AsDuration(),
+	}
+	switch {
+	case !d.RetriesRejected && s.GetOnReject() != endDead:
+		return d, &groupinfo.FieldError{Field: "on_reject", Rule: "must be dead or retry"}
+	case !d.BuriesUnconfirmed && s.GetUnconfirmed() != endComplete:
+		return d, &groupinfo.FieldError{Field: "unconfirmed", Rule: "must be complete or dead"}
 	}
 	return d, d.Validate()
 }
+
+// BuriesUnconfirmed reports whether the settings have unconfirmed=dead.
+func BuriesUnconfirmed(s *pb.GroupSettings) bool { return s.GetUnconfirmed() == endDead }
 
 // Named is a request or response that names a group.
 type Named interface {

@@ -658,8 +658,10 @@ type BackupHeader struct {
 	// The cluster has deny rules, client id patterns, reserved sessions, declared groups or dead letters.
 	// The file then has format 2.
 	HasAccessLimits bool `protobuf:"varint,12,opt,name=has_access_limits,json=hasAccessLimits,proto3" json:"has_access_limits,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// A declared group has a setting for retries, which an older version would ignore. The file then has format 3.
+	HasRetries    bool `protobuf:"varint,13,opt,name=has_retries,json=hasRetries,proto3" json:"has_retries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupHeader) Reset() {
@@ -744,6 +746,13 @@ func (x *BackupHeader) GetCopiedNodes() []string {
 func (x *BackupHeader) GetHasAccessLimits() bool {
 	if x != nil {
 		return x.HasAccessLimits
+	}
+	return false
+}
+
+func (x *BackupHeader) GetHasRetries() bool {
+	if x != nil {
+		return x.HasRetries
 	}
 	return false
 }
@@ -1003,9 +1012,13 @@ type BackupJob struct {
 	Policy   string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	Failures uint32                 `protobuf:"varint,3,opt,name=failures,proto3" json:"failures,omitempty"`
 	// Set in a dead letter.
-	DeathReason   string `protobuf:"bytes,4,opt,name=death_reason,json=deathReason,proto3" json:"death_reason,omitempty"`
-	DeathMember   string `protobuf:"bytes,5,opt,name=death_member,json=deathMember,proto3" json:"death_member,omitempty"`
-	DeathTime     uint64 `protobuf:"varint,6,opt,name=death_time,json=deathTime,proto3" json:"death_time,omitempty"`
+	DeathReason string `protobuf:"bytes,4,opt,name=death_reason,json=deathReason,proto3" json:"death_reason,omitempty"`
+	DeathMember string `protobuf:"bytes,5,opt,name=death_member,json=deathMember,proto3" json:"death_member,omitempty"`
+	DeathTime   uint64 `protobuf:"varint,6,opt,name=death_time,json=deathTime,proto3" json:"death_time,omitempty"`
+	DeathCode   uint32 `protobuf:"varint,7,opt,name=death_code,json=deathCode,proto3" json:"death_code,omitempty"`
+	// Set in a job that waits for a retry.
+	Due           uint64 `protobuf:"varint,8,opt,name=due,proto3" json:"due,omitempty"`
+	WasRefused    bool   `protobuf:"varint,9,opt,name=was_refused,json=wasRefused,proto3" json:"was_refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1080,6 +1093,27 @@ func (x *BackupJob) GetDeathTime() uint64 {
 		return x.DeathTime
 	}
 	return 0
+}
+
+func (x *BackupJob) GetDeathCode() uint32 {
+	if x != nil {
+		return x.DeathCode
+	}
+	return 0
+}
+
+func (x *BackupJob) GetDue() uint64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
+func (x *BackupJob) GetWasRefused() bool {
+	if x != nil {
+		return x.WasRefused
+	}
+	return false
 }
 
 type BackupTrailer struct {
@@ -1170,7 +1204,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\x8d\x02\n" +
+	"\x05value\"\xae\x02\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1179,7 +1213,9 @@ const file_backup_proto_rawDesc = "" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
 	"\x0ewithout_quorum\x18\x06 \x01(\bR\rwithoutQuorum\x12!\n" +
 	"\fcopied_nodes\x18\a \x03(\tR\vcopiedNodes\x12*\n" +
-	"\x11has_access_limits\x18\f \x01(\bR\x0fhasAccessLimits\"\xca\x02\n" +
+	"\x11has_access_limits\x18\f \x01(\bR\x0fhasAccessLimits\x12\x1f\n" +
+	"\vhas_retries\x18\r \x01(\bR\n" +
+	"hasRetries\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +
@@ -1203,7 +1239,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x06filter\x18\a \x01(\tR\x06filter\x12/\n" +
 	"\x03job\x18\b \x01(\v2\x1d.mqadmin.cluster.v1.BackupJobR\x03job\x12'\n" +
 	"\x0fwithout_session\x18\t \x01(\bR\x0ewithoutSessionB\x06\n" +
-	"\x04body\"\xba\x01\n" +
+	"\x04body\"\x8c\x02\n" +
 	"\tBackupJob\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1a\n" +
@@ -1211,7 +1247,12 @@ const file_backup_proto_rawDesc = "" +
 	"\fdeath_reason\x18\x04 \x01(\tR\vdeathReason\x12!\n" +
 	"\fdeath_member\x18\x05 \x01(\tR\vdeathMember\x12\x1d\n" +
 	"\n" +
-	"death_time\x18\x06 \x01(\x04R\tdeathTime\":\n" +
+	"death_time\x18\x06 \x01(\x04R\tdeathTime\x12\x1d\n" +
+	"\n" +
+	"death_code\x18\a \x01(\rR\tdeathCode\x12\x10\n" +
+	"\x03due\x18\b \x01(\x04R\x03due\x12\x1f\n" +
+	"\vwas_refused\x18\t \x01(\bR\n" +
+	"wasRefused\":\n" +
 	"\rBackupTrailer\x12)\n" +
 	"\x10omitted_messages\x18\x01 \x01(\x04R\x0fomittedMessages*\xf2\x01\n" +
 	"\fSnapshotStep\x12\x1d\n" +

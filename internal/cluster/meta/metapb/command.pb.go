@@ -3520,8 +3520,13 @@ type Group struct {
 	Window        uint32                 `protobuf:"varint,10,opt,name=window,proto3" json:"window,omitempty"`
 	Policy        string                 `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
 	Paused        bool                   `protobuf:"varint,12,opt,name=paused,proto3" json:"paused,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Since level 17.
+	RetryDelay        int64 `protobuf:"varint,13,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
+	MaxRetryDelay     int64 `protobuf:"varint,14,opt,name=max_retry_delay,json=maxRetryDelay,proto3" json:"max_retry_delay,omitempty"`
+	RetriesRejected   bool  `protobuf:"varint,15,opt,name=retries_rejected,json=retriesRejected,proto3" json:"retries_rejected,omitempty"`
+	BuriesUnconfirmed bool  `protobuf:"varint,16,opt,name=buries_unconfirmed,json=buriesUnconfirmed,proto3" json:"buries_unconfirmed,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -3634,6 +3639,34 @@ func (x *Group) GetPolicy() string {
 func (x *Group) GetPaused() bool {
 	if x != nil {
 		return x.Paused
+	}
+	return false
+}
+
+func (x *Group) GetRetryDelay() int64 {
+	if x != nil {
+		return x.RetryDelay
+	}
+	return 0
+}
+
+func (x *Group) GetMaxRetryDelay() int64 {
+	if x != nil {
+		return x.MaxRetryDelay
+	}
+	return 0
+}
+
+func (x *Group) GetRetriesRejected() bool {
+	if x != nil {
+		return x.RetriesRejected
+	}
+	return false
+}
+
+func (x *Group) GetBuriesUnconfirmed() bool {
+	if x != nil {
+		return x.BuriesUnconfirmed
 	}
 	return false
 }
@@ -5158,7 +5191,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"put_groups\x18\x14 \x03(\v2\x13.mqadmin.meta.GroupR\tputGroups\x124\n" +
 	"\vdrop_groups\x18\x15 \x03(\v2\x13.mqadmin.meta.GroupR\n" +
-	"dropGroups\"\xe6\x02\n" +
+	"dropGroups\"\x89\x04\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5175,7 +5208,12 @@ const file_command_proto_rawDesc = "" +
 	"\x06window\x18\n" +
 	" \x01(\rR\x06window\x12\x16\n" +
 	"\x06policy\x18\v \x01(\tR\x06policy\x12\x16\n" +
-	"\x06paused\x18\f \x01(\bR\x06paused\"b\n" +
+	"\x06paused\x18\f \x01(\bR\x06paused\x12\x1f\n" +
+	"\vretry_delay\x18\r \x01(\x03R\n" +
+	"retryDelay\x12&\n" +
+	"\x0fmax_retry_delay\x18\x0e \x01(\x03R\rmaxRetryDelay\x12)\n" +
+	"\x10retries_rejected\x18\x0f \x01(\bR\x0fretriesRejected\x12-\n" +
+	"\x12buries_unconfirmed\x18\x10 \x01(\bR\x11buriesUnconfirmed\"b\n" +
 	"\bPutGroup\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
 	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"a\n" +

@@ -77,6 +77,14 @@ func (s *State) provisionGroups(c *metapb.Command) {
 
 func hasGroups(p *metapb.Provision) bool { return len(p.GetPutGroups())+len(p.GetDropGroups()) > 0 }
 
+// LevelOfGroup returns the level that a declaration belongs to. An older node would store it without the settings for retries.
+func LevelOfGroup(g *metapb.Group) uint32 {
+	if g.GetRetryDelay() != 0 || g.GetMaxRetryDelay() != 0 || g.GetRetriesRejected() || g.GetBuriesUnconfirmed() {
+		return LevelRetries
+	}
+	return LevelSeals
+}
+
 // writeDeclarations writes the declared groups to a snapshot.
 func (v *View) writeDeclarations(w *recordWriter) {
 	v.declared.Scan(func(_ string, d declared) bool {
@@ -94,6 +102,8 @@ func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
 		Mountpoint: d.Mountpoint, Name: d.Name, Filter: d.Filter, MaxMessages: d.MaxMessages, MaxBytes: d.MaxBytes,
 		Overflow: string(d.Overflow), DeliveryLimit: uint32(d.DeliveryLimit), AckTimeout: d.AckTimeout.Milliseconds(),
 		MessageExpiry: d.MessageExpiry.Milliseconds(), Window: uint32(d.Window), Policy: d.Policy, Paused: d.Paused,
+		RetryDelay: d.RetryDelay.Milliseconds(), MaxRetryDelay: d.MaxRetryDelay.Milliseconds(),
+		RetriesRejected: d.RetriesRejected, BuriesUnconfirmed: d.BuriesUnconfirmed,
 	}
 }
 
@@ -104,5 +114,7 @@ func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
 		MaxMessages: p.GetMaxMessages(), MaxBytes: p.GetMaxBytes(), Overflow: groupinfo.Overflow(p.GetOverflow()),
 		DeliveryLimit: int(p.GetDeliveryLimit()), AckTimeout: groupinfo.FromMillis(p.GetAckTimeout()),
 		MessageExpiry: groupinfo.FromMillis(p.GetMessageExpiry()), Window: int(p.GetWindow()), Policy: p.GetPolicy(), Paused: p.GetPaused(),
+		RetryDelay: groupinfo.FromMillis(p.GetRetryDelay()), MaxRetryDelay: groupinfo.FromMillis(p.GetMaxRetryDelay()),
+		RetriesRejected: p.GetRetriesRejected(), BuriesUnconfirmed: p.GetBuriesUnconfirmed(),
 	}
 }

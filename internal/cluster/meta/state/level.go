@@ -55,7 +55,7 @@ func LevelOf(c *metapb.Command) uint32 {
 			return LevelSeals
 		}
 	case *metapb.Command_PutGroup:
-		return LevelSeals
+		return max(LevelOfGroup(c.GetPutGroup().GetGroup()), LevelOfGroup(c.GetPutGroup().GetFormer()))
 	case *metapb.Command_PutKey:
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts

@@ -23,6 +23,9 @@ func (v *View) Accounts() *account.Table { return v.accounts }
 // LevelOfProvision returns the level that p belongs to. An older node would store deny rules, client id patterns
 // and reserve_sessions without applying them.
 func LevelOfProvision(p *metapb.Provision) uint32 {
+	if slices.ContainsFunc(p.GetPutGroups(), func(g *metapb.Group) bool { return LevelOfGroup(g) == LevelRetries }) {
+		return LevelRetries
+	}
 	if slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool { return r.GetAccess() == uint32(account.Deny) }) ||
 		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) || setsReservations(p.GetSettings()) || hasGroups(p) {
 		return LevelSeals
