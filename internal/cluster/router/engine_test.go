@@ -84,11 +84,27 @@ func (w *world) setRoom(client string, n int) {
 // received returns the packets of each client since forget.
 func (w *world) received() map[string][]queue.Out {
 	for id, a := range w.clients {
-		if out := a.Pull(nil, math.MaxInt); len(out) > 0 {
-			w.got[id.ClientID] = append(w.got[id.ClientID], out...)
+		for _, out := range a.Pull(nil, math.MaxInt) {
+			if !out.Pubrel {
+				w.got[id.ClientID] = append(w.got[id.ClientID], out)
+			}
+			must(w.t, answerJob(a, out))
 		}
 	}
 	return w.got
+}
+
+// answerJob acknowledges only jobs, because a new member gets one at a time.
+func answerJob(a *queue.Attachment, out queue.Out) error {
+	switch {
+	case out.Pubrel:
+		return a.Pubcomp(out.PacketID)
+	case !out.IsJob || out.QoS == 0:
+		return nil
+	case out.QoS == 1:
+		return a.Puback(out.PacketID)
+	}
+	return a.Pubrec(out.PacketID, packet.Success)
 }
 
 func (w *world) names() []string { return slices.Sorted(maps.Keys(w.received())) }
@@ -196,8 +212,11 @@ func (w *world) send(n uint64, o session.PublishOptions) <-chan session.PublishR
 // expect waits for all retries, and compares the numbers of the messages that a client has received.
 func (w *world) expect(client string, want ...uint64) {
 	w.t.Helper()
-	time.Sleep(3 * time.Second)
-	synctest.Wait()
+	for range 12 {
+		time.Sleep(250 * time.Millisecond)
+		synctest.Wait()
+		w.received()
+	}
 	var got []uint64
 	for _, p := range w.received()[client] {
 		got = append(got, p.Message.ID.Sequence)

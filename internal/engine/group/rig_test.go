@@ -35,7 +35,9 @@ type rig struct {
 	store   *msgstore.Store
 	replica *storetest.Replica
 	cluster *fakeCluster
-	stop    func()
+	// settings is guarded by the transaction lock.
+	settings Settings
+	stop     func()
 }
 
 func withRig(t *testing.T, test func(*rig)) {
@@ -43,7 +45,7 @@ func withRig(t *testing.T, test func(*rig)) {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{t: t, cluster: &fakeCluster{declaration: groupinfo.NewDeclaration(jobsKey)}}
+	r := &rig{t: t, cluster: &fakeCluster{declaration: groupinfo.NewDeclaration(jobsKey)}, settings: Settings{MaxDeadLetters: 10}}
 	r.store, r.replica = storetest.Open(t)
 	r.start()
 	t.Cleanup(func() { r.stop() })
@@ -52,13 +54,16 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) start() {
 	txns, registry, log := txn.New(r.store), metrics.New(), slog.New(slog.DiscardHandler)
-	queues, err := queue.New(queue.Config{Store: r.store, Txns: txns, Metrics: registry})
+	queues, err := queue.New(queue.Config{
+		Store: r.store, Txns: txns, Metrics: registry,
+		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return r.FindDeclaration(job) },
+	})
 	r.must(err)
 	outboxes, err := outbox.New(outbox.Config{Store: r.store, Txns: txns, Metrics: registry, Logger: log})
 	r.must(err)
 	r.Manager, err = New(Config{
 		Self: self, Txns: txns, Store: r.store, Queues: queues, Outboxes: outboxes, Cluster: r.cluster, Metrics: registry, Logger: log,
-		Limits: func() queue.Options { return queue.Options{} }, Settings: func() Settings { return Settings{MaxDeadLetters: 10} },
+		Limits: func() queue.Options { return queue.Options{} }, Settings: func() Settings { return r.settings },
 	})
 	r.must(err)
 	queues.SetGroups(r.Manager)
@@ -180,15 +185,16 @@ type fakeCluster struct {
 	settledWith []message.NodeID
 }
 
-func (c *fakeCluster) Version() uint64                         { return uint64(len(c.members)) }
-func (c *fakeCluster) Members() []lending.Member               { return slices.Clone(c.members) }
-func (c *fakeCluster) Declaration() *groupinfo.Declaration     { return &c.declaration }
-func (c *fakeCluster) EachRoster(yield func(Key, Roster) bool) { yield(jobsKey, c) }
-func (*fakeCluster) CanLendTo(message.NodeID) bool             { return true }
-func (*fakeCluster) ClusterID() message.ClusterID              { return 1 }
-func (*fakeCluster) CountLoan(message.NodeID)                  {}
-func (*fakeCluster) KnowsAllMembers() bool                     { return true }
-func (*fakeCluster) HasCurrentView() bool                      { return true }
+func (c *fakeCluster) Version() uint64                            { return uint64(len(c.members)) }
+func (c *fakeCluster) Members() []lending.Member                  { return slices.Clone(c.members) }
+func (*fakeCluster) ChangesSince(uint64) ([]lending.Change, bool) { return nil, false }
+func (c *fakeCluster) Declaration() *groupinfo.Declaration        { return &c.declaration }
+func (c *fakeCluster) EachRoster(yield func(Key, Roster) bool)    { yield(jobsKey, c) }
+func (*fakeCluster) CanLendTo(message.NodeID) bool                { return true }
+func (*fakeCluster) ClusterID() message.ClusterID                 { return 1 }
+func (*fakeCluster) CountLoan(message.NodeID)                     {}
+func (*fakeCluster) KnowsAllMembers() bool                        { return true }
+func (*fakeCluster) HasCurrentView() bool                         { return true }
 
 func (c *fakeCluster) FindRoster(Key) Roster {
 	if c.hasEnded {
@@ -198,12 +204,13 @@ func (c *fakeCluster) FindRoster(Key) Roster {
 }
 
 func (c *fakeCluster) SendNotes(node message.NodeID, notes []byte, _ wake.Waker, _ func()) bool {
-	for r := (&fields.Reader{Rest: notes}); len(r.Rest) > 0; ticket.ReadID(r) {
-		if r.Number() == noteSettled {
+	for r := (&fields.Reader{Rest: notes}); len(r.Rest) > 0; {
+		if kind := r.Number(); kind == noteSettled {
 			c.settledWith = append(c.settledWith, node)
-		} else { // a grant
+			ticket.ReadID(r)
+		} else {
 			readMember(r)
-			_, _, _ = r.Number(), r.Number(), r.Number()
+			readGrant(r, kind)
 		}
 	}
 	return true

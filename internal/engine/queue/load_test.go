@@ -1,6 +1,10 @@
 package queue
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
 
 // TestInFlightBehindWaiting: after a restart the queue has all messages in flight when the client
 // connects, even if its type has changed and others are sent before them.

@@ -175,6 +175,7 @@ func (in inspection) addCounts(n *simulation.Node) {
 		in.w.c.History.Add(n.Name, "group %s: %+v, %d waiting, %d in flight", r.Name, r.Counters, r.Waiting, r.InFlight)
 		sum.Accepted, sum.Waiting, sum.InFlight = sum.Accepted+int(r.Accepted), sum.Waiting+int(r.Waiting), sum.InFlight+int(r.InFlight)
 		sum.Completed, sum.Dead, sum.Dropped = sum.Completed+int(r.Completed), sum.Dead+int(r.Dead), sum.Dropped+int(r.Dropped)
+		sum.Retrying, sum.Moved = sum.Retrying+int(r.Retrying), sum.Moved+int(r.Moved)
 	}
 }
 

@@ -42,6 +42,8 @@ type Client struct {
 	DeliversAtRelease bool
 	// Rejects is a payload that the client answers with an error code.
 	Rejects string
+	// Fails reports whether the application fails on a job. The client then asks for a retry before it acknowledges the job. It may be nil.
+	Fails func(Received) bool
 	// ReusesIDs gives each packet the lowest free identifier instead of the next one.
 	ReusesIDs bool
 	c         *Cluster
@@ -65,6 +67,7 @@ type Client struct {
 	connections []record.Connection
 	incoming    []*incoming
 	busyUntil   time.Time // when the application has finished the messages that it has
+	work        []work    // in the order of their ends
 }
 
 // Errors of a client.

@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -16,12 +18,57 @@ type Received struct {
 	At             time.Time
 	// Connection on which it came, counted from 1.
 	Connection int
+	// Properties may be nil.
+	Properties *message.Properties
 }
 
 // incoming is an exchange in which the client receives a message.
 type incoming struct {
 	record.Receipt
 	message Received
+	// hasFailed is the result of Client.Fails.
+	hasFailed bool
+}
+
+// work is a message that the application has finished, or will have at a time.
+type work struct {
+	payload string
+	end     time.Time
+}
+
+// Done returns the payloads on which the application has finished its work without a failure.
+func (cl *Client) Done() (payloads []string) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	for _, w := range cl.work {
+		if !w.end.After(time.Now()) {
+			payloads = append(payloads, w.payload)
+		}
+	}
+	return payloads
+}
+
+// DoneAt is Done with the time at which each payload was first finished.
+func (cl *Client) DoneAt() map[string]time.Time {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	ends := map[string]time.Time{}
+	for _, w := range slices.Backward(cl.work) {
+		if !w.end.After(time.Now()) {
+			ends[w.payload] = w.end
+		}
+	}
+	return ends
+}
+
+// Forget is Drop by a process that is killed. The next one knows neither its QoS 2 exchanges nor its unfinished work.
+func (cl *Client) Forget() {
+	cl.Drop()
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	clear(cl.have)
+	cl.work = slices.DeleteFunc(cl.work, func(w work) bool { return w.end.After(time.Now()) })
+	cl.busyUntil = time.Time{}
 }
 
 // Receipts returns the exchanges in which the client has received messages.
@@ -81,7 +128,7 @@ func (cl *Client) beginExchange(p *packet.Publish) *incoming {
 			Payload: payload, QoS: p.QoS, PacketID: p.PacketID, Dup: p.Dup,
 			At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1, Completed: record.Never,
 		},
-		message: Received{Topic: p.Topic, Payload: payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: cl.number},
+		message: Received{Topic: p.Topic, Payload: payload, QoS: p.QoS, Retain: p.Retain, Dup: p.Dup, At: time.Now(), Connection: cl.number, Properties: p.Properties},
 	}
 	cl.incoming = append(cl.incoming, in)
 	var held *incoming
@@ -117,6 +164,10 @@ func (cl *Client) deliverMessage(in *incoming) {
 	cl.got = append(cl.got, in.message)
 	in.Position = len(cl.got)
 	cl.busyUntil = time.Now().Add(max(time.Until(cl.busyUntil), 0) + cl.Work)
+	in.hasFailed = cl.Fails != nil && cl.Fails(in.message)
+	if !in.hasFailed {
+		cl.work = append(cl.work, work{in.Payload, cl.busyUntil})
+	}
 }
 
 // acknowledge sends an acknowledgement at a time, unless the connection has ended by then.
@@ -131,6 +182,9 @@ func (cl *Client) acknowledge(conn *Conn, at time.Time, kind packet.Type, in *in
 			}
 		})
 		return
+	}
+	if in.hasFailed {
+		cl.send(conn, &packet.Publish{Topic: fmt.Sprint("$job/retry/", in.PacketID)})
 	}
 	if kind != packet.TypePubrec {
 		in.Completed = cl.c.History.Now()

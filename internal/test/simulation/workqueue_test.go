@@ -104,7 +104,12 @@ func (q *workQueue) produce(n *simulation.Node, qos byte, jobs ...string) (refus
 	return q.awaitAnswers(q.send(cl, qos, jobs...))
 }
 
-type groupFigures struct{ waiting, inFlight, completed, dead, dropped, refused, letters int }
+type groupFigures struct{ waiting, retrying, inFlight, completed, dead, dropped, moved, refused, letters int }
+
+// sum equals the number of accepted jobs.
+func (f groupFigures) sum() int {
+	return f.waiting + f.retrying + f.inFlight + f.completed + f.dead + f.dropped + f.moved
+}
 
 func (q *workQueue) sumFigures() (f groupFigures, accepted int) {
 	for _, n := range q.Nodes {
@@ -112,10 +117,13 @@ func (q *workQueue) sumFigures() (f groupFigures, accepted int) {
 			continue
 		}
 		for _, r := range n.Parts().Groups.Reports() {
+			if r.Key != q.key {
+				continue
+			}
 			accepted += int(r.Accepted)
 			f = groupFigures{
-				f.waiting + int(r.Waiting), f.inFlight + int(r.InFlight), f.completed + int(r.Completed), f.dead + int(r.Dead),
-				f.dropped + int(r.Dropped), f.refused + int(r.Refused), f.letters + int(r.DeadLetters),
+				f.waiting + int(r.Waiting), f.retrying + int(r.Retrying), f.inFlight + int(r.InFlight), f.completed + int(r.Completed),
+				f.dead + int(r.Dead), f.dropped + int(r.Dropped), f.moved + int(r.Moved), f.refused + int(r.Refused), f.letters + int(r.DeadLetters),
 			}
 		}
 	}
@@ -128,7 +136,7 @@ func (q *workQueue) expectFigures(want groupFigures) {
 	time.Sleep(time.Second)
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		f, accepted := q.sumFigures()
-		if f == want && accepted == f.waiting+f.inFlight+f.completed+f.dead+f.dropped {
+		if f == want && accepted == f.sum() {
 			return
 		}
 		if time.Since(began) > time.Minute {
@@ -153,6 +161,12 @@ func (q *workQueue) expectChanged(want int) func(int, error) {
 			q.T.Fatalf("changed %d messages, want %d: %v", n, want, err)
 		}
 	}
+}
+
+// replay replays one dead letter of a node, or all if id is empty.
+func (q *workQueue) replay(n *simulation.Node, id string) (int, error) {
+	count, err := n.Parts().Groups.ReplayDeadLetters(q.T.Context(), q.key, groupinfo.Selection{ID: id})
+	return count.Done, err
 }
 
 func (q *workQueue) restart(n *simulation.Node) {
@@ -236,7 +250,7 @@ func TestWorkQueueHungWorkerHoldsOnlyItsWindow(t *testing.T) {
 				q.declare(groupRules{Window: window})
 				q.produce(a, 2, numbered("a", 50)...)
 				q.produce(b, 2, numbered("b", 50)...)
-				hung, held := q.join(q.newWorker("hung", true, -1), a), cmp.Or(window, 8)
+				hung, held := q.join(q.newWorker("hung", true, -1), a), cmp.Or(window, 1)
 				time.Sleep(time.Second)
 				q.join(q.newWorker("w", true, 0), b)
 				q.expectFigures(groupFigures{inFlight: held, completed: 100 - held})
@@ -253,7 +267,7 @@ func TestWorkQueueHungWorkerHoldsOnlyItsWindow(t *testing.T) {
 func TestWorkQueueAckTimeoutAndDeliveryLimit(t *testing.T) {
 	eachKindOfWorker(t, func(q *workQueue, qos byte, isDurable bool) {
 		a, b := q.Nodes[0], q.Nodes[1]
-		q.declare(groupRules{DeliveryLimit: 3, AckTimeout: 2 * time.Second})
+		q.declare(groupRules{DeliveryLimit: 3, AckTimeout: 3 * time.Second, Window: 8})
 		q.produce(a, qos, "poison", "1", "2", "3", "4", "5")
 		w := q.newWorker("w", isDurable, -1)
 		for attempt := range 3 {
@@ -330,24 +344,26 @@ func (q *workQueue) reject(n *simulation.Node, qos byte, count int) {
 func TestWorkQueueDeadLetters(t *testing.T) {
 	runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
 		ctx := q.T.Context()
-		q.declare(groupRules{})
+		q.declare(groupRules{Overflow: groupinfo.DropNew})
 		q.reject(a, 1, 300)
 		q.restart(a)
 		q.reject(a, 2, 20)
 		q.expectFigures(groupFigures{dead: 320, letters: 310})
 		groups, list := a.Parts().Groups, q.listDead(a, "")
-		q.expectChanged(1)(groups.DeleteDeadLetters(ctx, q.key, list[280].ID))
+		q.expectChanged(1)(groups.DeleteDeadLetters(ctx, q.key, groupinfo.Selection{ID: list[280].ID}))
 		for _, id := range []string{list[280].ID, "x", "-", list[0].ID + "fffffffffffffffff"} {
-			q.expectChanged(0)(groups.ReplayDeadLetters(ctx, q.key, id))
+			q.expectChanged(0)(q.replay(a, id))
 		}
 		if rest := q.listDead(a, list[280].ID); len(rest) != 29 || rest[0].ID != list[281].ID || rest[0].Reason != "rejected" {
 			q.T.Errorf("%d dead letters follow the deleted one", len(rest))
 		}
 		q.declare(groupRules{MaxMessages: 9})
-		if n, err := groups.ReplayDeadLetters(ctx, q.key, ""); n != 9 || !errors.Is(err, groupinfo.ErrFull) {
-			q.T.Errorf("replayed %d: %v", n, err)
+		time.Sleep(time.Second)
+		n, err := groups.ReplayDeadLetters(ctx, q.key, groupinfo.Selection{})
+		if n != (groupinfo.Transfer{Done: 9, Left: 300}) || !errors.Is(err, groupinfo.ErrFull) {
+			q.T.Errorf("replayed %+v: %v", n, err)
 		}
-		q.expectChanged(300)(groups.DeleteDeadLetters(ctx, q.key, ""))
+		q.expectChanged(300)(groups.DeleteDeadLetters(ctx, q.key, groupinfo.Selection{}))
 		powerCycle(q.Cluster, a)
 		q.join(q.newWorker("w", true, 0), a)
 		q.expectFigures(groupFigures{completed: 9, dead: 320})
@@ -374,7 +390,7 @@ func TestWorkQueueFiguresOutliveANode(t *testing.T) {
 				}
 				time.Sleep(10 * time.Second)
 				q.expectFigures(groupFigures{waiting: 40, dead: 5, letters: 5})
-				q.expectChanged(1)(b.Parts().Groups.ReplayDeadLetters(q.T.Context(), q.key, q.listDead(b, "")[3].ID))
+				q.expectChanged(1)(q.replay(b, q.listDead(b, "")[3].ID))
 				q.join(q.newWorker("w", true, 0), b)
 				want := groupFigures{completed: 41, dead: 5, letters: 4}
 				q.expectFigures(want)

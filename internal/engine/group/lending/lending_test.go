@@ -45,7 +45,6 @@ func TestPolicies(t *testing.T) {
 		{Request{Policy: LocalOnly, HasWaited: true}, "aB", "aa"},
 		{Request{Policy: LocalOnly, HasWaited: true}, "xB", ""},
 		{Request{Policy: LocalOnly}, "B", "BB"},
-		{Request{Policy: ByTopic}, "x", ""},
 	} {
 		if got := lendAll(newPool(c.members, 2), c.Request); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
@@ -53,13 +52,13 @@ func TestPolicies(t *testing.T) {
 	}
 }
 
-func TestTopicWaitsForItsMember(t *testing.T) {
+func TestTopicKeepsItsMember(t *testing.T) {
 	chosen := map[string]bool{}
 	for i := range 50 {
-		r := Request{Policy: ByTopic, Topic: fmt.Sprint("device/", i), HasWaited: true}
-		all, fewer := lendAll(newPool("aBcx", 1), r), lendAll(newPool("Ba", 1), r)
-		if chosen[all] = true; len(all) != 1 || all != "c" && fewer != all {
-			t.Errorf("%s goes to %q, and without c to %q", r.Topic, all, fewer)
+		topic := fmt.Sprint("device/", i)
+		all, fewer := newPool("aBcx", 0).FindByTopic(Hash(topic), nil).ClientID, newPool("Ba", 1).FindByTopic(Hash(topic), nil).ClientID
+		if chosen[all] = true; all != "c" && fewer != all {
+			t.Errorf("%s goes to %q, and without c to %q", topic, all, fewer)
 		}
 	}
 	if len(chosen) != 3 {
@@ -76,44 +75,36 @@ func TestWeightsStay(t *testing.T) {
 	}
 }
 
-// The group has a backlog, so the window is always full.
-func TestWindowFollowsTheSpeedOfItsMember(t *testing.T) {
-	for _, c := range []struct {
-		perJob               ticket.Time
-		threads, least, most int
-	}{{10, 1, maxWindow, maxWindow}, {10_000, 1, 10, 16}, {1_000_000, 1, minWindow, 5}, {1_000_000, 30, 30, 120}} {
-		var a Account
-		limits, now := Limits{Jobs: 1000}, activeTime
-		for lent, done := ticket.Time(0), ticket.Time(0); done < 2000; {
-			for ; a.Len() < a.Window(limits); lent++ {
-				a.Open(ticket.ID{Run: 1, Time: lent}, Loan{Since: now})
-			}
-			now += c.perJob
-			for range min(c.threads, a.Len()) {
-				a.Close(ticket.ID{Run: 1, Time: done}, true, now)
-				done++
-			}
-		}
-		if got := a.Window(limits); got < c.least || got > c.most {
-			t.Errorf("%+v: the window is %d", c, got)
+func TestIdleMemberPrecedesABusyOne(t *testing.T) {
+	p := newPool("abC", 0)
+	p.RecordGrant(p.Find("a"), 1, Grant{Room: 2, Slow: 2, Trial: 1})
+	p.RecordGrant(p.Find("b"), 1, Grant{Room: 2, Slow: 1})
+	p.RecordGrant(p.Find("C"), 1, Grant{Room: 1})
+	for _, step := range []struct {
+		Request
+		want string
+	}{
+		{Request{Policy: PreferLocal}, "b"},
+		{Request{Policy: PreferLocal, HasWaited: true, Waiting: 3}, "Cab"},
+		{Request{Policy: PreferLocal, Waiting: 4}, "a"},
+	} {
+		if got := lendAll(p, step.Request); got != step.want {
+			t.Errorf("%+v: got %q", step, got)
 		}
 	}
 }
 
-// A QoS 2 worker that works before its PUBREC completes a whole window at once.
-func TestWindowDoesNotGrowWithItsOwnDelay(t *testing.T) {
-	var a Account
-	limits, now := Limits{Jobs: 1000}, activeTime
-	for range 20 {
-		for a.Len() < a.Window(limits) {
-			a.Open(ticket.ID{Run: 1, Time: ticket.Time(a.Len())}, Loan{Since: now})
-		}
-		now += ticket.Time(a.Len()) * 50_000
-		for id := range a.Loans() {
-			a.Close(id, true, now)
-		}
+func TestChangesKeepTheCensusAndTheLines(t *testing.T) {
+	p := newPool("abC", 1)
+	joined := p.Apply(Change{Member: Member{ClientID: "d", Node: 1, IsOnline: true, IsDurable: true}})
+	p.RecordGrant(joined, 1, Grant{Room: 1})
+	p.Apply(Change{Member: Member{ClientID: "a"}, HasLeft: true})
+	p.Apply(Change{Member: Member{ClientID: "C", Node: 2}})
+	if p.Apply(Change{Member: Member{ClientID: "b", Node: 1, IsOnline: true, QoS: 2}}) != nil {
+		t.Error("new options make the grant of a member invalid")
 	}
-	if got := a.Window(limits); got > 20 {
-		t.Errorf("the window is %d", got)
+	want := Census{All: 3, Online: 2, Durable: 1, OnlineDurable: 1, Local: 2, OnlineLocal: 2}
+	if got := lendAll(p, Request{Policy: Random}); got != "bd" || p.Census != want || p.HasRoom() {
+		t.Errorf("jobs go to %q, and the census is %+v", got, p.Census)
 	}
 }

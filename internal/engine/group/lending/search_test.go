@@ -163,20 +163,20 @@ func (m *realMember) apply(c call) (o outcome) {
 		if o.ok = m.seen.Judge(t.ID, ticket.ID{}) == ticket.New; o.ok {
 			m.seen.Add(t)
 		} else if isNew {
-			m.Close(t.ID, false, now)
+			m.Close(t.ID)
 		}
 	case complete, giveBack:
-		m.Close(t.ID, c.verb == complete, now)
+		m.Close(t.ID)
 	case restart:
 		m.Account = Account{}
 	}
-	m.Divide(Limits{Jobs: m.limit}, now, func(to message.NodeID, g Grant) {
+	m.Divide(Limits{Jobs: m.limit, Fixed: m.limit}, now, func(to message.NodeID, g Grant) {
 		o.grants[to] = grant{true, uint8(g.Room), uint8(g.Last.Run), uint8(g.Last.Time)}
 	})
 	return o
 }
 
-// describe leaves out the window, which three jobs cannot change.
+// describe leaves out the window, which is fixed.
 func (m *realMember) describe() string {
 	slices.SortFunc(m.lenders, func(a, b lender) int { return int(a.node) - int(b.node) })
 	slices.SortFunc(m.seen, func(a, b ticket.RunSpans) int { return int(a.Run) - int(b.Run) })

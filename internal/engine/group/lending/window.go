@@ -72,6 +72,9 @@ func (w *window) review(held int, now ticket.Time) {
 // recordCompletion ends the round after a full window, or as soon as the jobs have become slow. held excludes the completed job.
 func (w *window) recordCompletion(loan Loan, held int, now, boundWork ticket.Time) {
 	r := &w.round
+	if elapsed(w.progressAt, now) > w.patience() { // the earlier jobs would hide that this one was slow
+		r.completed, r.busyTime, r.totalTime = 0, 0, 0
+	}
 	r.completed++
 	r.busyTime += elapsed(w.progressAt, now)
 	r.totalTime += elapsed(loan.Since, now)

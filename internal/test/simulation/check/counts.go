@@ -13,10 +13,10 @@ type imbalance struct {
 	jobs    []delivery
 }
 
-// checkCounts checks that accepted = waiting + in flight + completed + dead + dropped.
+// checkCounts checks that accepted = waiting + retrying + in flight + completed + dead + dropped + moved.
 func (k *checker) checkCounts(jobs []delivery) {
 	c := k.Counts
-	if b := (imbalance{c.Waiting + c.InFlight + c.Completed + c.Dead + c.Dropped - c.Accepted, jobs}); b.surplus != 0 {
+	if b := (imbalance{c.Waiting + c.Retrying + c.InFlight + c.Completed + c.Dead + c.Dropped + c.Moved - c.Accepted, jobs}); b.surplus != 0 {
 		k.judge(findExcuse(k, b, k.allowed.counts), record.Finding{Kind: record.KindCounts, Text: fmt.Sprintf("%+v differ by %+d", c, b.surplus)})
 	}
 }

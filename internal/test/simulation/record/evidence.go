@@ -62,8 +62,8 @@ type Merge struct {
 
 // Counts are the figures of the shared group at the end, summed over all nodes.
 type Counts struct {
-	IsDeclared                                            bool
-	Accepted, Waiting, InFlight, Completed, Dead, Dropped int
+	IsDeclared                                                             bool
+	Accepted, Waiting, Retrying, InFlight, Completed, Dead, Dropped, Moved int
 }
 
 // Loan says that the partition on Lender has lent a job to a member on Node.
