@@ -2,11 +2,14 @@ package router
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -114,5 +117,40 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 			}
 		}
 
+	}
+}
+
+// A partition that applies the changes of a roster has the same members as one that lists them.
+func TestChangesOfARosterLeadToItsMembers(t *testing.T) {
+	w, rng := newWorld(t, nil), rand.New(rand.NewPCG(1, 0))
+	w.joinMany("m", 40, other, true)
+	r := w.FindRoster(group.Key{Name: "g", Filter: "t"})
+	var pool lending.Pool
+	version := r.Version()
+	pool.Replace(r.Members())
+	for step := range 500 {
+		id := fmt.Sprint("m", rng.IntN(60))
+		switch rng.IntN(6) {
+		case 0:
+			w.Apply(1, []state.Event{state.GroupsLeft{Session: clientID(id)}})
+		case 1:
+			w.Apply(1, []state.Event{state.SharedChanged{Member: state.SharedMember{Session: clientID(id), Group: "g", Inner: "t"}}})
+		case 2:
+			w.Apply(1, []state.Event{state.SessionChanged{New: &state.Session{ID: clientID(id), Owner: other, Durable: true, OfflineSince: 1}}})
+		default:
+			w.joinGroup(other, true, id)
+		}
+		changes, ok := r.ChangesSince(version)
+		for _, c := range changes {
+			pool.Apply(c)
+		}
+		version += uint64(len(changes))
+		members := r.Members()
+		isOutdated := func(m lending.Member) bool {
+			return pool.Find(m.ClientID) == nil || pool.Find(m.ClientID).IsOnline != m.IsOnline
+		}
+		if !ok || len(changes) > 1 || pool.All != len(members) || slices.ContainsFunc(members, isOutdated) {
+			t.Fatalf("step %d: the changes %+v (%v) lead to %d of %d members", step, changes, ok, pool.All, len(members))
+		}
 	}
 }

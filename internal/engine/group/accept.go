@@ -55,11 +55,7 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	p.count(tx).Accepted++
 	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
 	it.Message = a.Message
-	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: msgstore.Job{Since: tx.Time(), Policy: string(a.Policy)}}
-	if j := &it.Entry.Job; p.isByTopic(j) { // the time orders the jobs of a topic, even if the clock is coarse or is set back
-		p.lastSince = max(j.Since, p.lastSince+1)
-		j.Since = p.lastSince
-	}
+	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: p.newJob(tx, string(a.Policy))}
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
 		return true
@@ -81,6 +77,15 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		p.drop(tx, &it, loss.QueueFull)
 	}
 	return true
+}
+
+func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
+	j := msgstore.Job{Since: tx.Time(), Policy: policy}
+	if p.isByTopic(&j) { // the time orders the jobs of a topic, even if the clock is coarse or is set back
+		p.lastSince = max(j.Since, p.lastSince+1)
+		j.Since = p.lastSince
+	}
+	return j
 }
 
 func (p *partition) lacksMember(a *Arrival) bool {

@@ -42,12 +42,22 @@ func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death)
 func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 	switch {
 	case why == loss.TooLarge:
-		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonTooLarge})
+		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonTooLarge, Member: p.findLastRefuser(&it.Entry.Job)})
 	case why == loss.NotAuthorized && p.declared != nil:
 		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonNotAuthorized})
 	default:
 		p.drop(tx, it, why)
 	}
+}
+
+// findLastRefuser returns a client id, or "" if that member has left.
+func (p *partition) findLastRefuser(j *msgstore.Job) string {
+	for b := range p.pool.Members() {
+		if b.Hash() == j.Refusers[len(j.Refusers)-1] {
+			return b.ClientID
+		}
+	}
+	return ""
 }
 
 func (l *lane) hasOwnDead() bool { return l.isDead() && l.isOwn() }

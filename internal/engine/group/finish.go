@@ -65,6 +65,9 @@ func (p *partition) endAttempt(tx *txn.Tx, a *account, job *msgstore.Stored, end
 		} else {
 			p.complete(tx, a)
 		}
+	case queue.JobInterrupted:
+		p.countUnconfirmed(tx)
+		bury(groupinfo.ReasonUnconfirmed)
 	case queue.JobUnconfirmed:
 		p.countUnconfirmed(tx)
 		if declared != nil {

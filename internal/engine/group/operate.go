@@ -14,7 +14,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file has the commands of operators.
@@ -168,7 +167,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 			return err
 		}
 		job := l.take(tx, it).Stored
-		job.Entry.Job = msgstore.Job{Since: tx.Time(), Policy: job.Entry.Job.Policy}
+		job.Entry.Job = l.p.newJob(tx, job.Entry.Job.Policy)
 		l.p.count(tx).Accepted++
 		l.p.addStored(tx, classNew, &job)
 		n.Done++

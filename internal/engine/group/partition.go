@@ -215,7 +215,7 @@ func (p *partition) tick(tx *txn.Tx) {
 func (p *partition) logWarnings() {
 	log := p.m.cfg.Logger
 	if p.unloggedUnconfirmed > 0 {
-		log.Warn("QoS 2 jobs were interrupted after PUBREC, so their work may not have been done",
+		log.Warn("the exchange of some QoS 2 jobs was interrupted, so their work may not have been done",
 			"group", p.key.String(), "jobs", p.unloggedUnconfirmed)
 		p.unloggedUnconfirmed = 0
 	}

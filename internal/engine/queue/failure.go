@@ -79,7 +79,21 @@ func (a *Attachment) chargeFailure() {
 		if e, d := q.findCulprit(); e != nil {
 			q.chargeJob(tx, e, d)
 		}
+		q.endInterrupted(tx)
 	})
+}
+
+// endInterrupted keeps the QoS 2 jobs of a group with unconfirmed=dead from being sent again. Some libraries work before PUBREC, and
+// their next process would do the job a second time. q.mu is held.
+func (q *Queue) endInterrupted(tx *txn.Tx) {
+	for _, e := range q.inflight.entries() {
+		if e.turn != turnBegun || e.qos < 2 || e.state != entrySent || !q.stored {
+			continue
+		}
+		if d := q.m.cfg.FindDeclaration(new(e.asStored())); d != nil && d.BuriesUnconfirmed {
+			q.endJob(tx, e, JobInterrupted)
+		}
+	}
 }
 
 // findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. q.mu is held.
@@ -104,8 +118,13 @@ func (q *Queue) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
 		q.updateStored(e)
 		return
 	}
+	q.endJob(tx, e, JobFailed)
+}
+
+// endJob removes a job from the window, although its exchange is not over.
+func (q *Queue) endJob(tx *txn.Tx, e *entry, o Outcome) {
 	was := *e
-	q.finishJob(e, JobFailed)
+	q.finishJob(e, o)
 	q.inflight.removeEntry(e)
 	q.deleteStored(e.seq)
 	q.retireID(tx, &was)

@@ -28,6 +28,8 @@ const (
 	// JobResumed: the client has sent PUBREC on one connection and PUBCOMP on another. A new process of such a client completes the
 	// exchange without doing the work.
 	JobResumed
+	// JobInterrupted: the client has ended its connection before PUBREC, and the group prefers a dead letter to a second run.
+	JobInterrupted
 	// JobPostponed: the client has asked for another attempt.
 	JobPostponed
 	// JobRefused: the client has asked for a dead letter.

@@ -19,7 +19,7 @@ func eachEndOfAnOutage(t *testing.T, during func(q *workQueue, member *simulatio
 		for _, isRemoved := range []bool{false, true} {
 			t.Run(fmt.Sprintf("qos=%d,removed=%v", qos, isRemoved), func(t *testing.T) {
 				runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-					q.declare(groupRules{})
+					q.declare(groupRules{Window: 8})
 					member := q.join(q.newWorker("w", true, -1), a)
 					q.produce(b, qos, numbered("j", 5)...)
 					q.expectFigures(groupFigures{inFlight: 5})
@@ -137,7 +137,7 @@ func TestMemberEndsAsItsNodeFails(t *testing.T) {
 		for delay := time.Millisecond / 2; delay < 4*time.Millisecond; delay += time.Millisecond / 3 {
 			t.Run(fmt.Sprint(name, ",", delay), func(t *testing.T) {
 				runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-					q.declare(groupRules{})
+					q.declare(groupRules{Window: 8})
 					member := q.join(q.newWorker("w", true, -1), a)
 					q.produce(b, 1, numbered("j", 5)...)
 					q.expectFigures(groupFigures{inFlight: 5})

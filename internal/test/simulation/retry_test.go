@@ -104,6 +104,8 @@ func TestRetryingJobsTakeNoWindowAndOutliveTheirNode(t *testing.T) {
 				if refused := q.produce(a, 2, "beyond the limit"); refused != 1 {
 					q.T.Error("retrying jobs do not count against the limit")
 				}
+				q.expectFigures(groupFigures{retrying: 40, refused: 1})
+				time.Sleep(time.Second) // the node saves the count of refusals
 				switch fate {
 				case "restart":
 					powerCycle(q.Cluster, a)
@@ -181,4 +183,23 @@ func TestInterruptedQoS2JobIsUnconfirmed(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The worker, like paho.golang, works before PUBREC, and finishes its job after it has disconnected.
+func TestQoS2JobWithoutPubrecIsNotDoneTwice(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{BuriesUnconfirmed: true})
+		q.produce(a, 2, numbered("j", 3)...)
+		w := q.join(q.newWorker("w", true, 2*time.Second), b)
+		time.Sleep(time.Second)
+		w.Disconnect()
+		time.Sleep(2 * time.Second)
+		w.Forget()
+		q.join(w, b)
+		q.expectFigures(groupFigures{completed: 2, dead: 1, letters: 1})
+		q.expectDead("unconfirmed")
+		if done := w.Done(); !slices.Equal(done, numbered("j", 3)) {
+			q.T.Errorf("the worker has done %v", done)
+		}
+	})
 }

@@ -20,8 +20,8 @@ type Counters struct {
 	Refused uint64
 	// Moved counts the jobs that an operator has moved to another group, which counts them as accepted.
 	Moved uint64
-	// Unconfirmed counts the QoS 2 jobs whose exchange was interrupted after PUBREC, so that the work may not have been done. Each is
-	// also in Completed or in Dead.
+	// Unconfirmed counts the QoS 2 jobs whose exchange was interrupted, so that the broker cannot know whether the work was done.
+	// Each is also in Completed or in Dead.
 	Unconfirmed uint64
 }
 

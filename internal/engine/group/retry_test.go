@@ -1,0 +1,130 @@
+package group
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+type countingStore struct {
+	disklist.Store
+	reads atomic.Int64
+}
+
+func (s *countingStore) ReadQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	s.reads.Add(1)
+	return s.Store.ReadQueue(name, from, limit)
+}
+
+// fail adds a job that members have refused a number of times.
+func (r *rig) fail(tx *txn.Tx, payload string, failures int) {
+	job := &msgstore.Stored{Message: newMessage(payload), Entry: msgstore.Entry{Group: jobsKey.Name, Filter: jobsKey.Filter}}
+	job.Entry.Job = msgstore.Job{Since: tx.Time(), Failures: uint16(failures - 1)}
+	r.findPartition(jobsKey).retry(tx, "worker", job, 0)
+}
+
+func TestRetryingJobsStayOnDiskUntilTheyAreDue(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const steps, rounds, perRound = 4, 20, 1000
+		store := &countingStore{Store: r.store}
+		r.cfg.Txns.Do(func(*txn.Tx) { r.cfg.Store, r.cluster.declaration.RetryDelay = store, time.Minute })
+		for range rounds {
+			r.cfg.Txns.Do(func(tx *txn.Tx) {
+				for i := range perRound {
+					r.fail(tx, "job", 1+i%steps)
+				}
+			})
+			rest()
+		}
+		before := store.reads.Load()
+		time.Sleep(50 * time.Second)
+		r.cfg.Txns.Do(func(*txn.Tx) {
+			lanes, loaded := r.findPartition(jobsKey).lanes, 0
+			for _, l := range lanes {
+				loaded += len(l.Front())
+			}
+			if reads := store.reads.Load() - before; len(lanes) > steps || loaded > steps*256 || reads > 0 {
+				r.t.Errorf("%d lanes have %d jobs in memory, and were read %d times", len(lanes), loaded, reads)
+			}
+		})
+		time.Sleep(20 * time.Second)
+		for step := range int64(steps) {
+			if got := r.Reports()[0]; got.Waiting != (step+1)*rounds*perRound/steps || got.Waiting+got.Retrying != rounds*perRound {
+				r.t.Fatalf("after step %d, %d jobs are waiting and %d are retrying", step, got.Waiting, got.Retrying)
+			}
+			time.Sleep(time.Minute << step)
+		}
+	})
+}
+
+func TestShortPauseOvertakesALongOne(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.Txns.Do(func(tx *txn.Tx) {
+			r.cluster.declaration.RetryDelay = time.Second
+			r.fail(tx, "third", 3)
+			r.fail(tx, "first", 1)
+			r.fail(tx, "second", 2)
+		})
+		r.restart()
+		_, edition, _ := r.ListLanes()
+		r.Release(edition)
+		time.Sleep(5 * time.Second)
+		r.join("worker").complete("first", "second", "third")
+	})
+}
+
+func TestJobThatIsTooLargeGoesToAnotherMember(t *testing.T) {
+	withRig(t, func(r *rig) {
+		small, large := r.join("small"), r.join("large")
+		discardAll := func(w *worker) {
+			for range 4 {
+				for _, out := range w.Pull(nil, 10) {
+					w.Discard(&out)
+				}
+				rest()
+			}
+		}
+		r.publish("fits one")
+		discardAll(small)
+		large.complete("fits one")
+		r.publish("fits none")
+		for _, w := range []*worker{small, large, small} {
+			discardAll(w)
+		}
+		r.expectCounters(groupinfo.Counters{Accepted: 2, Completed: 1, Dead: 1}, 0)
+		r.must(r.DeadLetters(jobsKey, "", func(d groupinfo.DeadLetter) bool {
+			if d.Reason != groupinfo.ReasonTooLarge || !slices.Contains([]string{"small", "large"}, d.Member) {
+				r.t.Errorf("the dead letter is %+v", d)
+			}
+			return true
+		}))
+	})
+}
+
+// A node with release e86dd4ae reads the replica of this one.
+func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.Txns.Do(func(tx *txn.Tx) {
+			r.cfg.AreAllUpgraded = func() bool { return false }
+			for _, end := range []queue.JobEnd{{Outcome: queue.JobRejected, Code: 0x80}, {Outcome: queue.JobResumed}} {
+				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newLoan("worker")), end)
+			}
+		})
+		rest()
+		r.expectCounters(groupinfo.Counters{Completed: 1, Dead: 1}, 0)
+		r.must(r.DeadLetters(jobsKey, "", func(d groupinfo.DeadLetter) bool {
+			if d.Code != 0 {
+				r.t.Errorf("the dead letter has the code %#x", d.Code)
+			}
+			return true
+		}))
+	})
+}
