@@ -38,9 +38,9 @@ run_step() {
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
 	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
 	bridgesim) simulate_bridges ;;
-	simulation) # each of the two smaller tests adds a fifth to the time
-		$go test -count=1 -v -vet=off -timeout 0 ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover' \
-			-first-seed "$seed" -budget "$(($(count_seconds_left) * 5 / 7))s"
+	simulation) # the four smaller tests add seven tenths to the time
+		$go test -count=1 -v -vet=off -timeout 0 ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover|ForgetfulWorkers|TopicsKeep' \
+			-first-seed "$seed" -budget "$(($(count_seconds_left) * 10 / 17))s"
 		;;
 	*) echo "unknown step $1; the steps are: ${fixed[*]} bridgesim simulation" >&2 && exit 2 ;;
 	esac || failed+=("$1")

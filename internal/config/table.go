@@ -110,7 +110,8 @@ func sessionSettings() []Setting {
 		{
 			Key: "retry_interval", Type: TypeDuration, Unit: Seconds, Default: "20", Runtime: true, Connect: true,
 			Doc: "How long the broker waits before it resends an unacknowledged QoS 1 or 2 packet to an MQTT 3.1 or 3.1.1 client. " +
-				"The value 0 disables resending. MQTT 5 does not allow resending on the same connection.",
+				"The value 0 disables resending. MQTT 5 does not allow resending on the same connection, and the broker never does so for a " +
+				"message of a shared subscription.",
 		},
 		{
 			Key: "max_client_id_size", Type: TypeInt, Min: 1, Max: 65535, Default: "100", Runtime: true, Connect: true,
@@ -401,7 +402,7 @@ func protocolSettings() []Setting {
 				"another node gets a message only if none is connected to this node, or if the message has had to wait. " +
 				"The policy `local_only` chooses only among the subscribers on this node. " +
 				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
-				"The messages of a topic that one node accepts then stay in order, unless a subscriber joins, leaves, connects or disconnects.",
+				"The messages of a topic that one node accepts then stay in order, also while subscribers come and go, unless a node goes down.",
 		},
 		{
 			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,
