@@ -86,9 +86,10 @@ func groupOf(q backupfile.Queued) group.Key {
 func encodeEntry(e *msgstore.Entry) backupfile.Entry {
 	saved := backupfile.Entry{QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter}
 	if j := &e.Job; j.Since != 0 {
-		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures)}
+		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures), Due: uint64(j.Due), WasRefused: j.WasRefused}
 		if d := j.Death; d != nil {
 			saved.Job.DeathReason, saved.Job.DeathMember, saved.Job.DeathTime = d.Reason, d.Member, uint64(d.At)
+			saved.Job.DeathCode = uint32(d.Code)
 		}
 	}
 	return saved
@@ -102,6 +103,13 @@ func (l *loader) decodeJob(saved *clusterpb.BackupJob) msgstore.Job {
 	}
 	if saved.GetDeathReason() != "" {
 		j.Death = &msgstore.Death{Reason: saved.GetDeathReason(), Member: saved.GetDeathMember(), At: ticket.Time(saved.GetDeathTime())}
+	}
+	if !l.s.cfg.Meta.SupportsRetries() { // an older node could not read the second copy of a record with these fields
+		return j
+	}
+	j.Due, j.WasRefused = ticket.Time(saved.GetDue()), saved.GetWasRefused()
+	if j.Death != nil {
+		j.Death.Code = byte(saved.GetDeathCode())
 	}
 	return j
 }

@@ -1,11 +1,14 @@
 package backup
 
 import (
+	"slices"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // hasAccessLimits reports whether the cluster has limits on access or declared groups, which nodes below state.LevelSeals would ignore.
@@ -14,8 +17,20 @@ func hasAccessLimits(v *state.View) bool {
 	return isSet || v.Accounts().HasDenyRules() || v.Accounts().HasIDPatterns() || len(v.Declarations()) > 0
 }
 
-// checkAccessLimits refuses a file whose limits a node of the target would ignore.
+// hasRetries reports whether a group has settings that nodes below state.LevelRetries would ignore.
+func hasRetries(v *state.View) bool {
+	return slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
+		return state.LevelOfGroup(state.DeclarationToPB(d)) >= state.LevelRetries
+	})
+}
+
+// checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
+	if file.GetFormat() >= backupfile.FormatWithRetries && target.Level() < state.LevelRetries {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+			"the backup has groups with retry_delay, max_retry_delay, on_reject=retry or unconfirmed=dead, "+
+				"which a node of this cluster would ignore; upgrade all nodes first")
+	}
 	if file.GetFormat() < backupfile.FormatWithLimits || target.Level() >= state.LevelSeals {
 		return nil
 	}

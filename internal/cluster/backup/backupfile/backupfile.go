@@ -28,6 +28,8 @@ const (
 	// FormatWithLimits has the same structure. Its number keeps a file with Header.HasAccessLimits from older versions, which
 	// would restore the permissions without their limits.
 	FormatWithLimits = 2
+	// FormatWithRetries keeps a file with Header.HasRetries from the versions that would restore its groups without those settings.
+	FormatWithRetries = 3
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -75,7 +77,10 @@ type Entry struct {
 }
 
 func formatOf(h *Header) byte {
-	if h.GetHasAccessLimits() {
+	switch {
+	case h.GetHasRetries():
+		return FormatWithRetries
+	case h.GetHasAccessLimits():
 		return FormatWithLimits
 	}
 	return format
