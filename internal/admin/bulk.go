@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -46,14 +47,15 @@ const (
 
 // selected is a session as it was when it matched a condition.
 type selected struct {
-	id       message.SessionID
-	epoch    message.Epoch
-	isOnline bool
-	messages uint64
+	id        message.SessionID
+	epoch     message.Epoch
+	isOnline  bool
+	isDurable bool
+	messages  uint64
 }
 
 func newSelected(s *session.Info) selected {
-	return selected{id: s.ID, epoch: s.Epoch, isOnline: s.State == queue.Online, messages: uint64(s.Pending + s.Inflight)}
+	return selected{id: s.ID, epoch: s.Epoch, isOnline: s.State == queue.Online, isDurable: s.Durable, messages: uint64(s.Pending + s.Inflight)}
 }
 
 func invalidArgument(argument, message string) *apierror.Error {
@@ -165,6 +167,10 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 		names = append(names, b.s.cfg.Peers.Names()...)
 	}
 	slices.Sort(names)
+	var undeclared []*pb.Group
+	if !req.GetLocalOnly() {
+		undeclared = b.s.readUndeclaredGroups(ctx)
+	}
 	parts, errs := make([]*pb.CloseSessionsResult, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
@@ -177,16 +183,23 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 		})
 	}
 	wg.Wait()
-	sum := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}
+	sum, leaving := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}, departures{}
 	for i, part := range parts {
 		sum.Disconnected += part.GetDisconnected()
 		sum.Deleted += part.GetDeleted()
 		sum.DeletedMessages += part.GetDeletedMessages()
 		sum.Skipped += part.GetSkipped()
 		sum.Failures = append(sum.Failures, part.GetFailures()...)
+		for _, d := range part.GetDepartures() {
+			leaving[groupspec.KeyOf(d)] += d.GetMembers()
+		}
 		if errs[i] != nil {
 			sum.Failures = append(sum.Failures, newNodeFailure(names[i], errs[i]))
 		}
+	}
+	sum.DeletedJobs = leaving.countLostJobs(undeclared)
+	if req.GetLocalOnly() {
+		sum.Departures = parts[0].GetDepartures()
 	}
 	return send.end(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: sum}}, ctx.Err())
 }
@@ -245,7 +258,7 @@ func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRe
 // closeHere disconnects or deletes the listed sessions of this node. After an error, the result counts those already closed.
 func (b bulkService) closeHere(ctx context.Context, req *pb.CloseSessionsRequest, list []selected, t *tally) (*pb.CloseSessionsResult, error) {
 	var mu sync.Mutex // guards result
-	result := &pb.CloseSessionsResult{}
+	result := &pb.CloseSessionsResult{Departures: b.s.listOwnDepartures(list, isDeleting(req))}
 	count := func(s selected, isDisconnected, isDeleted bool) {
 		mu.Lock()
 		defer mu.Unlock()

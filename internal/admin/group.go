@@ -92,11 +92,14 @@ func (v groupService) ShowGroups(ctx context.Context, req *pb.ShowGroupsRequest)
 	if req.GetRanked() {
 		groupstats.Rank(groups)
 	} else if len(groups) > size {
-		next := groupspec.KeyOf(groups[size])
-		resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(next.Mountpoint + "\x00" + next.Name + "\x00" + next.Filter))
+		resp.NextPageToken = formatGroupToken(groupspec.KeyOf(groups[size]))
 	}
 	resp.Groups = groups[:min(size, len(groups))]
 	return resp, nil
+}
+
+func formatGroupToken(k groupinfo.Key) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(k.Mountpoint + "\x00" + k.Name + "\x00" + k.Filter))
 }
 
 // parseGroupToken returns the first key of a page.
@@ -153,7 +156,7 @@ func checkOneGroup(req groupspec.Named, selected []groupinfo.Key, noun string) e
 
 func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequest) (*pb.InspectGroupResponse, error) {
 	if req.GetLocalOnly() {
-		resp := v.s.cfg.GroupMonitor.Inspect(groupspec.KeyOf(req), req.GetHistory())
+		resp := v.readOwnDetails(groupspec.KeyOf(req), req.GetHistory())
 		jobs, err := v.s.cfg.Groups.OldestJobs(groupspec.KeyOf(req), groupstats.OldestJobs)
 		for _, j := range jobs {
 			resp.OldestJobs = append(resp.OldestJobs, v.describeJob(j, jobPreviewBytes))
@@ -174,6 +177,17 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 		return nil, checkOneGroup(req, nil, "group")
 	}
 	return resp, nil
+}
+
+// readOwnDetails names a node as taken over only if it was so both before and after the figures were read.
+func (v groupService) readOwnDetails(k groupinfo.Key, withHistory bool) *pb.InspectGroupResponse {
+	if v.s.cfg.ListTakenOver == nil {
+		return v.s.cfg.GroupMonitor.Inspect(k, withHistory)
+	}
+	before := v.s.cfg.ListTakenOver()
+	resp := v.s.cfg.GroupMonitor.Inspect(k, withHistory)
+	resp.TakenOverNodes = slices.DeleteFunc(v.s.cfg.ListTakenOver(), func(node string) bool { return !slices.Contains(before, node) })
+	return resp
 }
 
 // describeJob copies the beginning of the payload, so that a list does not keep whole messages in memory.

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +21,8 @@ type Declarations interface {
 	// Put returns state.ErrGroupChanged if former, which is nil for a new group, is not the present declaration.
 	Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error
 	Delete(ctx context.Context, k groupinfo.Key, dryRun bool) error
+	// SupportsRetries reports whether all nodes can move jobs and select dead letters.
+	SupportsRetries() bool
 }
 
 // findDeclaration returns the one declared group that a request selects.
@@ -48,10 +49,14 @@ func isGroupUnknown(err error) bool {
 
 func applyGroupSettings(d groupinfo.Declaration, s *pb.GroupSettings) (groupinfo.Declaration, error) {
 	d, err := groupspec.Apply(d, s)
+	return d, explainFieldError(err)
+}
+
+func explainFieldError(err error) error {
 	if e, ok := errors.AsType[*groupinfo.FieldError](err); ok {
-		return d, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, e.Error(), "argument", e.Field)
+		return invalidArgument(e.Field, e.Error())
 	}
-	return d, err
+	return err
 }
 
 func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*pb.AddGroupResponse, error) {
@@ -61,8 +66,12 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 	}
 	former, err := v.findDeclaration(ctx, req)
 	if isGroupUnknown(err) {
+		if err := d.ValidateNew(v.s.cfg.MaxTopicDepth()); err != nil {
+			return nil, explainFieldError(err)
+		}
+		effect := addJobLoss(newEffect(req, counts{"groups_added": 1}), v.PreviewChange(ctx, nil, &d))
 		if err = v.s.cfg.Declarations.Put(ctx, nil, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
-			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(newEffect(req, counts{"groups_added": 1}))}, err
+			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(effect)}, err
 		}
 		former, err = v.findDeclaration(ctx, req)
 	}
@@ -79,7 +88,7 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 // SetGroup starts again if another call has changed the group, so that neither change is lost.
 func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
 	if req.GetLocalOnly() {
-		return nil, errNotWritten
+		return v.countOwnOverdue(ctx, req)
 	}
 	if proto.Size(req.GetSettings()) == 0 {
 		return nil, missing("settings", "specify at least one setting")
@@ -93,9 +102,10 @@ func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*p
 		if err != nil {
 			return nil, err
 		}
+		effect := addJobLoss(newEffect(req, counts{"groups_changed": oneIf(d != *former)}), v.PreviewChange(ctx, former, &d))
 		// An equal declaration is stored too. It must prevail over an earlier change on a node that is cut off.
 		if err := v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
-			return &pb.SetGroupResponse{Effect: v.s.warnInEffect(newEffect(req, counts{"groups_changed": oneIf(d != *former)}))}, err
+			return &pb.SetGroupResponse{Effect: v.s.warnInEffect(effect)}, err
 		}
 	}
 }
@@ -107,20 +117,6 @@ func (v groupService) DeleteGroup(ctx context.Context, req *pb.DeleteGroupReques
 	} else if err != nil {
 		return nil, err
 	}
-	figures, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint})
-	if err != nil {
-		return nil, err
-	}
-	g, deleted := cmp.Or(figures.GetGroups()...), counts{"groups_deleted": 1}
-	if g.GetMembers() == 0 {
-		deleted["jobs_deleted"], deleted["dead_letters_deleted"] = int(g.GetWaiting()), int(g.GetDeadLetters())
-	}
-	effect := newEffect(req, deleted)
-	if g.GetMembers() > 0 {
-		effect.Warnings = append(effect.Warnings, "the group has members, so it continues as an undeclared group and keeps its jobs until the last member leaves")
-	}
-	for _, f := range figures.GetFailures() {
-		effect.Warnings = append(effect.Warnings, f.GetNode()+" did not answer, so its jobs and members are not counted")
-	}
+	effect := addJobLoss(newEffect(req, counts{"groups_deleted": 1}), v.PreviewDeletion(ctx, d))
 	return &pb.DeleteGroupResponse{Effect: effect}, v.s.cfg.Declarations.Delete(ctx, d.Key, req.GetDryRun())
 }

@@ -1,12 +1,12 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"math"
+	"errors"
+	"fmt"
+	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
@@ -15,12 +15,24 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
-// This file has the calls that list or change the jobs and dead letters in each node's partition.
+// This file has PurgeGroup, and the parts that it shares with the other calls that change each node's partition.
+
+// Keys of the counts that several calls report.
+const (
+	jobsDeleted        = "jobs_deleted"
+	deadLettersDeleted = "dead_letters_deleted"
+)
 
 // partitionChange is the response of a call that changes partitions.
 type partitionChange interface {
 	GetEffect() *pb.Effect
 	GetFailures() []*pb.NodeFailure
+}
+
+// transferChange is the response of such a call that adds jobs to a group.
+type transferChange interface {
+	GetSkipped() uint64
+	GetLeft() uint64
 }
 
 // partitionRequest is the request of such a call.
@@ -29,24 +41,56 @@ type partitionRequest interface {
 	GetDryRun() bool
 }
 
-// changePartitions sends the request that localize returns to all nodes, and adds up their changes.
-func changePartitions[Req partitionRequest, Resp partitionChange](ctx context.Context, v groupService, req Req, local func(context.Context, Req) (Resp, error),
-	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), localize func(groupinfo.Key) Req,
-) (*pb.Effect, []*pb.NodeFailure, error) {
-	g, err := v.findGroup(ctx, req)
-	if err != nil {
-		return nil, nil, err
+// partitionSum adds up the responses of all nodes.
+type partitionSum struct {
+	effect        *pb.Effect
+	failures      []*pb.NodeFailure
+	skipped, left uint64
+}
+
+func (s partitionSum) warn(format string, args ...any) {
+	s.effect.Warnings = append(s.effect.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (s partitionSum) warnOfLeft(noun string) {
+	if s.left > 0 {
+		s.warn("stopped with %s left; to continue, repeat the command", groupstats.Plural(int64(s.left), noun))
 	}
+}
+
+// changePartitions sends a request with local_only to all nodes, and adds up their changes.
+func changePartitions[Req partitionRequest, Resp partitionChange](ctx context.Context, v groupService, g groupScope, local func(context.Context, Req) (Resp, error),
+	remote func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+) (partitionSum, error) {
 	g.isLong = true
-	parts, failures, err := askForGroups(ctx, v.s, g, local, remote, localize(g.Key))
-	sum := counts{}
+	parts, failures, err := askForGroups(ctx, v.s, g, local, remote, req)
+	sum, changes := partitionSum{failures: failures}, counts{}
 	for _, part := range parts {
-		failures = append(failures, part.GetFailures()...)
+		sum.failures = append(sum.failures, part.GetFailures()...)
 		for key, n := range part.GetEffect().GetCounts() {
-			sum[key] += int(n)
+			changes[key] += int(n)
+		}
+		if t, ok := any(part).(transferChange); ok {
+			sum.skipped += t.GetSkipped()
+			sum.left += t.GetLeft()
 		}
 	}
-	return newEffect(req, sum), failures, err
+	sum.effect = newEffect(req, changes)
+	return sum, err
+}
+
+// waitsForRoom reports whether a method takes as long as the workers of a group need, so that no default deadline suits it.
+func waitsForRoom(method string) bool {
+	return method == pb.GroupService_ReplayDeadLetters_FullMethodName || method == pb.GroupService_MoveJobs_FullMethodName
+}
+
+// leaveTimeToAnswer ends such a call shortly before its deadline, so that the caller still gets the counts.
+func leaveTimeToAnswer(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/5, 2*time.Second)))
 }
 
 // describeOwnFailure puts an error into a response, which can then also count the changes that preceded it.
@@ -54,7 +98,23 @@ func (v groupService) describeOwnFailure(err error) []*pb.NodeFailure {
 	if err == nil {
 		return nil
 	}
-	return []*pb.NodeFailure{{Node: v.s.cfg.Name, Message: err.Error()}}
+	text := err.Error()
+	switch {
+	case errors.Is(err, groupinfo.ErrFull):
+		text += ", and no worker makes room; start a worker, resume the group or raise its limit"
+	case errors.Is(err, context.DeadlineExceeded):
+		text = "the time limit of the command was reached"
+	}
+	return []*pb.NodeFailure{{Node: v.s.cfg.Name, Message: text}}
+}
+
+// checkUpgraded fails while a node of the cluster has no support for retries, and so lacks a feature that came with them.
+func (v groupService) checkUpgraded(feature string) error {
+	if v.s.cfg.Declarations.SupportsRetries() {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+		"a node of the cluster runs an older version that does not support "+feature+"; upgrade all nodes first")
 }
 
 // readOwnFigures returns nil if this node does not have the group.
@@ -62,125 +122,23 @@ func (v groupService) readOwnFigures(k groupinfo.Key) *pb.Group {
 	return v.s.cfg.GroupMonitor.Inspect(k, false).GetGroup()
 }
 
-func (v groupService) PurgeGroup(ctx context.Context, req *pb.PurgeGroupRequest) (_ *pb.PurgeGroupResponse, err error) {
-	if !req.GetLocalOnly() {
-		effect, failures, err := changePartitions(ctx, v, req, v.PurgeGroup, pb.GroupServiceClient.PurgeGroup, func(k groupinfo.Key) *pb.PurgeGroupRequest {
-			return &pb.PurgeGroupRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint, DryRun: req.GetDryRun(), LocalOnly: true}
-		})
-		return &pb.PurgeGroupResponse{Effect: effect, Failures: failures}, err
-	}
-	var n int
-	if k := groupspec.KeyOf(req); req.GetDryRun() {
-		n = int(v.readOwnFigures(k).GetWaiting())
-	} else {
-		n, err = v.s.cfg.Groups.Purge(ctx, k)
-	}
-	return &pb.PurgeGroupResponse{Effect: newEffect(req, counts{"jobs_deleted": n}), Failures: v.describeOwnFailure(err)}, nil
-}
-
-func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadLettersRequest) (*pb.ReplayDeadLettersResponse, error) {
-	if err := checkDeadLetterID(req.Id); err != nil {
-		return nil, err
-	}
+func (v groupService) PurgeGroup(ctx context.Context, req *pb.PurgeGroupRequest) (*pb.PurgeGroupResponse, error) {
 	if req.GetLocalOnly() {
-		n, err := v.changeDeadLetters(ctx, req, req.GetId(), func(ctx context.Context, k groupinfo.Key, s groupinfo.Selection) (int, error) {
-			n, err := v.s.cfg.Groups.ReplayDeadLetters(ctx, k, s)
-			return n.Done, err
-		})
-		return &pb.ReplayDeadLettersResponse{Effect: newEffect(req, counts{"dead_letters_replayed": n}), Failures: v.describeOwnFailure(err)}, nil
+		n, err := v.purgeOwnJobs(ctx, groupspec.KeyOf(req), req.GetDryRun())
+		return &pb.PurgeGroupResponse{Effect: newEffect(req, counts{jobsDeleted: n}), Failures: v.describeOwnFailure(err)}, nil
 	}
-	localize := func(k groupinfo.Key) *pb.ReplayDeadLettersRequest {
-		return &pb.ReplayDeadLettersRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint, Id: req.Id, DryRun: req.GetDryRun(), LocalOnly: true}
-	}
-	effect, failures, err := changePartitions(ctx, v, req, v.ReplayDeadLetters, pb.GroupServiceClient.ReplayDeadLetters, localize)
-	return &pb.ReplayDeadLettersResponse{Effect: effect, Failures: failures}, err
-}
-
-func (v groupService) DeleteDeadLetters(ctx context.Context, req *pb.DeleteDeadLettersRequest) (*pb.DeleteDeadLettersResponse, error) {
-	if err := checkDeadLetterID(req.Id); err != nil {
-		return nil, err
-	}
-	if req.GetLocalOnly() {
-		n, err := v.changeDeadLetters(ctx, req, req.GetId(), v.s.cfg.Groups.DeleteDeadLetters)
-		return &pb.DeleteDeadLettersResponse{Effect: newEffect(req, counts{"dead_letters_deleted": n}), Failures: v.describeOwnFailure(err)}, nil
-	}
-	localize := func(k groupinfo.Key) *pb.DeleteDeadLettersRequest {
-		return &pb.DeleteDeadLettersRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint, Id: req.Id, DryRun: req.GetDryRun(), LocalOnly: true}
-	}
-	effect, failures, err := changePartitions(ctx, v, req, v.DeleteDeadLetters, pb.GroupServiceClient.DeleteDeadLetters, localize)
-	return &pb.DeleteDeadLettersResponse{Effect: effect, Failures: failures}, err
-}
-
-// checkDeadLetterID keeps an unset variable in a script from selecting all dead letters.
-func checkDeadLetterID(id *string) error {
-	if id != nil && *id == "" {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "the id is empty; omit it to select all dead letters", "argument", "id")
-	}
-	return nil
-}
-
-// changeDeadLetters calls change, or in a dry run counts the selected dead letters of this node.
-func (v groupService) changeDeadLetters(ctx context.Context, req partitionRequest, id string,
-	change func(context.Context, groupinfo.Key, groupinfo.Selection) (int, error),
-) (n int, err error) {
-	k := groupspec.KeyOf(req)
-	switch {
-	case !req.GetDryRun():
-		return change(ctx, k, groupinfo.Selection{ID: id})
-	case id == "":
-		return int(v.readOwnFigures(k).GetDeadLetters()), nil
-	}
-	err = v.s.cfg.Groups.DeadLetters(k, id, func(d groupinfo.DeadLetter) bool {
-		n = oneIf(d.ID == id)
-		return false
-	})
-	return n, err
-}
-
-func (v groupService) ShowDeadLetters(ctx context.Context, req *pb.ShowDeadLettersRequest) (*pb.ShowDeadLettersResponse, error) {
-	list := v.listAllDeadLetters
-	if req.GetLocalOnly() {
-		list = v.listOwnDeadLetters
-	}
-	resp, err := list(ctx, req)
-	if l := limitsOf(ctx); l.MaxBytes > 0 && proto.Size(resp) > l.MaxBytes {
-		return nil, l.Refuse("the dead letters", "request fewer rows, or use the operator role")
-	}
-	return resp, err
-}
-
-func (v groupService) listAllDeadLetters(ctx context.Context, req *pb.ShowDeadLettersRequest) (*pb.ShowDeadLettersResponse, error) {
 	g, err := v.findGroup(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	local := proto.CloneOf(req)
-	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
-	parts, failures, err := askForGroups(ctx, v.s, g, v.listOwnDeadLetters, pb.GroupServiceClient.ShowDeadLetters, local)
-	var letters []*pb.GroupJob
-	for _, part := range parts {
-		letters = append(letters, part.GetDeadLetters()...)
-	}
-	size, next := groupPageSize(req.GetLimit()), ""
-	if letters = groupstats.FirstJobs(letters, size+1); len(letters) > size {
-		letters, next = letters[:size], letters[size].GetId()
-	}
-	return &pb.ShowDeadLettersResponse{DeadLetters: letters, NextPageToken: next, Failures: failures}, err
+	sum, err := changePartitions(ctx, v, g, v.PurgeGroup, pb.GroupServiceClient.PurgeGroup,
+		&pb.PurgeGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, DryRun: req.GetDryRun(), LocalOnly: true})
+	return &pb.PurgeGroupResponse{Effect: sum.effect, Failures: sum.failures}, err
 }
 
-// listOwnDeadLetters returns one dead letter more than fits on the page, whose id is the token of the next page.
-func (v groupService) listOwnDeadLetters(ctx context.Context, req *pb.ShowDeadLettersRequest) (*pb.ShowDeadLettersResponse, error) {
-	resp, id, maxPayload := &pb.ShowDeadLettersResponse{}, req.GetId(), jobPreviewBytes
-	if id != "" {
-		maxPayload = math.MaxInt
+func (v groupService) purgeOwnJobs(ctx context.Context, k groupinfo.Key, isDryRun bool) (int, error) {
+	if isDryRun {
+		return int(groupstats.CountBacklog(v.readOwnFigures(k))), nil
 	}
-	err := v.s.cfg.Groups.DeadLetters(groupspec.KeyOf(req), cmp.Or(id, req.GetPageToken()), func(d groupinfo.DeadLetter) bool {
-		if id == "" || d.ID == id {
-			j := v.describeJob(d.Job, maxPayload)
-			j.Reason, j.Member, j.DeadAt = d.Reason, d.Member, timestamp(d.Died)
-			resp.DeadLetters = append(resp.DeadLetters, j)
-		}
-		return id == "" && len(resp.GetDeadLetters()) <= groupPageSize(req.GetLimit()) && ctx.Err() == nil
-	})
-	return resp, cmp.Or(err, ctx.Err())
+	return v.s.cfg.Groups.Purge(ctx, k)
 }

@@ -6,10 +6,13 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 )
 
 // Manifests exports and applies the entries of the cluster as a YAML file. *provision.Service implements it.
 type Manifests interface {
+	// SetGroups is called at most once, before all other methods.
+	SetGroups(impact.Groups)
 	ExportManifest(ctx context.Context, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error)
 	ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest, caller string) (*pb.ApplyManifestResponse, error)
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -115,6 +116,20 @@ func (ss sessionService) UnsubscribeSession(ctx context.Context, req *pb.Unsubsc
 	if req.GetTopic() == "" {
 		return nil, missing("topic", "no topic was given")
 	}
+	leaving := departures{}
+	if !req.GetLocalOnly() {
+		leaving.addSubscription(id.Mountpoint, req.GetTopic())
+	}
+	lostJobs := ss.s.previewDepartures(ctx, leaving)
+	resp, err := ss.unsubscribe(ctx, id, req)
+	if lostJobs > 0 && resp.GetEffect().GetChanged() {
+		resp.Effect.Counts[jobsDeleted] = lostJobs
+		resp.Effect.Warnings = append(resp.Effect.Warnings, groupstats.DescribeLastMember(lostJobs))
+	}
+	return resp, err
+}
+
+func (ss sessionService) unsubscribe(ctx context.Context, id message.SessionID, req *pb.UnsubscribeSessionRequest) (*pb.UnsubscribeSessionResponse, error) {
 	return onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.UnsubscribeSessionResponse, error) {
 		filter := req.GetTopic()
 		_, existed, err := ss.findSubscription(ctx, id, filter)

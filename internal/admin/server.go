@@ -69,6 +69,8 @@ type Config struct {
 	Groups       groupinfo.Engine
 	GroupMonitor *groupstats.Monitor
 	Declarations Declarations
+	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers. It may be nil.
+	ListTakenOver func() []string
 	// Users, Access and Manifests are all set or all nil.
 	Users     Users
 	Access    AccessChecker
@@ -187,6 +189,9 @@ func New(cfg Config) (*Server, error) {
 	}
 	if cfg.Users != nil {
 		cfg.Users.SetSessions(s.lists)
+	}
+	if cfg.Manifests != nil && cfg.Groups != nil {
+		cfg.Manifests.SetGroups(groupService{s: s})
 	}
 	s.capacity = map[class]capacity{}
 	for _, c := range allClasses() {

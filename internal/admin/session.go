@@ -20,13 +20,23 @@ func (ss sessionService) ShowSessions(req *pb.ShowSessionsRequest, stream grpc.S
 
 func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
 	id, err := sessionID(req)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case req.GetDryRun():
-		return ss.s.planDisconnect(ctx, id, req.GetCleanup())
 	}
-	return ss.s.cfg.Cluster.Disconnect(ctx, req)
+	var lostJobs uint64
+	if !req.GetLocalOnly() {
+		lostJobs = ss.s.previewDepartures(ctx, ss.s.findDepartures(ctx, id, req.GetCleanup()))
+	}
+	var resp *pb.DisconnectSessionResponse
+	if req.GetDryRun() {
+		resp, err = ss.s.planDisconnect(ctx, id, req.GetCleanup())
+	} else {
+		resp, err = ss.s.cfg.Cluster.Disconnect(ctx, req)
+	}
+	if resp.GetDisconnected() || resp.GetCleaned() {
+		resp.DeletedJobs = lostJobs
+	}
+	return resp, err
 }
 
 // planDisconnect returns the result that disconnecting a session would have. It changes nothing.

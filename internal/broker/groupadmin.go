@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 )
@@ -9,6 +11,7 @@ func (b *Broker) newGroupMonitor() *groupstats.Monitor {
 	return groupstats.NewMonitor(groupstats.Config{
 		Node: b.name, Reports: b.groups.Reports, Declarations: b.meta.Declarations, Metrics: b.metrics,
 		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },
+		DescribeHold: func() (string, time.Time) { return b.cluster.DescribeHold() }, // b.cluster is created later
 	})
 }
 

@@ -659,6 +659,9 @@ type GroupPartition struct {
 	// Whether so many jobs wait for busy topics that the node does not search the later jobs. See the
 	// setting shared_subscription_look_ahead.
 	LookAheadFull bool `protobuf:"varint,15,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
+	// Time after which the held jobs are sent even if that node has not answered. The field is absent
+	// if they wait until it returns or is removed.
+	HeldSeconds   *float64 `protobuf:"fixed64,16,opt,name=held_seconds,json=heldSeconds,proto3,oneof" json:"held_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -796,6 +799,13 @@ func (x *GroupPartition) GetLookAheadFull() bool {
 		return x.LookAheadFull
 	}
 	return false
+}
+
+func (x *GroupPartition) GetHeldSeconds() float64 {
+	if x != nil && x.HeldSeconds != nil {
+		return *x.HeldSeconds
+	}
+	return 0
 }
 
 // GroupMember is a session that subscribes to a group.
@@ -3117,7 +3127,7 @@ func (x *ReleaseJobsRequest) GetLocalOnly() bool {
 // ReleaseJobsResponse reports the change.
 type ReleaseJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the call changed. It counts jobs_returned and dead_letters_added.
+	// What the call changed. It counts jobs_returned, dead_letters_added and connections_closed.
 	Effect *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
 	// Nodes that did not respond or failed. The result does not cover them.
 	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
@@ -3256,7 +3266,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"is_problem\x18\x02 \x01(\bR\tisProblem\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x04 \x01(\tR\x04help\x12\x18\n" +
-	"\acommand\x18\x05 \x01(\tR\acommand\"\x96\x04\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\"\xcf\x04\n" +
 	"\x0eGroupPartition\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12#\n" +
@@ -3273,8 +3283,10 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x04held\x18\f \x01(\x03R\x04held\x12\x19\n" +
 	"\bheld_for\x18\r \x01(\tR\aheldFor\x12*\n" +
 	"\x11dead_letters_full\x18\x0e \x01(\bR\x0fdeadLettersFull\x12&\n" +
-	"\x0flook_ahead_full\x18\x0f \x01(\bR\rlookAheadFullB\x12\n" +
-	"\x10_full_in_seconds\"\xdb\x02\n" +
+	"\x0flook_ahead_full\x18\x0f \x01(\bR\rlookAheadFull\x12&\n" +
+	"\fheld_seconds\x18\x10 \x01(\x01H\x01R\vheldSeconds\x88\x01\x01B\x12\n" +
+	"\x10_full_in_secondsB\x0f\n" +
+	"\r_held_seconds\"\xdb\x02\n" +
 	"\vGroupMember\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +

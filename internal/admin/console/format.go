@@ -7,7 +7,6 @@ import (
 	"html/template"
 	"math"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 )
 
 // functions are those of the templates.
@@ -26,22 +26,15 @@ var functions = template.FuncMap{
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
 	"groupURL": groupURL, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
-	"failure": describeFailure,
-	"title":   func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
-	"lines":   func(s string) string { return escapeHidden(s, layoutControls) },
-	"int64":   func(n uint64) int64 { return int64(n) },
+	"backlogBytes": measureBacklog,
+	"failure":      describeFailure,
+	"title":        func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
+	"lines":        func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64":        func(n uint64) int64 { return int64(n) },
 }
-
-// plainWord are characters that a shell leaves as they are.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9@%+=:,./_-]+$`)
 
 // shellWord returns a text as one word of a command line that users copy.
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(escapeHidden(s, ""), "'", `'\''`) + "'"
-}
+func shellWord(s string) string { return shellword.Quote(escapeHidden(s, "")) }
 
 // count writes a number with commas.
 func count(n int64) string {

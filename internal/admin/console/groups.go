@@ -37,6 +37,8 @@ func (s *Console) groups(r *request) error {
 type groupPage struct {
 	*pb.InspectGroupResponse
 	DeadLetters []*pb.GroupJob
+	// Filter selects the dead letters as the user wrote it. Shown is the same with fixed times.
+	Filter, Shown letterFilter
 	// First and Next are other pages of the dead letters.
 	First, Next string
 	Done        string
@@ -50,6 +52,9 @@ type groupPage struct {
 func (p groupPage) Settings() string {
 	return strings.ReplaceAll(groupspec.Format(p.GetGroup().GetSettings()).String(), "_", " ")
 }
+
+// Backlog returns the number of jobs that a purge or a move applies to.
+func (p groupPage) Backlog() int64 { return groupstats.CountBacklog(p.GetGroup()) }
 
 // HasGaps reports whether a part of the charts is shaded.
 func (p groupPage) HasGaps() bool { return slices.Contains(p.Charts[0].isShaded, true) }
@@ -67,17 +72,12 @@ func (s *Console) group(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := groupPage{InspectGroupResponse: resp, Done: done[q.Get("done")]}
+	p := groupPage{InspectGroupResponse: resp, Done: done[q.Get("done")], Filter: readLetterFilter(q)}
 	p.drawCharts(time.Now())
 	if resp.GetGroup().GetDeadLetters() > 0 {
-		dead, err := service.ShowDeadLetters(r.Context(), &pb.ShowDeadLettersRequest{
-			Name: req.GetName(), Topic: req.GetTopic(), Mountpoint: req.GetMountpoint(), Limit: pageRows, PageToken: q.Get("page"),
-		})
-		if err != nil {
+		if err := p.loadDeadLetters(r, req); err != nil {
 			return err
 		}
-		p.DeadLetters = dead.GetDeadLetters()
-		p.First, p.Next = linkPages("group", q.Get("page"), dead.GetNextPageToken(), listGroupParameters(req)...)
 	}
 	s.render(r, http.StatusOK, "group", name(req.GetName()), p)
 	return nil
@@ -116,14 +116,6 @@ func (r *request) readGroup() (name, topic, mountpoint string) {
 	return r.formText("name"), r.formText("topic"), r.formText("mountpoint")
 }
 
-// readLetterID returns nil if a form acts on all dead letters.
-func (r *request) readLetterID() *string {
-	if !r.PostForm.Has("id") {
-		return nil
-	}
-	return new(r.PostForm.Get("id"))
-}
-
 func (s *Console) pauseGroup(r *request) error {
 	isPaused, doneKey := r.PostForm.Has("paused"), "group-resumed"
 	if isPaused {
@@ -148,24 +140,32 @@ func (s *Console) purgeGroup(r *request) error {
 	return s.confirmOnNodes(r, groupURL(req), "group-purged", resp.GetEffect(), resp.GetFailures())
 }
 
-func (s *Console) replayDeadLetters(r *request) error {
-	req := &pb.ReplayDeadLettersRequest{Id: r.readLetterID()}
+func (s *Console) moveJobs(r *request) error {
+	req := &pb.MoveJobsRequest{To: r.formText("to"), ToTopic: r.formText("to_topic")}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).ReplayDeadLetters(r.Context(), req)
+	r.removeDeadlines()
+	resp, err := pb.NewGroupServiceClient(r.conn).MoveJobs(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	return s.confirmOnNodes(r, groupURL(req), "dead-replayed", resp.GetEffect(), resp.GetFailures())
+	return s.confirmOnNodes(r, groupURL(req), "jobs-moved", resp.GetEffect(), resp.GetFailures())
 }
 
-func (s *Console) deleteDeadLetters(r *request) error {
-	req := &pb.DeleteDeadLettersRequest{Id: r.readLetterID()}
+func (s *Console) releaseJobs(r *request) error {
+	req := &pb.ReleaseJobsRequest{ClientId: r.formText("client_id")}
 	req.Name, req.Topic, req.Mountpoint = r.readGroup()
-	resp, err := pb.NewGroupServiceClient(r.conn).DeleteDeadLetters(r.Context(), req)
+	resp, err := pb.NewGroupServiceClient(r.conn).ReleaseJobs(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	return s.confirmOnNodes(r, groupURL(req), "dead-deleted", resp.GetEffect(), resp.GetFailures())
+	return s.confirmOnNodes(r, groupURL(req), "jobs-released", resp.GetEffect(), resp.GetFailures())
+}
+
+// removeDeadlines lifts the time limits of the HTTP listener, for a call that waits for room in a group.
+func (r *request) removeDeadlines() {
+	control := http.NewResponseController(r.w)
+	_ = control.SetReadDeadline(time.Time{}) // a recorder has none
+	_ = control.SetWriteDeadline(time.Time{})
 }
 
 // confirmOnNodes is confirm for a change that may have failed on some nodes.
@@ -180,7 +180,7 @@ func (s *Console) confirmOnNodes(r *request, backURL, doneKey string, effect *pb
 	case !effect.GetChanged():
 		doneKey = "unchanged"
 	}
-	return s.confirm(r, backURL, doneKey, warnings)
+	return s.confirm(r, backURL, doneKey, append(warnings, effect.GetWarnings()...))
 }
 
 // shownGroups is the number of groups whose problems are listed.
@@ -206,11 +206,14 @@ func (r *request) findGroupProblems() (problems []problem) {
 			}
 			p := problem{
 				Manual:   findGroupRemedy(f),
-				severity: upcoming, amount: g.GetWaiting(), Help: f.GetHelp(), Link: groupURL(g), Label: "Show the group",
+				severity: upcoming, amount: groupstats.CountBacklog(g), Help: f.GetHelp(), Command: f.GetCommand(), Link: groupURL(g), Label: "Show the group",
 				Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
 			}
-			if f.GetKind() == groupstats.KindFull {
+			switch f.GetKind() {
+			case groupstats.KindFull:
 				p.severity = losing
+			case groupstats.KindDeadLettersFull:
+				p.severity = faulty
 			}
 			problems = append(problems, p)
 		}
@@ -222,8 +225,12 @@ func findGroupRemedy(f *pb.GroupFinding) string {
 	switch f.GetKind() {
 	case groupstats.KindFull:
 		return remedy.GroupFull
-	case groupstats.KindStalled:
+	case groupstats.KindStalled, groupstats.KindDeadLettersFull:
 		return remedy.HungWorker
+	case groupstats.KindQoS0, groupstats.KindUnconfirmed:
+		return remedy.JobDone
+	case groupstats.KindHeld:
+		return remedy.NodeDown
 	}
 	return remedy.Backlog
 }
@@ -235,3 +242,6 @@ func classifyGroup(g *pb.Group) string {
 	}
 	return "ok"
 }
+
+// measureBacklog returns the size that counts against the limit of a partition.
+func measureBacklog(p *pb.GroupPartition) int64 { return p.GetWaitingBytes() + p.GetRetryingBytes() }

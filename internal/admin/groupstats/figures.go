@@ -17,8 +17,8 @@ const (
 	stallTime = 30 * time.Second
 	// fullShare is the share of a limit from which a partition counts as full. One that is being consumed stays just below its limit.
 	fullShare = 0.95
-	// maxStalled and maxMembers bound the lists of members in a response.
-	maxStalled = 5
+	// maxNamed bounds the members that the verdict names for one reason, and maxMembers the list of all members.
+	maxNamed   = 5
 	maxMembers = 1000
 )
 
@@ -44,6 +44,8 @@ func secondsSince(t, now time.Time) float64 {
 	return round(max(now.Sub(t).Seconds(), 0))
 }
 
+func secondsUntil(t, now time.Time) float64 { return round(max(t.Sub(now).Seconds(), 0)) }
+
 // describeGroup returns the figures of a group on this node. m.mu is held.
 func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	base := m.findBaseline(g, now)
@@ -58,16 +60,46 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 		Partitions: []*pb.GroupPartition{{
 			Node: m.cfg.Node, Waiting: g.Waiting, WaitingBytes: g.WaitingBytes, InFlight: g.InFlight, DeadLetters: g.DeadLetters,
 			MaxMessages: g.MaxMessages, MaxBytes: g.MaxBytes, FullInSeconds: g.predictFull(base, now),
+			Retrying: g.Retrying, RetryingBytes: g.RetryingBytes, DeadLetterBytes: g.DeadLetterBytes, Held: g.Held,
+			DeadLettersFull: g.HasNoRoomForDead, LookAheadFull: g.IsLookAheadFull,
 		}},
 	}
 	if g.declaration != nil {
 		out.Declared, out.Settings = true, groupspec.ToProto(g.declaration)
 	}
+	if g.Retrying > 0 {
+		out.NextRetrySeconds = new(secondsUntil(g.NextRetry, now))
+	}
+	if at := m.findLastUnconfirmed(g, now); !at.IsZero() {
+		out.LastUnconfirmedSeconds = new(secondsSince(at, now))
+	}
+	if g.Held > 0 && m.cfg.DescribeHold != nil {
+		m.describeHold(out.GetPartitions()[0], now)
+	}
+	for _, member := range g.Members {
+		if member.IsPublishing {
+			out.PublishingMembers++
+		}
+		if member.QoS == 0 {
+			out.Qos0MemberCount++
+		}
+		if member.QoS == 0 && len(out.GetQos0Members()) < maxNamed {
+			out.Qos0Members = append(out.Qos0Members, m.describeMember(member, base, now))
+		}
+	}
 	for _, member := range g.listStalled(now) {
 		out.StalledMembers = append(out.StalledMembers, m.describeMember(member, base, now))
 	}
-	out.StalledMembers = rankMembers(out.GetStalledMembers(), maxStalled)
+	out.StalledMembers = rankMembers(out.GetStalledMembers(), maxNamed)
 	return out
+}
+
+func (m *Monitor) describeHold(p *pb.GroupPartition, now time.Time) {
+	holder, until := m.cfg.DescribeHold()
+	p.HeldFor = holder
+	if !until.IsZero() {
+		p.HeldSeconds = new(secondsUntil(until, now))
+	}
 }
 
 func (m *Monitor) describeMember(r groupinfo.MemberReport, base sample, now time.Time) *pb.GroupMember {
@@ -75,11 +107,16 @@ func (m *Monitor) describeMember(r groupinfo.MemberReport, base sample, now time
 		ClientId: r.ClientID, Node: m.cfg.Node, IsOnline: r.Online, Window: int64(r.Window), InFlight: int64(r.InFlight), Completed: r.Completed,
 		OutRate:       base.perSecond(float64(increase(base.completedBy[r.ClientID], r.Completed)), now),
 		OldestSeconds: secondsSince(r.OldestLoan, now), SilentSeconds: measureSilence(r, now),
+		Qos: new(uint32(r.QoS)), IsPublishing: r.IsPublishing,
 	}
 }
 
-// measureSilence returns the seconds for which a member has held jobs without completing one. Idle time does not count.
+// measureSilence returns the seconds for which a member has held jobs without completing one. Idle time does not count, and
+// a member whose PUBLISH waits is not silent: the broker keeps it from finishing its job.
 func measureSilence(r groupinfo.MemberReport, now time.Time) float64 {
+	if r.IsPublishing {
+		return 0
+	}
 	if r.InFlight > 0 && r.LastAck.After(r.OldestLoan) {
 		return secondsSince(r.LastAck, now)
 	}
@@ -108,13 +145,17 @@ func (g *group) countOnline() (n int64) {
 	return n
 }
 
+// countBacklog and measureBacklog return the number and the size of the jobs that count against the limits.
+func (g *group) countBacklog() int64   { return g.Waiting + g.Retrying }
+func (g *group) measureBacklog() int64 { return g.WaitingBytes + g.RetryingBytes }
+
 // measureFill returns the used share of the limit that the partition is closest to.
 func (g *group) measureFill() (share float64) {
 	if g.MaxMessages > 0 {
-		share = float64(g.Waiting) / float64(g.MaxMessages)
+		share = float64(g.countBacklog()) / float64(g.MaxMessages)
 	}
 	if g.MaxBytes > 0 {
-		share = max(share, float64(g.WaitingBytes)/float64(g.MaxBytes))
+		share = max(share, float64(g.measureBacklog())/float64(g.MaxBytes))
 	}
 	return share
 }
@@ -131,7 +172,7 @@ func (g *group) predictFull(base sample, now time.Time) *float64 {
 		}
 		return new(math.Ceil(float64(limit-to) / growth))
 	}
-	return earlier(predict(base.waiting, g.Waiting, g.MaxMessages), predict(base.waitingBytes, g.WaitingBytes, g.MaxBytes))
+	return earlier(predict(base.backlog, g.countBacklog(), g.MaxMessages), predict(base.backlogBytes, g.measureBacklog(), g.MaxBytes))
 }
 
 // earlier returns the shorter of two times, of which nil means never.

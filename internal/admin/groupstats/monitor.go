@@ -32,6 +32,8 @@ type Config struct {
 	// MaxMonitored returns the number of groups that may have their own metrics and history.
 	MaxMonitored func() int
 	Metrics      *metrics.Registry
+	// DescribeHold returns the node for which jobs are held back, and the time at which that ends, if any. It may be nil.
+	DescribeHold func() (holder string, until time.Time)
 }
 
 // Monitor follows the groups of one node.
@@ -52,7 +54,9 @@ type Monitor struct {
 type sample struct {
 	at time.Time
 	groupinfo.Counters
-	waiting, waitingBytes int64
+	waiting, backlog, backlogBytes int64
+	// unconfirmedAt is the time at which Unconfirmed last grew, or zero.
+	unconfirmedAt time.Time
 	// completedBy omits the members that have completed nothing.
 	completedBy map[string]uint64
 }
@@ -110,15 +114,16 @@ func (m *Monitor) takeSample() {
 	m.updateSeries(groups, now)
 	recent := make(map[groupinfo.Key][]sample, len(groups))
 	for _, g := range groups {
-		kept := m.recent[g.Key]
-		recent[g.Key] = append(slices.Delete(kept, 0, max(len(kept)+1-rateSamples, 0)), g.toSample(now))
+		kept, s := m.recent[g.Key], g.toSample(now)
+		s.unconfirmedAt = m.findLastUnconfirmed(g, now)
+		recent[g.Key] = append(slices.Delete(kept, 0, max(len(kept)+1-rateSamples, 0)), s)
 	}
 	m.recent = recent
 	m.samples++
 }
 
 func (g *group) toSample(now time.Time) sample {
-	s := sample{at: now, Counters: g.Own, waiting: g.Waiting, waitingBytes: g.WaitingBytes}
+	s := sample{at: now, Counters: g.Own, waiting: g.Waiting, backlog: g.countBacklog(), backlogBytes: g.measureBacklog()}
 	for _, member := range g.Members {
 		if member.Completed == 0 {
 			continue
@@ -138,6 +143,18 @@ func (m *Monitor) findBaseline(g *group, now time.Time) sample {
 		return kept[0]
 	}
 	return g.toSample(now)
+}
+
+// findLastUnconfirmed returns the time at which this process last saw a job become unconfirmed, or zero. m.mu is held.
+func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
+	kept := m.recent[g.Key]
+	if len(kept) == 0 {
+		return time.Time{}
+	}
+	if last := kept[len(kept)-1]; g.Own.Unconfirmed <= last.Unconfirmed {
+		return last.unconfirmedAt
+	}
+	return now
 }
 
 // List returns this node's figures of the first selected groups, ordered by key.

@@ -15,7 +15,11 @@ type series struct {
 	history  []point // the oldest first
 }
 
-type gauges struct{ waiting, waitingBytes, inFlight, deadLetters, online, stalled, silent, oldest, fill, paused int64 }
+type gauges struct {
+	waiting, waitingBytes, retrying, retryingBytes, held, inFlight, deadLetters, deadLetterBytes int64
+	online, stalled, qos0, silent, oldest, fill                                                  int64
+	paused, deadLettersFull, lookAheadFull                                                       int64
+}
 
 type point struct {
 	in, out float64
@@ -37,7 +41,16 @@ func (s *series) listMetrics() []metric {
 		{"group_jobs_dead", "Jobs of a shared group that became dead letters.", &c.Dead, nil},
 		{"group_jobs_dropped", "Jobs of a shared group that were dropped at a limit, expired or were purged.", &c.Dropped, nil},
 		{"group_jobs_refused", "Messages that were refused because a shared group was full.", &c.Refused, nil},
-		{"group_jobs_waiting", "Jobs of a shared group that no member holds.", nil, &g.waiting},
+		{"group_jobs_moved", "Jobs that an operator has moved from a shared group to another.", &c.Moved, nil},
+		{"group_jobs_unconfirmed", "QoS 2 jobs of a shared group that may not have been done, because their worker was interrupted.", &c.Unconfirmed, nil},
+		{"group_jobs_waiting", "Jobs of a shared group that wait for a member.", nil, &g.waiting},
+		{"group_jobs_retrying", "Jobs of a shared group that wait for the time of their next attempt.", nil, &g.retrying},
+		{"group_jobs_held", "Waiting and retrying jobs that are held back until the node with their second copy answers.", nil, &g.held},
+		{"group_retrying_bytes", "Size of the retrying jobs of a shared group.", nil, &g.retryingBytes},
+		{"group_dead_letter_bytes", "Size of the stored dead letters of a shared group.", nil, &g.deadLetterBytes},
+		{"group_dead_letters_full", "1 if a shared group sends no jobs on this node because its dead letters have reached a limit.", nil, &g.deadLettersFull},
+		{"group_look_ahead_full", "1 if a shared group has reached shared_subscription_look_ahead on this node.", nil, &g.lookAheadFull},
+		{"group_members_qos0", "Members of a shared group that have subscribed with QoS 0.", nil, &g.qos0},
 		{"group_jobs_in_flight", "Jobs that the members of a shared group hold.", nil, &g.inFlight},
 		{"group_waiting_bytes", "Size of the waiting jobs of a shared group.", nil, &g.waitingBytes},
 		{"group_dead_letters", "Stored dead letters of a shared group.", nil, &g.deadLetters},
@@ -134,22 +147,37 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 	c.Dead += increase(last.Dead, g.Own.Dead)
 	c.Dropped += increase(last.Dropped, g.Own.Dropped)
 	c.Refused += increase(last.Refused, g.Own.Refused)
+	c.Moved += increase(last.Moved, g.Own.Moved)
+	c.Unconfirmed += increase(last.Unconfirmed, g.Own.Unconfirmed)
 	m.others.gauges.add(g, now)
 }
 
 func (s *gauges) add(g *group, now time.Time) {
 	s.waiting += g.Waiting
 	s.waitingBytes += g.WaitingBytes
+	s.retrying += g.Retrying
+	s.retryingBytes += g.RetryingBytes
+	s.held += g.Held
+	s.deadLetterBytes += g.DeadLetterBytes
 	s.inFlight += g.InFlight
 	s.deadLetters += g.DeadLetters
 	s.online += g.countOnline()
 	s.stalled += int64(len(g.listStalled(now)))
 	for _, member := range g.Members {
 		s.silent = max(s.silent, int64(measureSilence(member, now)))
+		if member.QoS == 0 {
+			s.qos0++
+		}
 	}
 	s.oldest = max(s.oldest, int64(secondsSince(g.Oldest, now)))
 	s.fill = max(s.fill, int64(100*g.measureFill()))
 	if g.declaration != nil && g.declaration.Paused {
 		s.paused = 1
+	}
+	if g.HasNoRoomForDead {
+		s.deadLettersFull = 1
+	}
+	if g.IsLookAheadFull {
+		s.lookAheadFull = 1
 	}
 }

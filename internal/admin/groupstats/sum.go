@@ -53,8 +53,16 @@ func addFigures(g, part *pb.Group) {
 	g.GrowthRate = round(g.GetGrowthRate() + part.GetGrowthRate())
 	g.OldestSeconds = max(g.GetOldestSeconds(), part.GetOldestSeconds())
 	g.Partitions = append(g.Partitions, part.GetPartitions()...)
-	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxStalled)
+	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxNamed)
+	g.Qos0Members = rankMembers(append(g.Qos0Members, part.GetQos0Members()...), maxNamed)
+	g.Qos0MemberCount += part.GetQos0MemberCount()
+	g.PublishingMembers += part.GetPublishingMembers()
+	g.NextRetrySeconds = earlier(g.NextRetrySeconds, part.NextRetrySeconds)
+	g.LastUnconfirmedSeconds = earlier(g.LastUnconfirmedSeconds, part.LastUnconfirmedSeconds)
 }
+
+// CountBacklog returns the number of jobs that no member holds: the waiting and the retrying ones.
+func CountBacklog(g *pb.Group) int64 { return g.GetWaiting() + g.GetRetrying() }
 
 // SumDetails is Sum for the descriptions of one group. The result has no group if no node knows it.
 func SumDetails(parts []*pb.InspectGroupResponse, failures []*pb.NodeFailure) *pb.InspectGroupResponse {
@@ -65,6 +73,7 @@ func SumDetails(parts []*pb.InspectGroupResponse, failures []*pb.NodeFailure) *p
 			figures = append(figures, part.GetGroup())
 		}
 		sum.Members = append(sum.Members, part.GetMembers()...)
+		sum.TakenOverNodes = append(sum.TakenOverNodes, part.GetTakenOverNodes()...)
 		sum.OldestJobs = append(sum.OldestJobs, part.GetOldestJobs()...)
 		for i, s := range part.GetHistory() {
 			if i == len(sum.GetHistory()) {
@@ -101,7 +110,7 @@ func Rank(groups []*pb.Group) {
 		return n
 	}
 	slices.SortStableFunc(groups, func(a, b *pb.Group) int {
-		return cmp.Or(countProblems(b)-countProblems(a), cmp.Compare(b.GetWaiting()+b.GetInFlight(), a.GetWaiting()+a.GetInFlight()),
+		return cmp.Or(countProblems(b)-countProblems(a), cmp.Compare(CountBacklog(b)+b.GetInFlight(), CountBacklog(a)+a.GetInFlight()),
 			cmp.Compare(b.GetInRate(), a.GetInRate()))
 	})
 }

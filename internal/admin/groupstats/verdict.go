@@ -18,11 +18,21 @@ const (
 	burstSeconds = 5
 )
 
-// KindFull is the kind of the finding that a partition has reached its limit.
-const KindFull = "full"
-
-// KindStalled is the kind of the finding that a member holds jobs and acknowledges none.
-const KindStalled = "stalled"
+// The kinds of findings that other packages treat specially.
+const (
+	// KindFull: a partition has reached its limit.
+	KindFull = "full"
+	// KindStalled: a member holds jobs and acknowledges none.
+	KindStalled = "stalled"
+	// KindHeld: a node holds jobs back until another node answers.
+	KindHeld = "held"
+	// KindDeadLettersFull: the dead letters have reached their limit, which stops the group.
+	KindDeadLettersFull = "dead_letters_full"
+	// KindQoS0: a member has subscribed with QoS 0.
+	KindQoS0 = "qos0"
+	// KindUnconfirmed: QoS 2 jobs may not have been done.
+	KindUnconfirmed = "unconfirmed"
+)
 
 func hasTrend(g *pb.Group) bool {
 	return g.GetWaiting() > 0 && math.Abs(g.GetGrowthRate()) > noiseShare*g.GetInRate()
@@ -49,14 +59,27 @@ func addForecast(g *pb.Group) {
 
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
-	findings := []*pb.GroupFinding{judgePause(g), judgeMembers(g, isPartial), judgeLimit(g)}
-	for _, m := range g.GetStalledMembers() {
-		findings = append(findings, judgeStalled(m))
+	findings := []*pb.GroupFinding{judgePause(g)}
+	for _, p := range g.GetPartitions() {
+		findings = append(findings, judgeHeld(p))
 	}
-	findings = append(findings, judgeTrend(g))
+	findings = append(findings, judgeDeadLetterLimit(g), judgeMembers(g, isPartial), judgeLimit(g))
+	for _, m := range g.GetStalledMembers() {
+		findings = append(findings, judgeStalled(g, m))
+	}
+	findings = append(findings, judgePublishing(g), judgeLookAhead(g))
+	var remarks []*pb.GroupFinding // the first finding names the state, so these follow the trend
+	for _, f := range []*pb.GroupFinding{judgeQoS0(g), judgeUnconfirmed(g)} {
+		if f.GetIsProblem() {
+			findings = append(findings, f)
+		} else {
+			remarks = append(remarks, f)
+		}
+	}
+	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
 	if n := g.GetDeadLetters(); n > 0 {
 		findings = append(findings, &pb.GroupFinding{
-			Kind: "dead_letters", Text: "The group has " + plural(n, "dead letter") + ".", Help: `List, replay or delete dead letters with "mqadmin dead-letter".`,
+			Kind: "dead_letters", Text: "The group has " + Plural(n, "dead letter") + ".", Help: `List, replay or delete dead letters with "mqadmin dead-letter".`,
 		})
 	}
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
@@ -78,19 +101,14 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 		where = " to the nodes that answered"
 	}
 	return &pb.GroupFinding{
-		Kind: "no_members", IsProblem: (g.GetWaiting() > 0 || g.GetDeclared()) && !g.GetSettings().GetPaused(),
-		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, plural(g.GetWaiting(), "job")),
+		Kind: "no_members", IsProblem: (CountBacklog(g) > 0 || g.GetDeclared()) && !g.GetSettings().GetPaused(),
+		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, Plural(CountBacklog(g), "job")),
 		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
 	}
 }
 
 func judgeLimit(g *pb.Group) *pb.GroupFinding {
-	var nodes []string
-	for _, p := range g.GetPartitions() {
-		if p.FullInSeconds != nil && p.GetFullInSeconds() == 0 {
-			nodes = append(nodes, p.GetNode())
-		}
-	}
+	nodes := listNodes(g, func(p *pb.GroupPartition) bool { return p.FullInSeconds != nil && p.GetFullInSeconds() == 0 })
 	if nodes == nil {
 		return nil
 	}
@@ -103,18 +121,7 @@ func judgeLimit(g *pb.Group) *pb.GroupFinding {
 	}
 }
 
-func judgeStalled(m *pb.GroupMember) *pb.GroupFinding {
-	f := &pb.GroupFinding{
-		Kind: KindStalled, IsProblem: true, Help: "Restart the worker. An ack-timeout disconnects such workers automatically.",
-		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
-			m.GetClientId(), plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
-	}
-	if !m.GetIsOnline() {
-		f.Help = `The worker is offline. Start it again, or give its jobs up with "mqadmin queue delete".`
-	}
-	return f
-}
-
+// judgeTrend returns nil if another finding explains why the jobs wait.
 func judgeTrend(g *pb.Group) *pb.GroupFinding {
 	switch {
 	case isGrowing(g):
@@ -126,11 +133,15 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 	case g.EmptyInSeconds != nil:
 		return &pb.GroupFinding{Kind: "shrinking", Text: fmt.Sprintf("The backlog shrinks by %s, and will be empty in %s.",
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
+	case g.GetWaiting() > 0 && isBlocked(g) && g.GetOutRate() == 0, g.GetWaiting() > 0 && g.GetWaiting() <= countHeld(g):
+		return nil
 	case g.GetWaiting() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",
-			plural(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
+			Plural(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
 	case g.GetOutRate() > 0 || g.GetInFlight() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: "No job is waiting, and the workers complete " + formatRate(g.GetOutRate()) + "."}
+	case g.GetRetrying() > 0:
+		return nil
 	}
 	return &pb.GroupFinding{Kind: "idle", Text: "The group is idle."}
 }
@@ -143,15 +154,21 @@ func adviseWorkers(g *pb.Group) string {
 			working--
 		}
 	}
-	if working <= 0 || g.GetOutRate() == 0 || g.GetSettings().GetPaused() {
+	if working <= 0 || g.GetOutRate() == 0 || g.GetSettings().GetPaused() || isBlocked(g) {
 		return ""
 	}
 	const tolerance = 0.2 // of a worker, because the rates are not exact
 	missing := math.Ceil((g.GetInRate()-g.GetOutRate())/(g.GetOutRate()/float64(working)) - tolerance)
-	return "To keep up, the group needs about " + plural(max(int64(missing), 1), "more worker") + " of this speed."
+	return "To keep up, the group needs about " + Plural(max(int64(missing), 1), "more worker") + " of this speed."
 }
 
-func plural(n int64, noun string) string {
+// DescribeLastMember returns the warning for a command that deletes jobs by ending the last subscription of a group.
+func DescribeLastMember(jobs uint64) string {
+	return "an undeclared group ends with its last member, and loses " + Plural(int64(jobs), "job") + `; a group from "group add" keeps its jobs`
+}
+
+// Plural returns a number with a regular noun, such as "2 jobs".
+func Plural(n int64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
@@ -184,7 +201,7 @@ func Summarize(g *pb.Group) string {
 	if len(g.GetVerdict()) == 0 {
 		return ""
 	}
-	kind := strings.NewReplacer("no_members", "no members online", "_", " ").Replace(g.GetVerdict()[0].GetKind())
+	kind := strings.NewReplacer("no_members", "no members online", KindQoS0, "QoS 0 member", "publishing", "next stage full", "_", " ").Replace(g.GetVerdict()[0].GetKind())
 	var forecast string
 	switch {
 	case g.GetFullInSeconds() > 0:

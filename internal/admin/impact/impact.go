@@ -1,5 +1,5 @@
-// Package impact counts the sessions that a change of users, rules or bans affects, on all nodes. The numbers only
-// inform the operator, so a node that does not answer is no reason to refuse the change.
+// Package impact counts the sessions that a change of users, rules or bans affects, and the jobs that a change of a group
+// deletes, on all nodes. The numbers only inform the operator, so a node that does not answer is no reason to refuse the change.
 package impact
 
 import (
@@ -21,6 +21,15 @@ type Sessions interface {
 // maxSearchTime limits how long the search delays the result of a command.
 const maxSearchTime = 5 * time.Second
 
+// LimitSearch returns a context for counting that leaves time for the command itself.
+func LimitSearch(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := maxSearchTime
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
 // Search selects sessions.
 type Search struct {
 	// Field and Value are a condition, unless Field is empty.
@@ -31,11 +40,7 @@ type Search struct {
 
 // Run calls fn with each row, and reports whether all nodes have answered.
 func (s Search) Run(ctx context.Context, sessions Sessions, fn func(*pb.SessionRow)) (isComplete bool) {
-	limit := maxSearchTime
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := LimitSearch(ctx)
 	defer cancel()
 	req := &pb.ShowSessionsRequest{Fields: []string{"mountpoint", "client_id", "user", "is_online", "clean_session", "queue_size"}, Limit: math.MaxUint32}
 	if s.BySubscription {

@@ -34,6 +34,7 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 				return err
 			}
 		}
+		s.reportLostJobs(ctx, p)
 		p.report.Warnings = append(p.report.Warnings, s.findWarnings(len(m.Users) > 0, len(m.Rules) > 0)...)
 		return nil
 	})

@@ -27,6 +27,9 @@ func (a *applier) planGroups() error {
 	keys, stored := listed{}, a.view.Declarations()
 	for _, e := range a.manifest.Groups {
 		d, err := parseGroup(e)
+		if err == nil && a.view.Declaration(d.Key) == nil {
+			err = d.ValidateNew(a.service.Settings.Config().Int("topic_max_depth"))
+		}
 		if err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
 		}

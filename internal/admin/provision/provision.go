@@ -46,6 +46,7 @@ type Service struct {
 	Log      *slog.Logger
 
 	sessions impact.Sessions // nil before SetSessions
+	groups   impact.Groups   // nil before SetGroups
 }
 
 // plan is the difference between the metadata and the requested entries.

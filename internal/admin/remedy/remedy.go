@@ -19,6 +19,7 @@ const (
 	Backlog      = "docs/guides/work-queues.md#watch-the-rates"
 	GroupFull    = "docs/guides/work-queues.md#when-the-group-is-full"
 	HungWorker   = "docs/guides/work-queues.md#hung-workers-and-poison-jobs"
+	JobDone      = "docs/guides/work-queues.md#when-a-job-counts-as-done"
 	Probes       = "docs/guides/monitor.md#test-messages-and-clocks"
 	Settings     = "docs/guides/scripting.md#apply-a-changed-configuration-file"
 )

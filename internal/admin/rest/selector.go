@@ -13,8 +13,10 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
 	case "AddUser":
 		return []string{"client_id"}
-	case "SetGroup", "DeleteGroup", "PurgeGroup", "ReplayDeadLetters", "DeleteDeadLetters":
+	case "SetGroup", "DeleteGroup", "PurgeGroup", "ReleaseJobs", "ReplayDeadLetters", "DeleteDeadLetters":
 		return []string{"topic"}
+	case "MoveJobs":
+		return []string{"topic", "to_topic"}
 	case "StartBridge":
 		return []string{"name"}
 	case "SetSettings":

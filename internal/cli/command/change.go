@@ -105,10 +105,35 @@ func (f *Factory) PrintEffect(done string, effect *pb.Effect, err error) error {
 		f.SetChanged(true)
 		return f.Done(done)
 	}
-	for _, warning := range effect.GetWarnings() {
+	f.NoteWarnings(effect.GetWarnings())
+	return f.Changed(done, effect.GetCounts())
+}
+
+// PrintPartialEffect reports a call that has failed on some nodes. It writes the numbers even without a terminal, because the
+// command has no other result.
+func (f *Factory) PrintPartialEffect(effect *pb.Effect, failures []*pb.NodeFailure) error {
+	f.NoteChanges(effect.GetCounts())
+	if !f.IO.ErrTTY && !f.DryRun && effect.GetChanged() {
+		f.noteOfNode(Counts(effect.GetCounts()).describe(false))
+	}
+	f.NoteWarnings(effect.GetWarnings())
+	return PartialFailures(failures)
+}
+
+// NoteWarnings writes the warnings of a response to stderr.
+func (f *Factory) NoteWarnings(warnings []string) {
+	for _, warning := range warnings {
 		f.Note("warning: %s", warning)
 	}
-	return f.Changed(done, effect.GetCounts())
+}
+
+// ConfirmEffect is Confirm with the numbers and warnings of a dry run. preview is nil if the broker is too old to report them.
+func (f *Factory) ConfirmEffect(question string, preview *pb.Effect) error {
+	f.NoteWarnings(preview.GetWarnings())
+	if text := Counts(preview.GetCounts()).describe(true); text != "" {
+		question = text + ". " + question
+	}
+	return f.Confirm(question)
 }
 
 // IsGoalReached reports whether err only says that a call had nothing to do.

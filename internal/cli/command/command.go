@@ -169,6 +169,13 @@ func (f *Factory) CloseTable(t *output.Table, none string) error {
 	return nil
 }
 
+// HideColumns adds to the columns that the human format shows only with --wide, for one table.
+func (f *Factory) HideColumns(t *output.Table, columns ...string) {
+	if !f.Wide {
+		t.Hide(append(columns, f.hidden...)...)
+	}
+}
+
 func (f *Factory) newTable(columns ...string) *output.Table {
 	format := f.OutputFormat()
 	if f.NoHeaders {
@@ -176,9 +183,7 @@ func (f *Factory) newTable(columns ...string) *output.Table {
 	}
 	t := output.NewTable(f.IO.Out, format, columns...)
 	t.KeepWidths(f.widths)
-	if !f.Wide {
-		t.Hide(f.hidden...)
-	}
+	f.HideColumns(t)
 	if f.IO.OutTTY {
 		columns, _ := f.IO.size()
 		t.Fit(columns)
@@ -216,7 +221,7 @@ var ErrRefused = errors.New("canceled at the prompt; nothing was changed")
 // Confirm asks the user to confirm a destructive action. Unless both stdin and stdout are terminals it does not ask, so
 // scripts written for vmq-admin never hang. It does not ask in a dry run either.
 func (f *Factory) Confirm(question string) error {
-	if f.Yes || f.DryRun || !f.IO.InTTY || !f.IO.OutTTY {
+	if !f.AsksFirst() {
 		return nil
 	}
 	fmt.Fprintf(f.IO.Err, "%s [y/N] ", output.Escape(question))
@@ -237,6 +242,9 @@ func (f *Factory) Confirm(question string) error {
 	}
 	return ErrRefused
 }
+
+// AsksFirst reports whether Confirm would show a prompt.
+func (f *Factory) AsksFirst() bool { return !f.Yes && !f.DryRun && f.IO.InTTY && f.IO.OutTTY }
 
 // WarnIfUnconfirmed is for a sweeping deletion that scripts have always been able to make without --yes.
 func (f *Factory) WarnIfUnconfirmed(what string) {

@@ -26,10 +26,14 @@ func listSettingArgs(text *groupspec.Text) (args []kv.Arg) {
 
 func parseSettings(text *groupspec.Text) (*pb.GroupSettings, error) {
 	settings, err := text.Parse()
+	return settings, explainFieldError(err)
+}
+
+func explainFieldError(err error) error {
 	if e, ok := errors.AsType[*groupinfo.FieldError](err); ok {
-		return nil, command.Usage("%s %s", toArgKey(e.Field), e.Rule)
+		return command.Usage("%s %s", toArgKey(e.Field), e.Rule)
 	}
-	return settings, err
+	return err
 }
 
 func newAdd(f *command.Factory) *cobra.Command {
@@ -42,8 +46,13 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"the group already has members, it keeps them and its jobs.\n\n" +
 			"The limits apply to each node, which stores the jobs that its own clients publish. By default there\n" +
 			"is no limit, overflow is refuse, and delivery-limit is 20. With refuse, a full group slows\n" +
-			"publishers down and then refuses their messages, so it never drops a job that it has acknowledged.",
-		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3",
+			"publishers down and then refuses their messages, so it never drops a job that it has acknowledged.\n\n" +
+			"By default a failed job is delivered again at once, and a job that a worker rejects with an error\n" +
+			"code becomes a dead letter. With retry-delay, a failed job waits first. With on-reject=retry, a\n" +
+			"rejection counts as a failed attempt too. With unconfirmed=dead, a QoS 2 job becomes a dead letter\n" +
+			"if its worker was interrupted after it had confirmed the receipt.",
+		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3\n" +
+			"  mqadmin group add name=sync topic=sync/# retry-delay=5s max-retry-delay=10m on-reject=retry",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			settings, err := parseSettings(&text)
 			if err != nil {
@@ -64,9 +73,10 @@ func newSet(f *command.Factory) *cobra.Command {
 	var t target
 	var text groupspec.Text
 	cmd := &cobra.Command{
-		Use:     "set",
-		Short:   "Change the limits of a declared group",
-		Long:    "Changes the given settings on all nodes, and keeps the others. \"group inspect\" shows the present ones.",
+		Use:   "set",
+		Short: "Change the settings of a declared group",
+		Long: "Changes the given settings on all nodes, and keeps the others. \"group inspect\" shows the present ones.\n\n" +
+			"A shorter message-expiry also drops the jobs that are already older. --dry-run gives their number.",
 		Example: "  mqadmin group set name=billing max-messages=500000 ack-timeout=2m",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if text == (groupspec.Text{}) {
@@ -118,41 +128,22 @@ func bindPause(f *command.Factory, isPaused bool, cmd *cobra.Command) *cobra.Com
 	return cmd
 }
 
-func newPurge(f *command.Factory) *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
-		Use:   "purge",
-		Short: "Delete the waiting jobs",
-		Long: "Deletes the jobs that are waiting on all nodes, and counts them as dropped. Dead letters and the\n" +
-			"jobs that members hold are kept. To give up a job that a member holds, use \"queue delete\".",
-		Example: "  mqadmin group purge name=billing",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := f.Confirm(fmt.Sprintf("The waiting jobs of the group %q will be deleted. Continue?", t.name)); err != nil {
-				return err
-			}
-			return changePartitions(cmd.Context(), f, pb.GroupServiceClient.PurgeGroup,
-				&pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
-		},
-	}
-	bindArgs(cmd, t.listArgs(f, "name")...)
-	command.MarkDestructive(cmd)
-	return cmd
-}
-
 func newDelete(f *command.Factory) *cobra.Command {
 	var t target
 	cmd := &cobra.Command{
 		Use:   "delete",
 		Short: "Remove the declaration of a group",
 		Long: "A group without members ends, and its jobs and dead letters are deleted. A group with members\n" +
-			"continues as an undeclared group. The command needs a majority of the nodes.",
+			"continues as an undeclared group, and if it was paused, its members get the backlog. To keep the\n" +
+			"jobs, first use \"group move\". The command needs a majority of the nodes.",
 		Example: "  mqadmin group delete name=billing",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := f.Confirm(fmt.Sprintf("Delete the group %q? Unless it has members, its jobs and dead letters will be deleted.", t.name)); err != nil {
-				return err
-			}
-			return command.Do(cmd.Context(), f, "Done", pb.NewGroupServiceClient, pb.GroupServiceClient.DeleteGroup,
-				&pb.DeleteGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
+			return jobChange{
+				question: fmt.Sprintf("Delete the group %q? Unless it has members, its jobs and dead letters will be deleted.", t.name), isQuick: true,
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.DeleteGroup(ctx, &pb.DeleteGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun})
+				},
+			}.run(cmd.Context(), f)
 		},
 	}
 	bindArgs(cmd, t.listArgs(f, "name")...)

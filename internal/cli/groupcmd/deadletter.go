@@ -1,80 +1,64 @@
 package groupcmd
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
-	"github.com/mqadmin/mqadmin/internal/cli/output"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // NewDeadLetter returns the command "dead-letter".
 func NewDeadLetter(f *command.Factory) *cobra.Command {
 	return command.NewGroup("dead-letter", "List, replay and delete the jobs that a group has given up",
 		"A job becomes a dead letter when it reaches the delivery limit, a member rejects it, a session ends\n"+
-			"with the job in flight at QoS 2, or you give it up with \"queue delete\".",
+			"with the job in flight at QoS 2, or you give it up with \"group release\" or \"queue delete\".",
 		"  mqadmin dead-letter show group=billing",
 		newShowDead(f), newReplayDead(f), newDeleteDead(f))
 }
 
-// letters selects one or all dead letters of a group.
+const selectionHelp = "A dead letter is selected if it meets all given conditions. topic= identifies the group, and\n" +
+	"message-topic= is a filter for the topics of the jobs. since= and until= apply to the time at which a\n" +
+	"job became a dead letter. Each is a duration before now, such as 2h, or a time in RFC 3339."
+
+// letters selects dead letters.
 type letters struct {
 	target
-	id string
+	id, reason, messageTopic, since, until string
 }
 
-func (l *letters) bindArgs(f *command.Factory, cmd *cobra.Command) {
-	bindArgs(cmd, append(l.listArgs(f, "group"), kv.Arg{Key: "id", Usage: "id of one dead letter (default: all)", Value: &l.id})...)
+func (l *letters) listArgs(f *command.Factory) []kv.Arg {
+	return append(l.target.listArgs(f, "group"),
+		kv.Arg{Key: "id", Usage: "id of one dead letter (default: all)", Value: &l.id},
+		kv.Arg{Key: "reason", Usage: "why the job was given up", Value: &l.reason, Enum: groupinfo.Reasons()},
+		kv.Arg{Key: "message-topic", Usage: "filter for the topic of the job", Value: &l.messageTopic},
+		kv.Arg{Key: "since", Usage: "given up at this time or later, such as 2h or 2026-05-17T08:00:00Z", Value: &l.since},
+		kv.Arg{Key: "until", Usage: "given up before this time", Value: &l.until})
 }
 
-// findID returns nil if no id was given. The broker refuses an empty one.
-func (l *letters) findID(cmd *cobra.Command) *string {
-	if l.id == "" && !cmd.Flags().Changed("id") {
-		return nil
+// parseSelector keeps an argument that was given with an empty value, which the broker refuses.
+func (l *letters) parseSelector(cmd *cobra.Command) (s groupspec.Selector, err error) {
+	find := func(key string, value *string) *string {
+		if *value == "" && !cmd.Flags().Changed(key) {
+			return nil
+		}
+		return value
 	}
-	return &l.id
-}
-
-func newShowDead(f *command.Factory) *cobra.Command {
-	var l letters
-	var p paging
-	cmd := &cobra.Command{
-		Use:   "show",
-		Short: "List dead letters with reason, member and attempts",
-		Long: "Lists the dead letters on all nodes, the oldest job first. A list has at most the first 1,024 bytes\n" +
-			"of each payload. With id=, the command prints the whole payload.",
-		Example: "  mqadmin dead-letter show group=billing",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return showDead(cmd, f, l, p) },
+	s = groupspec.Selector{ID: find("id", &l.id), Reason: find("reason", &l.reason), MessageTopic: find("message-topic", &l.messageTopic)}
+	now := time.Now()
+	if find("since", &l.since) != nil {
+		s.Since, err = groupspec.ParseTime("since", l.since, now)
 	}
-	p.addFlags(cmd)
-	l.bindArgs(f, cmd)
-	command.MarkReading(cmd)
-	command.MarkWide(cmd, "node", "accepted_at", "dead_at", "payload_size")
-	return cmd
-}
-
-func showDead(cmd *cobra.Command, f *command.Factory, l letters, p paging) error {
-	return listing[*pb.ShowDeadLettersResponse, *pb.GroupJob]{
-		field: "dead_letters", none: "no dead letters were found", rowsOf: (*pb.ShowDeadLettersResponse).GetDeadLetters,
-		columns: []string{"id", "node", "accepted_at", "dead_at", "reason", "member", "attempts", "topic", "payload_size", "payload"},
-		fetch: func(limit uint32, token string) (*pb.ShowDeadLettersResponse, error) {
-			return command.Ask(cmd.Context(), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowDeadLetters,
-				&pb.ShowDeadLettersRequest{Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, Id: l.id, Limit: limit, PageToken: token})
-		},
-		cellsOf: func(j *pb.GroupJob) []any {
-			payload := j.GetPayload()
-			if f.OutputFormat() == output.Human && l.id == "" {
-				payload = shortenPayload(payload)
-			}
-			return []any{
-				j.GetId(), j.GetNode(), output.Time(j.GetAcceptedAt()), output.Time(j.GetDeadAt()), j.GetReason(), j.GetMember(), j.GetAttempts(),
-				j.GetTopic(), j.GetPayloadSize(), payload,
-			}
-		},
-	}.printPages(cmd, f, p)
+	if err == nil && find("until", &l.until) != nil {
+		s.Until, err = groupspec.ParseTime("until", l.until, now)
+	}
+	return s, explainFieldError(err)
 }
 
 func newReplayDead(f *command.Factory) *cobra.Command {
@@ -83,15 +67,28 @@ func newReplayDead(f *command.Factory) *cobra.Command {
 		Use:   "replay",
 		Short: "Turn dead letters into new jobs",
 		Long: "Adds dead letters to their group as new jobs. Other subscribers do not receive them. A worker may\n" +
-			"have processed a job before it became a dead letter, so a replay can repeat that work. If the group\n" +
-			"is full, the remaining dead letters are kept.",
-		Example: "  mqadmin dead-letter replay group=billing",
+			"have processed a job before it became a dead letter, so a replay can repeat that work. A dead letter\n" +
+			"whose message has expired is skipped and kept.\n\n" +
+			"If the group is full, the command waits for room as long as the group has workers. There is no time\n" +
+			"limit, unless you set --timeout. If the command stops early, it says how many dead letters are left.\n\n" + selectionHelp,
+		Example: "  mqadmin dead-letter replay group=billing\n  mqadmin dead-letter replay group=billing reason=rejected since=2h",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return changePartitions(cmd.Context(), f, pb.GroupServiceClient.ReplayDeadLetters,
-				&pb.ReplayDeadLettersRequest{Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, Id: l.findID(cmd)})
+			s, err := l.parseSelector(cmd)
+			if err != nil {
+				return err
+			}
+			return jobChange{
+				unchanged: "Nothing was replayed", reason: "no dead letter that can be replayed was found",
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.ReplayDeadLetters(ctx, &pb.ReplayDeadLettersRequest{
+						Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, DryRun: isDryRun,
+						Id: s.ID, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+					})
+				},
+			}.run(cmd.Context(), f)
 		},
 	}
-	l.bindArgs(f, cmd)
+	bindArgs(cmd, l.listArgs(f)...)
 	command.MarkChanging(cmd)
 	return cmd
 }
@@ -101,21 +98,30 @@ func newDeleteDead(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "delete",
 		Short:   "Discard dead letters permanently",
-		Long:    "Deletes one dead letter, or all of a group. The count dead of \"group show\" does not change.",
-		Example: "  mqadmin dead-letter delete group=billing",
+		Long:    "Deletes the selected dead letters, or all of a group. The count dead of \"group show\" does not change.\n\n" + selectionHelp,
+		Example: "  mqadmin dead-letter delete group=billing\n  mqadmin dead-letter delete group=billing message-topic=jobs/test/# until=7d",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			subject := "All dead letters"
-			if l.id != "" {
-				subject = "One dead letter"
-			}
-			if err := f.Confirm(fmt.Sprintf("%s of the group %q will be deleted. Continue?", subject, l.name)); err != nil {
+			s, err := l.parseSelector(cmd)
+			if err != nil {
 				return err
 			}
-			return changePartitions(cmd.Context(), f, pb.GroupServiceClient.DeleteDeadLetters,
-				&pb.DeleteDeadLettersRequest{Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, Id: l.findID(cmd)})
+			change := jobChange{
+				question: fmt.Sprintf("Delete all dead letters of the group %q?", l.name),
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.DeleteDeadLetters(ctx, &pb.DeleteDeadLettersRequest{
+						Name: l.name, Topic: l.topic, Mountpoint: l.mountpoint, DryRun: isDryRun,
+						Id: s.ID, Reason: s.Reason, MessageTopic: s.MessageTopic, Since: s.Since, Until: s.Until,
+					})
+				},
+			}
+			if !s.IsEmpty() {
+				change.question = fmt.Sprintf("Delete the selected dead letters of the group %q?", l.name)
+				change.unchanged, change.reason = "Nothing was deleted", "no dead letter matches"
+			}
+			return change.run(cmd.Context(), f)
 		},
 	}
-	l.bindArgs(f, cmd)
+	bindArgs(cmd, l.listArgs(f)...)
 	command.MarkDestructive(cmd)
 	return cmd
 }

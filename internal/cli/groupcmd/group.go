@@ -5,10 +5,8 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -22,7 +20,7 @@ func New(f *command.Factory) *cobra.Command {
 			"them. A group that you declare with \"group add\" also collects jobs while it has no members, and has\n"+
 			"its own limits. Any other group ends with its last subscription.",
 		"  mqadmin group add name=billing topic=jobs/# max-messages=100000\n  mqadmin group show",
-		newShow(f), newInspect(f), newAdd(f), newSet(f), newPause(f), newResume(f), newPurge(f), newDelete(f), newWait(f))
+		newShow(f), newInspect(f), newAdd(f), newSet(f), newPause(f), newResume(f), newRelease(f), newMove(f), newPurge(f), newDelete(f), newWait(f))
 }
 
 // target names a group.
@@ -55,33 +53,4 @@ func bindArgs(cmd *cobra.Command, args ...kv.Arg) {
 		keys = append(keys, a.Key)
 	}
 	command.MarkHTTP(cmd, keys...)
-}
-
-// partitionChange is the response of a call that changes the partitions on all nodes.
-type partitionChange interface {
-	GetEffect() *pb.Effect
-	GetFailures() []*pb.NodeFailure
-}
-
-// longestChange is a deadline for the broker, which ends a call without one after a minute.
-const longestChange = 24 * time.Hour
-
-// changePartitions makes such a call and prints its result. The default of --timeout does not apply, because a backlog may be large.
-func changePartitions[Req any, Resp partitionChange](ctx context.Context, f *command.Factory,
-	call func(pb.GroupServiceClient, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
-) error {
-	ctx, cancel := f.LongContext(ctx)
-	defer cancel()
-	ctx, cancelCall := context.WithTimeout(ctx, longestChange)
-	defer cancelCall()
-	conn, err := f.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	resp, err := call(pb.NewGroupServiceClient(conn), ctx, req)
-	if partial := command.PartialFailures(resp.GetFailures()); partial != nil {
-		f.NoteChanges(resp.GetEffect().GetCounts())
-		return partial
-	}
-	return f.PrintEffect("Done", resp.GetEffect(), err)
 }

@@ -47,22 +47,29 @@ func inspectGroup(ctx context.Context, f *command.Factory, t target) (*pb.Inspec
 
 func printDetails(f *command.Factory, resp *pb.InspectGroupResponse) error {
 	g := resp.GetGroup()
-	var verdict []string
-	for _, finding := range g.GetVerdict() {
-		verdict = append(verdict, strings.TrimSpace(finding.GetText()+" "+finding.GetHelp()))
-	}
 	if f.OutputFormat() != output.Human {
+		var verdict []string
+		for _, finding := range g.GetVerdict() {
+			verdict = append(verdict, strings.TrimSpace(describeFinding(finding)+" "+finding.GetCommand()))
+		}
 		t := f.Table(append(listGroupColumns(), "verdict")...)
 		return cmp.Or(t.Row(append(listGroupCells(g), strings.Join(verdict, " "))...), t.Close())
 	}
 	return f.Lines(func(w io.Writer) {
 		writeFigures(w, g)
-		for _, line := range verdict {
-			fmt.Fprintln(w, output.Escape(line))
+		for _, finding := range g.GetVerdict() {
+			fmt.Fprintln(w, output.Escape(describeFinding(finding)))
+			if finding.GetCommand() != "" {
+				fmt.Fprintln(w, "  "+output.Escape(finding.GetCommand()))
+			}
 		}
 		fmt.Fprintln(w)
 		output.WriteSections(w, listSections(resp), f.NoHeaders)
 	})
+}
+
+func describeFinding(f *pb.GroupFinding) string {
+	return strings.TrimSpace(f.GetText() + " " + f.GetHelp())
 }
 
 func writeFigures(w io.Writer, g *pb.Group) {
@@ -71,30 +78,42 @@ func writeFigures(w io.Writer, g *pb.Group) {
 		settings = groupspec.Format(g.GetSettings()).String()
 	}
 	fmt.Fprintf(w, "Group     %s\nSettings  %s\n", output.Escape(groupspec.KeyOf(g).String()), settings)
-	fmt.Fprintf(w, "Jobs      %d waiting, %d in flight\n", g.GetWaiting(), g.GetInFlight())
+	fmt.Fprintf(w, "Jobs      %s\n", describeJobs(g))
 	fmt.Fprintf(w, "Rates     %.1f/s accepted, %.1f/s completed\n", g.GetInRate(), g.GetOutRate())
-	fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n\n",
+	fmt.Fprintf(w, "Totals    %d accepted, %d completed, %d dead, %d dropped, %d refused\n",
 		g.GetAccepted(), g.GetCompleted(), g.GetDead(), g.GetDropped(), g.GetRefused())
+	if g.GetMoved()+g.GetUnconfirmed() > 0 {
+		fmt.Fprintf(w, "          %d moved, %d unconfirmed\n", g.GetMoved(), g.GetUnconfirmed())
+	}
+	if g.GetDeadLetters() > 0 {
+		fmt.Fprintf(w, "Dead      %d stored, with %d bytes\n", g.GetDeadLetters(), g.GetDeadLetterBytes())
+	}
+	fmt.Fprintln(w)
 }
 
 func listSections(resp *pb.InspectGroupResponse) []output.Section {
 	members := output.Section{
-		Title: "Members", Columns: []string{"client_id", "node", "is_online", "window", "in_flight", "completed", "out_rate", "oldest_seconds"},
+		Title: "Members", Columns: []string{"client_id", "node", "is_online", "qos", "window", "in_flight", "completed", "out_rate", "oldest_seconds"},
 	}
 	for _, m := range resp.GetMembers() {
 		members.Rows = append(members.Rows, []any{
-			m.GetClientId(), m.GetNode(), m.GetIsOnline(), m.GetWindow(), m.GetInFlight(), m.GetCompleted(), roundRate(m.GetOutRate()), int64(m.GetOldestSeconds()),
+			m.GetClientId(), m.GetNode(), m.GetIsOnline(), output.Value(m.Qos), m.GetWindow(), m.GetInFlight(), m.GetCompleted(),
+			roundRate(m.GetOutRate()), int64(m.GetOldestSeconds()),
 		})
 	}
 	if total := resp.GetGroup().GetMembers(); int64(len(members.Rows)) < total {
 		members.Title += fmt.Sprintf(" (%d of %d)", len(members.Rows), total)
 	}
 	partitions := output.Section{
-		Title: "Partitions", Columns: []string{"node", "waiting", "waiting_bytes", "in_flight", "dead_letters", "max_messages", "max_bytes"},
+		Title: "Partitions", Columns: []string{"node", "waiting", "waiting_bytes", "retrying", "in_flight", "dead_letters", "max_messages", "max_bytes"},
+	}
+	if resp.GetGroup().GetRetrying() == 0 {
+		partitions.Hidden = []string{"retrying"}
 	}
 	for _, p := range resp.GetGroup().GetPartitions() {
 		partitions.Rows = append(partitions.Rows, []any{
-			p.GetNode(), p.GetWaiting(), p.GetWaitingBytes(), p.GetInFlight(), p.GetDeadLetters(), formatLimit(p.GetMaxMessages()), formatLimit(p.GetMaxBytes()),
+			p.GetNode(), p.GetWaiting(), p.GetWaitingBytes(), p.GetRetrying(), p.GetInFlight(), p.GetDeadLetters(),
+			formatLimit(p.GetMaxMessages()), formatLimit(p.GetMaxBytes()),
 		})
 	}
 	jobs := output.Section{Title: "Oldest waiting jobs", Columns: []string{"accepted_at", "node", "attempts", "topic", "payload"}}

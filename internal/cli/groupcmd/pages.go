@@ -2,6 +2,7 @@ package groupcmd
 
 import (
 	"cmp"
+	"io"
 	"math"
 	"slices"
 
@@ -11,6 +12,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 // paging has the flags that select the rows of a list.
@@ -42,6 +44,10 @@ type listing[Resp page, Row proto.Message] struct {
 	fetch       func(limit uint32, token string) (Resp, error)
 	rowsOf      func(Resp) []Row
 	cellsOf     func(Row) []any
+	// isNeeded has the columns that the human format shows only with --wide, or if a row needs them.
+	isNeeded map[string]func(Row) bool
+	// writeDetails adds text for a row below the table of the human format. It may be nil.
+	writeDetails func(w io.Writer, row Row)
 }
 
 // printPages prints the selected rows as one table or one response.
@@ -59,6 +65,7 @@ func (l listing[Resp, Row]) printPages(cmd *cobra.Command, f *command.Factory, p
 		return err
 	}
 	t, messages := f.Table(l.columns...), []command.Message{}
+	f.HideColumns(t, l.listUnneeded(rows)...)
 	for _, row := range rows {
 		messages = append(messages, command.Message{Message: row})
 		if err := t.Row(l.cellsOf(row)...); err != nil {
@@ -68,10 +75,26 @@ func (l listing[Resp, Row]) printPages(cmd *cobra.Command, f *command.Factory, p
 	f.SetField(l.field, messages)
 	f.SetField("truncated", p.token != "")
 	err = f.CloseTable(t, l.none)
+	if err == nil && l.writeDetails != nil && f.OutputFormat() == output.Human && !f.NoHeaders {
+		err = f.Lines(func(w io.Writer) {
+			for _, row := range rows {
+				l.writeDetails(w, row)
+			}
+		})
+	}
 	if p.token != "" {
 		f.Note("there are more rows; add --no-limit, or for the next page --page-token=%s", p.token)
 	}
 	return cmp.Or(err, command.PartialFailures(failures))
+}
+
+func (l listing[Resp, Row]) listUnneeded(rows []Row) (columns []string) {
+	for column, isNeeded := range l.isNeeded {
+		if !slices.ContainsFunc(rows, isNeeded) {
+			columns = append(columns, column)
+		}
+	}
+	return columns
 }
 
 // fetchRows leaves the token of the next page in p.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 func newShow(f *command.Factory) *cobra.Command {
@@ -21,12 +23,14 @@ func newShow(f *command.Factory) *cobra.Command {
 		Short: "List groups with their backlog and rates",
 		Long: "Lists declared and undeclared groups, with figures for the whole cluster. in_rate and out_rate are\n" +
 			"the accepted and completed jobs per second over the last 10 seconds. The column state names the main\n" +
-			"problem, and says when the group will be empty or full at these rates.\n\n" +
-			"--wide adds the counts, which survive restarts:\naccepted = waiting + in_flight + completed + dead + dropped.",
+			"problem, and says when the group will be empty or full at these rates. The column retrying appears\n" +
+			"while failed jobs wait for their next attempt.\n\n" +
+			"--wide adds the counts, which survive restarts:\naccepted = waiting + retrying + in_flight + completed + dead + dropped + moved.",
 		Example: "  mqadmin group show\n  mqadmin group show name=billing --wide",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return listing[*pb.ShowGroupsResponse, *pb.Group]{
 				field: "groups", none: "no groups were found", columns: listGroupColumns(), rowsOf: (*pb.ShowGroupsResponse).GetGroups, cellsOf: listGroupCells,
+				isNeeded: map[string]func(*pb.Group) bool{"retrying": func(g *pb.Group) bool { return g.GetRetrying() > 0 }},
 				fetch: func(limit uint32, token string) (*pb.ShowGroupsResponse, error) {
 					return command.Ask(cmd.Context(), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowGroups,
 						&pb.ShowGroupsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Limit: limit, PageToken: token})
@@ -39,22 +43,27 @@ func newShow(f *command.Factory) *cobra.Command {
 	args[0].Required = false
 	bindArgs(cmd, args...)
 	command.MarkReading(cmd)
-	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "accepted", "completed", "dropped", "refused", "dead_letters")
+	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dropped",
+		"moved", "refused", "unconfirmed", "dead_letters", "dead_letter_bytes")
 	return cmd
 }
 
 func listGroupColumns() []string {
 	return []string{
-		"name", "topic", "mountpoint", "declared", "members", "online_members", "waiting", "in_flight", "oldest_seconds", "in_rate", "out_rate",
-		"accepted", "completed", "dead", "dropped", "refused", "dead_letters", "state",
+		"name", "topic", "mountpoint", "declared", "members", "online_members", "waiting", "retrying", "in_flight", "oldest_seconds", "next_retry_seconds",
+		"in_rate", "out_rate", "accepted", "completed", "dead", "dropped", "moved", "refused", "unconfirmed", "dead_letters", "dead_letter_bytes", "state",
 	}
 }
 
 func listGroupCells(g *pb.Group) []any {
+	var nextRetry *int64
+	if g.NextRetrySeconds != nil {
+		nextRetry = new(int64(math.Ceil(g.GetNextRetrySeconds())))
+	}
 	return []any{
-		g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetDeclared(), g.GetMembers(), g.GetOnlineMembers(), g.GetWaiting(), g.GetInFlight(),
-		int64(g.GetOldestSeconds()), roundRate(g.GetInRate()), roundRate(g.GetOutRate()), g.GetAccepted(), g.GetCompleted(), g.GetDead(),
-		g.GetDropped(), g.GetRefused(), g.GetDeadLetters(), groupstats.Summarize(g),
+		g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetDeclared(), g.GetMembers(), g.GetOnlineMembers(), g.GetWaiting(), g.GetRetrying(), g.GetInFlight(),
+		int64(g.GetOldestSeconds()), output.Value(nextRetry), roundRate(g.GetInRate()), roundRate(g.GetOutRate()), g.GetAccepted(), g.GetCompleted(), g.GetDead(),
+		g.GetDropped(), g.GetMoved(), g.GetRefused(), g.GetUnconfirmed(), g.GetDeadLetters(), g.GetDeadLetterBytes(), groupstats.Summarize(g),
 	}
 }
 
@@ -66,9 +75,10 @@ func newWait(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait",
 		Short: "Wait until all jobs are done",
-		Long: "Waits until all nodes report that no job of the group is waiting or in flight. Dead letters do not\n" +
-			"count. The time limit is one minute, unless you set --timeout. When it is reached, the command\n" +
-			"reports the remaining jobs and exits with code 8.",
+		Long: "Waits until all nodes report that no job of the group is waiting, retrying or in flight. Dead letters\n" +
+			"do not count. A node that is down need not answer once another node has taken over its jobs.\n\n" +
+			"The time limit is one minute, unless you set --timeout. When it is reached, the command reports the\n" +
+			"remaining jobs and exits with code 8.",
 		Example: "  mqadmin group wait name=billing --empty --timeout 10m",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !empty {
@@ -78,7 +88,7 @@ func newWait(f *command.Factory) *cobra.Command {
 		},
 	}
 	kv.Bind(cmd, t.listArgs(f, "name")...)
-	cmd.Flags().BoolVar(&empty, "empty", false, "wait until no job is waiting or in flight")
+	cmd.Flags().BoolVar(&empty, "empty", false, "wait until no job is waiting, retrying or in flight")
 	command.MarkHTTP(cmd, "name", "topic", "mountpoint", "empty")
 	return cmd
 }
@@ -104,11 +114,22 @@ func waitUntilEmpty(ctx context.Context, f *command.Factory, t target) error {
 
 // describeRemaining returns why a group does not count as empty, or "".
 func describeRemaining(resp *pb.InspectGroupResponse) string {
-	if g := resp.GetGroup(); g.GetWaiting()+g.GetInFlight() > 0 {
-		return fmt.Sprintf("the group is not empty: %d waiting, %d in flight (%s)", g.GetWaiting(), g.GetInFlight(), groupstats.Summarize(g))
+	if g := resp.GetGroup(); groupstats.CountBacklog(g)+g.GetInFlight() > 0 {
+		return fmt.Sprintf("the group is not empty: %s (%s)", describeJobs(g), groupstats.Summarize(g))
 	}
-	if failed := resp.GetFailures(); len(failed) > 0 {
-		return failed[0].GetNode() + " did not answer, and may still have jobs"
+	for _, failure := range resp.GetFailures() {
+		if !slices.Contains(resp.GetTakenOverNodes(), failure.GetNode()) {
+			return failure.GetNode() + " did not answer, and may still have jobs"
+		}
 	}
 	return ""
+}
+
+// describeJobs counts the jobs that have not ended.
+func describeJobs(g *pb.Group) string {
+	text := fmt.Sprintf("%d waiting, %d in flight", g.GetWaiting(), g.GetInFlight())
+	if g.GetRetrying() > 0 {
+		text += fmt.Sprintf(", %d retrying", g.GetRetrying())
+	}
+	return text
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
@@ -96,6 +97,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	if err != nil {
 		return err
 	}
+	warnOfDeletedJobs(f, r.GetDeletedJobs())
 	f.SetChanged(r.GetDisconnected()+r.GetDeleted() > 0)
 	f.SetField("result", command.Message{Message: r}) // the sum of all requests
 	if err := f.Summary(describeClosed(r)+describeOfflineTime(req, r),
@@ -138,10 +140,17 @@ func closeSessions(ctx context.Context, f *command.Factory, req *pb.CloseSession
 		sum.Disconnected += r.GetDisconnected()
 		sum.Deleted += r.GetDeleted()
 		sum.DeletedMessages += r.GetDeletedMessages()
+		sum.DeletedJobs += r.GetDeletedJobs()
 		sum.Skipped += r.GetSkipped()
 		sum.Failures = append(sum.Failures, r.GetFailures()...)
 	}
 	return sum, nil
+}
+
+func warnOfDeletedJobs(f *command.Factory, n uint64) {
+	if n > 0 {
+		f.Note("warning: %s", groupstats.DescribeLastMember(n))
+	}
 }
 
 // describeClosed returns a sentence such as "Disconnected 2 clients; deleted 3 sessions with 7 queued messages".

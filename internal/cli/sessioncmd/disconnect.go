@@ -85,6 +85,8 @@ func disconnect(ctx context.Context, f *command.Factory, o disconnectOptions) er
 	if len(changes) == 0 {
 		return f.Unchanged("Done", fmt.Sprintf("there was nothing to do for client id %q", o.clientID))
 	}
+	changes["jobs_deleted"] = resp.GetDeletedJobs()
+	warnOfDeletedJobs(f, resp.GetDeletedJobs())
 	return f.Changed("Done", changes)
 }
 

@@ -79,7 +79,7 @@ func buildGroupPanel(groups []*pb.Group) panel {
 	for _, g := range groups {
 		p.rows = append(p.rows, []string{
 			formatName(g.GetName()+"/"+g.GetTopic(), g.GetMountpoint()), groupstats.Summarize(g), formatRate(g.GetInRate()), formatRate(g.GetOutRate()),
-			formatCount(float64(g.GetInFlight())), formatCount(float64(g.GetWaiting())),
+			formatCount(float64(g.GetInFlight())), formatCount(float64(groupstats.CountBacklog(g))),
 		})
 	}
 	return p

@@ -22,7 +22,7 @@ func sections() []section {
 		{"clients", "Busiest clients", []string{"client_id", "mountpoint", "node", "received", "sent"}, clientRows},
 		{"topics", "Busiest topics", []string{"topic", "mountpoint", "received"}, topicRows},
 		{"queues", "Longest queues", []string{"client_id", "mountpoint", "node", "waiting", "is_online"}, queueRows},
-		{"groups", "Groups", []string{"name", "topic", "mountpoint", "members", "waiting", "in_flight", "in_rate", "out_rate", "state"}, groupRows},
+		{"groups", "Groups", []string{"name", "topic", "mountpoint", "members", "waiting", "retrying", "in_flight", "in_rate", "out_rate", "state"}, groupRows},
 	}
 }
 
@@ -75,8 +75,8 @@ func queueRows(r *pb.ShowActivityResponse) (rows [][]any) {
 func groupRows(r *pb.ShowActivityResponse) (rows [][]any) {
 	for _, g := range r.GetGroups() {
 		rows = append(rows, []any{
-			g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetMembers(), g.GetWaiting(), g.GetInFlight(), rate(g.GetInRate()), rate(g.GetOutRate()),
-			groupstats.Summarize(g),
+			g.GetName(), g.GetTopic(), g.GetMountpoint(), g.GetMembers(), g.GetWaiting(), g.GetRetrying(), g.GetInFlight(),
+			rate(g.GetInRate()), rate(g.GetOutRate()), groupstats.Summarize(g),
 		})
 	}
 	return rows

@@ -147,8 +147,8 @@ func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
 	if err != nil {
 		return err
 	}
-	if o.prune {
-		if err := f.Confirm("Apply the file, and delete the entries that it does not list?"); err != nil {
+	if o.prune && f.AsksFirst() {
+		if err := confirmPrune(ctx, f, o, parts); err != nil {
 			return err
 		}
 	}
@@ -161,6 +161,17 @@ func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
 	}
 	noteUnlisted(f, resp)
 	return printReport(f, resp.GetReport())
+}
+
+// confirmPrune shows the result of a dry run before it asks.
+func confirmPrune(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) error {
+	o.dryRun = true
+	preview, err := sendManifest(command.Unrecorded(ctx), f, o, parts)
+	if err != nil {
+		return err
+	}
+	printWarnings(f, preview.GetReport())
+	return f.Confirm(summarize(preview.GetReport()) + ". Apply the file, and delete the entries that it does not list?")
 }
 
 func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) (*pb.ApplyManifestResponse, error) {

@@ -51,11 +51,7 @@ func listCounts(r *pb.ChangeReport) (out []kindCount) {
 	return out
 }
 
-func printWarnings(f *command.Factory, r *pb.ChangeReport) {
-	for _, w := range r.GetWarnings() {
-		f.Note("warning: %s", w)
-	}
-}
+func printWarnings(f *command.Factory, r *pb.ChangeReport) { f.NoteWarnings(r.GetWarnings()) }
 
 // printReport prints a sentence for people, and a row for each kind of entries in the other formats.
 func printReport(f *command.Factory, r *pb.ChangeReport) error {
@@ -89,6 +85,12 @@ func summarize(r *pb.ChangeReport) string {
 			if n := action.count(c.ChangeCount); n > 0 {
 				amounts = append(amounts, command.Count(n, c.one, c.many))
 			}
+		}
+		if n := r.GetJobsDeleted(); n > 0 && action.past == "deleted" {
+			amounts = append(amounts, command.Count(n, "job", "jobs"))
+		}
+		if n := r.GetDeadLettersDeleted(); n > 0 && action.past == "deleted" {
+			amounts = append(amounts, command.Count(n, "dead letter", "dead letters"))
 		}
 		verb := action.past
 		if r.GetDryRun() {

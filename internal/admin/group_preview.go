@@ -1,0 +1,102 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// This file counts the jobs that a change of a declaration deletes. The numbers only inform the operator, so a node that does not
+// answer is no reason to refuse the change.
+
+// PreviewDeletion implements impact.Groups.
+func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declaration) (loss impact.JobLoss) {
+	figures, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint})
+	g := cmp.Or(figures.GetGroups()...)
+	jobs := groupstats.CountBacklog(g)
+	warn := func(format string, args ...any) {
+		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the group %.200q ", d.Key)+fmt.Sprintf(format, args...))
+	}
+	switch {
+	case g.GetMembers() > 0:
+		warn("has members, so it continues as an undeclared group and keeps its %s until the last member leaves", groupstats.Plural(jobs, "job"))
+		if d.Paused && jobs > 0 {
+			warn(`is paused; without its declaration it resumes, and its members get the backlog of %s; to prevent that, first use "group purge" or "group move"`,
+				groupstats.Plural(jobs, "job"))
+		}
+	case jobs+g.GetDeadLetters() > 0:
+		loss.Jobs, loss.DeadLetters = int(jobs), int(g.GetDeadLetters())
+		warn("has no members, so it ends and loses %s and %s", groupstats.Plural(jobs, "job"), groupstats.Plural(g.GetDeadLetters(), "dead letter"))
+	}
+	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, figures.GetFailures(), err)...)
+	return loss
+}
+
+// PreviewChange implements impact.Groups. Of the settings, only a shorter message expiry deletes jobs.
+func (v groupService) PreviewChange(ctx context.Context, former, d *groupinfo.Declaration) (loss impact.JobLoss) {
+	wasAsShort := former != nil && former.MessageExpiry > 0 && former.MessageExpiry <= d.MessageExpiry
+	if d.MessageExpiry == 0 || wasAsShort {
+		return loss
+	}
+	ctx, cancel := impact.LimitSearch(ctx)
+	defer cancel()
+	parts, failures, err := askForGroups(ctx, v.s, groupScope{}, v.countOwnOverdue, pb.GroupServiceClient.SetGroup, &pb.SetGroupRequest{
+		Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, DryRun: true, LocalOnly: true,
+		Settings: &pb.GroupSettings{MessageExpiry: durationpb.New(d.MessageExpiry)},
+	})
+	for _, part := range parts {
+		loss.Jobs += int(part.GetEffect().GetCounts()[jobsDeleted])
+	}
+	if loss.Jobs > 0 {
+		loss.Warnings = []string{fmt.Sprintf("with a message expiry of %s, the group %.200q loses %s that arrived earlier than that",
+			d.MessageExpiry, d.Key, groupstats.Plural(int64(loss.Jobs), "job"))}
+	}
+	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, failures, err)...)
+	return loss
+}
+
+// countOwnOverdue counts the jobs on this node that are older than the message expiry of the request.
+func (v groupService) countOwnOverdue(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
+	expiry := req.GetSettings().GetMessageExpiry().AsDuration()
+	if expiry <= 0 {
+		return nil, missing("message_expiry", "local_only needs a message expiry")
+	}
+	n, oldest := 0, time.Now().Add(-expiry)
+	err := v.s.cfg.Groups.EachJob(groupspec.KeyOf(req), func(j groupinfo.Job) bool {
+		n += oneIf(j.Accepted.Before(oldest))
+		return ctx.Err() == nil
+	})
+	effect := newEffect(req, counts{jobsDeleted: n})
+	effect.DryRun = true
+	return &pb.SetGroupResponse{Effect: effect}, cmp.Or(err, ctx.Err())
+}
+
+func describeUncounted(k groupinfo.Key, failures []*pb.NodeFailure, err error) (warnings []string) {
+	for _, f := range failures {
+		warnings = append(warnings, fmt.Sprintf("%s did not answer, so its jobs and members of the group %.200q are not counted", f.GetNode(), k))
+	}
+	if err != nil && warnings == nil {
+		return []string{fmt.Sprintf("the jobs that the group %.200q loses could not be counted: %v", k, err)}
+	}
+	return warnings
+}
+
+// addJobLoss adds a preview to the effect of the change.
+func addJobLoss(effect *pb.Effect, loss impact.JobLoss) *pb.Effect {
+	for key, n := range (counts{jobsDeleted: loss.Jobs, deadLettersDeleted: loss.DeadLetters}) {
+		if n > 0 {
+			effect.Counts[key] = uint64(n)
+		}
+	}
+	effect.Warnings = append(effect.Warnings, loss.Warnings...)
+	return effect
+}

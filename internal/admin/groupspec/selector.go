@@ -1,0 +1,61 @@
+package groupspec
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// Selector has the fields with which a request selects dead letters. A nil field is no condition.
+type Selector struct {
+	ID, Reason, MessageTopic *string
+	Since, Until             *timestamppb.Timestamp
+}
+
+// IsEmpty reports whether s selects all dead letters.
+func (s Selector) IsEmpty() bool { return s == Selector{} }
+
+// ToSelection returns the conditions, or a *groupinfo.FieldError. It refuses empty values, so that an unset variable in a script
+// does not select all dead letters.
+func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
+	for _, f := range []struct {
+		key      string
+		from, to *string
+	}{{"id", s.ID, &out.ID}, {"reason", s.Reason, &out.Reason}, {"message_topic", s.MessageTopic, &out.Topic}} {
+		if f.from == nil {
+			continue
+		}
+		if *f.from == "" {
+			return out, &groupinfo.FieldError{Field: f.key, Rule: "is empty; omit it to select all dead letters"}
+		}
+		*f.to = *f.from
+	}
+	for _, f := range []struct {
+		key  string
+		from *timestamppb.Timestamp
+		to   *time.Time
+	}{{"since", s.Since, &out.Since}, {"until", s.Until, &out.Until}} {
+		if f.from == nil {
+			continue
+		}
+		if !f.from.IsValid() || f.from.GetSeconds() < 0 {
+			return out, &groupinfo.FieldError{Field: f.key, Rule: "must be a time between the years 1970 and 9999"}
+		}
+		*f.to = f.from.AsTime()
+	}
+	return out, out.Validate()
+}
+
+// ParseTime parses the value of since or until, which is a time in RFC 3339 or a duration before now. It returns a
+// *groupinfo.FieldError for any other text.
+func ParseTime(key, text string, now time.Time) (*timestamppb.Timestamp, error) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return timestamppb.New(t), nil
+	}
+	if age, ok := parseDuration(text); ok && age > 0 {
+		return timestamppb.New(now.Add(-time.Duration(age))), nil
+	}
+	return nil, &groupinfo.FieldError{Field: key, Rule: "must be a duration before now, such as 2h, or a time such as 2026-05-17T08:00:00Z"}
+}

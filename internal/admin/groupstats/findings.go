@@ -1,0 +1,183 @@
+package groupstats
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
+)
+
+// This file has the findings about single members, and about jobs that wait for something other than a free member.
+
+const (
+	// unconfirmedSeconds is the time for which an unconfirmed job is a problem. The count itself never falls.
+	unconfirmedSeconds = 15 * 60
+	// maxCommandBytes limits a command line in a finding, because clients choose the names in it.
+	maxCommandBytes = 1000
+)
+
+// formatCommand returns a command line for a group with one more argument, or "" if a name cannot be copied from a screen.
+func formatCommand(verb string, g *pb.Group, key, value string) string {
+	line := "mqadmin group " + verb + " name=" + shellword.Quote(g.GetName()) + " topic=" + shellword.Quote(g.GetTopic())
+	if g.GetMountpoint() != "" {
+		line += " mountpoint=" + shellword.Quote(g.GetMountpoint())
+	}
+	line += " " + key + "=" + shellword.Quote(value)
+	if len(line) > maxCommandBytes || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return ""
+	}
+	return line
+}
+
+func listNodes(g *pb.Group, isAffected func(*pb.GroupPartition) bool) (nodes []string) {
+	for _, p := range g.GetPartitions() {
+		if isAffected(p) {
+			nodes = append(nodes, p.GetNode())
+		}
+	}
+	return nodes
+}
+
+func countHeld(g *pb.Group) (n int64) {
+	for _, p := range g.GetPartitions() {
+		n += p.GetHeld()
+	}
+	return n
+}
+
+// isBlocked reports whether jobs wait for a reason that more workers would not remove.
+func isBlocked(g *pb.Group) bool {
+	return g.GetPublishingMembers() > 0 || slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {
+		return p.GetHeld() > 0 || p.GetDeadLettersFull() || p.GetLookAheadFull()
+	})
+}
+
+func judgeHeld(p *pb.GroupPartition) *pb.GroupFinding {
+	if p.GetHeld() == 0 {
+		return nil
+	}
+	holder := p.GetHeldFor()
+	if holder == "" {
+		holder = "another node"
+	}
+	f := &pb.GroupFinding{
+		Kind: KindHeld, IsProblem: true, Help: "Start " + holder + ". If it will not return, remove it from the cluster.",
+		Text: fmt.Sprintf("%s holds back %s, which %s may have delivered from the second copy. They wait until that node answers",
+			p.GetNode(), Plural(p.GetHeld(), "job"), holder),
+	}
+	if p.HeldSeconds == nil {
+		f.Text += " or is removed."
+		return f
+	}
+	f.Text += ", for at most another " + FormatSeconds(p.GetHeldSeconds()) + "."
+	f.Help = "Start " + holder + ", or lower message_store.reassign_after. Without that node's answer, jobs may be done twice."
+	return f
+}
+
+func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {
+	nodes := listNodes(g, (*pb.GroupPartition).GetDeadLettersFull)
+	if nodes == nil {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: KindDeadLettersFull, IsProblem: true,
+		Text: "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
+		Help: `Fix the cause, and replay or delete the dead letters with "mqadmin dead-letter", or raise max_dead_letters or max_dead_letter_bytes.`,
+	}
+}
+
+func judgeLookAhead(g *pb.Group) *pb.GroupFinding {
+	nodes := listNodes(g, (*pb.GroupPartition).GetLookAheadFull)
+	if nodes == nil {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: "look_ahead_full", IsProblem: isServed(g),
+		Text: "So many jobs wait for busy topics on " + strings.Join(nodes, ", ") + " that later jobs of other topics are not sent.",
+		Help: "Raise shared_subscription_look_ahead, or spread the jobs over more topics.",
+	}
+}
+
+// judgeStalled does not advise a restart, because a restarted worker completes its QoS 2 jobs without doing them.
+func judgeStalled(g *pb.Group, m *pb.GroupMember) *pb.GroupFinding {
+	f := &pb.GroupFinding{
+		Kind: KindStalled, IsProblem: true, Command: formatCommand("release", g, "client-id", m.GetClientId()),
+		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
+			m.GetClientId(), Plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
+		Help: `An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back with "group release".`,
+	}
+	if !m.GetIsOnline() {
+		f.Help = `The worker is offline. Unless it has kept its jobs and will return, take them back with "group release".`
+	}
+	return f
+}
+
+// judgeQoS0 finds a problem only in a declared group. Other groups often carry messages that may be lost.
+func judgeQoS0(g *pb.Group) *pb.GroupFinding {
+	if g.GetQos0MemberCount() == 0 {
+		return nil
+	}
+	var names []string
+	for _, m := range g.GetQos0Members() {
+		names = append(names, fmt.Sprintf("%.200q", m.GetClientId()))
+	}
+	subject := strings.Join(names, ", ")
+	if more := g.GetQos0MemberCount() - int64(len(names)); more > 0 {
+		subject += fmt.Sprintf(" and %d more", more)
+	}
+	if g.GetQos0MemberCount() == 1 {
+		subject = "The member " + subject + " has"
+	} else {
+		subject = "The members " + subject + " have"
+	}
+	return &pb.GroupFinding{
+		Kind: KindQoS0, IsProblem: g.GetDeclared(), Text: subject + " subscribed with QoS 0, so jobs count as completed as soon as they are sent.",
+		Help: "Such a worker takes the whole backlog at once, and loses it when it stops. Subscribe with QoS 1 or 2.",
+	}
+}
+
+func judgePublishing(g *pb.Group) *pb.GroupFinding {
+	if g.GetPublishingMembers() == 0 {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: "publishing", Text: "No jobs go to " + Plural(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
+		Help: `Look for the full group with "mqadmin group show".`,
+	}
+}
+
+func judgeRetries(g *pb.Group) *pb.GroupFinding {
+	if g.GetRetrying() == 0 {
+		return nil
+	}
+	return &pb.GroupFinding{Kind: "retrying", Text: fmt.Sprintf("The group will retry %s, starting in %s.",
+		Plural(g.GetRetrying(), "failed job"), FormatSeconds(g.GetNextRetrySeconds()))}
+}
+
+func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
+	if g.GetUnconfirmed() == 0 {
+		return nil
+	}
+	f := &pb.GroupFinding{
+		Kind: KindUnconfirmed,
+		Text: Plural(int64(g.GetUnconfirmed()), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted.",
+	}
+	if g.LastUnconfirmedSeconds != nil {
+		f.Text += " This last happened " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
+	}
+	if groupspec.BuriesUnconfirmed(g.GetSettings()) {
+		f.Help = "The group keeps such jobs as dead letters."
+		return f
+	}
+	verb := "set"
+	if !g.GetDeclared() {
+		verb = "add"
+	}
+	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < unconfirmedSeconds
+	f.Help, f.Command = "Such jobs count as completed. With unconfirmed=dead, they become dead letters.", formatCommand(verb, g, "unconfirmed", "dead")
+	return f
+}

@@ -1,0 +1,36 @@
+package provision
+
+import (
+	"context"
+
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+)
+
+// SetGroups makes the reports count the jobs that a manifest deletes.
+func (s *Service) SetGroups(groups impact.Groups) { s.groups = groups }
+
+// reportLostJobs adds the jobs that the plan deletes to its report.
+func (s *Service) reportLostJobs(ctx context.Context, p *plan) {
+	if s.groups == nil {
+		return
+	}
+	ctx, cancel := impact.LimitSearch(ctx)
+	defer cancel()
+	r := p.report
+	add := func(loss impact.JobLoss) {
+		r.JobsDeleted += uint64(loss.Jobs)
+		r.DeadLettersDeleted += uint64(loss.DeadLetters)
+		r.Warnings = append(r.Warnings, loss.Warnings...)
+	}
+	for _, g := range p.command.GetDropGroups() {
+		add(s.groups.PreviewDeletion(ctx, state.DeclarationFromPB(g)))
+	}
+	if r.GetJobsDeleted() > 0 && r.GetDryRun() {
+		r.Warnings = append(r.Warnings, `to keep the jobs, apply the file without --prune first, and move them to another group with "group move"`)
+	}
+	for _, g := range p.command.GetPutGroups() {
+		d := state.DeclarationFromPB(g)
+		add(s.groups.PreviewChange(ctx, p.view.Declaration(d.Key), d))
+	}
+}

@@ -1,0 +1,95 @@
+package groupcmd
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+)
+
+func newPurge(f *command.Factory) *cobra.Command {
+	var t target
+	cmd := &cobra.Command{
+		Use:   "purge",
+		Short: "Delete the waiting and the retrying jobs",
+		Long: "Deletes the jobs that wait for a member or for a retry on all nodes, and counts them as dropped.\n" +
+			"Dead letters and the jobs that members hold are kept. To take back the jobs of a member first, use\n" +
+			"\"group release\".",
+		Example: "  mqadmin group purge name=billing",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return jobChange{
+				question: fmt.Sprintf("Purge the group %q?", t.name),
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.PurgeGroup(ctx, &pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun})
+				},
+			}.run(cmd.Context(), f)
+		},
+	}
+	bindArgs(cmd, t.listArgs(f, "name")...)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func newMove(f *command.Factory) *cobra.Command {
+	var t target
+	var to, toTopic string
+	cmd := &cobra.Command{
+		Use:   "move",
+		Short: "Give the waiting jobs to another group",
+		Long: "Moves the jobs that wait for a member or for a retry to another group in the same mountpoint. Dead\n" +
+			"letters and the jobs that members hold stay. So does a job whose topic does not match the filter of\n" +
+			"the other group, because its workers would not handle it.\n\n" +
+			"If the other group is full, the command waits for room as long as that group has workers. There is\n" +
+			"no time limit, unless you set --timeout.\n\n" +
+			"To change the topic of a group, declare the new group, move the jobs, and delete the old group.",
+		Example: "  mqadmin group move name=billing to=invoices\n  mqadmin group move name=billing topic=jobs to=billing to-topic=jobs/#",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if toTopic == "" && cmd.Flags().Changed("to-topic") {
+				return command.Usage("to-topic is empty; give it a value, or omit it")
+			}
+			return jobChange{
+				question:  fmt.Sprintf("Move the jobs of the group %q to %q?", t.name, to),
+				unchanged: "Nothing was moved", reason: "the group has no waiting job that the other group could take",
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.MoveJobs(ctx, &pb.MoveJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, To: to, ToTopic: toTopic, DryRun: isDryRun})
+				},
+			}.run(cmd.Context(), f)
+		},
+	}
+	bindArgs(cmd, append(t.listArgs(f, "name"),
+		kv.Arg{Key: "to", Usage: "name of the group that receives the jobs", Value: &to, Required: true, Complete: completeNames(f)},
+		kv.Arg{Key: "to-topic", Usage: "its topic filter, if several other groups have that name", Value: &toTopic})...)
+	command.MarkDestructive(cmd)
+	return cmd
+}
+
+func newRelease(f *command.Factory) *cobra.Command {
+	var t target
+	var clientID string
+	cmd := &cobra.Command{
+		Use:   "release",
+		Short: "Take back all jobs that one worker holds",
+		Long: "Takes the jobs of the group from a hung or offline worker, and closes the worker's connection. A\n" +
+			"client that holds no job of the group stays connected.\n\n" +
+			"QoS 1 jobs return to the group. A job that the worker may have received with QoS 2 becomes a dead\n" +
+			"letter with the reason operator, because MQTT forbids giving it to another worker. Check whether\n" +
+			"its work was done before you replay it.",
+		Example: "  mqadmin group release name=billing client-id=worker-3",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return jobChange{
+				question:  fmt.Sprintf("Take back the jobs of %q?", clientID),
+				unchanged: "Nothing was released", reason: fmt.Sprintf("the client %q holds no job of the group", clientID), isQuick: true,
+				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
+					return c.ReleaseJobs(ctx, &pb.ReleaseJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, ClientId: clientID, DryRun: isDryRun})
+				},
+			}.run(cmd.Context(), f)
+		},
+	}
+	bindArgs(cmd, append(t.listArgs(f, "name"), kv.Arg{Key: "client-id", Usage: "client id of the worker", Value: &clientID, Required: true})...)
+	command.MarkDestructive(cmd)
+	return cmd
+}
