@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -32,4 +33,22 @@ func (l *alertLab) hangWorker() {
 	l.fillGroup()
 	l.awaitMetric("group_member_silent_seconds")
 	l.awaitMetric("group_oldest_job_seconds")
+}
+
+// interruptWorker has a worker confirm the receipt of a QoS 2 job, and complete it on its next connection.
+func (l *alertLab) interruptWorker() {
+	durable := packet.Connect{SessionExpiry: 3600, HasSessionExpiry: true}
+	worker := enter(l.t, l.Broker, "worker", durable)
+	worker.write(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "$share/g/jobs", QoS: 2}}})
+	worker.read()
+	l.awaitMetric("group_members_online")
+	enter(l.t, l.Broker, "publisher", packet.Connect{CleanStart: true}).write(&packet.Publish{QoS: 2, PacketID: 1, Topic: "jobs"})
+	id := worker.read().(*packet.Publish).PacketID
+	worker.write(&packet.Ack{Kind: packet.TypePubrec, PacketID: id})
+	worker.read()
+	worker.nc.Close()
+	worker = enter(l.t, l.Broker, "worker", durable)
+	worker.read()
+	worker.write(&packet.Ack{Kind: packet.TypePubcomp, PacketID: id})
+	l.awaitMetric("group_jobs_unconfirmed")
 }

@@ -59,6 +59,12 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.loseJob()
 			l.awaitMetric("group_dead_letters")
 		}},
+		{name: "too many dead letters", alerts: "GroupHasDeadLetters GroupStopped MessagesLost", settings: []string{"max_dead_letters = 1"}, cause: func(l *alertLab) {
+			l.check(l.meta.PutGroup(l.t.Context(), nil, new(groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"}))))
+			l.loseJob()
+			l.awaitMetric("group_dead_letters_full")
+		}},
+		{name: "interrupted worker", alerts: "GroupJobsUnconfirmed", cause: (*alertLab).interruptWorker},
 		{name: "webhook", alerts: "LoginsFailBehindBroker", continues: true, settings: webhookLines(hangUp.URL), cause: logIn},
 		{name: "database", alerts: "LoginsFailBehindBroker", continues: true, cause: logIn, settings: []string{
 			"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.auth_redis.enabled = on", "vmq_diversity.database_timeout = 100",

@@ -155,6 +155,7 @@ func (c *contractCluster) executeWords(words []string, stdin string, adjust func
 // prepare runs a step, which is a command line or one of these:
 //
 //	connect ID...   connects clients with durable sessions to n2; those whose id begins with r move to n1 when they are disconnected
+//	hold ID         connects a worker of the group billing to n2, which does not acknowledge its job
 //	trace ID        starts a trace
 //	expire TOPIC    stores a retained message that expires after a second
 //	edit KEY=VALUE  adds a setting to the configuration file of n1
@@ -177,6 +178,8 @@ func (c *contractCluster) prepare(step string) {
 		c.variables["position"] = strings.TrimSpace(c.execute("queue show --position --limit=1 --no-headers client-id="+rest, "").stdout)
 	case "reject":
 		c.makeDeadLetter(rest)
+	case "hold":
+		c.holdJob(rest, "jobs")
 	case "trace":
 		c.running.Go(func() { c.execute("trace client client-id="+rest, "") })
 	case "expire":
@@ -227,15 +230,20 @@ func (c *contractCluster) connect(listener, id string) (net.Conn, error) {
 	return conn, nil
 }
 
-// makeDeadLetter ends the session of a member of the group billing while it has a QoS 2 job.
-func (c *contractCluster) makeDeadLetter(topic string) {
-	conn, err := c.connect("mqtt2", "worker")
+// holdJob gives a QoS 2 job to a new member of the group billing.
+func (c *contractCluster) holdJob(id, topic string) {
+	conn, err := c.connect("mqtt2", id)
 	c.check(err)
-	c.prepare("subscriptions add worker $share/billing/" + topic + " 2")
+	c.prepare("subscriptions add " + id + " $share/billing/" + topic + " 2")
 	c.prepare("pub message=poison --qos=2 topic=" + topic)
 	conn.SetReadDeadline(time.Now().Add(time.Minute))
 	_, err = conn.Read(make([]byte, 1))
 	c.check(err)
+}
+
+// makeDeadLetter ends the session of a member of the group billing while it has a QoS 2 job.
+func (c *contractCluster) makeDeadLetter(topic string) {
+	c.holdJob("worker", topic)
 	c.prepare("session disconnect client-id=worker --cleanup")
 	c.prepare("group wait name=billing --empty")
 }

@@ -176,7 +176,7 @@ func scripts(t *testing.T, nodes []*realNode, vars map[string]string, list []str
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"code": exitCode, "makecert": makeCertificate,
-			"until": repeatUntil,
+			"until": repeatUntil, "worker": startWorker, "request": publishRequest,
 			"ended": func(ts *testscript.TestScript, _ bool, args []string) { // waits until a broker has stopped
 				for _, n := range nodes {
 					if n.name == args[0] {

@@ -11,6 +11,8 @@ func TestSurvivorScript(t *testing.T) { runPairScript(t, "survivor.txtar") }
 
 func TestGroupScript(t *testing.T) { runPairScript(t, "group.txtar") }
 
+func TestJobsScript(t *testing.T) { runPairScript(t, "jobs.txtar") }
+
 func runPairScript(t *testing.T, file string) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")

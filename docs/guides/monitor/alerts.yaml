@@ -182,7 +182,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a worker of the group {{ $labels.group }} on {{ $labels.node }} holds jobs and acknowledges none"
-          remedy: "Run mqadmin group inspect to find the worker, and restart it"
+          remedy: "Run mqadmin group inspect to find the worker, and take its jobs back with mqadmin group release"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
       - alert: GroupNearlyFull
         expr: vernemq_group_fill_percent >= 80
@@ -192,6 +192,21 @@ groups:
           summary: "the group {{ $labels.group }} uses {{ $value }} % of its limit on {{ $labels.node }}"
           remedy: "Add workers, or raise the limit with mqadmin group set"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-the-group-is-full
+      - alert: GroupStopped
+        expr: vernemq_group_dead_letters_full > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the group {{ $labels.group }} sends no jobs on {{ $labels.node }}, because its dead letters have reached their limit"
+          remedy: "Fix the cause, and replay or delete the dead letters with mqadmin dead-letter"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#hung-workers-and-poison-jobs
+      - alert: GroupJobsUnconfirmed
+        expr: increase(vernemq_job_unconfirmed[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "QoS 2 jobs on {{ $labels.node }} may not have been done, because their worker was interrupted"
+          remedy: "Run mqadmin group show --wide to find the group, and keep such jobs with mqadmin group set unconfirmed=dead"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/work-queues.md#when-a-job-counts-as-done
       - alert: GroupHasDeadLetters
         expr: sum by (mountpoint, group, topic) (vernemq_group_dead_letters) > 0
         for: 1m

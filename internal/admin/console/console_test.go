@@ -396,9 +396,15 @@ func TestSearch(t *testing.T) {
 func (v *visitor) submit(path, action string) {
 	v.t.Helper()
 	_, page := v.page(path)
+	v.submitFrom(page, action)
+}
+
+// submitFrom is submit for the first such form in a text.
+func (v *visitor) submitFrom(page, action string) {
+	v.t.Helper()
 	form := regexp.MustCompile(`(?s)<form[^>]*action="` + Path + action + `"(.*?)</form>`).FindStringSubmatch(page)
 	if form == nil {
-		v.t.Fatalf("%s has no form for %s", path, action)
+		v.t.Fatalf("the page has no form for %s", action)
 	}
 	fields := url.Values{}
 	for _, f := range regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(form[1], -1) {

@@ -13,7 +13,7 @@ import (
 )
 
 // letterFilter has the conditions for dead letters as a form has them. An empty field is no condition.
-type letterFilter struct{ Reason, MessageTopic, Since, Until string }
+type letterFilter groupspec.SelectorText
 
 func readLetterFilter(v url.Values) letterFilter {
 	return letterFilter{Reason: v.Get("reason"), MessageTopic: v.Get("message_topic"), Since: v.Get("since"), Until: v.Get("until")}
@@ -29,20 +29,8 @@ func (f letterFilter) listParameters() []string {
 	return []string{"reason", f.Reason, "message_topic", f.MessageTopic, "since", f.Since, "until", f.Until}
 }
 
-func (f letterFilter) parseSelector() (s groupspec.Selector, err error) {
-	if f.Reason != "" {
-		s.Reason = &f.Reason
-	}
-	if f.MessageTopic != "" {
-		s.MessageTopic = &f.MessageTopic
-	}
-	now := time.Now()
-	if f.Since != "" {
-		s.Since, err = groupspec.ParseTime("since", f.Since, now)
-	}
-	if f.Until != "" && err == nil {
-		s.Until, err = groupspec.ParseTime("until", f.Until, now)
-	}
+func (f letterFilter) parseSelector() (groupspec.Selector, error) {
+	s, err := groupspec.SelectorText(f).Parse(time.Now())
 	if err != nil {
 		return s, status.Error(codes.InvalidArgument, err.Error())
 	}

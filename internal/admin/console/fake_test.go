@@ -36,7 +36,9 @@ type services interface {
 
 // api answers the calls of the pages.
 type api struct {
-	bans []*pb.Ban // replaces the one of the client
+	bans     []*pb.Ban // replaces the one of the client
+	released []*pb.ReleaseJobsRequest
+	replayed []*pb.ReplayDeadLettersRequest
 	pb.UnimplementedClusterServiceServer
 	pb.UnimplementedSessionServiceServer
 	pb.UnimplementedMetricsServiceServer

@@ -2,7 +2,11 @@ package console
 
 import (
 	"context"
+	"net/url"
 	"slices"
+	"strings"
+	"testing"
+	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
@@ -26,5 +30,44 @@ func (a *api) InspectGroup(context.Context, *pb.InspectGroupRequest) (*pb.Inspec
 }
 
 func (a *api) ShowDeadLetters(context.Context, *pb.ShowDeadLettersRequest) (*pb.ShowDeadLettersResponse, error) {
-	return &pb.ShowDeadLettersResponse{DeadLetters: []*pb.GroupJob{{Id: "1", Topic: a.id, Member: a.id, Payload: []byte(a.id), Reason: "rejected"}}}, nil
+	properties := &pb.MessageProperties{
+		ContentType: &a.id, ResponseTopic: a.id, CorrelationData: []byte(a.id), UserProperties: []*pb.UserProperty{{Name: a.id, Value: a.id}},
+	}
+	return &pb.ShowDeadLettersResponse{DeadLetters: []*pb.GroupJob{
+		{Id: "1", Topic: a.id, Member: a.id, Payload: []byte(a.id), Reason: "rejected", Code: 0x80, Properties: properties},
+	}}, nil
+}
+
+func (a *api) ReleaseJobs(_ context.Context, req *pb.ReleaseJobsRequest) (*pb.ReleaseJobsResponse, error) {
+	a.released = append(a.released, req)
+	return &pb.ReleaseJobsResponse{}, nil
+}
+
+func (a *api) ReplayDeadLetters(_ context.Context, req *pb.ReplayDeadLettersRequest) (*pb.ReplayDeadLettersResponse, error) {
+	a.replayed = append(a.replayed, req)
+	return &pb.ReplayDeadLettersResponse{}, nil
+}
+
+func TestReleaseNamesTheMember(t *testing.T) {
+	a := &api{id: "a\r<b>"}
+	enter(t, newConsole(a, keyRing(), 1), "boss").submit("group?name=x", "group/release")
+	if len(a.released) != 1 || a.released[0].GetClientId() != a.id || a.released[0].GetTopic() != a.id {
+		t.Errorf("got %v", a.released)
+	}
+}
+
+func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
+	a := &api{id: "g"}
+	v := enter(t, newConsole(a, keyRing(), 1), "boss")
+	_, page := v.page("group?name=g&reason=rejected&since=1h&message_topic=" + url.QueryEscape("a/#"))
+	shown := time.Now()
+	v.submitFrom(page[strings.Index(page, "Replay or delete the selection"):], "group/replay")
+	if len(a.replayed) != 1 {
+		t.Fatalf("got %v", a.replayed)
+	}
+	req := a.replayed[0]
+	isFixed := req.GetSince() != nil && !req.GetSince().AsTime().After(shown.Add(-time.Hour))
+	if req.GetReason() != "rejected" || req.GetMessageTopic() != "a/#" || !isFixed || req.Id != nil || req.GetUntil() != nil {
+		t.Errorf("got %v", req)
+	}
 }

@@ -48,9 +48,29 @@ func (s Selector) ToSelection() (out groupinfo.Selection, _ error) {
 	return out, out.Validate()
 }
 
-// ParseTime parses the value of since or until, which is a time in RFC 3339 or a duration before now. It returns a
+// SelectorText has conditions for dead letters as an operator writes them. An empty value was not given.
+type SelectorText struct{ Reason, MessageTopic, Since, Until string }
+
+// Parse returns the given conditions, or a *groupinfo.FieldError. ToSelection checks their values.
+func (t SelectorText) Parse(now time.Time) (s Selector, err error) {
+	if t.Reason != "" {
+		s.Reason = &t.Reason
+	}
+	if t.MessageTopic != "" {
+		s.MessageTopic = &t.MessageTopic
+	}
+	if t.Since != "" {
+		s.Since, err = parseTime("since", t.Since, now)
+	}
+	if t.Until != "" && err == nil {
+		s.Until, err = parseTime("until", t.Until, now)
+	}
+	return s, err
+}
+
+// parseTime parses the value of since or until, which is a time in RFC 3339 or a duration before now. It returns a
 // *groupinfo.FieldError for any other text.
-func ParseTime(key, text string, now time.Time) (*timestamppb.Timestamp, error) {
+func parseTime(key, text string, now time.Time) (*timestamppb.Timestamp, error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return timestamppb.New(t), nil
 	}

@@ -18,6 +18,7 @@ func startMonitor(t *testing.T, registry *metrics.Registry, report func(seconds 
 	start, declared := time.Now(), groupinfo.NewDeclaration(keyNamed("z"))
 	m := NewMonitor(Config{
 		Node: "n", Metrics: registry, MaxMonitored: func() int { return 2 },
+		DescribeHold: func() (string, time.Time) { return "n2", start.Add(5 * time.Minute) },
 		Reports:      func() []groupinfo.Report { return report(int64(time.Since(start).Seconds())) },
 		Declarations: func() []*groupinfo.Declaration { return []*groupinfo.Declaration{&declared} },
 	})
@@ -59,9 +60,9 @@ func TestVerdictOfTwoNodes(t *testing.T) {
 			})
 			consumer := startMonitor(t, nil, func(s int64) []groupinfo.Report {
 				// The first member was idle until now, which must not count as silence.
-				members := []groupinfo.MemberReport{{ClientID: "a", Online: true, Completed: uint64(c.out * s), InFlight: 1, LastAck: start, OldestLoan: time.Now()}}
+				members := []groupinfo.MemberReport{{ClientID: "a", Online: true, QoS: 1, Completed: uint64(c.out * s), InFlight: 1, LastAck: start, OldestLoan: time.Now()}}
 				if c.isHung {
-					members = append(members, groupinfo.MemberReport{ClientID: "worker-3", Online: true, InFlight: 8, OldestLoan: start})
+					members = append(members, groupinfo.MemberReport{ClientID: "worker-3", Online: true, QoS: 1, InFlight: 8, OldestLoan: start})
 				}
 				return []groupinfo.Report{{Key: k, Own: groupinfo.Counters{Completed: uint64(stored + c.out*s)}, Members: members}}
 			})

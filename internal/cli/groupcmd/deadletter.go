@@ -42,21 +42,10 @@ func (l *letters) listArgs(f *command.Factory) []kv.Arg {
 		kv.Arg{Key: "until", Usage: "given up before this time", Value: &l.until})
 }
 
-// parseSelector keeps an argument that was given with an empty value, which the broker refuses.
-func (l *letters) parseSelector(cmd *cobra.Command) (s groupspec.Selector, err error) {
-	find := func(key string, value *string) *string {
-		if *value == "" && !cmd.Flags().Changed(key) {
-			return nil
-		}
-		return value
-	}
-	s = groupspec.Selector{ID: find("id", &l.id), Reason: find("reason", &l.reason), MessageTopic: find("message-topic", &l.messageTopic)}
-	now := time.Now()
-	if find("since", &l.since) != nil {
-		s.Since, err = groupspec.ParseTime("since", l.since, now)
-	}
-	if err == nil && find("until", &l.until) != nil {
-		s.Until, err = groupspec.ParseTime("until", l.until, now)
+func (l *letters) parseSelector() (groupspec.Selector, error) {
+	s, err := groupspec.SelectorText{Reason: l.reason, MessageTopic: l.messageTopic, Since: l.since, Until: l.until}.Parse(time.Now())
+	if l.id != "" {
+		s.ID = &l.id
 	}
 	return s, explainFieldError(err)
 }
@@ -73,7 +62,7 @@ func newReplayDead(f *command.Factory) *cobra.Command {
 			"limit, unless you set --timeout. If the command stops early, it says how many dead letters are left.\n\n" + selectionHelp,
 		Example: "  mqadmin dead-letter replay group=billing\n  mqadmin dead-letter replay group=billing reason=rejected since=2h",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := l.parseSelector(cmd)
+			s, err := l.parseSelector()
 			if err != nil {
 				return err
 			}
@@ -101,7 +90,7 @@ func newDeleteDead(f *command.Factory) *cobra.Command {
 		Long:    "Deletes the selected dead letters, or all of a group. The count dead of \"group show\" does not change.\n\n" + selectionHelp,
 		Example: "  mqadmin dead-letter delete group=billing\n  mqadmin dead-letter delete group=billing message-topic=jobs/test/# until=7d",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := l.parseSelector(cmd)
+			s, err := l.parseSelector()
 			if err != nil {
 				return err
 			}

@@ -44,10 +44,7 @@ func newShowDead(f *command.Factory) *cobra.Command {
 }
 
 func showDead(cmd *cobra.Command, f *command.Factory, l letters, p paging) error {
-	if l.name == "" && cmd.Flags().Changed("group") {
-		return command.Usage("group is empty; give it a value, or omit it to list the dead letters of all groups")
-	}
-	s, err := l.parseSelector(cmd)
+	s, err := l.parseSelector()
 	if err != nil {
 		return err
 	}

@@ -48,9 +48,6 @@ func newMove(f *command.Factory) *cobra.Command {
 			"To change the topic of a group, declare the new group, move the jobs, and delete the old group.",
 		Example: "  mqadmin group move name=billing to=invoices\n  mqadmin group move name=billing topic=jobs to=billing to-topic=jobs/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if toTopic == "" && cmd.Flags().Changed("to-topic") {
-				return command.Usage("to-topic is empty; give it a value, or omit it")
-			}
 			return jobChange{
 				question:  fmt.Sprintf("Move the jobs of the group %q to %q?", t.name, to),
 				unchanged: "Nothing was moved", reason: "the group has no waiting job that the other group could take",

@@ -51,3 +51,13 @@ func TestDeclarations(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsForRetriesNeedTheirLevel(t *testing.T) {
+	for _, g := range []*metapb.Group{{RetryDelay: 1}, {MaxRetryDelay: 1}, {RetriesRejected: true}, {BuriesUnconfirmed: true}} {
+		stored := DeclarationToPB(DeclarationFromPB(g))
+		put, provision := NewCommand(&metapb.PutGroup{Group: stored}), NewCommand(&metapb.Provision{PutGroups: []*metapb.Group{{}, stored}})
+		if LevelOf(put) != LevelRetries || LevelOf(provision) != LevelRetries {
+			t.Errorf("%v: the levels are %d and %d", g, LevelOf(put), LevelOf(provision))
+		}
+	}
+}

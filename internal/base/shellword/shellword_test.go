@@ -1,0 +1,13 @@
+package shellword
+
+import "testing"
+
+func TestQuote(t *testing.T) {
+	for text, want := range map[string]string{
+		"jobs/+": "jobs/+", "": "''", "jobs/#": "'jobs/#'", "a b": "'a b'", "a;b": "'a;b'", "$(reboot) it's": `'$(reboot) it'\''s'`,
+	} {
+		if got := Quote(text); got != want {
+			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
+	}
+}
