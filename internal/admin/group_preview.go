@@ -82,7 +82,8 @@ func (v groupService) countOwnOverdue(ctx context.Context, req *pb.SetGroupReque
 
 func describeUncounted(k groupinfo.Key, failures []*pb.NodeFailure, err error) (warnings []string) {
 	for _, f := range failures {
-		warnings = append(warnings, fmt.Sprintf("%s did not answer, so its jobs and members of the group %.200q are not counted", f.GetNode(), k))
+		warnings = append(warnings, fmt.Sprintf("%s did not answer, so its jobs and members of the group %.200q are not counted: %s",
+			f.GetNode(), k, f.GetMessage()))
 	}
 	if err != nil && warnings == nil {
 		return []string{fmt.Sprintf("the jobs that the group %.200q loses could not be counted: %v", k, err)}

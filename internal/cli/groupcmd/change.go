@@ -139,7 +139,7 @@ func newDelete(f *command.Factory) *cobra.Command {
 		Example: "  mqadmin group delete name=billing",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return jobChange{
-				question: fmt.Sprintf("Delete the group %q? Unless it has members, its jobs and dead letters will be deleted.", t.name), isQuick: true,
+				question: fmt.Sprintf("Delete the group %q?", t.name), isQuick: true,
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
 					return c.DeleteGroup(ctx, &pb.DeleteGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun})
 				},

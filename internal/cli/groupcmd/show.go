@@ -57,7 +57,7 @@ func listGroupColumns() []string {
 
 func listGroupCells(g *pb.Group) []any {
 	var nextRetry *int64
-	if g.NextRetrySeconds != nil {
+	if g.GetRetrying() > 0 {
 		nextRetry = new(int64(math.Ceil(g.GetNextRetrySeconds())))
 	}
 	return []any{

@@ -103,7 +103,7 @@ func (o *bulkOptions) run(cmd *cobra.Command, f *command.Factory, req *pb.CloseS
 	if err := f.Summary(describeClosed(r)+describeOfflineTime(req, r),
 		command.Figure{Name: "disconnected", Value: r.GetDisconnected()}, command.Figure{Name: "deleted", Value: r.GetDeleted()},
 		command.Figure{Name: "deleted_messages", Value: r.GetDeletedMessages()}, command.Figure{Name: "skipped", Value: r.GetSkipped()},
-		command.Figure{Name: "dry_run", Value: r.GetDryRun()}); err != nil {
+		command.Figure{Name: "deleted_jobs", Value: r.GetDeletedJobs()}, command.Figure{Name: "dry_run", Value: r.GetDryRun()}); err != nil {
 		return err
 	}
 	return command.PartialFailures(r.GetFailures())
@@ -162,6 +162,9 @@ func describeClosed(r *pb.CloseSessionsResult) string {
 	if n := r.GetDeleted(); n > 0 {
 		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+command.Count(n, "session", "sessions")+
 			" with "+command.Count(r.GetDeletedMessages(), "queued message", "queued messages"))
+	}
+	if n := r.GetDeletedJobs(); n > 0 {
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+command.Count(n, "job", "jobs"))
 	}
 	if clauses == nil {
 		clauses = append(clauses, command.Tense(r.GetDryRun(), "nothing changed", "nothing would change"))

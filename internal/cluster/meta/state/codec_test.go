@@ -59,9 +59,6 @@ func samples() map[string]*metapb.Command {
 			Mountpoint: "m", Name: "g", Filter: "t/#", MaxMessages: 1, MaxBytes: 2, Overflow: "refuse", DeliveryLimit: 3, AckTimeout: 4,
 			MessageExpiry: 5, Window: 6, Policy: "random", Paused: true,
 		}}),
-		"put-group-retries": NewCommand(&metapb.PutGroup{Group: &metapb.Group{
-			Name: "g", RetryDelay: 1, MaxRetryDelay: 2, RetriesRejected: true, BuriesUnconfirmed: true,
-		}}),
 		"put-ban": {Op: &metapb.Command_PutBan{PutBan: &metapb.PutBan{Ban: &metapb.Ban{
 			Target: &metapb.BanTarget{Kind: 1, Mountpoint: "m", Name: "c"}, Reason: "r", Expires: 1, Created: 2, CreatedBy: "b",
 		}}}},
