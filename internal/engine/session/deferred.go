@@ -172,7 +172,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if d.closed = finished; finished {
 			d.data = nil // d stays until the next packet
 		}
-		if finished && d.hasHeld {
+		if finished && d.hasHeld && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
 			c.attachment.SetPublishing(false)
 		}
 	}()

@@ -222,3 +222,20 @@ func TestNewJobDisplacesOnlyOne(t *testing.T) {
 		q.expectFigures(groupFigures{waiting: 19, dropped: 1})
 	})
 }
+
+// An MQTT 3 client whose PUBLISH is refused loses its connection a second later.
+func TestRefusedWorkerGetsNoFurtherJob(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
+		q.withGroup("next", "results").declare(groupRules{MaxMessages: 1})
+		q.declare(groupRules{})
+		w := q.Client("w", 4, false)
+		w.Work = 400 * time.Millisecond
+		q.join(w, a)
+		w.Publish("results", "fits", 2, false)
+		w.Publish("results", "waits", 2, false)
+		time.Sleep(time.Second)
+		q.produce(a, 2, numbered("j", 10)...)
+		<-w.Gone()
+		q.expectFigures(groupFigures{waiting: 10})
+	})
+}
