@@ -98,8 +98,12 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	d.Job.ShowsAttempt = a.declared != nil && a.declared.HasRetries()
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
 	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
-	if d.Job.Window = 0; limits.Fixed > 0 || a.Len() > a.Window(limits) {
+	isSurplus := a.Len() > a.Window(limits)
+	if d.Job.Window = 0; limits.Fixed > 0 || isSurplus {
 		d.Job.Window = uint16(a.Window(limits))
+	}
+	if isSurplus && a.IsSlow() && loan.Topic == 0 {
+		m.findPartition(a.key).watchSurplus(a)
 	}
 	err := queue.ErrNoSession
 	if !m.isDraining || !d.Clean {

@@ -29,6 +29,7 @@ type partition struct {
 	// displaced is the room that the oldest jobs have to make for newer ones; see makeRoom.
 	displaced amount
 	topics    topicIndex
+	surplus   surplus
 	// lastSince is the Job.Since of the latest job with the policy by_topic.
 	lastSince ticket.Time
 	wakesAt   ticket.Time // see wakeAt

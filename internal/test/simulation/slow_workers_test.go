@@ -239,3 +239,25 @@ func TestRefusedWorkerGetsNoFurtherJob(t *testing.T) {
 		q.expectFigures(groupFigures{waiting: 10})
 	})
 }
+
+// Both partitions see the same idle workers, and choose them at the same moment.
+func TestSlowJobsOfTwoNodesLeaveNoWorkerIdle(t *testing.T) {
+	t.Parallel()
+	for _, qos := range []byte{1, 2} {
+		t.Run(fmt.Sprint(qos), func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{Policy: "random", Paused: true})
+				for i := range 8 {
+					q.join(q.newWorker(fmt.Sprint("w", i), true, 5*time.Second), q.Nodes[i%2])
+				}
+				q.produce(a, qos, numbered("a", 12)...)
+				q.produce(b, qos, numbered("b", 12)...)
+				q.declare(groupRules{Policy: "random"})
+				time.Sleep(16 * time.Second)
+				if f, _ := q.sumFigures(); f.completed != 24 {
+					q.T.Errorf("after three rounds: %+v", f)
+				}
+			})
+		})
+	}
+}

@@ -106,6 +106,9 @@ func (a *Account) Bytes() int64 { return a.bytes }
 // JobTime returns the time that the member needs for a job, or 0 if it has completed none.
 func (a *Account) JobTime() ticket.Time { return a.window.jobTime }
 
+// IsSlow reports whether a job that waits behind another one may wait for long. It is true until the first completion.
+func (a *Account) IsSlow() bool { return a.window.isSlow() }
+
 // Loans lists the jobs that the member holds. The caller may close them meanwhile.
 func (a *Account) Loans() iter.Seq2[ticket.ID, Loan] { return maps.All(a.loans) }
 

@@ -205,6 +205,17 @@ func (p *Pool) lineUp(b *Borrower) {
 // HasRoom reports whether any member may get a job.
 func (p *Pool) HasRoom() bool { return p.local != [ranks]line{} || p.remote != [ranks]line{} }
 
+// FindIdleTurn identifies the member that has waited longest for a job that it would begin at once. The result changes when that
+// member gets a job, and is 0 if there is none.
+func (p *Pool) FindIdleTurn() (turn uint64) {
+	for _, b := range [...]*Borrower{p.local[rankPrompt].first, p.remote[rankPrompt].first} {
+		if b != nil && (turn == 0 || b.turn < turn) {
+			turn = b.turn
+		}
+	}
+	return turn
+}
+
 // Request describes a job that needs a member.
 type Request struct {
 	// Policy is not ByTopic; see FindByTopic.

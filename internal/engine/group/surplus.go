@@ -1,0 +1,56 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+)
+
+// Several partitions may use the same free place of a member at once. The surplus waits unsent in the member's queue, and so gives each
+// partition its turn. It must not wait behind a slow job while another member is idle.
+
+// surplus has the slow members on this node that may have such jobs.
+type surplus struct {
+	accounts []*account
+	// idleTurn is the result of lending.Pool.FindIdleTurn at the last look.
+	idleTurn uint64
+}
+
+// idleTime is how long a member must be idle before it gets the surplus of another. Until then, its next job may be on its way.
+const idleTime = 50 * time.Millisecond
+
+func (p *partition) watchSurplus(a *account) {
+	s := &p.surplus
+	if len(s.accounts) == 0 {
+		time.AfterFunc(idleTime, p.returnSurplus)
+	}
+	if !slices.Contains(s.accounts, a) {
+		s.accounts = append(s.accounts, a)
+	}
+}
+
+// returnSurplus takes the unsent jobs back if a member has been idle since the last call, and otherwise looks again later.
+func (p *partition) returnSurplus() {
+	var crowded []*account
+	p.m.cfg.Txns.Do(func(tx *txn.Tx) {
+		s := &p.surplus
+		s.accounts = slices.DeleteFunc(s.accounts, func(a *account) bool {
+			c := p.m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
+			return c.Waiting == 0 || c.Limit == 0 || a.Len() <= a.Window(a.limitsOf(c))
+		})
+		p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+		switch turn := p.pool.FindIdleTurn(); {
+		case len(s.accounts) == 0 || !p.m.isRunning:
+			*s = surplus{}
+		case turn != 0 && turn == s.idleTurn:
+			crowded, *s = s.accounts, surplus{}
+		default:
+			s.idleTurn = turn
+			time.AfterFunc(idleTime, p.returnSurplus)
+		}
+	})
+	for _, a := range crowded {
+		p.m.cfg.Queues.ReturnUnsentJobs(a.id)
+	}
+}
