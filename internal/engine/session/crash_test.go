@@ -180,7 +180,9 @@ type receiver struct {
 	mu      sync.Mutex
 	got     []string
 	have    map[uint16]bool // received and not released
-	known   []uint16        // packet identifiers in have, in the order of their PUBRECs
+	known   []uint16        // packet identifiers in have, in the order of their PUBRECs on this connection
+	former  []uint16        // the same for the connection before the crash, which may have lost the last of them
+	lost    []uint16        // those of former that a later PUBREC has overtaken, so they must come as PUBLISH again
 	all     int             // number of expected messages
 	slow    int             // number of PUBRECs that are delayed and then sent in reverse order
 	late    []uint16
@@ -199,7 +201,8 @@ func newReceiver(id string, version byte) *receiver {
 // publish handles a PUBLISH.
 func (r *receiver) publish(p *packet.Publish) {
 	r.note("PUBLISH", p.PacketID)
-	r.known = slices.DeleteFunc(r.known, func(k uint16) bool { return k == p.PacketID }) // the crash has lost its first PUBREC
+	isRepeated := func(k uint16) bool { return k == p.PacketID } // the crash has lost its first PUBREC
+	r.former, r.lost = slices.DeleteFunc(r.former, isRepeated), slices.DeleteFunc(r.lost, isRepeated)
 	if !r.have[p.PacketID] {
 		r.have[p.PacketID] = true
 		r.got = append(r.got, string(p.Payload))
@@ -255,12 +258,15 @@ func (r *receiver) released(n *node, p *packet.Ack) {
 	}
 	r.note("PUBREL", p.PacketID)
 	delete(r.have, p.PacketID)
-	switch i := slices.Index(r.known, p.PacketID); {
-	case i > 0:
-		n.t.Errorf("%s got PUBREL %d, the PUBRECs were %v: %v", r.id, p.PacketID, r.known, r.history)
-		r.known = slices.Delete(r.known, i, i+1)
-	case i == 0:
-		r.known = r.known[1:]
+	switch pid := p.PacketID; {
+	case slices.Index(r.former, pid) == 0:
+		r.former = r.former[1:]
+	case slices.Index(r.known, pid) == 0:
+		// The PUBLISH that reveals a lost PUBREC may still wait for room in the window, which a PUBREL does not need.
+		r.known, r.former, r.lost = r.known[1:], nil, append(r.lost, r.former...)
+	case slices.Contains(slices.Concat(r.lost, r.former, r.known), pid):
+		n.t.Errorf("%s got PUBREL %d, the PUBRECs were %v before the crash and %v since: %v",
+			r.id, pid, slices.Concat(r.lost, r.former), r.known, r.history)
 	}
 }
 
@@ -298,6 +304,7 @@ func (r *receiver) await(t *testing.T, n int) []string {
 func finish(t *testing.T, n *node, s *sender, rs ...*receiver) {
 	t.Helper()
 	for _, r := range rs {
+		r.former, r.known = r.known, nil
 		c := n.dial(r.version)
 		if a := connack(c, r.id, false); a == nil || !a.SessionPresent {
 			t.Fatalf("%s: CONNACK %+v", r.id, a)
