@@ -26,7 +26,7 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	for format := 1; format <= 3; format++ {
+	for format := 1; format <= 4; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
@@ -62,6 +62,30 @@ func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir stri
 		if got := c.take(t, 1)[0].Payload; got != strings.Repeat("0123456789", 20_000) {
 			t.Errorf("the large retained message has changed; it has %d bytes", len(got))
 		}
+	}
+	if format >= 4 {
+		expectOutput(t, nodes[1], `"deny"`, "acl", "show")
+		expectOutput(t, nodes[1], `"bob-*"`, "user", "show")
+		checkReleasedGroup(t, nodes[1])
+	}
+}
+
+// checkReleasedGroup expects one dead letter in the declared group, and five waiting jobs from each node.
+func checkReleasedGroup(t *testing.T, n *clustertest.Node) {
+	expectOutput(t, n, `"rejected"`, "dead-letter", "show", "group=billing")
+	mustAdmin(t, n, "dead-letter", "replay", "group=billing", "--yes")
+	want := []string{"refused"}
+	for node := 1; node <= 3; node++ {
+		for i := range 5 {
+			want = append(want, fmt.Sprintf("%d-%d", node, i))
+		}
+	}
+	c := connect(t, who{Addr: n.MQTT, ID: "worker", Version: 4, Durable: true})
+	c.subscribe(t, "$share/billing/jobs/#", 2)
+	c.expectAll(t, want...)
+	awaitSession(t, n, c.ID, consumed(n))
+	if surplus := c.peek(); len(surplus) > 0 {
+		t.Errorf("the group has surplus jobs: %q", payloadsOf(surplus))
 	}
 }
 
