@@ -165,6 +165,7 @@ func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string
 // startArchivedCluster starts the nodes of the three data directories in dir together.
 func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	t.Helper()
+	lockReleasedPorts(t)
 	var nodes []*clustertest.Node
 	for i, name := range []string{"n1", "n2", "n3"} {
 		address := fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort+i)
@@ -191,6 +192,19 @@ func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	}
 	awaitMembers(t, nodes...)
 	return nodes
+}
+
+// lockReleasedPorts waits until no other run of this test on the machine uses the archived ports. As in
+// FreeAddress, the UDP port of the same number is the lock.
+func lockReleasedPorts(t *testing.T) {
+	t.Helper()
+	await(t, func() error {
+		lock, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort))
+		if err == nil {
+			t.Cleanup(func() { lock.Close() })
+		}
+		return err
+	})
 }
 
 func unpack(archive, dir string) error {
