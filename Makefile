@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
+.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -30,8 +30,11 @@ bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # replaces Mongo
 demo: build ## Start a three-node cluster, check that no message is lost, and keep it running until Ctrl-C
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
-test: ## Run all tests that need no other programs; TEST_FLAGS=-count=1 passes flags to go test
+test: ## Run the tests that need no other programs, except the long ones; TEST_FLAGS=-count=1 passes flags to go test
 	GO="$(GO)" scripts/test.sh own $(MODULES)
+
+test-long: ## Run the tests with random schedules and faults, and the long scripts (scripts/long-tests.txt)
+	GO="$(GO)" scripts/test.sh long $(MODULES)
 
 test-system: ## Run the tests that need root or other programs, such as mosquitto, Paho, databases and Chromium
 	GO="$(GO)" scripts/test.sh system $(MODULES)
@@ -119,7 +122,7 @@ soak: ## Test large queues and packets, packages, and random clusters for MINUTE
 sabotage: ## Check that the simulation catches five patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
-check: test test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
+check: test test-long test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
 clean: ## Remove the build output and ./data
 	rm -rf bin dist data

@@ -1,12 +1,30 @@
 #!/usr/bin/env bash
-# Runs the tests of some modules, and lists the 20 slowest: test.sh {own|system} MODULE...
+# Runs the tests of some modules, and lists the 20 slowest: test.sh {own|long|system} MODULE...
 # The system tests need other programs or root. Their names begin with TestSystem.
+# The long tests are listed in long-tests.txt. All other tests are of the kind "own".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go} kind=$1
 shift
-system='TestSystem[A-Z]' results=bin/test/$kind.json
+results=bin/test/$kind.json
+system='TestSystem[A-Z].*' long=$(grep '^Test' scripts/long-tests.txt | paste -s -d '|' -)
+# The longest packages start first, so that none of them runs alone at the end.
+case $kind in
+own) selection=-skip names="$system|$long" first=(./internal/test/{clustertest,simulation,bench,hostile} ./internal/{broker,cli}) ;;
+long) selection=-run names=$long first=(./internal/cli ./internal/test/{clustertest,simulation,chaos}) ;;
+system) selection=-run names=$system first=(./internal/test/clustertest) ;;
+*) echo "unknown kind $kind; the kinds are own, long and system" >&2 && exit 2 ;;
+esac
+export RAPID_SEED=${RAPID_SEED:-1} # the property tests try the same cases in every run
 gotestsum=$($go tool -n -modfile=scripts/tools/test.mod gotestsum)
+
+# A long test that was renamed would return to "make test" unnoticed.
+if [ "$kind" = long ]; then
+	defined=$(grep -rhoE --include='*_test.go' '^func Test[A-Za-z0-9_]+' api cmd internal scripts | cut -c6-)
+	for name in ${long//|/ }; do
+		grep -qx "$name" <<<"$defined" || { echo "scripts/long-tests.txt: there is no test $name" >&2 && exit 1; }
+	done
+fi
 
 # All packages share one build of the programs.
 export MQADMIN_CLUSTERTEST_BIN=$PWD/bin/test
@@ -17,26 +35,22 @@ $go build -buildvcs=false -ldflags=-w -o bin/test/ ./cmd/broker ./cmd/mqadmin
 cores=$(getconf _NPROCESSORS_ONLN)
 read -ra flags <<<"-json -vet=off -ldflags=-w -timeout 20m -p $((cores + 1)) -parallel 4 ${TEST_FLAGS:-}"
 
-# Prints the packages of a module that have system tests, so that no other package is linked.
-list_system_packages() {
+# Prints the packages of a module that have one of the named tests, so that no other package is linked.
+list_packages() {
 	$go -C "$1" list -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r package dir; do
-		if grep -qs "^func $system" "$dir"/*_test.go; then echo "$package"; fi
+		if grep -Eqs "^func ($names)\(" "$dir"/*_test.go; then echo "$package"; fi
 	done
 }
 
 test_module() {
-	local packages=./... selection=-skip
-	if [ "$kind" = system ]; then
-		packages=$(list_system_packages "$1") || return
-		selection=-run
+	local packages=./...
+	if [ "$selection" = -run ]; then
+		packages=$(list_packages "$1") || return
 	fi
 	[ -n "$packages" ] || return 0
-	if [ "$1" = . ]; then # the longest packages start first, so that none of them runs alone at the end
-		[ "$kind" = system ] || packages="./internal/cli ./internal/test/simulation ./internal/test/chaos ./internal/test/bench ./internal/test/hostile $packages"
-		packages="./internal/test/clustertest $packages"
-	fi
+	[ "$1" != . ] || packages="${first[*]} $packages"
 	# shellcheck disable=SC2086 # a list of words
-	$go -C "$1" test "${flags[@]}" "$selection" "^$system" $packages
+	$go -C "$1" test "${flags[@]}" "$selection" "^($names)\$" $packages
 }
 
 test_modules() {

@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [test, system, race, checks]
+        stage: [test, long, system, race, checks]
     steps:
       - uses: actions/checkout@v5
         with:
