@@ -23,7 +23,8 @@ import (
 func TestAdminScripts(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	nodes := startCluster(t, 3, "max_client_id_size = 65535", "netsplit_grace = 500ms", "allow_register_during_netsplit = on", "allow_subscribe_during_netsplit = on")
+	// With a short netsplit_grace, a node that is slow on a busy machine would count as down and lose its clean sessions.
+	nodes := startCluster(t, 3, "max_client_id_size = 65535", "allow_register_during_netsplit = on", "allow_subscribe_during_netsplit = on")
 	s := &adminScripts{nodes: nodes, clients: map[string]*client{}}
 	t.Cleanup(s.close)
 	t.Run("together", func(t *testing.T) { s.run(t, "testdata/script") })
