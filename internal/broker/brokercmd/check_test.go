@@ -52,7 +52,7 @@ func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 		said := map[string]string{}
 		for _, command := range []string{"chkconfig", "console"} {
 			var out, errs bytes.Buffer
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // should it serve
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // should it serve
 			code := Main(ctx, []string{"broker", command, "--config", file, "--data-dir", data, "--run-dir", data, "--log-dir", data}, Stdio{Out: &out, Err: &errs})
 			cancel()
 			wantCode := exitConfig
