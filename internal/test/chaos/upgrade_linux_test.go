@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -15,8 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// formerRelease is the commit from which a rolling upgrade must work.
-const formerRelease = "6d3c8042"
+var formerRelease = flag.String("old-release", "e86dd4ae", "commit of the former release, from which a rolling upgrade must work")
 
 // TestRollingUpgrade upgrades the nodes of the former release one after the other, under load. Messages may repeat, but none may
 // be lost.
@@ -166,11 +166,11 @@ func findFormerRelease(t *testing.T) string {
 	if *labRuns == 0 {
 		t.Skip("needs the former release: run make chaos, or set -old-bin")
 	}
-	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", formerRelease); r.Code != 0 {
-		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", formerRelease, r.Stderr)
+	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", *formerRelease); r.Code != 0 {
+		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", *formerRelease, r.Stderr)
 	}
 	source := t.TempDir()
-	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, formerRelease, source)
+	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, *formerRelease, source)
 	shell(t, "go build -C '%s' -o bin/ ./cmd/broker ./cmd/mqadmin", source)
 	return filepath.Join(source, "bin")
 }
