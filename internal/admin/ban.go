@@ -64,7 +64,8 @@ func (v banService) AddBan(ctx context.Context, req *pb.AddBanRequest) (*pb.AddB
 		return nil, err
 	}
 	effect := newEffect(req, counts{"bans_added": oneIf(!replaced), "bans_replaced": oneIf(replaced && !isSame)})
-	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: v.s.warnInEffect(effect), Warnings: impact.DescribeBan(ctx, v.s.lists, t)}, nil
+	warnings := impact.DescribeBan(ctx, v.s.lists, groupService{s: v.s}, t)
+	return &pb.AddBanResponse{Ban: banToProto(b), Replaced: replaced, Effect: v.s.warnInEffect(effect), Warnings: warnings}, nil
 }
 
 // find returns the active ban of these clients.

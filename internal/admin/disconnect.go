@@ -146,6 +146,7 @@ func (b *batch) disconnectAny(ctx context.Context, count uint64) error {
 
 // disconnect ends these sessions, several at once.
 func (b *batch) disconnect(ctx context.Context, ids []message.SessionID) error {
+	b.result.DeletedJobs += b.s.previewDisconnects(ctx, ids, b.req.GetCleanup())
 	total := b.done + uint64(len(ids))
 	next := make(chan message.SessionID)
 	var wg sync.WaitGroup
@@ -231,6 +232,7 @@ func (b *batch) disconnectOnNode(ctx context.Context, node string, count uint64)
 	}
 	r.Disconnected += res.GetDisconnected()
 	r.Cleaned += res.GetCleaned()
+	r.DeletedJobs += res.GetDeletedJobs()
 	r.Failed += res.GetFailed()
 	for _, f := range res.GetFailures() {
 		f.Node = node

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"math"
 	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -37,7 +36,7 @@ func (d departures) countLostJobs(groups []*pb.Group) (n uint64) {
 	return n
 }
 
-// readUndeclaredGroups returns the undeclared groups with the most jobs. It must be called before the members leave.
+// readUndeclaredGroups returns the undeclared groups that have a backlog, or those with the largest. It must be called before the members leave.
 func (s *Server) readUndeclaredGroups(ctx context.Context) []*pb.Group {
 	if s.cfg.Groups == nil {
 		return nil
@@ -45,7 +44,7 @@ func (s *Server) readUndeclaredGroups(ctx context.Context) []*pb.Group {
 	ctx, cancel := impact.LimitSearch(ctx)
 	defer cancel()
 	resp, _ := groupService{s: s}.ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: maxGroupRows})
-	return slices.DeleteFunc(resp.GetGroups(), (*pb.Group).GetDeclared)
+	return slices.DeleteFunc(resp.GetGroups(), func(g *pb.Group) bool { return g.GetDeclared() || groupstats.CountBacklog(g) == 0 })
 }
 
 // previewDepartures returns the number of jobs that are lost if the members leave now.
@@ -56,27 +55,44 @@ func (s *Server) previewDepartures(ctx context.Context, d departures) uint64 {
 	return d.countLostJobs(s.readUndeclaredGroups(ctx))
 }
 
-// findDepartures returns the groups that a session leaves if it is disconnected, or with cleanup if it is deleted.
-func (s *Server) findDepartures(ctx context.Context, id message.SessionID, cleanup bool) departures {
-	if s.cfg.Groups == nil {
-		return nil
+// countEndingJobs returns the number of jobs that are lost if some of the subscriptions that a search finds end now.
+func (s *Server) countEndingJobs(ctx context.Context, search impact.Search, isEnding func(*pb.SessionRow) bool) uint64 {
+	groups := s.readUndeclaredGroups(ctx)
+	if len(groups) == 0 {
+		return 0
 	}
-	ctx, cancel := impact.LimitSearch(ctx)
-	defer cancel()
-	req := &pb.ShowSessionsRequest{Fields: []string{"clean_session", "topic"}, Limit: math.MaxUint32, Filters: []*pb.Filter{
-		{Field: "client_id", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.ClientID},
-		{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: id.Mountpoint},
-	}}
 	d := departures{}
-	_ = s.lists.ShowSessions(ctx, limitsOf(ctx), req, func(resp *pb.ShowSessionsResponse) error {
-		for _, row := range resp.GetRows() {
-			if cleanup || row.GetCleanSession() {
-				d.addSubscription(id.Mountpoint, row.GetTopic())
-			}
+	search.BySubscription = true
+	search.Run(ctx, s.lists, func(row *pb.SessionRow) {
+		if isEnding(row) {
+			d.addSubscription(row.GetMountpoint(), row.GetTopic())
 		}
-		return nil
 	})
-	return d
+	return d.countLostJobs(groups)
+}
+
+// previewDisconnects returns the number of jobs that are lost if some sessions are disconnected, or with cleanup deleted.
+func (s *Server) previewDisconnects(ctx context.Context, ids []message.SessionID, cleanup bool) uint64 {
+	var search impact.Search
+	if len(ids) == 1 {
+		search.Field, search.Value = "client_id", ids[0].ClientID
+	}
+	isNamed := make(map[message.SessionID]bool, len(ids))
+	for _, id := range ids {
+		isNamed[id] = true
+	}
+	return s.countEndingJobs(ctx, search, func(row *pb.SessionRow) bool {
+		return (cleanup || row.GetCleanSession()) && isNamed[message.SessionID{Mountpoint: row.GetMountpoint(), ClientID: row.GetClientId()}]
+	})
+}
+
+// PreviewDisconnects implements impact.Groups.
+func (v groupService) PreviewDisconnects(ctx context.Context, search impact.Search, isClosed func(*pb.SessionRow) bool) (warnings []string) {
+	n := v.s.countEndingJobs(ctx, search, func(row *pb.SessionRow) bool { return row.GetCleanSession() && isClosed(row) })
+	if n > 0 {
+		warnings = append(warnings, groupstats.DescribeLastMember(n))
+	}
+	return warnings
 }
 
 // listOwnDepartures returns the groups that sessions of this node leave if they are disconnected, or with cleanup if they are deleted.

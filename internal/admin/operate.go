@@ -160,6 +160,22 @@ func (ss sessionService) ReauthorizeSession(ctx context.Context, req *pb.Reautho
 	if req.GetUsername() == "" {
 		return nil, missing("username", "no user name was given")
 	}
+	if req.GetLocalOnly() {
+		return ss.reauthorize(ctx, id, req)
+	}
+	groups, leaving := ss.s.readUndeclaredGroups(ctx), departures{}
+	resp, err := ss.reauthorize(ctx, id, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, filter := range resp.GetRemoved() {
+		leaving.addSubscription(id.Mountpoint, filter)
+	}
+	resp.DeletedJobs = leaving.countLostJobs(groups)
+	return resp, nil
+}
+
+func (ss sessionService) reauthorize(ctx context.Context, id message.SessionID, req *pb.ReauthorizeSessionRequest) (*pb.ReauthorizeSessionResponse, error) {
 	return onOwner(ctx, ss.s, id, req.GetLocalOnly(), func() (*pb.ReauthorizeSessionResponse, error) {
 		reauthorize := ss.s.cfg.LocalSessions.Reauthorize
 		if req.GetDryRun() {

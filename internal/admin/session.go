@@ -25,7 +25,7 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 	}
 	var lostJobs uint64
 	if !req.GetLocalOnly() {
-		lostJobs = ss.s.previewDepartures(ctx, ss.s.findDepartures(ctx, id, req.GetCleanup()))
+		lostJobs = ss.s.previewDisconnects(ctx, []message.SessionID{id}, req.GetCleanup())
 	}
 	var resp *pb.DisconnectSessionResponse
 	if req.GetDryRun() {

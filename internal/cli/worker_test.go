@@ -19,14 +19,18 @@ type scriptClient struct {
 	buffer  []byte
 }
 
-// connectScriptClient connects a client with a durable session to the node with this number.
+// connectScriptClient connects a client to the node with this number. Its session is durable, unless its id begins with "clean".
 func connectScriptClient(ts *testscript.TestScript, node, id string) *scriptClient {
 	ts.Check(ts.Exec("mqadmin", "listener", "show", "--socket", ts.Getenv("SOCKET"+node), "--jq", `.listeners[] | select(.type == "mqtt").port`))
 	conn, err := net.DialTimeout("tcp", "127.0.0.1:"+strings.TrimSpace(ts.ReadFile("stdout")), time.Minute)
 	ts.Check(err)
 	ts.Defer(func() { conn.Close() })
 	c := &scriptClient{conn: conn, decoder: packet.Decoder{Client: true, Version: 5}}
-	ts.Check(c.write(&packet.Connect{Version: 5, ClientID: id, CleanStart: true, SessionExpiry: 3600, HasSessionExpiry: true}))
+	connect := &packet.Connect{Version: 5, ClientID: id, CleanStart: true}
+	if !strings.HasPrefix(id, "clean") {
+		connect.SessionExpiry, connect.HasSessionExpiry = 3600, true
+	}
+	ts.Check(c.write(connect))
 	c.expectAnswer(ts)
 	return c
 }

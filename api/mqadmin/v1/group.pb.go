@@ -53,7 +53,7 @@ type GroupSettings struct {
 	// The effect of an error code in an acknowledgement: dead (the default) makes the job a dead
 	// letter, and retry counts a failed attempt.
 	OnReject *string `protobuf:"bytes,12,opt,name=on_reject,json=onReject,proto3,oneof" json:"on_reject,omitempty"`
-	// The end of a QoS 2 job whose exchange was interrupted after PUBREC, so that the work may not have
+	// The end of a QoS 2 job whose exchange was interrupted, so that the work may not have
 	// been done: complete (the default) or dead.
 	Unconfirmed   *string `protobuf:"bytes,13,opt,name=unconfirmed,proto3,oneof" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -244,7 +244,7 @@ type Group struct {
 	RetryingBytes int64 `protobuf:"varint,27,opt,name=retrying_bytes,json=retryingBytes,proto3" json:"retrying_bytes,omitempty"`
 	// Number of jobs that were moved to another group.
 	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
-	// Number of QoS 2 jobs whose exchange was interrupted after PUBREC, so that the work may not have
+	// Number of QoS 2 jobs whose exchange was interrupted, so that the work may not have
 	// been done. Each is also counted as completed or as dead.
 	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	// Time until the first retrying job is due. The field is absent if no job is retrying.

@@ -1218,7 +1218,10 @@ type DisconnectResult struct {
 	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The nodes that failed. If individual sessions could not be disconnected, the list also has an
 	// entry for the first of them, with its node and the error.
-	Failures      []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	Failures []*NodeFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Number of jobs that were deleted because an undeclared group lost its last member. With a count,
+	// it omits a group whose members were on several nodes.
+	DeletedJobs   uint64 `protobuf:"varint,6,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1286,6 +1289,13 @@ func (x *DisconnectResult) GetFailures() []*NodeFailure {
 		return x.Failures
 	}
 	return nil
+}
+
+func (x *DisconnectResult) GetDeletedJobs() uint64 {
+	if x != nil {
+		return x.DeletedJobs
+	}
+	return 0
 }
 
 // SubscribeSessionRequest describes a subscription to add to a session.
@@ -1663,7 +1673,9 @@ type ReauthorizeSessionResponse struct {
 	// now refuse them.
 	Removed []string `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
 	// Filters whose subscription was replaced.
-	Replaced      []string `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	Replaced []string `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	// Number of jobs that were deleted because an undeclared group lost its last member.
+	DeletedJobs   uint64 `protobuf:"varint,3,opt,name=deleted_jobs,json=deletedJobs,proto3" json:"deleted_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1710,6 +1722,13 @@ func (x *ReauthorizeSessionResponse) GetReplaced() []string {
 		return x.Replaced
 	}
 	return nil
+}
+
+func (x *ReauthorizeSessionResponse) GetDeletedJobs() uint64 {
+	if x != nil {
+		return x.DeletedJobs
+	}
+	return 0
 }
 
 // ImportSessionRequest contains a session from another broker.
@@ -2079,13 +2098,14 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05event\">\n" +
 	"\x12DisconnectProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x02 \x01(\x04R\x05total\"\xcb\x01\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\"\xee\x01\n" +
 	"\x10DisconnectResult\x12\"\n" +
 	"\fdisconnected\x18\x01 \x01(\x04R\fdisconnected\x12\x18\n" +
 	"\acleaned\x18\x02 \x01(\x04R\acleaned\x12,\n" +
 	"\x12unknown_client_ids\x18\x03 \x03(\tR\x10unknownClientIds\x12\x16\n" +
 	"\x06failed\x18\x04 \x01(\x04R\x06failed\x123\n" +
-	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbc\x01\n" +
+	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12!\n" +
+	"\fdeleted_jobs\x18\x06 \x01(\x04R\vdeletedJobs\"\xbc\x01\n" +
 	"\x17SubscribeSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -2119,10 +2139,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\x04 \x01(\bR\tlocalOnly\x12\x1d\n" +
-	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"R\n" +
+	"\adry_run\x18\x05 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"u\n" +
 	"\x1aReauthorizeSessionResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x1a\n" +
-	"\breplaced\x18\x02 \x03(\tR\breplaced\"\xdf\x01\n" +
+	"\breplaced\x18\x02 \x03(\tR\breplaced\x12!\n" +
+	"\fdeleted_jobs\x18\x03 \x01(\x04R\vdeletedJobs\"\xdf\x01\n" +
 	"\x14ImportSessionRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

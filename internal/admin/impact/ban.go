@@ -9,13 +9,14 @@ import (
 
 // DescribeBan returns warnings about the sessions and connections that a ban leaves. It has none for the ban of an
 // address, because an offline session has no address.
-func DescribeBan(ctx context.Context, sessions Sessions, t ban.Target) []string {
+func DescribeBan(ctx context.Context, sessions Sessions, groups Groups, t ban.Target) []string {
 	field, ok := map[ban.Kind]string{ban.ByClient: "client_id", ban.ByUser: "user"}[t.Kind]
 	if !ok {
 		return nil
 	}
 	var kept, elsewhere Count
-	isComplete := Search{Field: field, Value: t.Name}.Run(ctx, sessions, func(row *pb.SessionRow) {
+	search := Search{Field: field, Value: t.Name}
+	isComplete := search.Run(ctx, sessions, func(row *pb.SessionRow) {
 		switch isBanned := row.GetMountpoint() == t.Mountpoint; {
 		case isBanned && !row.GetCleanSession():
 			kept.Add(row)
@@ -28,5 +29,5 @@ func DescribeBan(ctx context.Context, sessions Sessions, t ban.Target) []string 
 	if !isComplete && len(warnings) > 0 {
 		warnings = append(warnings, IncompleteWarning)
 	}
-	return warnings
+	return append(warnings, groups.PreviewDisconnects(ctx, search, func(row *pb.SessionRow) bool { return row.GetMountpoint() == t.Mountpoint })...)
 }

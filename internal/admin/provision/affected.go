@@ -94,6 +94,10 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 	r.Warnings = connected.AppendWarning(r.Warnings, "clients that stay connected with the old password", `to disconnect them, use "session disconnect user=NAME"`)
 	r.Warnings = excluded.AppendWarning(r.Warnings, "sessions with a client id that their user may no longer use",
 		`connected clients stay connected, but cannot reconnect; to end a session, use "session delete"`)
+	if len(p.command.GetDropAccounts()) > 0 && s.groups != nil {
+		isDeleted := func(row *pb.SessionRow) bool { return byUser[row.GetUser()]&withdrawsUser != 0 }
+		r.Warnings = append(r.Warnings, s.groups.PreviewDisconnects(ctx, search, isDeleted)...)
+	}
 	if !isComplete {
 		r.Warnings = append(r.Warnings, impact.IncompleteWarning)
 	}

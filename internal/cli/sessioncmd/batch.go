@@ -154,7 +154,9 @@ func printResult(f *command.Factory, r *pb.DisconnectResult) error {
 	for _, id := range r.GetUnknownClientIds() {
 		f.Note("note: there was nothing to do for client id %q", id)
 	}
-	if err := f.Changed("Done", command.Counts{"connections_closed": r.GetDisconnected(), "sessions_deleted": r.GetCleaned()}); err != nil {
+	warnOfDeletedJobs(f, r.GetDeletedJobs())
+	changes := command.Counts{"connections_closed": r.GetDisconnected(), "sessions_deleted": r.GetCleaned(), "jobs_deleted": r.GetDeletedJobs()}
+	if err := f.Changed("Done", changes); err != nil {
 		return err
 	}
 	if r.GetFailed() == 0 && len(r.GetFailures()) == 0 {

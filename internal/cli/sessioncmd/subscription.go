@@ -93,5 +93,8 @@ func reauthorize(ctx context.Context, f *command.Factory, req *pb.ReauthorizeSes
 	if len(resp.GetRemoved())+len(resp.GetReplaced()) == 0 {
 		return f.Unchanged("Unchanged", "")
 	}
-	return f.Changed("Done", command.Counts{"subscriptions_removed": uint64(len(resp.GetRemoved())), "subscriptions_replaced": uint64(len(resp.GetReplaced()))})
+	warnOfDeletedJobs(f, resp.GetDeletedJobs())
+	return f.Changed("Done", command.Counts{
+		"subscriptions_removed": uint64(len(resp.GetRemoved())), "subscriptions_replaced": uint64(len(resp.GetReplaced())), "jobs_deleted": resp.GetDeletedJobs(),
+	})
 }
