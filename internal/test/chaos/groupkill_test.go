@@ -36,7 +36,7 @@ func TestGroupSurvivesAKill(t *testing.T) {
 
 func killUnderGroup(t *testing.T, victim int, keepsDisk, isDeclared bool) {
 	ctx := t.Context()
-	r := newRing(ctx, t, chooseSeed(t), 2, readPairSettings(t)...)
+	r := newRing(ctx, t, chooseSeed(t), 2, clustertest.PairSettings()...)
 	f := r.ownTraffic(true)
 	if isDeclared {
 		mustRun(ctx, t, r.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+")

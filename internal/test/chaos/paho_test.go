@@ -55,13 +55,11 @@ type pahoEvent struct{ client, topic, line string }
 // newPahoLoad skips the test if Paho is not installed.
 func newPahoLoad(t *testing.T) *pahoLoad {
 	t.Helper()
-	for _, python := range []string{"/usr/bin/python3", "python3"} {
-		if clustertest.Run(t.Context(), python, "-c", "import paho.mqtt.client").Code == 0 {
-			return &pahoLoad{t: t, python: python, received: map[string]map[string]int{}}
-		}
+	python, err := clustertest.FindPaho(t.Context())
+	if err != nil {
+		t.Skip(err)
 	}
-	t.Skip("needs Paho for Python (Debian package python3-paho-mqtt)")
-	return nil
+	return &pahoLoad{t: t, python: python, received: map[string]map[string]int{}}
 }
 
 // startClient runs a client until the test ends. Its deliveries count for the consumer, which is empty for a publisher.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -83,19 +82,9 @@ func newRollingRing(ctx context.Context, t *testing.T, size int) *rollingRing {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { log.Close() })
-		configs[i] = clustertest.Config{Bin: clustertest.Bin(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: readPairSettings(t), Output: log}
+		configs[i] = clustertest.Config{Bin: clustertest.Bin(), Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: clustertest.PairSettings(), Output: log}
 	}
 	return &rollingRing{ring: formRing(ctx, t, chooseSeed(t), configs), load: load, evidence: evidence}
-}
-
-// readPairSettings returns the configuration of a production cluster of two, without its addresses and files.
-func readPairSettings(t *testing.T) []string {
-	text, err := os.ReadFile("../clustertest/testdata/seed/node-123.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ofHost := regexp.MustCompile(`^(nodename|listener\.(tcp|vmq|http)\.|log\.|plugins\.vmq_passwd)|= /`)
-	return slices.DeleteFunc(strings.Split(string(text), "\n"), ofHost.MatchString)
 }
 
 // startClients starts clients that wait for their node to return, and clients that move to the next node.

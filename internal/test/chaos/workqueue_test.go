@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,7 +11,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -30,7 +28,8 @@ var steady = flag.Duration("steady", 0, "how long a work queue runs undisturbed 
 // workshop is a pair of nodes with client programs that print lines of two words: an event and its subject.
 type workshop struct {
 	*ring
-	python string
+	python  string
+	modules string // of node
 
 	mu     sync.Mutex
 	events map[string]map[string][]time.Time
@@ -44,15 +43,19 @@ type program struct {
 
 func newWorkshop(t *testing.T, settings ...string) *workshop {
 	skipRace(t)
-	w := &workshop{python: newPahoLoad(t).python, events: map[string]map[string][]time.Time{}}
-	w.ring = newRing(t.Context(), t, chooseSeed(t), 2, append(readPairSettings(t), settings...)...)
+	_, modules, err := clustertest.FindNodeModule("mqtt")
+	if err != nil {
+		t.Skip(err)
+	}
+	w := &workshop{python: newPahoLoad(t).python, modules: modules, events: map[string]map[string][]time.Time{}}
+	w.ring = newRing(t.Context(), t, chooseSeed(t), 2, append(clustertest.PairSettings(), settings...)...)
 	w.awaitCopies(t.Context())
 	return w
 }
 
 func (w *workshop) startProgram(name string, args ...string) *program {
 	cmd := exec.Command(name, args...)
-	cmd.Stderr, cmd.Env = w.t.Output(), append(os.Environ(), "NODE_PATH="+findNodeModules())
+	cmd.Stderr, cmd.Env = w.t.Output(), append(os.Environ(), "NODE_PATH="+w.modules)
 	out, outErr := cmd.StdoutPipe()
 	in, inErr := cmd.StdinPipe()
 	if err := errors.Join(outErr, inErr, cmd.Start()); err != nil {
@@ -78,12 +81,6 @@ func (w *workshop) startProgram(name string, args ...string) *program {
 	}
 	w.t.Cleanup(p.kill)
 	return p
-}
-
-// findNodeModules looks where package interop does.
-func findNodeModules() string {
-	cache, _ := os.UserCacheDir() // without one, MQTT.js is not found
-	return filepath.Join(cmp.Or(os.Getenv("MQADMIN_NODE_MODULES"), filepath.Join(cache, "mqadmin-interop")), "node_modules")
 }
 
 // startTeam starts a client for each library and version.
@@ -147,9 +144,6 @@ func (w *workshop) publishPoison(name string) {
 // replaced, and each node restarts. The poison has QoS 1, because Paho forgets a QoS 2 message before it hands it to the application.
 func TestSystemWorkQueue(t *testing.T) {
 	t.Parallel()
-	if clustertest.Run(t.Context(), "node", "-e", "require(process.argv[1])", filepath.Join(findNodeModules(), "mqtt")).Code != 0 {
-		t.Skip("needs node, and MQTT.js in ", findNodeModules())
-	}
 	const limit, returned = 40, 5 * 8                           // for each node; the windows of all workers
 	ctx, w := t.Context(), newWorkshop(t, "overflow_wait = 1m") // Paho 1.6 would take a refusal for a success
 	w.runAdmin(fmt.Sprint("group add name=g topic=jobs delivery-limit=3 ack-timeout=3s max-messages=", limit))

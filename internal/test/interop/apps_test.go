@@ -99,17 +99,16 @@ func startPaho3(t *testing.T, b *broker, e echo) string {
 
 func startPython(t *testing.T, b *broker, e echo) string {
 	host, port, _ := net.SplitHostPort(b.addr["tcp"])
-	for _, program := range []string{"python3", "/usr/bin/python3"} { // Debian's packages are of the latter
-		if exec.Command(program, "-c", "import paho.mqtt.client").Run() == nil {
-			run(t, exec.Command(program, filepath.Join("testdata", "echo.py"), host, port, e.id, e.from, e.to))
-			return ""
-		}
+	python, err := clustertest.FindPaho(t.Context())
+	if err != nil {
+		return err.Error()
 	}
-	return "Paho for Python is not installed (Debian package python3-paho-mqtt)"
+	run(t, exec.Command(python, filepath.Join("testdata", "echo.py"), host, port, e.id, e.from, e.to))
+	return ""
 }
 
 func startMQTTjs(t *testing.T, b *broker, e echo) string {
-	program, modules, err := findModule("mqtt")
+	program, modules, err := clustertest.FindNodeModule("mqtt")
 	if err != nil {
 		return err.Error()
 	}
@@ -138,7 +137,7 @@ return [ready];
 `
 
 func startNodeRED(t *testing.T, b *broker, e echo) string {
-	program, modules, err := findModule("node-red")
+	program, modules, err := clustertest.FindNodeModule("node-red")
 	if err != nil {
 		return err.Error()
 	}

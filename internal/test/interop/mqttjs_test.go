@@ -13,11 +13,9 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-)
 
-// envModules names a directory with node_modules; by default it is
-// mqadmin-interop in the user's cache directory, where .ci/run installs it.
-const envModules = "MQADMIN_NODE_MODULES"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
 
 // mqttjs is MQTT.js in one node process that runs all connections.
 func mqttjs(t *testing.T) []library {
@@ -64,29 +62,9 @@ type answer struct {
 	Retain         bool
 }
 
-// findModule returns the node program and the directory of a module, or the missing part.
-func findModule(name string) (program, modules string, err error) {
-	if program, err = exec.LookPath("node"); err != nil {
-		return "", "", errors.New("node is not installed (Debian package nodejs)")
-	}
-	dir := os.Getenv(envModules)
-	if dir == "" {
-		cache, err := os.UserCacheDir()
-		if err != nil {
-			return "", "", err
-		}
-		dir = filepath.Join(cache, "mqadmin-interop")
-	}
-	modules = filepath.Join(dir, "node_modules")
-	if _, err := os.Stat(filepath.Join(modules, name)); err != nil {
-		return "", "", fmt.Errorf("%s is not installed: npm install --prefix %s %s, or name another directory in %s", name, dir, name, envModules)
-	}
-	return program, modules, nil
-}
-
 // startNode runs node until the end of the test, or returns the missing part.
 func startNode(t *testing.T) (*node, error) {
-	program, modules, err := findModule("mqtt")
+	program, modules, err := clustertest.FindNodeModule("mqtt")
 	if err != nil {
 		return nil, err
 	}
