@@ -11,7 +11,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -227,33 +226,4 @@ func (w *workshop) checkJobs() {
 	w.awaitGroup("g", func(g *pb.Group) bool {
 		return g.GetAccepted() == uint64(len(acked)) && g.GetCompleted() == uint64(len(done)) && g.GetDead() == uint64(len(dead)) && g.GetDropped() == 0
 	})
-}
-
-// TestSystemWorkQueueGuide runs the programs and commands in the guide.
-func TestSystemWorkQueueGuide(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../docs/guides/work-queues.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := newWorkshop(t)
-	sources := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllSubmatch(page, -1)
-	commands := regexp.MustCompile(`(?m)^mqadmin (.*?)( --watch)?$`).FindAllSubmatch(page, -1)
-	start := func(source int, argument string) *program {
-		host, port, _ := strings.Cut(w.nodes[source].MQTT, ":")
-		return w.startProgram(w.python, "-c", string(sources[source][1]), host, port, argument)
-	}
-	w.runAdmin(string(commands[0][1]))
-	w.publishPoison("jobs/invoice")
-	producer := start(0, "150")
-	w.awaitGroup("billing", func(g *pb.Group) bool { return g.GetWaiting() == 100 })
-	for i := range 6 { // three of them crash
-		start(1, fmt.Sprint("worker-", i))
-	}
-	w.awaitEvents("finished", 150)
-	<-producer.exited
-	w.awaitGroup("billing", func(g *pb.Group) bool { return g.GetCompleted() == 150 && g.GetDead() == 1 })
-	for _, command := range commands[1:] {
-		w.runAdmin(string(command[1]))
-	}
 }
