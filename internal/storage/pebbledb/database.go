@@ -172,10 +172,14 @@ func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	return db.Err()
 }
 
-// Checkpoint writes the present content, including writes that were not synced, to a new directory.
+// Checkpoint writes the present content, including writes that were not synced, to a new directory. Tables become
+// hard links where that is possible, and copies otherwise. A failure in that directory does not affect the database.
 func (db *DB) Checkpoint(dir string) (err error) {
 	defer func() {
-		if r := recover(); r != nil { // Pebble panics on some failed writes
+		r := recover() // Pebble panics on some failed writes
+		if cause, ok := r.(error); ok && errors.Is(cause, errOutsideDir) {
+			err = cause
+		} else if r != nil {
 			db.fence.trip(fmt.Errorf("%v", r))
 			err = db.Err()
 		}

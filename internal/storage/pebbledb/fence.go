@@ -2,6 +2,7 @@ package pebbledb
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -29,10 +30,14 @@ var errFenced = errors.New("writes are disabled after an earlier I/O error")
 // trusts no result without calling err. While a database is being opened every failed write seems to
 // succeed, as Pebble would repeat a failing flush for ever.
 //
+// Failures outside the directory of the database do not trip the fence. They belong to a checkpoint, which may be on
+// another disk, and Pebble returns them to the caller of Checkpoint.
+//
 // The fence can also postpone each fsync of the current write-ahead log until syncLogs. A full log
 // is synced nevertheless, because Pebble treats a torn one as corruption unless it is the last.
 type fence struct {
 	vfs.FS
+	dir     string
 	defers  bool // fsyncs of the current log
 	extend  int  // bytes by which a log grows at once
 	tripped chan struct{}
@@ -47,7 +52,7 @@ type fence struct {
 }
 
 func newFence(fs vfs.FS, dir string, defers bool, extend int) *fence {
-	f := &fence{FS: fs, defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*fenceFile]bool{}}
+	f := &fence{FS: fs, dir: fs.PathJoin(dir), defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*fenceFile]bool{}}
 	f.synced.fs, f.synced.dir = fs, dir
 	f.opening.Store(true)
 	return f
@@ -109,8 +114,40 @@ func (f *fence) refuse(err error) error {
 	return err
 }
 
-// change is write for operations on names.
-func (f *fence) change(op func() error) error {
+// isOutside reports whether a directory is not that of the database. While the database is being opened, Pebble also
+// creates and syncs the parents, and depends on them.
+func (f *fence) isOutside(dir string) bool {
+	return !f.opening.Load() && f.PathJoin(dir) != f.dir
+}
+
+// errOutsideDir marks the failed fsync of a directory for which isOutside is true. Pebble panics with some of them.
+var errOutsideDir = errors.New("syncing the directory of a checkpoint")
+
+// outsideDir is an open directory for which isOutside is true.
+type outsideDir struct{ vfs.File }
+
+func (d outsideDir) Sync() error {
+	if err := d.File.Sync(); err != nil {
+		return fmt.Errorf("%w: %w", errOutsideDir, err)
+	}
+	return nil
+}
+
+// pass runs an operation whose failure is harmless to the database, unless the fence was tripped.
+func (f *fence) pass(op func() error) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	if f.err() != nil {
+		return errFenced
+	}
+	return op()
+}
+
+// change is write for operations on the names in dir.
+func (f *fence) change(dir string, op func() error) error {
+	if f.isOutside(dir) {
+		return f.pass(op)
+	}
 	return f.refuse(f.write(op))
 }
 
@@ -137,10 +174,24 @@ func kindOf(name string) fileKind {
 // open is write for operations that return a file.
 func (f *fence) open(name string, kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
 	var file vfs.File
-	err := f.write(func() (err error) {
+	openFile := func() (err error) {
 		file, err = op()
 		return err
-	})
+	}
+	dir := name
+	if kind != kindDir {
+		dir = f.PathDir(name)
+	}
+	if f.isOutside(dir) {
+		if err := f.pass(openFile); err != nil {
+			return nil, err
+		}
+		if kind == kindDir {
+			return outsideDir{file}, nil
+		}
+		return file, nil
+	}
+	err := f.write(openFile)
 	if err != nil {
 		if kind == kindOther {
 			if err := f.refuse(err); err != nil {
@@ -206,33 +257,30 @@ func (f *fence) OpenDir(name string) (vfs.File, error) {
 }
 
 func (f *fence) Link(oldname, newname string) error {
-	return f.change(func() error { return f.FS.Link(oldname, newname) })
+	return f.change(f.PathDir(newname), func() error {
+		err := f.FS.Link(oldname, newname)
+		// Pebble copies the file after other errors. But Linux reports a file system without hard links as EPERM.
+		if errors.Is(err, os.ErrPermission) {
+			return vfs.Copy(f.FS, oldname, newname)
+		}
+		return err
+	})
 }
 
 func (f *fence) Rename(oldname, newname string) error {
-	return f.change(func() error { return f.FS.Rename(oldname, newname) })
+	return f.change(f.PathDir(newname), func() error { return f.FS.Rename(oldname, newname) })
 }
 
 func (f *fence) MkdirAll(dir string, perm os.FileMode) error {
-	return f.change(func() error { return f.FS.MkdirAll(dir, perm) })
-}
-
-// remove runs a removal. A failed one is harmless and does not trip the fence.
-func (f *fence) remove(op func() error) error {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	if f.err() != nil {
-		return errFenced
-	}
-	return op()
+	return f.change(dir, func() error { return f.FS.MkdirAll(dir, perm) })
 }
 
 func (f *fence) Remove(name string) error {
-	return f.remove(func() error { return f.FS.Remove(name) })
+	return f.pass(func() error { return f.FS.Remove(name) })
 }
 
 func (f *fence) RemoveAll(name string) error {
-	return f.remove(func() error { return f.FS.RemoveAll(name) })
+	return f.pass(func() error { return f.FS.RemoveAll(name) })
 }
 
 // Lock does nothing: the caller of Open holds the lock of the directory across
