@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
@@ -54,17 +55,42 @@ func (b *Broker) watchMemory(ctx context.Context) {
 }
 
 // listCgroupLimits returns the files that may limit the memory of this process. A container has them at the top, and a
-// service of systemd in its own group or a parent.
-func listCgroupLimits(root fs.FS) []string {
-	files := []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} // cgroup v2 and v1
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")                                          // only Linux has it
-	for line := range strings.Lines(string(groups)) {
-		group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::")
-		for ; ok && len(group) > 1; group = path.Dir(group) {
-			files = append(files, path.Join("sys/fs/cgroup", group, "memory.max"))
-		}
+// service of systemd in its own group or a parent. memory.high counts too, because the kernel throttles a group above it.
+func listCgroupLimits(root fs.FS) (files []string) {
+	v1, v2 := readCgroups(root)
+	for _, dir := range listGroupAndParents("sys/fs/cgroup/memory", v1) {
+		files = append(files, path.Join(dir, "memory.limit_in_bytes"))
+	}
+	for _, dir := range listGroupAndParents("sys/fs/cgroup", v2) {
+		files = append(files, path.Join(dir, "memory.max"), path.Join(dir, "memory.high"))
 	}
 	return files
+}
+
+// readCgroups returns the groups of this process for the memory controller of cgroup v1, and for cgroup v2. An unknown
+// group is empty.
+func readCgroups(root fs.FS) (v1, v2 string) {
+	text, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has it
+	for line := range strings.Lines(string(text)) {
+		hierarchy, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controllers, group, _ := strings.Cut(rest, ":")
+		switch {
+		case hierarchy == "0":
+			v2 = group
+		case slices.Contains(strings.Split(controllers, ","), "memory"):
+			v1 = group
+		}
+	}
+	return v1, v2
+}
+
+// listGroupAndParents returns the directories of a group and of all groups above it in the hierarchy at mount.
+func listGroupAndParents(mount, group string) []string {
+	dirs := []string{mount}
+	for ; len(group) > 1; group = path.Dir(group) {
+		dirs = append(dirs, path.Join(mount, group))
+	}
+	return dirs
 }
 
 // readMemoryLimit returns the bytes of memory that this process may use: those of the machine, or the limit of its
