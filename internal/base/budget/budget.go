@@ -2,6 +2,7 @@
 //
 // Memory that cannot be freed on demand is counted in a Pool before it grows. Everything else is measured: Watch reads
 // the size of the heap after each garbage collection, because queues share messages, and their sizes do not add up.
+// Large input that can be refused takes a Reservation before it is processed.
 package budget
 
 import "sync/atomic"
@@ -31,6 +32,7 @@ type Budget struct {
 	bytes    int64
 	used     atomic.Int64
 	pressure atomic.Int32
+	reserved reservations
 }
 
 // Unlimited is a budget that no node reaches.
@@ -45,6 +47,8 @@ func New(bytes int64) *Budget {
 
 // Bytes returns the size of the budget.
 func (b *Budget) Bytes() int64 { return b.bytes }
+
+func (b *Budget) shareOf(percent int64) int64 { return b.bytes * percent / 100 }
 
 // BufferBytes returns the share of one buffer on the path of a message.
 func (b *Budget) BufferBytes() int64 { return b.bytes / 32 }

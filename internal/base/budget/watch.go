@@ -61,6 +61,7 @@ type watcher struct {
 func (b *Budget) Watch(ctx context.Context, heap Heap, queues Queues, log *slog.Logger) {
 	w := watcher{Budget: b, heap: heap, queues: queues, log: log, maxLimit: heap.SetLimit(-1)}
 	defer heap.SetLimit(w.maxLimit) // a broker that restarts within its process derives its budget from it again
+	b.reserved.setHeap(heap)
 	for collected := heap.NextCollection(); ; {
 		w.applyBudget()
 		select {
@@ -68,7 +69,7 @@ func (b *Budget) Watch(ctx context.Context, heap Heap, queues Queues, log *slog.
 			collected = heap.NextCollection()
 		case <-time.After(cadence.Until(time.Second)):
 			if b.Pressure() > Normal && time.Now().After(w.collectAt) { // an idle node collects only every two minutes
-				w.collectGarbage()
+				w.collectAt = collectGarbage(heap)
 			}
 		case <-ctx.Done():
 			return
@@ -76,12 +77,11 @@ func (b *Budget) Watch(ctx context.Context, heap Heap, queues Queues, log *slog.
 	}
 }
 
-func (w *watcher) shareOf(percent int64) int64 { return w.bytes * percent / 100 }
-
-func (w *watcher) collectGarbage() {
+// collectGarbage runs a collection, and returns the time from which another one costs little enough.
+func collectGarbage(heap Heap) (next time.Time) {
 	began := time.Now()
-	w.heap.Collect()
-	w.collectAt = time.Now().Add(50 * time.Since(began))
+	heap.Collect()
+	return time.Now().Add(50 * time.Since(began))
 }
 
 // applyBudget acts on one measurement.
@@ -111,7 +111,7 @@ func (w *watcher) shedMemory(used int64) (int64, Pressure) {
 	})
 	// A collection counts everything as used that was allocated while it ran, so one measurement is no reason to refuse.
 	if hasFreed || used >= w.shareOf(exhaustedPercent) && w.Pressure() != Exhausted {
-		w.collectGarbage()
+		w.collectAt = collectGarbage(w.heap)
 		used = w.heap.Used()
 	}
 	if used >= w.shareOf(exhaustedPercent) && (!hasFreed || w.Pressure() >= Shedding) {
