@@ -20,7 +20,7 @@ import (
 func (c *conn) onConnect(p *packet.Connect) bool {
 	c.version, c.bridge = p.Version, p.Bridge
 	c.m.count.connectReceived[c.versionIndex()].Inc()
-	c.dec.MaxSize = packetLimit(c.settings.MaxMessageSize)
+	c.limitPackets(packetLimit(c.settings.MaxMessageSize))
 	c.maxPacket, c.problemInfo = p.MaximumPacketSize, p.RequestProblem
 	c.out.setConnackDue()
 	c.client.ID = message.SessionID{Mountpoint: c.listener.Mountpoint, ClientID: p.ClientID}
@@ -194,7 +194,7 @@ func (c *conn) applyModifiers(m *hook.RegisterModifiers) {
 			c.limitLifetime(lifetimeTimer, *d, m.LifetimeCause)
 		}
 		c.settings = c.settings.withModifiers(m)
-		c.dec.MaxSize = packetLimit(c.settings.MaxMessageSize)
+		c.limitPackets(packetLimit(c.settings.MaxMessageSize))
 	}
 	c.limitLifetime(listenerLifetimeTimer, c.listener.MaxConnectionLifetime, "")
 }

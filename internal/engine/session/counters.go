@@ -173,7 +173,7 @@ func (c *counters) register(r *metrics.Registry) {
 	c.slowed = r.Counter("mqtt_connect_slowed", "Number of times that the broker delayed a CONNECT because of max_connect_rate.")
 	c.throttled = byVersion(r, "mqtt_publish_throttled", "Number of times that the broker paused reading from a client because of max_message_rate.")
 	c.subscriptionsRefused = byVersion(r, "mqtt_subscribe_quota_exceeded", "Subscriptions refused because the client had reached "+
-		"max_subscriptions_per_client.")
+		"max_subscriptions_per_client, or because they did not fit into memory_budget.")
 	c.lifetimeExpired = byVersion(r, "client_lifetime_expired", "Connections closed because of max_connection_lifetime.")
 	c.registerReasons(r)
 }

@@ -201,6 +201,7 @@ func (m *Manager) Serve(nc net.Conn, l *ListenerInfo, onClosed func()) {
 func (m *Manager) addConn(nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 	m.count.socketOpen.Inc()
 	c := newConn(m, nc, l, onClosed)
+	c.limitPackets(c.dec.MaxSize)
 	m.mu.Lock()
 	down := m.shuttingDown.Load()
 	if !down {

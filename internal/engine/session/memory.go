@@ -1,8 +1,8 @@
 package session
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
@@ -58,6 +58,20 @@ func (c *conn) chargeAck(s *ackSlot) {
 	}
 }
 
+// limitPackets sets the limits of the decoder, which refuses a packet as soon as it has the header. The size, which CONNACK
+// announces, is the lower of the configured one (0 for none) and the one that follows from the budget.
+func (c *conn) limitPackets(configured uint32) {
+	c.dec.MaxSize, c.dec.MaxSizeOrigin = configured, ""
+	if c.listener.Internal != nil {
+		return
+	}
+	b := c.m.cfg.Budget
+	c.dec.MaxFilters = uint32(min(b.Bytes()/filterShare, packet.MaxRemaining))
+	if limit := b.MaxPacket(); limit < int64(cmp.Or(configured, packet.MaxRemaining)) {
+		c.dec.MaxSize, c.dec.MaxSizeOrigin = uint32(limit), "memory_budget"
+	}
+}
+
 // partialPacket is a large packet that is being received.
 type partialPacket struct {
 	charged int // bytes in Budget.Incoming
@@ -73,14 +87,6 @@ func (c *conn) chargePartial(part []byte) bool {
 		return true
 	}
 	if c.partial == nil {
-		size, _ := c.dec.Size(part) // Decode has accepted the header
-		if limit := c.m.cfg.Budget.MaxPacket(); int64(size) > limit {
-			c.refuseInvalidPacket(&packet.Error{
-				Type: packet.Type(part[0] >> 4), Reason: packet.PacketTooLarge,
-				Msg: fmt.Sprintf("size %d exceeds the limit of %d bytes that follows from memory_budget", size, limit),
-			})
-			return false
-		}
 		c.partial = &partialPacket{}
 	}
 	p := c.partial

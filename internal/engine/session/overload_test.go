@@ -157,6 +157,36 @@ func TestLargePacketsShareTheBudget(t *testing.T) {
 	})
 }
 
+func TestConnackAnnouncesTheLowerPacketLimit(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		budget         int64
+		maxMessageSize int
+		want           uint32
+	}{
+		{"budget", 16 << 20, 0, 1 << 20},
+		{"budget below the setting", 16 << 20, 2 << 20, 1 << 20},
+		{"setting below the budget", 16 << 20, 100, 102},
+		{"neither", budget.Unlimited, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, with(func(s *Settings) { s.MaxMessageSize = c.maxMessageSize }))
+			n.m.cfg.Budget = budget.New(c.budget)
+			client := n.dial(packet.V5)
+			if got := client.connect(&packet.Connect{ClientID: "c"}).MaximumPacketSize; got != c.want {
+				t.Fatalf("%s: the maximum packet size is %d, want %d", c.name, got, c.want)
+			}
+			if c.want == 0 {
+				return
+			}
+			client.nc.Write([]byte{0x30, 0xFF, 0xFF, 0xFF, 0x7F}) // a PUBLISH of 256 MB, without its body
+			if p := expect[*packet.Disconnect](client); p.Reason != packet.PacketTooLarge {
+				t.Errorf("%s: the header of a packet that is too large got %v", c.name, p.Reason)
+			}
+		})
+	}
+}
+
 // fullHeap exceeds every budget.
 type fullHeap struct{}
 

@@ -3,7 +3,6 @@ package session
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -38,7 +37,9 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 		answers[i] = answer
 	}
 	c.updateDenials() // a deny rule may have come together with the rule that allows a filter
-	c.limitSubscriptions(filters)
+	memory := c.m.cfg.Budget.ReserveLasting()
+	defer memory.Release()
+	c.limitSubscriptions(filters, memory)
 	joinsGroup := slices.ContainsFunc(filters, func(f requestedFilter) bool { return topic.IsShared(f.Filter) })
 	if joinsGroup {
 		c.attachment.DeferJobs(true)
@@ -54,10 +55,11 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	c.endSuspension(names...)
 	c.m.storeSubscriptions(c.client.ID, names...)
 	for n, answer := range answers {
-		reasons := answer.(*packet.Suback).Reasons
-		for i := range reasons {
-			reasons[i] = filters[i].reason
+		suback := answer.(*packet.Suback)
+		for i := range suback.Reasons {
+			suback.Reasons[i] = filters[i].reason
 		}
+		suback.Reasons = append(suback.Reasons, c.refuseSkippedFilters(batch[n].(*packet.Subscribe).Skipped)...)
 		filters = filters[len(hooks[n].Subscriptions):] // plugins may have added some
 	}
 	c.m.count.subackSent[c.versionIndex()].Add(len(answers))
@@ -79,6 +81,7 @@ func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ 
 		c.m.count.subscribeAuthError[c.versionIndex()].Inc()
 		text = res.Text
 	}
+	list = slices.Grow(list, len(h.Subscriptions))
 	for i, sub := range h.Subscriptions {
 		f := requestedFilter{Subscription: sub}
 		switch {
@@ -97,31 +100,6 @@ func (c *conn) authorizeSubscribe(list []requestedFilter, h *hook.Subscribe) (_ 
 		list = append(list, f)
 	}
 	return list, text
-}
-
-// limitSubscriptions refuses filters beyond max_subscriptions_per_client. Replacing a subscription
-// is always possible.
-func (c *conn) limitSubscriptions(filters []requestedFilter) {
-	limit := c.settings.MaxSubscriptions
-	if limit <= 0 {
-		return
-	}
-	count, added := c.m.cfg.Router.CountSubscriptions(c.client.ID), map[string]bool{}
-	for i := range filters {
-		f := &filters[i]
-		if f.reason.Failed() || added[f.Filter] {
-			continue
-		}
-		if _, existed := c.m.cfg.Router.Subscription(c.client.ID, f.Filter); existed {
-			continue
-		}
-		if count+len(added) < limit {
-			added[f.Filter] = true
-			continue
-		}
-		f.reason, f.cause = packet.QuotaExceeded, fmt.Sprintf("the client has reached max_subscriptions_per_client (%d)", limit)
-		c.m.count.subscriptionsRefused[c.versionIndex()].Inc()
-	}
 }
 
 // enterSubscriptions adds the granted subscriptions to the router and sets their results.

@@ -2,6 +2,7 @@ package packet
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -27,16 +28,30 @@ func (d *Decoder) subscribe(r *reader) *Subscribe {
 		r.properties(TypeSubscribe, &p)
 		id, s.User = p.num[packets.PropSubscriptionIdentifier], p.user
 	}
-	s.Subscriptions = make([]message.Subscription, 0, countFilters(r.b, 1))
+	s.Subscriptions = make([]message.Subscription, 0, d.limitFilters(countFilters(r.b, 1)))
 	for len(r.b) > 0 && !r.failed() {
 		sub := message.Subscription{Filter: d.filter(r), Identifier: id}
 		d.options(r, &sub)
-		s.Subscriptions = append(s.Subscriptions, sub)
+		if d.exceedsMaxFilters(len(s.Subscriptions) + 1) {
+			s.Skipped++
+		} else {
+			s.Subscriptions = append(s.Subscriptions, sub)
+		}
 	}
 	if len(s.Subscriptions) == 0 {
 		r.fail(ProtocolError, "no topic filter") // [MQTT-3.8.3-2]
 	}
 	return s
+}
+
+func (d *Decoder) exceedsMaxFilters(n int) bool { return d.MaxFilters != 0 && n > int(d.MaxFilters) }
+
+// limitFilters returns how many of n filters are kept.
+func (d *Decoder) limitFilters(n int) int {
+	if d.exceedsMaxFilters(n) {
+		return int(d.MaxFilters)
+	}
+	return n
 }
 
 // countFilters returns how many filters, each followed by extra bytes, stand
@@ -123,7 +138,12 @@ func (d *Decoder) unsubscribe(r *reader) *Unsubscribe {
 		r.properties(TypeUnsubscribe, &p)
 		u.User = p.user
 	}
-	u.Filters = make([]string, 0, countFilters(r.b, 0))
+	n := countFilters(r.b, 0)
+	if d.exceedsMaxFilters(n) { // an UNSUBACK of MQTT 3 cannot refuse a part of them
+		r.fail(QuotaExceeded, fmt.Sprintf("%d topic filters exceed the limit of %d for one packet; send several packets", n, d.MaxFilters))
+		return u
+	}
+	u.Filters = make([]string, 0, n)
 	for len(r.b) > 0 && !r.failed() {
 		u.Filters = append(u.Filters, d.filter(r)) // [MQTT-3.10.3-1]
 	}

@@ -1,5 +1,7 @@
 package packet
 
+import "fmt"
+
 // Decoder reads the packets of one connection from its bytes. The zero value
 // is a server's before CONNECT. It is not safe for concurrent use.
 type Decoder struct {
@@ -16,9 +18,14 @@ type Decoder struct {
 	// MaxSize bounds a packet with its fixed header, in bytes; 0 means the
 	// protocol's own limit. It is checked before the packet is complete.
 	MaxSize uint32
+	// MaxSizeOrigin names the setting behind MaxSize in the error; it may be empty.
+	MaxSizeOrigin string
 	// MaxLevels bounds the levels of topic names; 0 means no limit. Filters are the
 	// caller's to check: one that is too deep is refused in SUBACK.
 	MaxLevels int
+	// MaxFilters bounds the filters that are kept of one packet, because they take many times their encoded size; 0
+	// means no limit. Further filters of a SUBSCRIBE are only checked and counted. An UNSUBSCRIBE with more is refused.
+	MaxFilters uint32
 
 	bridge bool    // CONNECT had the bridge bit
 	answer byte    // Error.Version of the CONNECT that is being decoded
@@ -145,12 +152,21 @@ func (d *Decoder) header(b []byte) (header, error) {
 	}
 	h.size, h.body = 1+n, int(body)
 	if d.MaxSize != 0 && uint64(h.size)+uint64(h.body) > uint64(d.MaxSize) {
-		return header{}, d.refuse(h.kind, PacketTooLarge, "packet is larger than allowed")
+		return header{}, d.refuse(h.kind, PacketTooLarge, d.describeExcess(h.size+h.body))
 	}
 	if lo, hi := d.bodyBounds(h.kind); h.body < lo || h.body > hi {
 		return header{}, d.refuse(h.kind, MalformedPacket, "remaining length is not valid for this packet type")
 	}
 	return h, nil
+}
+
+// describeExcess returns the error text for a packet above MaxSize.
+func (d *Decoder) describeExcess(size int) string {
+	text := fmt.Sprintf("size %d exceeds the limit of %d bytes", size, d.MaxSize)
+	if d.MaxSizeOrigin != "" {
+		text += " that follows from " + d.MaxSizeOrigin
+	}
+	return text
 }
 
 // The side that sends a packet type. All other types are sent by both sides.

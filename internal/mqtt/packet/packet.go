@@ -178,6 +178,8 @@ type Subscribe struct {
 	PacketID      uint16
 	Subscriptions []message.Subscription
 	User          []message.UserProperty
+	// Skipped is the number of filters that followed Subscriptions, beyond Decoder.MaxFilters. SUBACK must answer them too.
+	Skipped int
 }
 
 // Suback answers SUBSCRIBE, one reason per filter in order [MQTT-3.8.4-6].
