@@ -32,7 +32,9 @@ func (v manifestService) ExportManifest(ctx context.Context, req *pb.ExportManif
 
 func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.ApplyManifestRequest, pb.ApplyManifestResponse]) error {
 	req := &pb.ApplyManifestRequest{}
-	if err := v.s.receiveUpload(stream, req); err != nil {
+	memory := v.s.newUploadMemory(estimateManifest)
+	defer memory.Release()
+	if err := v.s.receiveUpload(stream, req, memory); err != nil {
 		return err
 	}
 	resp, err := v.s.cfg.Manifests.ApplyManifest(stream.Context(), req, callerName(stream.Context()))

@@ -20,6 +20,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -79,6 +80,8 @@ type Config struct {
 	Jobs *Jobs
 	// MaxUploadBytes limits the files of one call; 0 is no limit.
 	MaxUploadBytes int
+	// Budget is the memory budget of the node; nil means no limit.
+	Budget *budget.Budget
 	// Identify recognises callers on servers that were not started with Serve,
 	// see ServerOptions; optional.
 	Identify func(context.Context) (Identity, bool)
@@ -166,6 +169,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	cfg.MaxCalls, cfg.MaxStreams, cfg.MaxRegexpSize = cmp.Or(cfg.MaxCalls, 100), cmp.Or(cfg.MaxStreams, 100), cmp.Or(cfg.MaxRegexpSize, 100_000)
 	cfg.MaxConnections, cfg.MaxListEntries = cmp.Or(cfg.MaxConnections, 1000), cmp.Or(cfg.MaxListEntries, 2000)
+	cfg.Budget = cmp.Or(cfg.Budget, budget.New(budget.Unlimited))
 	s := &Server{
 		cfg:     cfg,
 		roles:   methodRoles(),

@@ -18,8 +18,8 @@ import (
 // because gRPC reads a single request before the role of the caller is checked, so single requests must be small.
 
 // receiveUpload reads all requests of an upload into whole. It joins the files, and takes the other fields from the
-// first request, which is the one that the audit log shows.
-func (s *Server) receiveUpload(stream grpc.ServerStream, whole proto.Message) error {
+// first request, which is the one that the audit log shows. The caller releases memory when it has processed the files.
+func (s *Server) receiveUpload(stream grpc.ServerStream, whole proto.Message, memory *uploadMemory) error {
 	out, size := whole.ProtoReflect(), 0
 	for isFirst := true; ; isFirst = false {
 		part := out.New()
@@ -38,6 +38,10 @@ func (s *Server) receiveUpload(stream grpc.ServerStream, whole proto.Message) er
 		for fd, v := range part.Range {
 			switch {
 			case fd.Kind() == protoreflect.BytesKind:
+				if err := memory.reservePart(v.Bytes()); err != nil {
+					s.overLimit.Inc()
+					return err
+				}
 				out.Set(fd, protoreflect.ValueOfBytes(append(out.Get(fd).Bytes(), v.Bytes()...)))
 			case isFirst:
 				out.Set(fd, v)

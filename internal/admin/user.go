@@ -79,7 +79,9 @@ func (v userService) DeleteRule(ctx context.Context, req *pb.DeleteRuleRequest) 
 
 func (v userService) ImportUsers(stream grpc.ClientStreamingServer[pb.ImportUsersRequest, pb.ImportUsersResponse]) error {
 	req := &pb.ImportUsersRequest{}
-	if err := v.s.receiveUpload(stream, req); err != nil {
+	memory := v.s.newUploadMemory(estimateImport)
+	defer memory.Release()
+	if err := v.s.receiveUpload(stream, req, memory); err != nil {
 		return err
 	}
 	report, err := v.s.cfg.Users.ImportUsers(stream.Context(), req)

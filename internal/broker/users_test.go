@@ -48,6 +48,32 @@ func TestDeletionsReachConnectedClients(t *testing.T) {
 	}
 }
 
+// Files of a few megabytes with very short entries need more than the whole budget. They are invalid too, which only
+// parsing would show.
+func TestUploadBeyondTheBudgetIsRefusedUnparsed(t *testing.T) {
+	b := serveBroker(t, allModules, "memory_budget = 128MB")
+	secret := key(t, b, apikey.Management, "")
+	for path, field := range map[string]string{"users/import": "acl_file", "manifest": "manifest"} {
+		var body bytes.Buffer
+		form := multipart.NewWriter(&body)
+		file, _ := form.CreateFormFile(field, "file")
+		io.WriteString(file, strings.Repeat("a:\n", 1<<20))
+		form.Close()
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+addressOf(t, b, "listener.http.default")+"/api/v3/"+path, &body)
+		req.Header.Set("Content-Type", form.FormDataContentType())
+		req.SetBasicAuth(secret, "")
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if !strings.Contains(string(answer), "raise memory_budget") {
+			t.Errorf("%s: %s", path, answer)
+		}
+	}
+}
+
 // A form may exceed the limit of other requests. One that is refused or cut short imports nothing.
 func TestUploadOverREST(t *testing.T) {
 	b := serveBroker(t, allModules, "admin.max_upload_size = 2MB")
