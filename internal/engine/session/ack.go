@@ -286,14 +286,16 @@ func (c *conn) onAck(p *packet.Ack) bool {
 	return true
 }
 
-// onUnknownPubrec answers a PUBREC without a matching message in flight.
+// onUnknownPubrec answers a PUBREC without a matching message in flight. A client that has outlived its session repeats
+// that packet on every connection until it gets PUBREL.
 func (c *conn) onUnknownPubrec(p *packet.Ack) bool {
-	if c.version != packet.V5 {
-		return c.fail(packet.ProtocolError, "PUBREC for an unknown packet identifier")
-	}
 	if !p.Reason.Failed() {
-		c.m.count.sent[packet.TypePubrel].inc(c.version, packet.PacketIdentifierNotFound)
-		return c.send(c.round.Waker(), &packet.Ack{Kind: packet.TypePubrel, PacketID: p.PacketID, Reason: packet.PacketIdentifierNotFound})
+		reason := packet.Success
+		if c.version == packet.V5 {
+			reason = packet.PacketIdentifierNotFound
+		}
+		c.m.count.sent[packet.TypePubrel].inc(c.version, reason)
+		return c.send(c.round.Waker(), &packet.Ack{Kind: packet.TypePubrel, PacketID: p.PacketID, Reason: reason})
 	}
 	return true
 }

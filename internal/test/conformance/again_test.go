@@ -240,14 +240,11 @@ func unknownAcks(e *env) {
 func unknownPubrec(e *env) {
 	c := e.join("c")
 	c.send(ack(packet.TypePubrec, 9))
-	if e.five() {
-		if a := c.ack(packet.TypePubrel, 9); a.Reason != packet.PacketIdentifierNotFound {
-			e.Errorf("reason %v", a.Reason)
-		}
-		c.silent()
-		return
+	if a := c.ack(packet.TypePubrel, 9); e.five() && a.Reason != packet.PacketIdentifierNotFound {
+		e.Errorf("reason %v", a.Reason)
 	}
-	c.closed()
+	c.send(ack(packet.TypePubcomp, 9))
+	c.silent()
 }
 
 // wrongAck: an acknowledgement for another QoS ends the connection, and acknowledges nothing.
