@@ -87,7 +87,7 @@ func (d *Decoder) options(r *reader, s *message.Subscription) {
 	if s.QoS == 3 { // [MQTT-3.8.3-4] of 3.1.1
 		r.fail(ProtocolError, "subscription QoS is 3")
 	}
-	shared := topic.IsShared(s.Filter)
+	shared := topic.IsShared(s.Filter) || topic.HasQueuePrefix(s.Filter)
 	if d.Version != V5 {
 		if o&^optQoS != 0 {
 			r.malformed("reserved bits of the requested QoS are set")

@@ -141,6 +141,7 @@ var refuseTests = []struct {
 	{"MQTT-3-8.3-4 QoS 3 in 3.1.1", 4, false, raw(0x82, uint16(1), "a", 3), ProtocolError, 0},
 	{"MQTT-3-8.3-4 reserved bits in 3.1.1", 4, false, raw(0x82, uint16(1), "a", 0x04), MalformedPacket, 0},
 	{"MQTT-3.8.3-4 no local and shared", 5, false, raw(0x82, uint16(1), 0, "$share/g/a", 0x04), ProtocolError, 5},
+	{"MQTT-3.8.3-4 no local and $queue", 5, false, raw(0x82, uint16(1), 0, "$queue/a", 0x04), ProtocolError, 5},
 	{"subscription id 0 in SUBSCRIBE", 5, false, raw(0x82, uint16(1), props(0x0B, 0), "a", 0), ProtocolError, 5},
 	{"subscription id twice", 5, false, raw(0x82, uint16(1), props(0x0B, 1, 0x0B, 2), "a", 0), ProtocolError, 5},
 	{"subscription id of five bytes", 5, false, raw(0x82, uint16(1), props(0x0B, 0xFF, 0xFF, 0xFF, 0xFF, 1), "a", 0), MalformedPacket, 5},
