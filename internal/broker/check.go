@@ -109,3 +109,16 @@ func CheckPlugins(cfg *config.Config) []error {
 	}
 	return errs
 }
+
+// ListPluginWarnings describes the valid entries in the files of plugins that may not have the intended effect.
+func ListPluginWarnings(cfg *config.Config) (warnings []string) {
+	for _, k := range enabledKinds(cfg) {
+		if k.ListWarnings == nil {
+			continue
+		}
+		for _, text := range k.ListWarnings(cfg) {
+			warnings = append(warnings, k.Name+": "+text)
+		}
+	}
+	return warnings
+}

@@ -24,6 +24,8 @@ type Kind struct {
 	CheckSettings func(c *config.Config) error
 	// CheckFiles returns the errors in files that the plugin can start without. It may be nil.
 	CheckFiles func(c *config.Config) error
+	// ListWarnings describes the valid entries in those files that may not have the intended effect. It may be nil.
+	ListWarnings func(c *config.Config) []string
 	// NeedsValidFiles means that an operator cannot enable the plugin at run time while CheckFiles fails.
 	NeedsValidFiles bool
 }

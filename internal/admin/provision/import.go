@@ -43,7 +43,7 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 		for _, rule := range rules {
 			p.putRule(rule)
 		}
-		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.list(), aboutRules.list())
+		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.List(), aboutRules.List())
 		if slices.ContainsFunc(users, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
 				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")

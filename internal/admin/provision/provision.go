@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 )
 
 // Metadata is the replicated metadata. *meta.Store implements it.
@@ -213,7 +214,7 @@ func (p *plan) deleteUser(name string) {
 func (p *plan) putRule(r account.Rule) action {
 	former := p.view.Accounts().Access(r.User, r.Topic)
 	a := chooseAction(former != 0, former == r.Access)
-	if a == actionUpdate && former == account.Deny && len(p.report.Warnings) < maxDoubts {
+	if a == actionUpdate && former == account.Deny && len(p.report.Warnings) < authfile.MaxWarnings {
 		p.report.Warnings = append(p.report.Warnings, fmt.Sprintf("the new rule replaces the deny rule on %s", nameRule(r)))
 	}
 	if p.count(p.report.GetRules(), a) {

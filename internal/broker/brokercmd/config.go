@@ -122,6 +122,9 @@ func (c *command) chkconfig(cmd *cobra.Command) error {
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %v\n", err)
 	}
+	for _, text := range broker.ListPluginWarnings(cfg) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", text)
+	}
 	for _, err := range broker.CheckMachine(cfg) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the broker would fail to start as this user on this machine: %v\n", err)
 	}

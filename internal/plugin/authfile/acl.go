@@ -43,6 +43,8 @@ func (a *ACL) File() string { return a.file.name() }
 // Check returns an error if a file cannot be used.
 func (a *ACL) Check(path string) error { return a.file.check(path) }
 
+func (a *ACL) listWarnings() []string { return a.file.listWarnings() }
+
 // Configure changes path and interval at run time and loads the file.
 func (a *ACL) Configure(path string, interval time.Duration) error {
 	return a.file.configure(path, interval)

@@ -101,13 +101,14 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 					return fail(keyword + ": " + err.Error())
 				}
 			}
-			l.Doubts = l.findDoubts(user, rest)
+			l.Doubts = l.findSyntaxDoubts(user, rest)
 			lines = append(lines, l)
 			return nil
 		}
 		return fail("expected a line that starts with topic, user or pattern")
 	})
 	addDenyDoubts(lines)
+	AddRuleDoubts(lines)
 	return lines, err
 }
 

@@ -113,11 +113,20 @@ func (f *file[T]) load() error {
 	if f.onChanged != nil {
 		f.onChanged()
 	}
-	if w, ok := any(v).(interface{ warning() string }); ok && w.warning() != "" {
-		f.log.Warn(w.warning(), "plugin", f.plugin, "file", f.path)
+	for _, warning := range f.listWarnings() {
+		f.log.Warn(warning, "plugin", f.plugin, "file", f.path)
 	}
 	if !f.clearFailure() && !first {
 		f.log.Info("file reloaded", "plugin", f.plugin, "file", f.path)
+	}
+	return nil
+}
+
+// listWarnings describes the entries of the loaded file that may not have the intended effect.
+func (f *file[T]) listWarnings() []string {
+	v := f.good.Load()
+	if w, ok := any(v).(interface{ listWarnings() []string }); ok && v != nil {
+		return w.listWarnings()
 	}
 	return nil
 }

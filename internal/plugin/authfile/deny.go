@@ -118,18 +118,27 @@ func haveCommonTopic(a, b string) bool {
 	return moreA == moreB || restA == "#" || restB == "#"
 }
 
-// addDenyDoubts marks the deny patterns that forbid more here than in mosquitto, which looks at topic lines first.
+// addDenyDoubts marks the deny lines that forbid more here than in mosquitto. That broker looks at topic lines before
+// pattern lines, and applies the topic lines before the first user line only to clients without a user name.
 func addDenyDoubts(lines []ACLLine) {
 	const maxChecked = 100 // each check reads all lines
 	for i, checked := 0, 0; i < len(lines) && checked < maxChecked; i++ {
 		l := &lines[i]
-		if !l.Deny || !l.IsPattern {
+		if !l.Deny || l.User != "" {
 			continue
 		}
 		checked++
-		denied := placeholder.ReplaceAllString(l.Filter, "+")
-		if j := slices.IndexFunc(lines, func(o ACLLine) bool { return !o.Deny && !o.IsPattern && haveCommonTopic(denied, o.Filter) }); j >= 0 {
-			l.Doubts = append(l.Doubts, fmt.Sprintf("this deny line overrides line %d; in mosquitto, a topic line overrides a pattern line", lines[j].Number))
+		denied := l.Filter
+		difference := "in mosquitto, a topic line before the first user line applies only to clients without a user name"
+		isAllowedInMosquitto := func(o ACLLine) bool { return o.User != "" || o.IsPattern }
+		if l.IsPattern {
+			denied = placeholder.ReplaceAllString(l.Filter, "+")
+			difference = "in mosquitto, a topic line overrides a pattern line"
+			isAllowedInMosquitto = func(o ACLLine) bool { return !o.IsPattern }
+		}
+		j := slices.IndexFunc(lines, func(o ACLLine) bool { return !o.Deny && isAllowedInMosquitto(o) && haveCommonTopic(denied, o.Filter) })
+		if j >= 0 {
+			l.Doubts = append(l.Doubts, fmt.Sprintf("this deny line overrides line %d; %s", lines[j].Number, difference))
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestDenyLines(t *testing.T) {
 
 func TestDenyPatternWarnsAboutTopicLine(t *testing.T) {
 	r, err := parseRules("acl", []byte("pattern deny a/%u\nuser ann\ntopic b/#\ntopic a/#"))
-	if err != nil || !strings.Contains(r.warning(), "overrides line 4") {
+	if err != nil || !strings.Contains(strings.Join(r.listWarnings(), "\n"), "overrides line 4") {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -28,8 +28,8 @@ func DoubtAboutName(name string) string {
 	return ""
 }
 
-// DoubtAboutFilter describes a likely mistake in the filter of a rule. It returns "" if there is none.
-func DoubtAboutFilter(filter string) string {
+// doubtAboutFilter describes a likely mistake in the filter of a rule. It returns "" if there is none.
+func doubtAboutFilter(filter string) string {
 	if found := foreignPlaceholder.FindString(filter); found != "" {
 		return fmt.Sprintf("%.100s is literal text; the placeholders are %%u, %%c and %%m", found)
 	}
@@ -38,14 +38,18 @@ func DoubtAboutFilter(filter string) string {
 			return fmt.Sprintf("%.100q is literal text, because a placeholder must be a whole topic level", level)
 		}
 	}
+	if strings.Contains(filter, "*") {
+		return fmt.Sprintf("the * in %.100q is literal text; the wildcards are + for one level and # for all remaining levels", filter)
+	}
 	if len(filter) > 1 && strings.ContainsAny(filter[:1], `"'`) && filter[0] == filter[len(filter)-1] {
 		return "the quotes are part of the topic filter"
 	}
 	return DoubtAboutName(filter)
 }
 
-// findDoubts returns the likely mistakes in a line. user is that of the last user line, and text follows the keyword.
-func (l *ACLLine) findDoubts(user, text string) (doubts []string) {
+// findSyntaxDoubts returns the likely mistakes in the notation of a line. user is that of the last user line, and text
+// follows the keyword.
+func (l *ACLLine) findSyntaxDoubts(user, text string) (doubts []string) {
 	if word, rest := cutWord(cutComment(text)); rest != "" && accessOf(word) == nil && !strings.Contains(word, "/") {
 		doubts = append(doubts, fmt.Sprintf("%.40q is not read, write, readwrite or deny, so it is part of the topic filter", word))
 	}
@@ -55,25 +59,50 @@ func (l *ACLLine) findDoubts(user, text string) (doubts []string) {
 	}
 	if !l.IsPattern && hasPlaceholder {
 		doubts = append(doubts, "%u, %c and %m are literal text in a topic line; for placeholders, write pattern instead of topic")
-	} else if doubt := DoubtAboutFilter(l.Filter); doubt != "" {
-		doubts = append(doubts, doubt)
 	}
 	if strings.Contains(l.User, " #") || strings.Contains(l.User, "\t#") {
 		doubts = append(doubts, fmt.Sprintf("the line applies to the user %.100q; to begin a comment, put a space after the #", l.User))
-	} else if doubt := DoubtAboutName(l.User); doubt != "" {
-		doubts = append(doubts, doubt)
 	}
 	return doubts
 }
 
-// warning describes the first doubtful line, for the log.
-func (r *rules) warning() string {
-	for _, l := range r.lines {
-		if len(l.Doubts) > 0 {
-			return fmt.Sprintf("line %d of the ACL file: %s", l.Number, l.Doubts[0])
+// MaxWarnings limits the warnings about one file, in which a generator may have repeated a mistake for each user.
+const MaxWarnings = 20
+
+// Warnings collects the doubts about the lines of a file. The zero value is empty.
+type Warnings struct {
+	texts   []string
+	omitted int
+}
+
+// Add adds doubts about a line, and ignores empty ones. file is the kind of the file, such as "ACL file".
+func (w *Warnings) Add(file string, line int, doubts ...string) {
+	for _, text := range doubts {
+		switch {
+		case text == "":
+		case len(w.texts) == MaxWarnings:
+			w.omitted++
+		default:
+			w.texts = append(w.texts, fmt.Sprintf("line %d of the %s: %s", line, file, text))
 		}
 	}
-	return ""
+}
+
+// List returns the warnings, followed by the number of those beyond MaxWarnings.
+func (w *Warnings) List() []string {
+	if w.omitted == 0 {
+		return w.texts
+	}
+	return append(w.texts, fmt.Sprintf("further warnings that are not shown: %d", w.omitted))
+}
+
+// listWarnings describes the doubtful lines.
+func (r *rules) listWarnings() []string {
+	var w Warnings
+	for _, l := range r.lines {
+		w.Add("ACL file", l.Number, l.Doubts...)
+	}
+	return w.List()
 }
 
 // foreignHash matches the password hashes of other programs.

@@ -38,13 +38,15 @@ type users struct {
 	foreign int
 }
 
-// warning names entries that no client can use, as names in MQTT are UTF-8.
-func (u *users) warning() string {
+// listWarnings names entries that no client can use, as names in MQTT are UTF-8.
+func (u *users) listWarnings() []string {
 	if u.foreign == 0 {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("the user name in line %d is not UTF-8, so no client can log in with that name: save the file in UTF-8", u.foreign)
+	return []string{fmt.Sprintf("the user name in line %d is not UTF-8, so no client can log in with that name: save the file in UTF-8", u.foreign)}
 }
+
+func (p *Passwd) listWarnings() []string { return p.file.listWarnings() }
 
 // user is one entry.
 type user struct {

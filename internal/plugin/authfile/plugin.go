@@ -20,6 +20,7 @@ type fileAuth interface {
 	Configure(path string, interval time.Duration) error
 	// Check returns an error if a file cannot be used.
 	Check(path string) error
+	listWarnings() []string
 }
 
 // instance applies the settings to a fileAuth.
@@ -72,6 +73,9 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 				return fmt.Errorf("%s: the file cannot be used, so the plugin grants no access: %w", fileKey, err)
 			}
 			return nil
+		},
+		ListWarnings: func(c *config.Config) []string {
+			return open(FileOptions{Path: c.String(fileKey), ReadFile: os.ReadFile, Metrics: metrics.New()}).listWarnings()
 		},
 	}
 }

@@ -1,0 +1,98 @@
+package authfile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/engine/hook"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file finds the likely mistakes in rules that do not depend on their notation. It serves ACL files, imports,
+// manifests and commands alike.
+
+// AddRuleDoubts appends the likely mistakes in each rule, and in their combination, to the Doubts of the lines.
+func AddRuleDoubts(lines []ACLLine) {
+	for i := range lines {
+		l := &lines[i]
+		l.Doubts = append(l.Doubts, l.FindRuleDoubts()...)
+	}
+	AddOverrideDoubts(lines)
+}
+
+// FindRuleDoubts returns the likely mistakes in one rule.
+func (l *ACLLine) FindRuleDoubts() []string {
+	doubts := []string{doubtAboutAccessWord(l.Filter), doubtAboutFilter(l.Filter), DoubtAboutName(l.User)}
+	if l.Deny && l.User == "" && l.Filter == "#" {
+		doubts = append(doubts, "this rule denies all topics to all clients, including those with a user name, and no other rule can allow them; "+
+			"a topic that no rule allows is closed without it")
+	}
+	return slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
+}
+
+// doubtAboutAccessWord describes a word such as deny that has slipped into a filter. It returns "" if there is none.
+func doubtAboutAccessWord(filter string) string {
+	if !strings.ContainsAny(filter, blanks) {
+		return ""
+	}
+	first, _ := cutWord(filter)
+	last := strings.ToLower(filter[strings.LastIndexAny(filter, blanks)+1:])
+	for _, word := range []string{first, last} {
+		if accessOf(word) != nil {
+			return fmt.Sprintf("the word %q is part of the topic filter %.100q; a rule has only one access, which precedes the filter in an ACL file",
+				word, filter)
+		}
+	}
+	return ""
+}
+
+// AddOverrideDoubts marks the allowing rules that have no effect, because a deny rule matches all their topics.
+func AddOverrideDoubts(lines []ACLLine) {
+	var denials []ACLLine
+	for _, l := range lines {
+		if l.Deny {
+			denials = append(denials, l)
+		}
+	}
+	if len(denials) == 0 {
+		return
+	}
+	all := newRules(denials)
+	for i, found := 0, 0; i < len(lines) && found < MaxWarnings; i++ { // each one found is compared with all deny rules
+		l := &lines[i]
+		if l.Deny {
+			continue
+		}
+		client, filter := l.describeTypicalUse()
+		if all.Denies(client, "", filter) {
+			found++
+			l.Doubts = append(l.Doubts, describeOverride(l, denials))
+		}
+	}
+}
+
+// describeTypicalUse returns a client to which the line applies, and the line's filter for that client. The unknown
+// names of the client are the placeholders themselves, which only the same placeholder or a wildcard matches.
+func (l *ACLLine) describeTypicalUse() (c *hook.Client, filter string) {
+	c = &hook.Client{ID: message.SessionID{Mountpoint: "%m", ClientID: "%c"}, Username: cmp.Or(l.User, "%u"), HasUsername: true}
+	if l.IsPattern {
+		return c, strings.ReplaceAll(l.Filter, "%u", c.Username)
+	}
+	return c, l.Filter
+}
+
+// describeOverride names the first of the denials that matches all topics of l. There must be one.
+func describeOverride(l *ACLLine, denials []ACLLine) string {
+	client, filter := l.describeTypicalUse()
+	i := slices.IndexFunc(denials, func(d ACLLine) bool {
+		return (d.User == "" || d.User == client.Username) && newRules([]ACLLine{d}).Denies(client, "", filter)
+	})
+	denied := denials[i].Filter
+	text := fmt.Sprintf("the rule on %.100q has no effect, because the deny rule on %.100q overrides it", l.Filter, denied)
+	if strings.HasPrefix(l.Filter, "$") && !strings.HasPrefix(denied, "$") {
+		text += "; unlike in mosquitto, # and + in a rule also match a first level that begins with $"
+	}
+	return text
+}
