@@ -89,8 +89,8 @@ func (a *Announcer) describeSession(s *state.Session, revision int64, reason str
 	defer a.mu.Unlock()
 	e := newEvent(s.ID, a.names[s.Owner], s.Stamp, revision)
 	e.ConnectedAt, e.Reason = s.ConnectedAt, reason
-	if s.User != nil && s.User.Named {
-		e.Username = &s.User.Name
+	if user := s.Login(); user != nil && user.Named {
+		e.Username = &user.Name
 	}
 	return e
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -46,6 +47,19 @@ func TestMessagesHaveTheFieldsOfEmqttdAndEMQX(t *testing.T) {
 			t.Error(d)
 		}
 	})
+}
+
+func TestLostConnectionsHaveTheirUserName(t *testing.T) {
+	ann, bob := &message.User{Name: "ann", Named: true}, &message.User{Name: "bob", Named: true}
+	for name, s := range map[string]*state.Session{
+		"clean":                   {LastLogin: ann},
+		"durable":                 {Durable: true, User: ann},
+		"resumed by another user": {Durable: true, User: bob, LastLogin: ann},
+	} {
+		if got := New(Config{}).describeSession(s, 1, "node_down").Username; got == nil || *got != "ann" {
+			t.Errorf("%s: the user name is %v", name, got)
+		}
+	}
 }
 
 func TestEachClientHasItsOwnTopic(t *testing.T) {
