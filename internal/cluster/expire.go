@@ -24,6 +24,7 @@ const (
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.ending.Prune(c.cfg.Meta.Session)
+		c.absences.prune(c.cfg.Meta.Session)
 		c.takeOverUnowned()
 		if !c.cfg.Meta.Status().Leads {
 			continue
@@ -40,7 +41,7 @@ func (c *Cluster) removeExpired() {
 			}
 			return c.ctx.Err() == nil
 		})
-		c.removeExpiredSessions(v, now, &g)
+		c.removeExpiredSessions(v, &g)
 		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, now) })
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
 			c.log.Warn("could not delete all expired sessions and expired retained messages from the cluster; retrying", "error", err)
@@ -51,13 +52,13 @@ func (c *Cluster) removeExpired() {
 // removeExpiredSessions deletes expired sessions of nodes that are down; a running node does so
 // itself. It only deletes sessions whose client had disconnected before: an isolated node may
 // still have a connection to the other clients, whose sessions have not expired.
-func (c *Cluster) removeExpiredSessions(v *state.View, now time.Time, g *errgroup.Group) {
+func (c *Cluster) removeExpiredSessions(v *state.View, g *errgroup.Group) {
 	isDown := func(m *state.Member) bool { return !m.Up }
 	if !slices.ContainsFunc(v.Members(), isDown) {
 		return
 	}
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if m, ok := v.Member(s.Owner); ok && isDown(m) && s.Absence == state.AbsenceEnded && isExpired(s, now) {
+		if m, ok := v.Member(s.Owner); ok && isDown(m) && s.Absence == state.AbsenceEnded && c.isExpired(c.ctx, s) {
 			g.Go(func() error {
 				if _, err := c.cfg.Meta.DeleteSession(c.ctx, s.ID, s.Epoch); !isSessionGone(err) {
 					return err
@@ -67,10 +68,4 @@ func (c *Cluster) removeExpiredSessions(v *state.View, now time.Time, g *errgrou
 		}
 		return c.ctx.Err() == nil
 	})
-}
-
-// isExpired reports whether a session has been offline for longer than its expiry.
-func isExpired(s *state.Session, now time.Time) bool {
-	return s.Durable && !s.IsConnected() && s.Expiry != message.NeverExpires &&
-		now.Sub(time.UnixMilli(s.OfflineSince)) > time.Duration(s.Expiry)*time.Second
 }

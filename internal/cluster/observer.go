@@ -23,6 +23,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 		switch e := e.(type) {
 		case state.SessionChanged:
 			c.recordReplaced(index, e)
+			c.observeAbsence(e)
 			c.onSessionChanged(e)
 		case state.WillTakenOver:
 			c.onWillTakenOver(e)

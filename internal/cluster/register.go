@@ -32,7 +32,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		return session.Registration{}, err
 	}
 	defer c.receiver.BeginRegistration(r.ID)()
-	if s, ok := c.cfg.Meta.Session(r.ID); ok && s.Absence != state.AbsenceOwnerDown && isExpired(s, time.Now()) {
+	if s, ok := c.cfg.Meta.Session(r.ID); ok && !r.CleanStart && c.isExpired(ctx, s) {
 		r.CleanStart = true // the owner may be down and cannot delete the session
 	}
 	user := &r.User

@@ -22,13 +22,17 @@ func (s *Session) Login() *message.User {
 // isClientUser is false for the placeholders of imported and unchecked sessions, which no client can send.
 func isClientUser(u *message.User) bool { return u != nil && (u.Named || u.Name == "") }
 
-// BelongsToOther reports whether the last client had a user name other than that of u, and the session has not expired.
-// now is in Unix milliseconds.
+// HasOtherUser reports whether the last client had a user name other than that of u.
+func (s *Session) HasOtherUser(u message.User) bool {
+	login := s.Login()
+	return login != nil && login.Named && *login != u
+}
+
+// BelongsToOther reports whether the session has another user, and has not expired. now is in Unix milliseconds.
 func (s *Session) BelongsToOther(u message.User, now int64) bool {
 	isExpired := s.Durable && !s.IsConnected() && s.Absence != AbsenceOwnerDown && s.Expiry != message.NeverExpires &&
 		now-s.OfflineSince > int64(s.Expiry)*1000
-	login := s.Login()
-	return login != nil && login.Named && *login != u && !isExpired
+	return s.HasOtherUser(u) && !isExpired
 }
 
 // isRefusedByReservation reports whether a registration must leave old, which may be nil, to its user.
