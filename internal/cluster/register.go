@@ -42,7 +42,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	hadWill := c.hasWillElsewhere(r.ID)
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
 		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
-		Will: c.replicateWill(r.Will), IfSameUser: r.IfSameUser,
+		Will: c.replicateWill(r.Will), IfSameUser: r.IfSameUser, IsAnnounced: r.IsAnnounced,
 	}, meta.Options{WithoutQuorum: r.AllowNetsplit})
 	if err != nil {
 		return session.Registration{}, sessionError(err)

@@ -118,6 +118,8 @@ type RegisterRequest struct {
 	// EpochOnDisk: the epoch will be on disk outside of the metadata, so it must not be given out
 	// again after a crash.
 	EpochOnDisk bool
+	// IsAnnounced: subscribers learn of the connection, so the next process must know of it to announce its end.
+	IsAnnounced bool
 	// User is the user of the client, which a durable session keeps. Nil stands for an unknown
 	// user.
 	User *message.User
@@ -130,6 +132,9 @@ type RegisterRequest struct {
 	IfSameUser bool
 }
 
+// mustSurviveCrash reports whether the registration has to be on disk before it is answered.
+func (r *RegisterRequest) mustSurviveCrash() bool { return r.Durable || r.EpochOnDisk || r.IsAnnounced }
+
 // Register makes this node the owner of a session and gives it a new epoch. If ctx ends before the
 // result is known, the store ends the registration again.
 func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (state.Registration, error) {
@@ -137,7 +142,7 @@ func (s *Store) Register(ctx context.Context, r RegisterRequest, o Options) (sta
 		s.removeExcessSubs(ctx, r.ID, message.Epoch{}, o)
 	}
 	for {
-		res, err := s.proposeForSession(ctx, r.ID, r.Durable || r.EpochOnDisk, &metapb.Register{
+		res, err := s.proposeForSession(ctx, r.ID, r.mustSurviveCrash(), &metapb.Register{
 			Mountpoint: r.ID.Mountpoint, Client: r.ID.ClientID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry,
 			User: state.UserToPB(r.User), Will: r.Will, IfEpoch: state.EpochToPB(r.IfEpoch), IfSameUser: r.IfSameUser,
 		}, o)

@@ -74,6 +74,10 @@ func TestWhatACrashMayTakeAlong(t *testing.T) {
 	if waits() {
 		t.Error("an epoch that is recorded elsewhere is not on disk")
 	}
+	register(RegisterRequest{ID: sid("announced"), CleanStart: true, IsAnnounced: true})
+	if waits() {
+		t.Error("a connection that subscribers know of is not on disk")
+	}
 	register(RegisterRequest{ID: sid("passing"), CleanStart: true})
 
 	left := newNetwork(t).node(1)

@@ -140,6 +140,7 @@ type RegisterRequest struct {
 	AllowNetsplit bool        // accepts the client without quorum
 	User          message.User
 	IfSameUser    bool          // Register returns ErrReserved if the session belongs to another user
+	IsAnnounced   bool          // the Announcer will publish the connect
 	Options       queue.Options // those of the session's queue
 	// OnOwned, if not nil, is called when this node owns the session, before the queue is opened. It
 	// ends the session's former connection on this node.

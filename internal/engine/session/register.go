@@ -115,7 +115,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	defer func() { c.m.admission.adaptLimit(time.Since(began), c.isGone) }()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), IfSameUser: c.isBoundByReservations(), Options: o,
+		User: c.user(), IfSameUser: c.isBoundByReservations(), IsAnnounced: c.isAnnounced(), Options: o,
 		OnOwned: func() {
 			release() // fetching the queue from a slow node must not delay other clients
 			onOwned()
