@@ -24,8 +24,20 @@ func (r *Router) applyDefaultExpiries(m *message.Message) (queued, retained *mes
 	if !m.Retain || m.Expires != 0 || s.RetainedExpiry == s.MessageExpiry {
 		return queued, queued
 	}
+	if s.MessageExpiry != 0 { // queued is a copy
+		queued.RetainedLonger = measureRetainedLonger(s)
+	}
 	// Both forms can be in queues, and the message store keeps only one message for each id.
 	own := *withDefaultExpiry(m, s.RetainedExpiry)
 	own.ID = r.cfg.NewID()
 	return queued, &own
+}
+
+// measureRetainedLonger returns Message.RetainedLonger. A shorter retained lifetime is not passed on, because a PUBLISH has
+// only one expiry interval, which would end the message early in the queues of the receiver.
+func measureRetainedLonger(s *Settings) uint32 {
+	if s.RetainedExpiry == 0 {
+		return message.NeverExpires
+	}
+	return uint32(max(s.RetainedExpiry-s.MessageExpiry, 0) / time.Second)
 }

@@ -282,10 +282,12 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		p.Properties = addAttempt(m.Properties, o.Attempt)
 	}
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
-		left := m.Expires - time.Now().UnixMilli()
-		p.Expiry, p.HasExpiry = uint32(max(left+999, 1000)/1000), true
-		if left <= 0 && c.listener.Internal != nil {
-			p.Expiry = 0
+		now := time.Now().UnixMilli()
+		if expires := m.AnnouncedExpiry(p.Retain); expires != 0 {
+			p.Expiry, p.HasExpiry = uint32(max(expires-now+999, 1000)/1000), true
+		}
+		if m.Expired(now) && c.listener.Internal != nil {
+			p.Expiry, p.HasExpiry = 0, true
 		}
 	}
 	hooked := c.listener.Chain.Has(hook.PointOnDeliver)

@@ -21,6 +21,9 @@ type Message struct {
 	// Retain is the flag of the PUBLISH; a delivery clears it unless the
 	// subscription has retain-as-published.
 	Retain bool
+	// RetainedLonger is the number of seconds by which the retained copy outlasts Expires, or NeverExpires. It is 0
+	// unless Expires is the broker's lifetime for queued messages.
+	RetainedLonger uint32
 	// Publisher is the client id that sent it, for No Local; "" for messages
 	// of the broker itself.
 	Publisher string
@@ -54,6 +57,18 @@ type UserProperty struct{ Name, Value string }
 // (Unix milliseconds).
 func (m *Message) Expired(now int64) bool { return m.Expires != 0 && now >= m.Expires }
 
+// AnnouncedExpiry returns the moment, in Unix milliseconds or 0 for never, from which a PUBLISH takes its expiry interval.
+// retain is the flag of that PUBLISH. With it, the receiver may be a broker that keeps a retained copy.
+func (m *Message) AnnouncedExpiry(retain bool) int64 {
+	switch {
+	case !retain || m.Expires == 0:
+		return m.Expires
+	case m.RetainedLonger == NeverExpires:
+		return 0
+	}
+	return m.Expires + int64(m.RetainedLonger)*1000
+}
+
 // Size returns the approximate number of bytes that the message holds in
 // memory, for limits and gauges.
 func (m *Message) Size() int {
@@ -76,6 +91,8 @@ const (
 	flagRetain     = 0x04
 	flagExpires    = 0x08
 	flagProperties = 0x10
+	// flagRetainedLonger announces a field behind the payload. Older versions ignore both.
+	flagRetainedLonger = 0x20
 )
 
 // Bits of the flags byte of encoded Properties.
@@ -98,6 +115,9 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	if m.Properties != nil {
 		flags |= flagProperties
 	}
+	if m.RetainedLonger != 0 {
+		flags |= flagRetainedLonger
+	}
 	b = append(b, formatMessage, flags)
 	b = m.ID.AppendBinary(b)
 	if m.Expires != 0 {
@@ -109,7 +129,11 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	if m.Properties != nil {
 		b = m.Properties.appendBinary(b)
 	}
-	return appendBytes(b, m.Payload)
+	b = appendBytes(b, m.Payload)
+	if m.RetainedLonger != 0 {
+		b = binary.AppendUvarint(b, uint64(m.RetainedLonger))
+	}
+	return b
 }
 
 func (p *Properties) appendBinary(b []byte) []byte {
@@ -136,7 +160,7 @@ func (p *Properties) appendBinary(b []byte) []byte {
 }
 
 // Decode decodes a message that fills b. It copies all data, so b may be reused. Bytes behind the
-// payload are fields of a later version, from a node that was upgraded first, and are ignored.
+// known fields are fields of a later version, from a node that was upgraded first, and are ignored.
 func Decode(b []byte) (*Message, error) { return new(Decoder).Decode(b) }
 
 // Decoder decodes consecutive messages. Parts that are equal to those of recent messages, such as the
@@ -192,6 +216,9 @@ func (d *Decoder) decode(b []byte) (*Message, error) {
 		m.Properties = r.properties()
 	}
 	m.Payload = d.memory.Copy(r.raw())
+	if flags&flagRetainedLonger != 0 {
+		m.RetainedLonger = uint32(r.uvarint())
+	}
 	if m.QoS > 2 && r.err == nil {
 		r.err = fmt.Errorf("QoS %d", m.QoS)
 	}

@@ -14,7 +14,8 @@ import (
 
 func samples() map[string]*Message {
 	return map[string]*Message{
-		"qos0": {ID: ID{Origin: 7, Incarnation: 1, Sequence: 1}, Topic: "a/b"},
+		"qos0":            {ID: ID{Origin: 7, Incarnation: 1, Sequence: 1}, Topic: "a/b"},
+		"retained-longer": {ID: ID{Origin: 7, Incarnation: 1, Sequence: 2}, Topic: "a", Retain: true, Expires: 1_700_000_000_000, RetainedLonger: 300},
 		"full": {
 			ID: ID{Origin: 0xfeed, Incarnation: 3, Sequence: 9}, Mountpoint: "mp", Topic: "t/é", Payload: []byte{0, 1, 2},
 			QoS: 2, Retain: true, Publisher: "client", Expires: 1_700_000_000_000,

@@ -24,6 +24,9 @@ func DecodePreview(b []byte, maxPayload int) (m *Message, payloadSize int, err e
 		r.skipProperties()
 	}
 	payload := r.raw()
+	if flags&flagRetainedLonger != 0 {
+		m.RetainedLonger = uint32(r.uvarint())
+	}
 	if r.err != nil {
 		return nil, 0, fmt.Errorf("decoding message: %w", r.err)
 	}
