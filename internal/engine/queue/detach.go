@@ -43,9 +43,7 @@ type DetachOptions struct {
 func (a *Attachment) Detach(o DetachOptions) bool {
 	q := a.q
 	defer q.reportCapacity()
-	if o.HasFailed {
-		a.chargeFailure()
-	}
+	a.interruptJobs(o.HasFailed)
 	q.lock()
 	switch {
 	case q.shared.Load() != nil:

@@ -66,8 +66,9 @@ const AckTimeout = packet.QuotaExceeded
 // TimeOut closes the connection that has the job.
 func (j CurrentJob) TimeOut() { j.att.close(AckTimeout) }
 
-// chargeFailure counts a failed attempt for the job of a declared group that the client has probably worked on.
-func (a *Attachment) chargeFailure() {
+// interruptJobs is called when a connection ends. If the client has failed, it counts an attempt for the job of a declared group that
+// the client has probably worked on.
+func (a *Attachment) interruptJobs(hasFailed bool) {
 	q := a.q
 	if !a.HoldsJobs() || q.m.cfg.FindDeclaration == nil {
 		return
@@ -76,7 +77,7 @@ func (a *Attachment) chargeFailure() {
 		if q.att != a {
 			return
 		}
-		if e, d := q.findCulprit(); e != nil {
+		if e, d := q.findCulprit(); e != nil && hasFailed {
 			q.chargeJob(tx, e, d)
 		}
 		q.endInterrupted(tx)

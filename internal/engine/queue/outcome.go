@@ -28,7 +28,7 @@ const (
 	// JobResumed: the client has sent PUBREC on one connection and PUBCOMP on another. A new process of such a client completes the
 	// exchange without doing the work.
 	JobResumed
-	// JobInterrupted: the client has ended its connection before PUBREC, and the group prefers a dead letter to a second run.
+	// JobInterrupted: the connection has ended before PUBREC, and the group prefers a dead letter to a second run.
 	JobInterrupted
 	// JobPostponed: the client has asked for another attempt.
 	JobPostponed

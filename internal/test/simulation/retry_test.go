@@ -187,19 +187,28 @@ func TestInterruptedQoS2JobIsUnconfirmed(t *testing.T) {
 
 // The worker, like paho.golang, works before PUBREC, and finishes its job after it has disconnected.
 func TestQoS2JobWithoutPubrecIsNotDoneTwice(t *testing.T) {
-	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-		q.declare(groupRules{BuriesUnconfirmed: true})
-		q.produce(a, 2, numbered("j", 3)...)
-		w := q.join(q.newWorker("w", true, 2*time.Second), b)
-		time.Sleep(time.Second)
-		w.Disconnect()
-		time.Sleep(2 * time.Second)
-		w.Forget()
-		q.join(w, b)
-		q.expectFigures(groupFigures{completed: 2, dead: 1, letters: 1})
-		q.expectDead("unconfirmed")
-		if done := w.Done(); !slices.Equal(done, numbered("j", 3)) {
-			q.T.Errorf("the worker has done %v", done)
-		}
-	})
+	t.Parallel()
+	for _, end := range []string{"disconnect", "takeover", "takeover on another node"} {
+		t.Run(end, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{BuriesUnconfirmed: true})
+				q.produce(a, 2, numbered("j", 3)...)
+				first, node := q.join(q.newWorker("w", true, 2*time.Second), b), b
+				time.Sleep(time.Second)
+				switch end {
+				case "disconnect":
+					first.Disconnect()
+				case "takeover on another node":
+					node = a
+				}
+				second := q.join(q.newWorker("w", true, 2*time.Second), node)
+				time.Sleep(10 * time.Second)
+				if done := append(first.Done(), second.Done()...); !slices.Equal(done, numbered("j", 3)) {
+					q.T.Errorf("the workers have done %v", done)
+				}
+				q.expectFigures(groupFigures{completed: 2, dead: 1, letters: 1})
+				q.expectDead("unconfirmed")
+			})
+		})
+	}
 }
