@@ -83,7 +83,7 @@ func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
 	}
 	dead, s := p.measure((*lane).hasOwnDead), p.m.cfg.Settings()
 	isOverLimit := dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
-	return isOverLimit && !p.keepsAllDead()
+	return isOverLimit && p.roster != nil && !p.keepsAllDead() // without a roster, the declaration may only be unknown
 }
 
 // trimDeadLetters deletes dead letters beyond the limits, if l has the oldest ones.

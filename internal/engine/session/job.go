@@ -51,7 +51,7 @@ func (c *conn) applyJobRequestEarly(p packet.Packet) {
 
 // takeJobAnswer returns the result of a request. A topic alias is known only now, so such a request has not been applied yet.
 func (c *conn) takeJobAnswer(topic string, hasAliasOnly bool) error {
-	if hasAliasOnly {
+	if hasAliasOnly || c.jobAnswers.Len() == 0 {
 		return c.applyJobRequest(topic)
 	}
 	return c.jobAnswers.PopFront()
