@@ -154,6 +154,8 @@ func probes(dir string) map[string]probe {
 		"max_connect_rate_pause":                atConnect("9s", "ConnectPause"),
 		"max_declared_groups":                   {"9", func(b *Broker) any { return b.live.Config().Int("max_declared_groups") }},
 		"max_dead_letters":                      {"9", func(b *Broker) any { return b.routing.Load().Groups.MaxDeadLetters }},
+		"max_dead_letter_bytes":                 {"9MB", func(b *Broker) any { return b.routing.Load().Groups.MaxDeadLetterBytes }},
+		"shared_subscription_look_ahead":        {"9", func(b *Broker) any { return b.routing.Load().Groups.LookAhead }},
 		"shared_subscription_overflow":          {"refuse", func(b *Broker) any { return b.routing.Load().Groups.Refuses }},
 		"queue_overflow":                        {"refuse", func(b *Broker) any { return b.routing.Load().QueuesRefuse }},
 		"overflow_wait":                         {"9s", func(b *Broker) any { return b.settings.load().OverflowWait }},

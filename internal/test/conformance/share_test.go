@@ -105,6 +105,23 @@ func shareRefused(e *env) {
 	second.silent()
 }
 
+// consume lets the members of a group acknowledge messages until a number of them has arrived, and returns those of each member.
+func (e *env) consume(total int, members ...*client) [][]*packet.Publish {
+	got := make([][]*packet.Publish, len(members))
+	for end := time.Now().Add(e.patience()); total > 0 && time.Now().Before(end); {
+		for i, c := range members {
+			for _, p := range c.pass() {
+				m := p.(*packet.Publish)
+				c.settle(m)
+				got[i] = append(got[i], m)
+				total--
+			}
+		}
+		time.Sleep(time.Millisecond) // virtual time stands still while the test is busy
+	}
+	return got
+}
+
 func shareOneEach(e *env) {
 	var cs []*client
 	for i := range 3 {
@@ -113,17 +130,16 @@ func shareOneEach(e *env) {
 		cs = append(cs, c)
 	}
 	p := e.join("p")
-	for i := range 21 { // they fit into the first windows of the members, which acknowledge nothing
+	for i := range 21 {
 		p.publish(e.topic("a"), fmt.Sprint(i), 1)
 	}
 	seen := map[string]bool{}
-	for i, c := range cs {
-		got := c.pass()
+	for i, got := range e.consume(21, cs...) {
 		if len(got) == 0 {
 			e.Errorf("member %d got nothing", i)
 		}
 		for _, m := range got {
-			payload := string(m.(*packet.Publish).Payload)
+			payload := string(m.Payload)
 			if seen[payload] {
 				e.Errorf("message %s went to two members", payload)
 			}
@@ -215,11 +231,8 @@ func shareOffline(e *env) {
 		p.publish(e.topic("x"), fmt.Sprint("later ", i), 1)
 	}
 	a, b = e.join("a", resume), e.join("b", resume)
-	n := 0
-	for end := time.Now().Add(e.patience()); n < 6 && time.Now().Before(end); { // some are on their way from one queue to the other
-		n += len(a.pass()) + len(b.pass())
-	}
-	if n != 6 {
+	got := e.consume(6, a, b)
+	if n := len(got[0]) + len(got[1]); n != 6 {
 		e.Errorf("%d of 6 messages waited", n)
 	}
 }
