@@ -61,7 +61,8 @@ func TestReplayKeepsTheSelectionOfThePage(t *testing.T) {
 	v := enter(t, newConsole(a, keyRing(), 1), "boss")
 	_, page := v.page("group?name=g&reason=rejected&since=1h&message_topic=" + url.QueryEscape("a/#"))
 	shown := time.Now()
-	v.submitFrom(page[strings.Index(page, "Replay or delete the selection"):], "group/replay")
+	_, form, _ := strings.Cut(page, "Replay or delete the selection")
+	v.submitFrom(form, "group/replay")
 	if len(a.replayed) != 1 {
 		t.Fatalf("got %v", a.replayed)
 	}

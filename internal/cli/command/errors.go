@@ -161,11 +161,12 @@ func fromStatus(st *status.Status, program string) *Failure {
 	case "DEADLINE_EXCEEDED":
 		f.Message, f.Hint = "timed out waiting for the broker; the operation may still be running", "allow more time, for example with --timeout 60s"
 	case "UNIMPLEMENTED":
-		if strings.Contains(f.Message, client.DryRunPrefix) {
+		switch {
+		case strings.Contains(f.Message, client.DryRunPrefix):
 			f.Message = "the broker's version is too old for a dry run of this command; nothing was changed"
-		} else if strings.HasPrefix(f.Message, "unknown service "+client.RevisionPrefix) {
+		case strings.HasPrefix(f.Message, "unknown service "+client.RevisionPrefix):
 			f.Message, f.Hint = "the broker runs an older version that does not support an argument of this command; nothing was changed", "upgrade all nodes first"
-		} else if strings.HasPrefix(f.Message, "unknown service ") || strings.HasPrefix(f.Message, "unknown method ") { // the texts of gRPC
+		case strings.HasPrefix(f.Message, "unknown service "), strings.HasPrefix(f.Message, "unknown method "): // the texts of gRPC
 			f.Message, f.Hint = "the broker's version is too old for this command", "upgrade the broker; to see its version, run: "+program+" node status"
 		}
 	case "UNAVAILABLE":
