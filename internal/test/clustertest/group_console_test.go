@@ -56,11 +56,11 @@ func TestSystemGroupConsole(t *testing.T) {
 			t.Errorf("%s shows %q", part, got)
 		}
 	}
-	submitForm(t, b, page, browser.Click("#dead-letters tbody summary"), browser.Click("#dead-letters tbody .danger"))
+	submitForm(t, b, page, browser.Click("#dead-letters tbody .act summary"), browser.Click("#dead-letters tbody .danger"))
 	expect("[4,0,0,4,0,3]")
 	submitForm(t, b, page, browser.Click("#dead-letters .actions summary"), browser.Click(`//button[.='Replay all']`))
 	expect("[7,3,0,4,0,0]")
-	submitForm(t, b, page, browser.Click("#actions summary"), browser.Click("#actions .danger"))
+	submitForm(t, b, page, browser.Click(`//summary[.='Purge …']`), browser.Click(`//button[.='Delete the jobs']`))
 	expect("[7,0,0,4,3,0]")
 	expectPart(t, b, "audit", `//tr[contains(.,'Group.PurgeGroup')]`)
 }
