@@ -256,6 +256,7 @@ func TestLongMessagesMove(t *testing.T) {
 	const n = 12
 	a.queues.addOfSize(r.ID, n-1, 600<<10)
 	a.queues.addOfSize(r.ID, 1, 6<<20)
+	b.timeout.Store(int64(time.Minute)) // after it, the registration would return without the last page
 	b.register(t, r)
 	if got := b.queues.len(r.ID); got != n {
 		t.Errorf("%d of %d messages moved", got, n)
