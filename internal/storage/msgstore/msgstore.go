@@ -163,8 +163,18 @@ type Stored struct {
 	Seq     uint64
 	Entry   Entry
 	Message *message.Message
+	// Omitted is set instead of Message if ListQueue has left the message out.
+	Omitted message.Reference
 	// Position is that of the group that has added the message to the queue.
 	Position Position
+}
+
+// Size returns the approximate size of the message, even if it was omitted.
+func (s *Stored) Size() int {
+	if s.Message == nil {
+		return s.Omitted.Size
+	}
+	return s.Message.Size()
 }
 
 // Inbound is the record of a received QoS 2 PUBLISH until its PUBREL.

@@ -90,6 +90,9 @@ func (in *instance) place(m *message.Message, queue, seq uint64) (record, error)
 	}
 	if known.refs == 0 {
 		known.size = len(in.body)
+		if known.size >= message.LargeSize { // a reader may still hold a deleted message with this ID and another expiry
+			in.s.loaded.Remove(m.ID)
+		}
 		in.key = appendMessageKey(in.key[:0], m.ID)
 		in.records.Insert(in.key, in.body)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -55,117 +54,6 @@ func readHeader(db writebuf.Reader, sid message.SessionID) (h header, ok bool, e
 	}
 	h, err = decodeHeader(v)
 	return h, err == nil, err
-}
-
-// PageBytes limits the result of ReadQueue, except for the last message, so that a long queue can
-// be read page by page with little memory.
-const PageBytes = 2 << 20
-
-// largeMessage is the size from which a message does not stay in the cache after ReadQueue, and
-// smallCache the size to which the cache may always grow.
-const (
-	largeMessage = 1 << 20
-	smallCache   = 16 << 20
-)
-
-// shrinkCache makes the cache as small as it was before large messages were read. A queue is read once,
-// and the cache, which may have a twelfth of the machine's memory, would keep all of it. s.mu is held for reading.
-func (s *Store) shrinkCache(before int64) {
-	room := s.cache.MaxSize() - int64(s.in.db.Metrics().MemTable.Size) // Pebble takes its memory tables off the cache
-	if surplus := room - max(before, smallCache); surplus > 0 {
-		release := s.cache.Reserve(int(surplus)) // evicts the blocks for which there is no room then
-		release()
-	}
-}
-
-// ReadQueue returns up to limit messages of the session's queue from sequence
-// from on, oldest first. There are fewer if they are large; none means that there is
-// nothing from there on.
-func (s *Store) ReadQueue(sid message.SessionID, from uint64, limit int) ([]Stored, error) {
-	return s.readPage(sid, from, math.MaxUint64, limit, false)
-}
-
-// ReadQueueBelow is ReadQueue for the newest messages below a sequence. They are in the same order.
-func (s *Store) ReadQueueBelow(sid message.SessionID, below uint64, limit int) ([]Stored, error) {
-	page, err := s.readPage(sid, 0, below, limit, true)
-	slices.Reverse(page)
-	return page, err
-}
-
-// readPage returns messages with sequences from from to below, beginning with the newest if backwards.
-func (s *Store) readPage(sid message.SessionID, from, below uint64, limit int, backwards bool) ([]Stored, error) {
-	var out []Stored
-	size, largest := 0, 0
-	err := s.read("reading queue", func(db writebuf.Reader) error {
-		cached := s.cache.Size()
-		defer func() {
-			if largest >= largeMessage {
-				s.shrinkCache(cached)
-			}
-		}()
-		h, ok, err := readHeader(db, sid)
-		from = max(from, h.head)
-		if err != nil || !ok || limit <= 0 || from >= below {
-			return err
-		}
-		out = make([]Stored, 0, min(uint64(limit), h.count))
-		return db.Scan(appendQueueKey(nil, h.queue, from), appendQueueKey(nil, h.queue, below), backwards, func(key, v []byte) (bool, error) {
-			st, err := readStored(db, key, v)
-			if err != nil {
-				return false, err
-			}
-			if st.Message != nil {
-				out = append(out, st)
-				size += st.Message.Size()
-				largest = max(largest, st.Message.Size())
-			}
-			return len(out) < limit && size < PageBytes, nil
-		})
-	})
-	return out, err
-}
-
-// readStored completes a queue record with its message; that is nil when the
-// record was dequeued after the iteration began.
-func readStored(db writebuf.Reader, key, v []byte) (Stored, error) {
-	st := Stored{Seq: keySeq(key)}
-	r, err := decodeRecord(v)
-	if err != nil {
-		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
-	}
-	st.Entry, st.Position = r.entry, r.position
-	if !r.shared {
-		st.Message, err = r.message()
-		return st, err
-	}
-	if st.Message, err = readMessage(db, r.id); st.Message != nil || err != nil {
-		return st, err
-	}
-	if err := checkDequeued(db, key, r.id); err != nil {
-		return st, fmt.Errorf("sequence %d: %w", st.Seq, err)
-	}
-	return st, nil
-}
-
-// checkDequeued returns an error if the queue record under key still exists although its shared message does not.
-func checkDequeued(db writebuf.Reader, key []byte, id message.ID) error {
-	if still, err := value(db, key); err != nil || still == nil {
-		return err
-	}
-	return fmt.Errorf("%w: message %s is missing", ErrCorrupt, id)
-}
-
-// readMessage returns a shared message, nil for none. It copies a payload, which may be large, once.
-func readMessage(db writebuf.Reader, id message.ID) (*message.Message, error) {
-	v, closer, err := db.Get(appendMessageKey(nil, id))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil //nolint:nilnil // none is no error
-	}
-	if err != nil {
-		return nil, err
-	}
-	m, err := decodeMessage(v)
-	return m, firstError(err, closer.Close())
 }
 
 // Queue returns the extent of the session's queue, zero for none. It costs the

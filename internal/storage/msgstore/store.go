@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
@@ -25,6 +26,8 @@ type Store struct {
 	cache *pebble.Cache
 	lock  io.Closer
 	n     counters
+	// loaded has the large messages that readers still hold.
+	loaded message.Table
 
 	// mu guards in. It is held for reading during each read, so an instance is closed only without
 	// readers.

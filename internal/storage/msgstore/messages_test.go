@@ -1,0 +1,67 @@
+package msgstore
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+func readFirst(t *testing.T, s *Store, name string) *message.Message {
+	t.Helper()
+	page, err := s.ReadQueue(sid(name), 0, 1)
+	if err != nil || len(page) != 1 {
+		t.Fatalf("ReadQueue returned %d messages, %v", len(page), err)
+	}
+	return page[0].Message
+}
+
+func TestReadersShareALargeMessage(t *testing.T) {
+	s, m := openMem(t), msg(1, 100_000)
+	commit(t, s, func(b *Batch) {
+		b.Enqueue(sid("a"), 1, m, Entry{})
+		b.Enqueue(sid("b"), 7, m, Entry{})
+	})
+	first := readFirst(t, s, "a")
+	byID, err := s.ReadMessage(m.ID)
+	if err != nil || byID != first || readFirst(t, s, "b") != first || s.FindLoaded(m.ID) != first {
+		t.Errorf("the readers got different copies; error %v", err)
+	}
+	if !bytes.Equal(first.Payload, m.Payload) {
+		t.Error("the payload has changed")
+	}
+
+	changed := *m
+	changed.Expires = 5
+	commit(t, s, func(b *Batch) {
+		b.Dequeue(sid("a"), 1)
+		b.Dequeue(sid("b"), 7)
+		b.Enqueue(sid("c"), 1, &changed, Entry{})
+	})
+	if got := readFirst(t, s, "c"); got.Expires != changed.Expires || first.Expires != 0 {
+		t.Errorf("a message that was stored again expires at %d, and the former one at %d", got.Expires, first.Expires)
+	}
+}
+
+func TestListQueueOmitsLargeMessages(t *testing.T) {
+	s, large := openMem(t), msg(3, PageBytes)
+	commit(t, s, func(b *Batch) {
+		for i, m := range []*message.Message{msg(1, 10), msg(2, 200), large, msg(4, 10)} {
+			b.Enqueue(sid("a"), uint64(i+1), m, Entry{QoS: 2})
+		}
+	})
+	page, err := s.ListQueue(sid("a"), 0, 10)
+	if err != nil || len(page) != 3 {
+		t.Fatalf("ListQueue returned %d entries, %v; want the same page as ReadQueue", len(page), err)
+	}
+	if page[0].Message == nil || page[1].Message == nil {
+		t.Error("a small message was omitted")
+	}
+	want := message.Reference{ID: large.ID, Size: len(large.AppendBinary(nil))}
+	if got := page[2]; got.Message != nil || got.Omitted != want || got.Entry.QoS != 2 || s.FindLoaded(large.ID) != nil {
+		t.Errorf("the large message was read, or has the reference %v instead of %v", got.Omitted, want)
+	}
+	if m, err := s.ReadMessage(msg(9, 0).ID); m != nil || err != nil {
+		t.Errorf("ReadMessage of an unknown ID = %v, %v", m, err)
+	}
+}
