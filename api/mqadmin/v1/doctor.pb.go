@@ -154,7 +154,11 @@ type Problem struct {
 	// Advice on how to fix the problem.
 	Help string `protobuf:"bytes,4,opt,name=help,proto3" json:"help,omitempty"`
 	// The section of the manual that explains the remedy, as a path in the repository.
-	Manual        string `protobuf:"bytes,5,opt,name=manual,proto3" json:"manual,omitempty"`
+	Manual string `protobuf:"bytes,5,opt,name=manual,proto3" json:"manual,omitempty"`
+	// Stable name of the kind of problem, such as node_down. Older brokers leave it empty.
+	Kind string `protobuf:"bytes,6,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The command line with which `help` ends, quoted for a POSIX shell. It may be empty.
+	Command       string `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -224,6 +228,20 @@ func (x *Problem) GetManual() string {
 	return ""
 }
 
+func (x *Problem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 var File_mqadmin_v1_doctor_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_doctor_proto_rawDesc = "" +
@@ -236,13 +254,15 @@ const file_mqadmin_v1_doctor_proto_rawDesc = "" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\rR\arunning\x12!\n" +
 	"\fpaths_tested\x18\x04 \x01(\rR\vpathsTested\x12#\n" +
-	"\rpaths_working\x18\x05 \x01(\rR\fpathsWorking\"{\n" +
+	"\rpaths_working\x18\x05 \x01(\rR\fpathsWorking\"\xa9\x01\n" +
 	"\aProblem\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x1a\n" +
 	"\bcritical\x18\x02 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x04 \x01(\tR\x04help\x12\x16\n" +
-	"\x06manual\x18\x05 \x01(\tR\x06manual2\x7f\n" +
+	"\x06manual\x18\x05 \x01(\tR\x06manual\x12\x12\n" +
+	"\x04kind\x18\x06 \x01(\tR\x04kind\x12\x18\n" +
+	"\acommand\x18\a \x01(\tR\acommand2\x7f\n" +
 	"\rDoctorService\x12n\n" +
 	"\fCheckCluster\x12\x1f.mqadmin.v1.CheckClusterRequest\x1a .mqadmin.v1.CheckClusterResponse\"\x1b\xc8\xc1\x18\x02\xd2\xc1\x18\x13POST /cluster/checkB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 

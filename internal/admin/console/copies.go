@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
@@ -31,18 +32,19 @@ func (r *request) refusesWithoutCopy(ctx context.Context) (bool, error) {
 func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
 	for _, m := range view.GetMembers() {
 		p := problem{
-			Manual:   remedy.CopyMissing,
+			kind: finding.CopyBehind, Manual: remedy.CopyMissing,
 			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes",
 		}
 		switch state := m.GetCopyState(); {
 		case !m.GetRunning() || m.GetDiverged(): // clusterProblems reports the node itself
 			continue
 		case state == pb.CopyState_COPY_STATE_HOLDER_DOWN:
+			p.kind = finding.CopyHolderDown
 			p.Text += m.GetCopyHolder() + ", which holds the copy, is down"
 			p.Help = "Start that node. If another node is running, it gets a new copy after message_store.new_copy_after."
 		case state == pb.CopyState_COPY_STATE_CATCHING_UP && !isNew(view, m.GetNode()) && !isNew(view, m.GetCopyHolder()):
 			p.Text += "the copy on " + m.GetCopyHolder() + " is still catching up"
-			p.Help = "If this lasts, check the free disk space and the log of that node, and message_store.copy_rate."
+			p.Help = "If this lasts, check the free disk space and the log of that node, and raise message_store.copy_rate."
 		default:
 			continue
 		}

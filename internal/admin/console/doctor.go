@@ -23,7 +23,10 @@ func ListProblems(ctx context.Context, conn grpc.ClientConnInterface, view *pb.S
 	ofGroups := r.startGroupCheck()
 	states := askAll(ctx, running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
 	for _, p := range problemsOf(view, states, s.queuesNearLimit(r, queued), <-ofGroups...) {
-		converted := &pb.Problem{Check: "status", Critical: p.IsCritical(), Text: p.Text, Help: strings.TrimSpace(p.Help + " " + p.Command), Manual: p.Manual}
+		converted := &pb.Problem{
+			Kind: string(p.kind), Check: "status", Critical: p.IsCritical(), Text: p.Text,
+			Help: strings.TrimSpace(p.Help + " " + p.Command), Command: p.Command, Manual: p.Manual,
+		}
 		if p.severity == minor {
 			minors = append(minors, converted)
 		} else {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
@@ -205,7 +206,7 @@ func (r *request) findGroupProblems() (problems []problem) {
 				continue
 			}
 			p := problem{
-				Manual:   findGroupRemedy(f),
+				kind: finding.OfGroup(f.GetKind()), Manual: findGroupRemedy(f),
 				severity: upcoming, amount: groupstats.CountBacklog(g), Help: f.GetHelp(), Command: f.GetCommand(), Link: groupURL(g), Label: "Show the group",
 				Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
 			}

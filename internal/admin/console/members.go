@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
@@ -15,11 +16,16 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	var out []problem
 	for _, p := range view.GetParted() {
 		parted := problem{
-			Manual:   remedy.NodeReturned,
+			kind: finding.NodeRemoved, Manual: remedy.NodeReturned,
 			severity: upcoming,
 			Text:     p.GetNode() + " was removed in a forced recovery",
 			Help:     "It must join the cluster again. Run this on that node:",
 			Command:  "mqadmin cluster join discovery-node=" + shellWord(cmp.Or(p.GetDiscoveryNode(), view.GetNode())),
+		}
+		if p.GetKind() == pb.PartingKind_PARTING_KIND_DIVERGED {
+			parted.kind, parted.severity, parted.Manual = finding.NodeDiverged, unavailable, remedy.Diverged
+			parted.Text = p.GetNode() + " and this cluster have been running separately since a forced recovery"
+			parted.Help = "Choose the cluster to keep. To keep this one, run this on that node:"
 		}
 		if p.GetNode() == view.GetNode() { // its list of members is that of a cluster that no longer exists
 			parted.severity = unavailable
@@ -36,7 +42,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 			out = append(out, downProblem(view, m))
 		case m.GetDiverged():
 			out = append(out, problem{
-				Manual:   remedy.Diverged,
+				kind: finding.NodeDiverged, Manual: remedy.Diverged,
 				severity: unavailable, Text: m.GetNode() + " continued without the other nodes, and its data has diverged",
 				Help: "Choose the cluster to keep, and join the nodes of the other to it.",
 			})
@@ -55,16 +61,16 @@ func quorumProblem(view *pb.ShowClusterResponse) problem {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
 	return problem{
-		Manual:   remedy.NodeDown,
+		kind: finding.NoQuorum, Manual: remedy.NodeDown,
 		severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
-		Help:    effect + " Users, rules and API keys cannot be added. Start the nodes that are down.",
+		Help:    effect + " Users, rules and API keys cannot be added. Start the nodes that are down. To list them, run:",
 		Command: "mqadmin cluster show",
 	}
 }
 
 func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	p := problem{
-		Manual:   remedy.NodeDown,
+		kind: finding.NodeDown, Manual: remedy.NodeDown,
 		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeQueues(m) + "Start the broker on that node.",
 	}
 	switch {
@@ -94,8 +100,8 @@ func hasRunningMajority(view *pb.ShowClusterResponse) bool {
 
 func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	p := problem{
-		Manual: remedy.Cordoned,
-		Text:   m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
+		kind: finding.NodeCordoned, Manual: remedy.Cordoned,
+		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
 		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
 	}
 	if !slices.ContainsFunc(view.GetMembers(), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
@@ -115,14 +121,14 @@ func readinessProblems(m *pb.Member) (out []problem) {
 	}
 	if len(m.GetNotReadyReasons()) == 0 { // an older version
 		return []problem{{
-			Manual:   remedy.NotReady,
+			kind: finding.NotReadyMetadataBehind, Manual: remedy.NotReady,
 			severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
 			Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
 		}}
 	}
 	for _, r := range m.GetNotReadyReasons() {
 		out = append(out, problem{
-			Manual:   remedy.NotReady,
+			kind: finding.NotReady(r.GetCode()), Manual: remedy.NotReady,
 			severity: unavailable, Text: m.GetNode() + " is not ready: " + r.GetText(), Help: r.GetHelp(),
 		})
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 )
@@ -16,7 +17,7 @@ const (
 
 // findMemoryProblems reports a node that is close to its memory budget.
 func (s state) findMemoryProblems(node string) []problem {
-	p := problem{Manual: remedy.Memory}
+	p := problem{kind: finding.MemoryShort, Manual: remedy.Memory}
 	switch budget.Pressure(s.gauges[memoryPressureMetric]) {
 	case budget.High:
 		p.severity, p.Help = upcoming, "If the use grows further, the largest queues drop messages."
@@ -28,7 +29,7 @@ func (s state) findMemoryProblems(node string) []problem {
 		return nil
 	}
 	p.Text = fmt.Sprintf("%s is short of memory: it uses %s of %s", node, size(s.gauges[memoryUsedMetric]), size(s.gauges[memoryBudgetMetric]))
-	p.Help += " Disconnect stalled clients, or raise memory_budget. To see what uses the memory:"
+	p.Help += " Disconnect stalled clients, or raise memory_budget and restart that node. To see what uses the memory:"
 	p.Command = "mqadmin node status --node " + shellWord(node)
 	return []problem{p}
 }

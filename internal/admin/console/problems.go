@@ -10,6 +10,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
@@ -34,6 +35,7 @@ const (
 
 // problem is something that an operator should look at.
 type problem struct {
+	kind     finding.Kind
 	severity severity
 	// amount orders problems of the same severity, the largest first.
 	amount int64
@@ -77,21 +79,24 @@ func (l problemList) Summary() string {
 }
 
 // alarm is a gauge that is above 0 when something is wrong.
-type alarm struct{ metric, text, help, command, manual string }
+type alarm struct {
+	kind                                finding.Kind
+	metric, text, help, command, manual string
+}
 
 func alarms() []alarm {
 	return []alarm{
 		{
-			"message_store_unavailable", "cannot write messages to its disk",
+			finding.StoreUnwritable, "message_store_unavailable", "cannot write messages to its disk",
 			"Messages that must be stored are refused. Free up disk space, or check the disk for errors.", "", remedy.DiskFull,
 		},
 		{
-			"listener_tls_error", "cannot load its new certificates and still uses the previous ones",
-			"The log shows which file is affected.", "mqadmin tls show", remedy.Certificates,
+			finding.CertificateNotLoaded, "listener_tls_error", "cannot load its new certificates and still uses the previous ones",
+			"Correct the files; the broker reloads them automatically. To see the error, run:", "mqadmin config reload", remedy.Certificates,
 		},
 		{
-			"auth_file_error", "cannot read its password or ACL file",
-			"The previous version of the file stays in effect. The log shows which line is invalid.", "mqadmin log show", remedy.AuthFiles,
+			finding.AuthFileInvalid, "auth_file_error", "cannot read its password or ACL file",
+			"The previous version stays in effect until you correct the file. To see the error, run:", "mqadmin config reload", remedy.AuthFiles,
 		},
 	}
 }
@@ -101,21 +106,25 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out := slices.Concat(clusterProblems(view), copyProblems(view), ofGroups)
 	for _, n := range nodes {
 		if n.Err != nil {
-			out = append(out, problem{Manual: remedy.NodeDown, severity: upcoming, Text: n.Node + " did not report its status", Help: n.Error()})
+			out = append(out, problem{
+				kind: finding.NodeSilent, Manual: remedy.NodeDown, severity: upcoming, Text: n.Node + " did not report its status",
+				Help: n.Error() + " Check the load on that node, and the network between the nodes.",
+			})
 			continue
 		}
 		out = append(out, n.Value.problems(n.Node)...)
 	}
 	out = append(out, certificateProblems(nodes)...)
 	for _, q := range queues {
+		advice := "Make the client read its messages. If you raise " + q.Setting + ", the new limit applies from its next connection."
 		p := problem{
-			Manual:   remedy.Losses,
+			kind: finding.QueueNearlyFull, Manual: remedy.Losses,
 			severity: upcoming, Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
-			Help: "When it is full, messages are dropped.", Link: clientURL(q.Mountpoint, q.ID), Label: "Show the client",
+			Help: "When it is full, messages are dropped. " + advice, Link: clientURL(q.Mountpoint, q.ID), Label: "Show the client",
 		}
 		if q.Waiting >= q.Limit {
-			p.severity = losing
-			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), plural(q.Waiting, "message")), "Further messages are dropped."
+			p.kind, p.severity = finding.QueueFull, losing
+			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), plural(q.Waiting, "message")), "Further messages are dropped. "+advice
 		}
 		out = append(out, p)
 	}
@@ -141,6 +150,10 @@ const (
 // recentPeriod is how long a refused connection or a dropped message stays a problem.
 const recentPeriod = 10 * time.Minute
 
+// manyRefusals is the number of refused connections within recentPeriod that is a problem. A person who mistypes a password stays
+// below it. A device that keeps trying reaches it, even with the pause of two minutes that Paho grows to.
+const manyRefusals = 4
+
 // problems are those of one node.
 func (s state) problems(node string) []problem {
 	out := bridgeProblems(node, s.bridges)
@@ -149,12 +162,12 @@ func (s state) problems(node string) []problem {
 			if a.command != "" {
 				a.command += " --node " + shellWord(node)
 			}
-			out = append(out, problem{Manual: a.manual, severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
+			out = append(out, problem{kind: a.kind, Manual: a.manual, severity: faulty, Text: node + " " + a.text, Help: a.help, Command: a.command})
 		}
 	}
 	if s.refusesMessages {
 		out = append(out, problem{
-			Manual:   remedy.CopyMissing,
+			kind: finding.CopyRequired, Manual: remedy.CopyMissing,
 			severity: faulty, Text: node + " refuses messages for durable sessions, because it has no current second copy",
 			Help:    "Wait until the copy is current, or accept messages that are on one disk only:",
 			Command: "mqadmin set message_store.without_copy=continue --node " + shellWord(node), // --all would need a quorum
@@ -167,23 +180,27 @@ func (s state) problems(node string) []problem {
 			rank = faulty
 		}
 		out = append(out, problem{
-			Manual:   remedy.DiskFull,
+			kind: finding.DiskNearlyFull, Manual: remedy.DiskFull,
 			severity: rank, Text: fmt.Sprintf("The disk of %s is nearly full: %s free of %s", node, size(s.DiskFree), size(s.DiskSize)),
-			Help: "Publishes are refused when the free space falls below message_store.min_free_space.", Link: Path + "nodes", Label: "Nodes",
+			Help: "Free up space, or enlarge the disk. Publishes are refused when the free space falls below message_store.min_free_space.",
+			Link: Path + "nodes", Label: "Nodes",
 		})
 	}
 	if n := countRecent(s.history, droppedMetric, recentPeriod); n > 0 {
 		out = append(out, problem{
-			Manual:   remedy.Losses,
+			kind: finding.MessagesDropped, Manual: remedy.Losses,
 			severity: losing, amount: n, Text: node + " dropped " + plural(n, "message") + " in the last ten minutes because queues were full",
-			Help: "Some clients read too slowly or have been offline for too long.", Link: Path + "losses?by=client", Label: "Affected clients",
+			Help: "Some clients read too slowly or have been offline for too long. Make them read their messages, or raise max_online_messages " +
+				"and max_offline_messages, which apply from their next connection. To list them, run:",
+			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Affected clients",
 		})
 	}
-	if n := countRecent(s.history, refusedMetric, recentPeriod); n > 0 {
+	if n := countRecent(s.history, refusedMetric, recentPeriod); n >= manyRefusals {
 		out = append(out, problem{
-			Manual:   remedy.Refusals,
+			kind: finding.ConnectionsRefused, Manual: remedy.Refusals,
 			severity: minor, amount: n, Text: node + " refused " + plural(n, "connection") + " in the last ten minutes",
-			Help: "The event list shows the reason for each one.", Link: Path + "events?kind=refused", Label: "Refused clients",
+			Help:    "Correct the clients or their accounts. To see the reason for each refusal, run:",
+			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
 	}
 	return out
@@ -192,17 +209,18 @@ func (s state) problems(node string) []problem {
 // bridgeProblems returns the bridges that a node runs and that forward no messages. A bridge that an operator has stopped is not a problem.
 func bridgeProblems(node string, bridges []*pb.Bridge) (out []problem) {
 	for _, b := range bridges {
+		var kind finding.Kind
 		var condition string
 		switch b.GetState() {
 		case "connecting", "waiting":
-			condition = "is not connected to"
+			kind, condition = finding.BridgeDisconnected, "is not connected to"
 		case "stalled":
-			condition = "cannot exchange messages with"
+			kind, condition = finding.BridgeStalled, "cannot exchange messages with"
 		default:
 			continue
 		}
 		p := problem{
-			Manual:   remedy.Bridge,
+			kind: kind, Manual: remedy.Bridge,
 			severity: faulty, amount: int64(b.GetWaiting()), Link: pageURL("bridges"), Label: "Bridges",
 			Text: fmt.Sprintf("The bridge %s on %s %s %s", name(b.GetName()), node, condition, name(b.GetEndpoint())),
 			Help: "Check the remote broker and the network.",
@@ -240,13 +258,15 @@ func certificateProblems(nodes []answer[state]) []problem {
 // problem returns the problem of a certificate that ends soon, has ended, or cannot be read.
 func (c certificate) problem() (problem, bool) {
 	p := problem{
-		Manual:   remedy.Certificates,
+		kind: finding.CertificateExpiring, Manual: remedy.Certificates,
 		severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates",
 	}
 	switch {
 	case c.Bad != "":
+		p.kind = finding.CertificateUnreadable
 		p.severity, p.Text = faulty, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))
 	case c.DaysLeft() < 0:
+		p.kind = finding.CertificateExpired
 		p.severity, p.Text = faulty, fmt.Sprintf("A certificate has expired: %s in %s", name(c.GetCn()), name(c.GetFile()))
 	case c.IsEnding():
 		p.Text = fmt.Sprintf("A certificate expires in %s: %s in %s", plural(c.DaysLeft(), "day"), name(c.GetCn()), name(c.GetFile()))
@@ -260,6 +280,8 @@ func (c certificate) problem() (problem, bool) {
 type longQueue struct {
 	Mountpoint, ID string
 	Waiting, Limit int64
+	// Setting is the key of the limit.
+	Setting string
 }
 
 const (
@@ -307,7 +329,7 @@ func (r *request) findLongQueues(queued int64) ([]longQueue, error) {
 				return nil, err
 			}
 			for _, row := range page.Rows {
-				out = append(out, longQueue{row.GetMountpoint(), row.GetClientId(), row.GetOnlineMessages() + row.GetOfflineMessages(), limit})
+				out = append(out, longQueue{row.GetMountpoint(), row.GetClientId(), row.GetOnlineMessages() + row.GetOfflineMessages(), limit, "max_" + field})
 			}
 		}
 	}

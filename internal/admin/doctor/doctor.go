@@ -19,6 +19,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
@@ -91,14 +92,15 @@ func (e *examination) add(problems ...*pb.Problem) {
 }
 
 // addFailure reports a call that has failed. A node that is too old for a check is not broken.
-func (e *examination) addFailure(check, text string, err error) {
-	manual := remedy.Probes
+func (e *examination) addFailure(kind finding.Kind, check, text string, err error) {
+	manual, advice := remedy.Probes, "Fix the other problems of that node first, and check the network between the nodes."
 	if check == "config" {
-		manual = remedy.Settings
+		manual, advice = remedy.Settings, "Check the load on the nodes, and the network between them."
 	}
 	e.add(&pb.Problem{
-		Manual: manual,
-		Check:  check, Critical: check == "messages" && status.Code(err) != codes.Unimplemented, Text: text, Help: status.Convert(err).Message(),
+		Kind: string(kind), Manual: manual,
+		Check: check, Critical: check == "messages" && status.Code(err) != codes.Unimplemented, Text: text,
+		Help: advice + " The error was: " + status.Convert(err).Message(),
 	})
 }
 
@@ -117,7 +119,7 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 	sent := time.Now()
 	pong, err := pb.NewNodeServiceClient(e.conn).PingNode(ctx, &pb.PingNodeRequest{})
 	if err != nil {
-		e.addFailure("clock", "The clock of "+node+" could not be read", err)
+		e.addFailure(finding.ClockUnreadable, "clock", "The clock of "+node+" could not be read", err)
 		return
 	}
 	if pong.GetTime() == nil { // an older version
@@ -125,8 +127,8 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 	}
 	if skew := measureSkew(sent, time.Now(), pong.GetTime().AsTime()); skew.Abs() > maxSkew {
 		e.add(&pb.Problem{
-			Manual: remedy.Probes,
-			Check:  "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
+			Kind: string(finding.ClockSkew), Manual: remedy.Probes,
+			Check: "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
 			Help: "Sessions, messages and bans expire at the wrong time. Synchronize the clocks with NTP.",
 		})
 	}
@@ -135,47 +137,6 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 // measureSkew returns the least difference between two clocks that explains a reading. A slow call is not a skew.
 func measureSkew(sent, received, reading time.Time) time.Duration {
 	return min(reading.Sub(sent), 0) + max(reading.Sub(received), 0)
-}
-
-func (e *examination) checkConfig(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
-	defer cancel()
-	diff, err := pb.NewConfigServiceClient(e.conn).DiffConfig(ctx, &pb.DiffConfigRequest{})
-	if err != nil {
-		e.addFailure("config", "The configuration could not be compared", err)
-		return
-	}
-	const help = "To see the values, run: mqadmin config diff"
-	var keys []string
-	for _, v := range diff.GetBetweenNodes() {
-		keys = append(keys, v.GetKey())
-	}
-	if keys != nil {
-		e.add(&pb.Problem{
-			Manual: remedy.Settings,
-			Check:  "config", Text: "Settings differ between nodes: " + strings.Join(slices.Compact(keys), ", "), Help: help,
-		})
-	}
-	pending := map[string][]string{}
-	for _, d := range diff.GetAgainstFile() {
-		if !strings.HasPrefix(d.GetNeeds(), "reset") { // a change at run time is intended
-			pending[d.GetNode()] = append(pending[d.GetNode()], d.GetKey())
-		}
-	}
-	for node, keys := range pending {
-		e.add(&pb.Problem{
-			Manual: remedy.Settings,
-			Check:  "config", Text: node + " has not applied changes in its configuration file: " + strings.Join(keys, ", "), Help: help,
-		})
-	}
-	for _, f := range diff.GetFailures() {
-		if slices.Contains(e.running, f.GetNode()) {
-			e.add(&pb.Problem{
-				Manual: remedy.Settings,
-				Check:  "config", Text: "The configuration file of " + f.GetNode() + " could not be checked", Help: f.GetMessage(),
-			})
-		}
-	}
 }
 
 // checkMessages subscribes on every node, publishes the node's name on every node, and reports the names that do not arrive.
@@ -194,7 +155,7 @@ func (e *examination) checkMessages(ctx context.Context) {
 			_, err = stream.Recv()
 		}
 		if stop(); err != nil {
-			e.addFailure("messages", "A test subscription on "+node+" failed", err)
+			e.addFailure(finding.SubscribeFailed, "messages", "A test subscription on "+node+" failed", err)
 			return
 		}
 		mu.Lock()
@@ -203,7 +164,7 @@ func (e *examination) checkMessages(ctx context.Context) {
 	})
 	e.onEachNode(ctx, func(ctx context.Context, node string) {
 		if _, err := messages.PublishMessage(ctx, &pb.PublishMessageRequest{Topic: topic, Payload: []byte(node), Qos: 1}); err != nil {
-			e.addFailure("messages", "A test message could not be published on "+node, err)
+			e.addFailure(finding.PublishFailed, "messages", "A test message could not be published on "+node, err)
 			return
 		}
 		mu.Lock()
@@ -234,8 +195,8 @@ func (e *examination) awaitMessages(node string, stream grpc.ServerStreamingClie
 	}
 	for _, sender := range missing {
 		e.add(&pb.Problem{
-			Manual: remedy.Probes,
-			Check:  "messages", Critical: true, Text: fmt.Sprintf("A test message from %s did not reach %s", sender, node),
+			Kind: string(finding.MessageMissing), Manual: remedy.Probes,
+			Check: "messages", Critical: true, Text: fmt.Sprintf("A test message from %s did not reach %s", sender, node),
 			Help: "Check the network between the two nodes, and their logs.",
 		})
 	}

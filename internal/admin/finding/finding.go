@@ -1,0 +1,110 @@
+// Package finding lists the kinds of findings that doctor, the console and group inspect report.
+//
+// Each constant needs a row in internal/test/advice, which creates the condition and follows the advice.
+package finding
+
+import "strings"
+
+// Kind identifies a finding in the API, so its value must not change after a release.
+type Kind string
+
+// Findings about the members of the cluster.
+const (
+	NoQuorum       Kind = "no_quorum"
+	NodeDown       Kind = "node_down"
+	NodeSilent     Kind = "node_silent"
+	NodeRemoved    Kind = "node_removed"
+	NodeDiverged   Kind = "node_diverged"
+	NodeCordoned   Kind = "node_cordoned"
+	CopyHolderDown Kind = "copy_holder_down"
+	CopyBehind     Kind = "copy_behind"
+	CopyRequired   Kind = "copy_required"
+)
+
+// Findings about the resources and files of a node.
+const (
+	StoreUnwritable       Kind = "store_unwritable"
+	DiskNearlyFull        Kind = "disk_nearly_full"
+	MemoryShort           Kind = "memory_short"
+	AuthFileInvalid       Kind = "auth_file_invalid"
+	CertificateNotLoaded  Kind = "certificate_not_loaded"
+	CertificateUnreadable Kind = "certificate_unreadable"
+	CertificateExpired    Kind = "certificate_expired"
+	CertificateExpiring   Kind = "certificate_expiring"
+)
+
+// Findings about clients and bridges.
+const (
+	QueueNearlyFull    Kind = "queue_nearly_full"
+	QueueFull          Kind = "queue_full"
+	MessagesDropped    Kind = "messages_dropped"
+	ConnectionsRefused Kind = "connections_refused"
+	BridgeDisconnected Kind = "bridge_disconnected"
+	BridgeStalled      Kind = "bridge_stalled"
+)
+
+// Findings of the checks that only doctor makes.
+const (
+	SubscribeFailed  Kind = "test_subscription_failed"
+	PublishFailed    Kind = "test_publish_failed"
+	MessageMissing   Kind = "test_message_missing"
+	ClockUnreadable  Kind = "clock_unreadable"
+	ClockSkew        Kind = "clock_skew"
+	ConfigUnchecked  Kind = "config_unchecked"
+	ConfigDiffers    Kind = "config_differs"
+	ConfigNotApplied Kind = "config_not_applied"
+)
+
+// The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned.
+const (
+	NotReadySeeking            Kind = "not_ready.seeking"
+	NotReadyStarting           Kind = "not_ready.starting"
+	NotReadyRoutesLoading      Kind = "not_ready.routes_loading"
+	NotReadyListenerStopped    Kind = "not_ready.listener_stopped"
+	NotReadyMemoryExhausted    Kind = "not_ready.memory_exhausted"
+	NotReadyUsersStale         Kind = "not_ready.users_stale"
+	NotReadyNoQuorum           Kind = "not_ready.no_quorum"
+	NotReadyMetadataBehind     Kind = "not_ready.metadata_behind"
+	NotReadyJournalFull        Kind = "not_ready.journal_full"
+	NotReadyRestoring          Kind = "not_ready.restoring"
+	NotReadyMetadataUnwritable Kind = "not_ready.metadata_unwritable"
+	NotReadyStalled            Kind = "not_ready.stalled"
+	NotReadyDiskSlow           Kind = "not_ready.disk_slow"
+	NotReadyDamaged            Kind = "not_ready.damaged"
+	NotReadyStoreUnwritable    Kind = "not_ready.store_unwritable"
+	NotReadyCopyMissing        Kind = "not_ready.copy_missing"
+)
+
+// The findings in the verdict of a group; see OfGroup.
+const (
+	GroupPaused          Kind = "group.paused"
+	GroupHeld            Kind = "group.held"
+	GroupDeadLettersFull Kind = "group.dead_letters_full"
+	GroupNoMembers       Kind = "group.no_members"
+	GroupFull            Kind = "group.full"
+	GroupStalled         Kind = "group.stalled"
+	GroupQoS0            Kind = "group.qos0"
+	GroupPublishing      Kind = "group.publishing"
+	GroupLookAheadFull   Kind = "group.look_ahead_full"
+	GroupGrowing         Kind = "group.growing"
+	GroupShrinking       Kind = "group.shrinking"
+	GroupSteady          Kind = "group.steady"
+	GroupRetrying        Kind = "group.retrying"
+	GroupIdle            Kind = "group.idle"
+	GroupUnconfirmed     Kind = "group.unconfirmed"
+	GroupDeadLetters     Kind = "group.dead_letters"
+)
+
+const (
+	notReadyPrefix = "not_ready."
+	groupPrefix    = "group."
+)
+
+// NotReady returns the kind for the code of a NotReadyReason.
+func NotReady(code string) Kind { return Kind(notReadyPrefix + code) }
+
+// OfGroup returns the kind for the field kind of a GroupFinding.
+func OfGroup(code string) Kind { return Kind(groupPrefix + code) }
+
+// IsOfGroup reports whether the finding belongs to the verdict of a group.
+func (k Kind) IsOfGroup() bool { return strings.HasPrefix(string(k), groupPrefix) }
