@@ -7,6 +7,9 @@ import (
 	"net"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
 	"github.com/mqadmin/mqadmin/internal/base/stopmark"
@@ -110,6 +113,11 @@ type closerFunc func() error
 
 // Close calls f.
 func (f closerFunc) Close() error { return f() }
+
+// ConnectAdmin returns the admin API for a caller within this process. It may be called once Run has reported to its caller.
+func (b *Broker) ConnectAdmin(id admin.Identity) grpc.ClientConnInterface {
+	return b.httpAdmin.Connect(id, nil)
+}
 
 // Parts are the working parts of a Broker, for tests that look inside a
 // running one.

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
+	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -30,6 +31,8 @@ type System struct {
 	InTTY, OutTTY, ErrTTY bool
 	Size                  func() (columns, lines int) // of the terminal behind Out; may be nil
 	Getenv                func(string) string
+	// Dial replaces the connection that the flags select. It may be nil.
+	Dial func(context.Context) (grpc.ClientConnInterface, error)
 }
 
 // Process returns the streams and environment of this process.
@@ -57,6 +60,9 @@ func Run(ctx context.Context, args []string, sys System) int {
 	}
 	command.Connect(f)
 	defer f.Close()
+	if sys.Dial != nil {
+		f.Dial = sys.Dial
+	}
 	var words []string
 	if len(args) > 1 {
 		words = args[1:]

@@ -59,6 +59,11 @@ func (n *Node) EmptyDisk() {
 	n.defects.full.Store(false)
 }
 
+// SetDiskUsage sets the figures that the disk reports until the next crash. A broker looks for them only if it has found some at its start.
+func (n *Node) SetDiskUsage(freeBytes, totalBytes uint64) {
+	n.disk.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: freeBytes, TotalBytes: totalBytes, UsedBytes: totalBytes - freeBytes})
+}
+
 // FailStore lets percentages of the reads and writes of the message store fail with an I/O error.
 func (n *Node) FailStore(reads, writes int32) {
 	n.c.History.Add(n.Name, "%d %% of the reads and %d %% of the writes of the message store fail", reads, writes)

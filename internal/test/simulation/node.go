@@ -31,6 +31,8 @@ type Node struct {
 	Settings map[string]string
 	// LoadTime is how long the node's next starts take to read the disk, in which it does not talk to other nodes.
 	LoadTime time.Duration
+	// AdjustSystem changes the environment of the node's next starts. It may be nil.
+	AdjustSystem func(*broker.System)
 
 	c       *Cluster
 	number  int
@@ -38,6 +40,8 @@ type Node struct {
 	defects *defects
 	host    *endpoint
 	running atomic.Pointer[process]
+	// listening is the last process that has opened its admin API, which it does before it serves clients.
+	listening atomic.Pointer[process]
 	// renumbered counts the changes of the cluster port's address.
 	renumbered atomic.Int32
 	shutOut    atomic.Bool  // clients cannot connect
@@ -156,7 +160,10 @@ func (n *Node) startOnce() error {
 		system.OnQueued, system.OnMerged, system.OnLent = w.recordEntry, w.recordMerge, w.recordLoan
 		system.OnRefused, system.OnLink = w.recordRefusal, w.recordLink
 	}
-	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system})
+	if n.AdjustSystem != nil {
+		n.AdjustSystem(system)
+	}
+	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system, Reread: n.config})
 	n.defects.suspended.Store(false)
 	if err != nil {
 		n.c.Net.kill(n.host, false)
@@ -170,6 +177,7 @@ func (n *Node) startOnce() error {
 	}
 	serving := make(chan struct{})
 	serves := func(text string) { // one that waits for its cluster says so first
+		n.listening.Store(p)
 		if strings.HasPrefix(text, "broker serves") {
 			close(serving)
 		}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
@@ -28,6 +30,15 @@ func (n *Node) runCommand(command func(context.Context, *cluster.Cluster) error)
 		return errors.Join(ErrDown, err)
 	}
 	return err
+}
+
+// DialAdmin connects to the node's admin API with the admin role, as mqadmin does on that host.
+func (n *Node) DialAdmin(context.Context) (grpc.ClientConnInterface, error) {
+	p := n.listening.Load()
+	if p == nil || p.ctx.Err() != nil || p.over() {
+		return nil, ErrDown
+	}
+	return p.b.ConnectAdmin(admin.Identity{Name: "uid 0", Role: pb.Role_ROLE_ADMIN, IsOnSocket: true}), nil
 }
 
 // Join makes the node a member of another's cluster.

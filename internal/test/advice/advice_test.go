@@ -1,0 +1,58 @@
+// The post-quantum key exchange would be a twentieth of all CPU time here.
+//
+//go:debug tlsmlkem=0
+package advice
+
+import (
+	"flag"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	debug.SetGCPercent(400) // the heap is small, and most of it is garbage
+	simulation.Prepare()
+	os.Exit(m.Run())
+}
+
+// row tests one way in which a finding tells the operator to act.
+type row struct {
+	kind finding.Kind
+	// way distinguishes several rows of one kind.
+	way string
+	// nodes is the size of the simulated cluster, by default 2. A pair has the netsplit settings on.
+	nodes int
+	// settings override those of every node.
+	settings map[string]string
+	// prepare is called before the simulated nodes start. It may be nil.
+	prepare func(*site)
+	// run creates the condition in a simulated cluster, calls find, and follows the advice.
+	run func(*site)
+}
+
+func listRows() []row {
+	return slices.Concat(
+		listMemberRows(),
+		listCheckRows(),
+		listClientRows(),
+	)
+}
+
+func TestAdvice(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts a cluster for each finding")
+	}
+	for _, r := range listRows() {
+		t.Run(strings.TrimSpace(string(r.kind)+" "+r.way), func(t *testing.T) {
+			t.Parallel()
+			runOnSite(t, r)
+		})
+	}
+}
