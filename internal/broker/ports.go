@@ -82,6 +82,10 @@ func (b *Broker) openClusterPort() error {
 			}
 		},
 		OnRefused: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		ReadMessage: func(id message.ID) *message.Message {
+			m, _ := b.store.ReadMessage(id) // after an error, the other node sends the payload again
+			return m
+		},
 		MayLackMembers: func() bool {
 			st := b.meta.Status()
 			return !st.Quorum || st.Provisional

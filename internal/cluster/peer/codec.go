@@ -36,7 +36,7 @@ type queuedFrame struct {
 	keepsPlace bool        // see Envelope.KeepsPlace
 	mayWait    bool        // the frame may be queued while the link is down
 	recipients []Recipient // of typeAddressed
-	header     []byte      // of typeEnvelope, or the target of typeDirect
+	header     []byte      // of an envelope, or the target of typeDirect
 	reply      Reply       // nil once answered
 	// size is an upper bound of the encoded size, which is also close to the memory that the frame holds.
 	size int
@@ -75,6 +75,9 @@ func (e *queuedFrame) appendTo(b []byte) []byte {
 		b = append(b, e.header...)
 	case typeEnvelope:
 		b = append(binary.AppendUvarint(b, uint64(len(e.header))), e.header...)
+	case typeReference:
+		b = append(binary.AppendUvarint(b, uint64(len(e.header))), e.header...)
+		return finishFrame(appendReference(b, e.msg), at)
 	case typeAddressed:
 		b = binary.AppendUvarint(append(b, e.options), uint64(len(e.recipients)))
 		for _, r := range e.recipients {
@@ -87,6 +90,7 @@ func (e *queuedFrame) appendTo(b []byte) []byte {
 // frameDecoder decodes the frames of one stream.
 type frameDecoder struct {
 	messages message.Decoder
+	payloads *knownPayloads
 	publish  Publish // the memory of each Publish
 }
 
@@ -96,8 +100,8 @@ func (d *frameDecoder) decode(typ byte, b []byte) (_ Frame, err error) {
 	if typ == typeDirect {
 		return d.decodeDirect(&r)
 	}
-	if typ == typeEnvelope {
-		return d.decodeEnvelope(&r)
+	if typ == typeEnvelope || typ == typeReference {
+		return d.decodeEnvelope(typ, &r)
 	}
 	f := &d.publish
 	*f = Publish{Applied: r.Number()}

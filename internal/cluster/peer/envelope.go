@@ -28,12 +28,25 @@ func (f *Envelope) toQueued() queuedFrame {
 	return queuedFrame{msg: m, frameType: typeEnvelope, header: f.Header, keepsPlace: f.KeepsPlace, size: frameOverhead + len(f.Header) + m.Size()}
 }
 
-func (d *frameDecoder) decodeEnvelope(r *fields.Reader) (_ Frame, err error) {
+func (e *queuedFrame) isEnvelope() bool {
+	return e.frameType == typeEnvelope || e.frameType == typeReference
+}
+
+// decodeEnvelope decodes a frame of typeEnvelope or typeReference.
+func (d *frameDecoder) decodeEnvelope(typ byte, r *fields.Reader) (_ Frame, err error) {
 	r.Number()
 	n := r.Count()
 	f := &Envelope{Header: r.Rest[:n]}
 	r.Rest = r.Rest[n:]
-	if f.Message, err = d.decodeMessage(r); err != nil {
+	switch {
+	case typ == typeReference:
+		f.Message, err = d.payloads.find(r)
+	case r.Err == nil && len(r.Rest) >= message.LargeSize:
+		f.Message, err = d.payloads.decodeAndRemember(r)
+	default:
+		f.Message, err = d.decodeMessage(r)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if f.Message.Topic == "" {

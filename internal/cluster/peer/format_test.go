@@ -43,6 +43,10 @@ func TestFormats(t *testing.T) {
 			"addressed", "0000002d06050700010163ac02010200000000000000000000000000000000000000000003612f6300077061796c6f6164",
 			appendFrame(nil, 5, &addressed),
 		},
+		{
+			"reference", "000000230805000101a08d06010100000000000000010000000000000000000000030001740000",
+			appendReferenceFrame(nil, 5, largeEnvelope(3)),
+		},
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)

@@ -101,9 +101,14 @@ const (
 	CodeFull Code = 3
 	// CodeError: the receiver could not store the message.
 	CodeError Code = 4
+	// CodeNoPayload: the link has left out a payload that the receiver no longer has. The next attempt includes it.
+	CodeNoPayload Code = 5
 )
 
-var codeNames = [...]string{CodeAccepted: "accepted", CodeOffline: "offline", CodeNoSession: "no session", CodeFull: "full", CodeError: "error"}
+var codeNames = [...]string{
+	CodeAccepted: "accepted", CodeOffline: "offline", CodeNoSession: "no session", CodeFull: "full", CodeError: "error",
+	CodeNoPayload: "no payload",
+}
 
 // String returns the code's name for logs.
 func (c Code) String() string {

@@ -56,7 +56,7 @@ const flagAnyCluster = 0x01
 type versionRange struct{ Min, Max uint16 }
 
 // supportedVersions includes version 1, which has no Envelope; see Port.ProtocolOf.
-func supportedVersions() versionRange { return versionRange{1, 2} }
+func supportedVersions() versionRange { return versionRange{1, referenceProtocol} }
 
 // overlaps reports whether there is a version in both ranges.
 func (v versionRange) overlaps(o versionRange) bool { return v.Min <= o.Max && o.Min <= v.Max }

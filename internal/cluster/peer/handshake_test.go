@@ -42,12 +42,12 @@ func TestRefusals(t *testing.T) {
 			says: []string{nodeAddr(2), "distributed_cookie on both nodes"},
 		},
 		{
-			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{3, 4} }, want: ErrVersion, reason: "version",
-			says: []string{"node2@test", "versions 3 to 4", "versions 1 to 2", "upgrade"},
+			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{4, 5} }, want: ErrVersion, reason: "version",
+			says: []string{"node2@test", "versions 4 to 5", "versions 1 to 3", "upgrade"},
 		},
 		{
 			name: "before 6d3c8042", kind: KindRaft, after: func(one, _ *Port) { one.start, one.versions.Max = 0, 1 }, want: ErrVersion, reason: "version",
-			says: []string{upgradeAdvice, "supports version 2"},
+			says: []string{upgradeAdvice, "supports version 3"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",

@@ -48,6 +48,7 @@ func (p *Port) serveLink(c *conn) {
 		return
 	}
 	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received)}
+	in.decoder.payloads = &p.payloads
 	in.frames.lastReceived = &in.lastReceived
 	defer in.finished.Close()
 	err := in.answerHello()
@@ -107,7 +108,7 @@ func (in *inboundLink) readFrames() error {
 			return fmt.Errorf("a message from another node has no sequence number: %w", ErrProtocol)
 		}
 		switch typ {
-		case typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope:
+		case typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope, typeReference:
 			if err := in.acceptFrame(typ, n, f.Rest); err != nil {
 				return err
 			}
@@ -156,6 +157,10 @@ func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
 // before it answers.
 func (in *inboundLink) deliverFrame(at *receivedFrame, typ byte, b []byte) {
 	frame, err := in.decoder.decode(typ, b)
+	if errors.Is(err, errNoPayload) {
+		at.answer(CodeNoPayload)
+		return
+	}
 	if err != nil {
 		in.p.log.Error("refusing an unreadable message from another node",
 			slog.Any("node", in.conn.peer), slog.String("error", err.Error()))

@@ -51,6 +51,7 @@ type link struct {
 	member  Member // as in the metadata
 	address string // of the member: the one in the metadata, or that of a later handshake
 	bytes   int
+	sent    sentPayloads // on the current connection
 	// buffer holds frames until they are acknowledged. Those before cursor were written to the
 	// current connection.
 	buffer          fifo.Queue[queuedFrame]
@@ -138,6 +139,7 @@ func (l *link) send(e *queuedFrame, w wake.Waker) error {
 // enqueue puts a frame into the buffer, unless a limit refuses it. mu is
 // held.
 func (l *link) enqueue(e *queuedFrame) error {
+	l.omitSentPayload(e)
 	switch {
 	case l.ctx.Err() != nil:
 		return ErrClosed
@@ -155,12 +157,15 @@ func (l *link) enqueue(e *queuedFrame) error {
 	e.seq = l.nextSeq
 	l.nextSeq++
 	l.buffer.Push(*e)
+	if e.hasReusablePayload() {
+		l.sent.add(e.msg.ID, e.seq)
+	}
 	return nil
 }
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.frameType == typeEnvelope || e.msg.Topic == "") && l.isUp() && l.bytes < minWindow
+	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.isEnvelope() || e.msg.Topic == "") && l.isUp() && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.

@@ -12,6 +12,7 @@ func (l *link) markDown() {
 	l.mu.Lock()
 	l.isConnected.Store(false)
 	l.cursor = 0
+	l.sent = sentPayloads{}
 	failed := l.filterBuffer(func(e *queuedFrame) (keep bool, err error) {
 		switch {
 		case e.keepsPlace:
@@ -31,7 +32,7 @@ func (l *link) markDown() {
 
 // needsConnection reports whether the frame fails with its connection, because its sender has another way for it.
 func (e *queuedFrame) needsConnection() bool {
-	return e.frameType == typeDirect || e.frameType == typeEnvelope
+	return e.frameType == typeDirect || e.isEnvelope()
 }
 
 // answerEarly accepts a message for clean sessions that waits for the next connection. Its publisher would otherwise wait for as

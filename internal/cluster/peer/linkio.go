@@ -84,7 +84,7 @@ func (l *link) readAnswers(answers *frameReader) error {
 			if err := decodeNumbers(b, &n, &v); err != nil {
 				return err
 			}
-			if reply := l.takeRefused(n); reply != nil {
+			if reply := l.takeRefused(n, Code(v)); reply != nil {
 				reply.Answer(Code(v), nil, l.readRound.Waker())
 			}
 		case typePing:
@@ -130,11 +130,14 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 }
 
 // takeRefused returns the reply of a refused frame, at most once. The frame stays in the buffer until it is acknowledged.
-func (l *link) takeRefused(n uint64) Reply {
+func (l *link) takeRefused(n uint64, code Code) Reply {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i := range l.cursor {
 		if e := l.buffer.At(i); e.seq == n {
+			if code == CodeNoPayload {
+				l.sent.forget(e.msg.ID, n)
+			}
 			reply := e.reply
 			e.reply = nil
 			return reply

@@ -53,6 +53,8 @@ type Config struct {
 	// OnRefused is called from the same goroutine when the host of a node refuses the reconnect
 	// after a lost link: the process of that node has ended. It may be nil.
 	OnRefused func(node message.NodeID)
+	// ReadMessage returns a message that this node has stored, or nil. It may be nil.
+	ReadMessage func(message.ID) *message.Message
 	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such
 	// nodes are accepted then, because one of them may be the leader. Nil stands for false.
 	MayLackMembers func() bool

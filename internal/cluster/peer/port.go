@@ -40,6 +40,7 @@ type Port struct {
 
 	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
 	receiver      Receiver
+	payloads      knownPayloads
 	receiverReady chan struct{} // closed when receiver is set
 	ignoresFrames atomic.Bool   // see StopReceiving
 	// links has the link to each other member. SetMembers replaces the map, so that sending needs no lock.
@@ -76,6 +77,7 @@ func New(c Config) (*Port, error) {
 	}
 	p := &Port{
 		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
+		payloads:   knownPayloads{readStored: c.ReadMessage},
 		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
 		counters: counters{
 			received: c.Metrics.Counter("cluster_bytes_received", "Bytes received on the connections that carry messages between nodes."),

@@ -27,6 +27,7 @@ const (
 	typeRepeat    byte = 5 // as typePublish; only older versions send it
 	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
 	typeEnvelope  byte = 7 // sequence, 0, header, message
+	typeReference byte = 8 // sequence, 0, header, size of the payload, message without its payload
 
 	typeWelcome byte = 16 // last sequence received
 	typeAck     byte = 17 // all frames up to this sequence are answered

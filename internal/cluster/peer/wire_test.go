@@ -36,7 +36,9 @@ func appendFrame(b []byte, seq uint64, f Frame) []byte {
 }
 
 // decodeFrame decodes the fields behind the sequence.
-func decodeFrame(typ byte, b []byte) (Frame, error) { return new(frameDecoder).decode(typ, b) }
+func decodeFrame(typ byte, b []byte) (Frame, error) {
+	return (&frameDecoder{payloads: new(knownPayloads)}).decode(typ, b)
+}
 
 func reader(b []byte, limit int) *frameReader {
 	return newFrameReader(bytesConn{Reader: bytes.NewReader(b)}, limit, time.Second, &metrics.Counter{})
@@ -128,6 +130,7 @@ func FuzzFrames(f *testing.F) {
 	d, p := direct("a/b"), publish("a/c", 2)
 	f.Add(appendFrame(nil, 5, d))
 	f.Add(appendFrame(nil, 5, p))
+	f.Add(appendReferenceFrame(nil, 5, largeEnvelope(1)))
 	f.Add(appendNumbers(nil, typeOutcome, 1, 2))
 	f.Add(append(appendNumbers(nil, typePing, 1), 0xff, 0xff, 0xff, 0xff))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -141,7 +144,7 @@ func FuzzFrames(f *testing.F) {
 			decodeNumbers(body, &n, &v) //nolint:errcheck // must not panic
 			fs := fields.Reader{Rest: body}
 			fs.Number()
-			if !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope}, typ) {
+			if !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope, typeReference}, typ) {
 				continue
 			}
 			if fr, err := decodeFrame(typ, fs.Rest); err == nil {

@@ -1,0 +1,123 @@
+package peer
+
+import (
+	"bytes"
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+const largeSize = 100_000
+
+func largeEnvelope(seq uint64) *Envelope {
+	payload := bytes.Repeat([]byte{byte(seq)}, largeSize)
+	return &Envelope{Header: []byte{1}, Message: &message.Message{ID: message.ID{Origin: 1, Sequence: seq}, Topic: "t", QoS: 1, Payload: payload}}
+}
+
+func appendReferenceFrame(b []byte, seq uint64, f *Envelope) []byte {
+	e := f.toQueued()
+	e.seq, e.frameType = seq, typeReference
+	return e.appendTo(b)
+}
+
+// payloadPair is a link whose receiver checks each payload.
+type payloadPair struct {
+	fabric   *fabric
+	one, two *Port
+	// keeps says whether the receiver holds its messages in memory, and stores whether it finds them in its store.
+	keeps, stores bool
+	kept          []*message.Message
+}
+
+func (p *payloadPair) start(t *testing.T, protocol uint16) {
+	p.fabric = newFabric()
+	p.one = startPort(t, p.fabric, 1, func(c *testConfig) { c.Receiver, c.BufferSize = newInbox(), 20*largeSize })
+	p.two = startPort(t, p.fabric, 2, func(c *testConfig) {
+		c.ReadMessage = func(id message.ID) *message.Message {
+			if !p.stores {
+				return nil
+			}
+			return largeEnvelope(id.Sequence).Message
+		}
+		c.Receiver = receiverFunc(func(_ Identity, f Frame, done func(Code)) {
+			m := f.(*Envelope).Message
+			if !bytes.Equal(m.Payload, largeEnvelope(m.ID.Sequence).Message.Payload) {
+				t.Errorf("message %s arrived with another payload", m.ID)
+			}
+			if p.keeps {
+				p.kept = append(p.kept, m)
+			}
+			done(CodeAccepted)
+		})
+	})
+	p.two.versions.Max = protocol
+	p.one.SetMembers([]Member{member(1), member(2)})
+	p.two.SetMembers([]Member{member(1), member(2)})
+	pass(time.Second)
+}
+
+// offer sends the envelopes at once, and returns their answers and the number of payloads that have crossed the link.
+func (p *payloadPair) offer(times int, envelopes ...*Envelope) string {
+	before, answers := counted(p.one, "cluster_bytes_sent"), map[string]int{}
+	for range times {
+		for _, f := range envelopes {
+			send(p.one, 2, f, func(code Code, err error) {
+				if err != nil {
+					answers[err.Error()]++
+				} else {
+					answers[code.String()]++
+				}
+			})
+		}
+	}
+	pass(100 * time.Millisecond)
+	runtime.GC()
+	return fmt.Sprint(answers, " ", (counted(p.one, "cluster_bytes_sent")-before)/largeSize)
+}
+
+func TestPayloadCrossesALinkOnce(t *testing.T) {
+	first, second, changed := largeEnvelope(1), largeEnvelope(2), largeEnvelope(1)
+	changed.Message.Expires = 5
+	bubble(t, func(t *testing.T) {
+		p := &payloadPair{keeps: true}
+		p.start(t, referenceProtocol)
+		check := func(step, got, want string) {
+			if got != want {
+				t.Errorf("%s: got %s, want %s", step, got, want)
+			}
+		}
+		check("from memory", p.offer(200, first, second), "map[accepted:400] 2")
+		if p.kept[0] != p.kept[398] {
+			t.Error("the receiver has two copies of a message")
+		}
+
+		p.keeps, p.stores, p.kept = false, true, nil
+		runtime.GC()
+		check("from the store", p.offer(10, first), "map[accepted:10] 0")
+		check("with another expiry", p.offer(1, changed), "map[no payload:1] 0")
+
+		p.stores = false
+		check("after it was deleted", p.offer(10, second), "map[no payload:10] 0")
+		p.keeps = true
+		check("the next attempt", p.offer(10, second), "map[accepted:10] 1")
+
+		p.fabric.cut(true)
+		pass(2 * time.Second)
+		p.fabric.cut(false)
+		pass(5 * time.Second)
+		check("on a new connection", p.offer(10, second), "map[accepted:10] 1")
+	})
+}
+
+func TestOlderNodeGetsEveryPayload(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := &payloadPair{keeps: true}
+		p.start(t, referenceProtocol-1)
+		if got, want := p.offer(5, largeEnvelope(1)), "map[accepted:5] 5"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
