@@ -35,6 +35,10 @@ type identity struct {
 // seekingFile lies in the metadata directory from a node's first start until it has a cluster.
 const seekingFile = "seeking"
 
+// unusedFile is in the metadata directory while a node without seeds is stopped, if it was alone and had stored nothing. The
+// package starts such a node when it is installed. With seeds, it then searches for its cluster like a new node.
+const unusedFile = "unused"
+
 // openIdentity reads the node id of a data directory, or draws one for a new directory, and counts
 // this start. An id without Raft state is not used again, because the node has lost its votes. A
 // new node with seeds has no cluster yet.
@@ -68,6 +72,9 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 	default:
 		return nil, fmt.Errorf("reading the node id: %w", err)
 	}
+	if err := id.takeUnusedMark(seeds); err != nil {
+		return nil, err
+	}
 	if _, err := disk.Stat(filepath.Join(id.dir, seekingFile)); err == nil {
 		if id.seeking = seeds; !seeds {
 			if err := id.markClusterFound(); err != nil {
@@ -85,6 +92,26 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 		return nil, fmt.Errorf("reading the incarnation: %w", err)
 	}
 	return id, id.setIncarnation(uint32(last) + 1)
+}
+
+// takeUnusedMark deletes unusedFile, because the node may now store something. With seeds, it turns the file into seekingFile.
+func (id *identity) takeUnusedMark(seeds bool) (err error) {
+	mark := filepath.Join(id.dir, unusedFile)
+	switch {
+	case !atomicfile.Exists(id.fs, mark):
+		return nil
+	case seeds:
+		err = id.fs.Rename(mark, filepath.Join(id.dir, seekingFile))
+	default:
+		err = id.fs.Remove(mark)
+	}
+	if err == nil {
+		err = atomicfile.SyncDir(id.fs, id.dir)
+	}
+	if err != nil {
+		return fmt.Errorf("could not record that this node is in use: %w", err)
+	}
+	return nil
 }
 
 // markClusterFound records that this node has a cluster, so that it does not search for one at its next start.

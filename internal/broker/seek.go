@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // seekPatience is the time that a start waits silently for the node to find its cluster. It is
@@ -51,4 +53,25 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	b.isOpen.Store(true)
 	serving(b.servingText())
 	return nil
+}
+
+// markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.
+func (b *Broker) markIfUnused() {
+	st := b.meta.Status()
+	hasCurrentView := st.Quorum && !st.Provisional
+	if len(seeds(b.cfg)) > 0 || !hasCurrentView || !isUnused(b.meta.View()) {
+		return
+	}
+	if err := b.id.write(unusedFile, "cluster.seeds applies at the next start"); err != nil {
+		b.log.Warn("could not record that this node is unused; if you give it cluster.seeds, also run mqadmin cluster join", "error", err)
+	}
+}
+
+// isUnused reports whether a cluster has one member and holds nothing that clients or operators have stored.
+func isUnused(v *state.View) bool {
+	hasRetained := false
+	v.AllRetained(func(*message.Packed) bool { hasRetained = true; return false })
+	entries := v.SessionCount() + v.Accounts().UserCount() + v.Accounts().RuleCount() + len(v.Keys()) + len(v.Bans()) +
+		len(v.Declarations()) + len(v.Settings())
+	return len(v.Members()) == 1 && entries == 0 && !hasRetained
 }

@@ -37,6 +37,9 @@ func (b *Broker) drain(isPlanned bool) {
 			b.log.Warn("could not seal the second copy of the message store, so other nodes handle this stop like a crash", "reason", err)
 		}
 	}
+	if isPlanned {
+		b.markIfUnused()
+	}
 	if err := b.meta.Resign(ctx); err != nil && !b.hasLeft() {
 		b.log.Warn("cannot notify the cluster of this shutdown; the other nodes will pause briefly until they notice that this node is down", "error", err)
 	}
