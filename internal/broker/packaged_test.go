@@ -2,13 +2,13 @@ package broker
 
 import (
 	"net"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
@@ -68,26 +68,24 @@ func startsWith(t *testing.T, file string) *config.Config {
 	return cfg
 }
 
-// The files that the first tutorial gives for two hosts start the broker, and one host serves
-// while the other is down.
-func TestTutorialFilesStart(t *testing.T) {
-	page, err := os.ReadFile("../../docs/getting-started/first-cluster.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := regexp.MustCompile("(?s)<!-- file: [^\n]*/broker.conf -->\n```ini\n(.*?)```").FindAllSubmatch(page, -1)
-	if len(files) != 2 {
-		t.Fatalf("the tutorial has %d files", len(files))
-	}
-	for _, f := range files {
-		path := filepath.Join(t.TempDir(), "broker.conf")
-		if err := os.WriteFile(path, f[1], 0o600); err != nil {
+// The files of "broker init" are valid, also for IPv6 and names. Only in a pair does one node serve while the other is down.
+func TestInitFilesAreValid(t *testing.T) {
+	hosts := []setup.Host{"192.168.100.123", "2001:db8::1", "mqtt.example.com"}
+	for size := 1; size <= len(hosts); size++ {
+		dir := setup.Dir(t.TempDir())
+		if _, err := dir.Create(hosts[:size], setup.Certificates{Lifetime: time.Hour}); err != nil {
 			t.Fatal(err)
 		}
-		cfg := startsWith(t, path)
-		for _, what := range []string{"register", "publish", "subscribe", "unsubscribe"} {
-			if key := "allow_" + what + "_during_netsplit"; !cfg.Flag(key) {
-				t.Errorf("%s is off in\n%s", key, f[1])
+		cfg, err := config.Load(dir.Path(string(hosts[size-1]), setup.ConfFile), config.Options{Flags: map[string]string{"data_dir": t.TempDir()}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkSettings(cfg, nil); err != nil || len(cfg.Warnings()) > 0 {
+			t.Errorf("%d hosts: %v, warnings %v", size, err, cfg.Warnings())
+		}
+		for _, key := range setup.NetsplitSettings() {
+			if cfg.Flag(key) != (size == 2) {
+				t.Errorf("%d hosts: %s = %v", size, key, cfg.Flag(key))
 			}
 		}
 	}

@@ -1,5 +1,5 @@
 // Package brokercmd implements the commands of the broker program. They run a broker in the foreground or background,
-// stop it, check its configuration and edit password files.
+// stop it, check its configuration, edit password files and set up a cluster.
 package brokercmd
 
 import (
@@ -129,7 +129,7 @@ func (c *command) root() *cobra.Command {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), version.String())
 		return err
 	})
-	root.AddCommand(c.configCommand(), c.passwdCommand())
+	root.AddCommand(c.configCommand(), c.passwdCommand(), c.initCommand(), c.deployCommand())
 	root.AddCommand(c.serviceCommands()...)
 	return root
 }

@@ -1,0 +1,172 @@
+package brokercmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/broker/setup"
+)
+
+// Lifetimes of issued certificates, in days.
+const (
+	defaultCertificateDays = 365
+	maxCertificateDays     = 3650
+)
+
+// initOptions has the flags of "init".
+type initOptions struct {
+	dir, cert, key string
+	names          []string
+	days           int
+	add, renew     bool
+}
+
+func (c *command) initCommand() *cobra.Command {
+	var o initOptions
+	cmd := &cobra.Command{
+		Use:   "init [--add | --renew] HOST... --dir DIR",
+		Short: "Write the configuration and certificates of a secure cluster",
+		Long: "Write one folder for each host, with a configuration file, the cluster's cookie,\n" +
+			"and a certificate for MQTT clients, the admin API and the web console. A HOST is\n" +
+			"an IP address, or a name that all nodes and clients can resolve. With two hosts,\n" +
+			"each node may serve clients alone. \"broker deploy\" installs the folders.\n\n" +
+			"The certificates are signed by the CA in DIR/ca.crt and DIR/ca.key, which the\n" +
+			"command creates unless you have put your own there. To use existing certificates\n" +
+			"instead, give --cert and --key. In their paths, " + setup.HostPlaceholder + " stands for the host.\n\n" +
+			"Keep DIR, because --add and --renew need it. The command never overwrites a\n" +
+			"file: --renew moves the former certificates to DIR/previous-DATE. Without a\n" +
+			"HOST, it renews those of all hosts.",
+		Example: "  " + c.name + " init 10.0.0.1 10.0.0.2 --dir cluster\n" +
+			"  " + c.name + " init mq1 mq2 --dir cluster --cert '{host}.crt' --key '{host}.key'\n" +
+			"  " + c.name + " init --add 10.0.0.3 --dir cluster\n" +
+			"  " + c.name + " init --renew --dir cluster",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hosts, certificates, err := o.parse(args, cmd.Flags().Changed("days"))
+			if err != nil {
+				return &usageError{err}
+			}
+			return o.run(cmd.OutOrStdout(), hosts, certificates)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.dir, "dir", "", "`directory` for the files of the cluster")
+	f.BoolVar(&o.add, "add", false, "add hosts to the cluster in the directory")
+	f.BoolVar(&o.renew, "renew", false, "give the hosts new keys and certificates")
+	f.StringSliceVar(&o.names, "name", nil, "another `name` that clients connect to")
+	f.IntVar(&o.days, "days", defaultCertificateDays, "lifetime of new certificates")
+	f.StringVar(&o.cert, "cert", "", "`file` with an existing certificate and its chain")
+	f.StringVar(&o.key, "key", "", "`file` with the unencrypted key of that certificate")
+	return cmd
+}
+
+func (o initOptions) parse(args []string, hasDays bool) (hosts []setup.Host, c setup.Certificates, err error) {
+	switch {
+	case o.add && o.renew:
+		return nil, c, errors.New("--add and --renew cannot be combined")
+	case len(args) == 0 && !o.renew:
+		return nil, c, errors.New("at least one host is required, for example: init 10.0.0.1 10.0.0.2 --dir cluster")
+	case o.dir == "":
+		return nil, c, errors.New("--dir is required: it names the directory for the files of the cluster")
+	case (o.cert == "") != (o.key == ""):
+		return nil, c, errors.New("--cert and --key must be given together")
+	case o.cert != "" && hasDays:
+		return nil, c, errors.New("--days does not apply to existing certificates")
+	case o.days < 1 || o.days > maxCertificateDays:
+		return nil, c, fmt.Errorf("--days must be from 1 to %d", maxCertificateDays)
+	}
+	c = setup.Certificates{CertFile: o.cert, KeyFile: o.key, Lifetime: time.Duration(o.days) * 24 * time.Hour}
+	if c.Names, err = setup.ParseHosts(o.names); err != nil {
+		return nil, c, fmt.Errorf("--name: %w", err)
+	}
+	hosts, err = setup.ParseHosts(args)
+	return hosts, c, err
+}
+
+func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.Certificates) error {
+	dir := setup.Dir(o.dir)
+	write, describe := dir.Create, describeCreation
+	switch {
+	case o.add:
+		write, describe = dir.Add, describeAddition
+	case o.renew:
+		write, describe = dir.Renew, describeRenewal
+	}
+	r, err := write(hosts, certificates)
+	if err != nil {
+		return err
+	}
+	var text strings.Builder
+	for _, h := range r.Hosts {
+		fmt.Fprintf(&text, "Wrote %s\n", dir.Folder(h))
+	}
+	fmt.Fprintf(&text, "The certificates are valid until %s.\n", r.Expires.UTC().Format(time.DateOnly))
+	if !certificates.AreSupplied() {
+		fmt.Fprintf(&text, "Clients need %s. Keep %s secret.\n", dir.Path(setup.CAFile), dir.Path(setup.CAKeyFile))
+	}
+	_, err = io.WriteString(out, text.String()+describe(dir, r))
+	return err
+}
+
+func describeCreation(dir setup.Dir, r setup.Result) string {
+	admin := "sudo mqadmin"
+	if first := r.Hosts[0]; first.IsLoopback() {
+		admin = "mqadmin --socket " + shellword.Quote(dir.Path(string(first), "run", "admin.sock"))
+	}
+	return describeStart(dir, r) +
+		formatStep("Then, on one host, add a user, and create a key for the console:",
+			admin+" user add name=alice", admin+" acl add user=alice 'topic=#' access=readwrite", admin+" api-key create")
+}
+
+func describeAddition(dir setup.Dir, r setup.Result) string {
+	text := describeStart(dir, r)
+	switch formerSize := len(r.Cluster) - len(r.Hosts); {
+	case len(r.Cluster) == setup.PairSize:
+		text += formatStep("Then, on one host, let each node serve clients while the other is down:", formatNetsplitCommand("on"))
+	case formerSize == setup.PairSize:
+		text += formatStep("Then, on one host, let only a majority of the nodes serve clients:", formatNetsplitCommand("off"))
+	}
+	return text
+}
+
+func describeRenewal(dir setup.Dir, r setup.Result) string {
+	text := fmt.Sprintf("The former certificates are in %s.\n", r.Archive)
+	if r.Hosts[0].IsLoopback() {
+		return text + "The brokers reload the certificates automatically.\n"
+	}
+	return text + formatStep("Next, install the certificates. Clients stay connected:", formatDeployCommand(dir, r.Hosts))
+}
+
+func describeStart(dir setup.Dir, r setup.Result) string {
+	if !r.Hosts[0].IsLoopback() {
+		return formatStep("Next, open TCP port 44053 between the hosts, and 8883 (MQTT) and 8443 (console)\n"+
+			"for their users. Install the folders in /etc/mqadmin and start the brokers:", formatDeployCommand(dir, r.Hosts))
+	}
+	var commands []string
+	for _, h := range r.Hosts {
+		commands = append(commands, "broker start --config "+shellword.Quote(dir.Path(string(h), setup.ConfFile))+" &")
+	}
+	return formatStep("Next, start the brokers:", append(commands, "wait")...)
+}
+
+func formatStep(text string, commands ...string) string {
+	return "\n" + text + "\n\n  " + strings.Join(commands, "\n  ") + "\n"
+}
+
+func formatDeployCommand(dir setup.Dir, hosts []setup.Host) string {
+	return "broker deploy " + setup.JoinHosts(hosts, " ") + " --dir " + shellword.Quote(string(dir))
+}
+
+// formatNetsplitCommand returns a command whose effect outlasts restarts, and overrides the files of all nodes.
+func formatNetsplitCommand(value string) string {
+	command := "sudo mqadmin set --all"
+	for _, key := range setup.NetsplitSettings() {
+		command += " \\\n    " + key + "=" + value
+	}
+	return command
+}
