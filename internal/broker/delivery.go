@@ -25,7 +25,7 @@ func (b *Broker) openDelivery() (err error) {
 		},
 	})
 	b.outboxes, err = outbox.New(outbox.Config{
-		Txns: b.txns, Store: b.store, Network: b.mixed, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
+		Txns: b.txns, Store: b.store, Network: b.mixed, Budget: b.budget, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
 		OnJobUndelivered:  b.mixed.TakeBack,
 		IsEmptyingReplica: func(node message.NodeID) bool { return b.cluster.IsEmptyingReplica(node) },
 		Drops:             b.dropsWhenSpoolIsFull,
@@ -35,7 +35,7 @@ func (b *Broker) openDelivery() (err error) {
 		return err
 	}
 	b.groups, err = group.New(group.Config{
-		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.mixed,
+		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.mixed, Budget: b.budget,
 		Limits:           func() queue.Options { return b.settings.load().Options },
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,

@@ -574,7 +574,11 @@ type NodeMemory struct {
 	// The routing tables.
 	Routes int64 `protobuf:"varint,7,opt,name=routes,proto3" json:"routes,omitempty"`
 	// Everything else, mainly connections, sessions, retained messages and the second copies of other nodes.
-	Other         int64 `protobuf:"varint,8,opt,name=other,proto3" json:"other,omitempty"`
+	Other int64 `protobuf:"varint,8,opt,name=other,proto3" json:"other,omitempty"`
+	// Waiting jobs and dead letters that shared groups hold in memory.
+	Groups int64 `protobuf:"varint,9,opt,name=groups,proto3" json:"groups,omitempty"`
+	// Messages for other nodes that wait in memory for their turn or for an answer.
+	Spool         int64 `protobuf:"varint,10,opt,name=spool,proto3" json:"spool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -661,6 +665,20 @@ func (x *NodeMemory) GetRoutes() int64 {
 func (x *NodeMemory) GetOther() int64 {
 	if x != nil {
 		return x.Other
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetGroups() int64 {
+	if x != nil {
+		return x.Groups
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetSpool() int64 {
+	if x != nil {
+		return x.Spool
 	}
 	return 0
 }
@@ -923,7 +941,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x03 \x01(\tR\x04help\"(\n" +
 	"\bAutonomy\x12\x1c\n" +
-	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xc6\x01\n" +
+	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xf4\x01\n" +
 	"\n" +
 	"NodeMemory\x12\x16\n" +
 	"\x06budget\x18\x01 \x01(\x03R\x06budget\x12\x12\n" +
@@ -933,7 +951,10 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x05links\x18\x05 \x01(\x03R\x05links\x12\x14\n" +
 	"\x05store\x18\x06 \x01(\x03R\x05store\x12\x16\n" +
 	"\x06routes\x18\a \x01(\x03R\x06routes\x12\x14\n" +
-	"\x05other\x18\b \x01(\x03R\x05other\"\xaf\x01\n" +
+	"\x05other\x18\b \x01(\x03R\x05other\x12\x16\n" +
+	"\x06groups\x18\t \x01(\x03R\x06groups\x12\x14\n" +
+	"\x05spool\x18\n" +
+	" \x01(\x03R\x05spool\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +

@@ -28,6 +28,8 @@ type Budget struct {
 	Windows Pool
 	// Incoming counts partly received packets, and messages that are not acknowledged to their publishers yet.
 	Incoming Pool
+	// Lanes counts the waiting jobs of shared groups that are in memory, and Outboxes the entries for other nodes.
+	Lanes, Outboxes Pool
 
 	bytes    int64
 	used     atomic.Int64
@@ -42,6 +44,7 @@ const Unlimited = 1 << 55
 func New(bytes int64) *Budget {
 	b := &Budget{bytes: min(bytes, Unlimited)}
 	b.Windows.limit, b.Incoming.limit = b.bytes/8, b.BufferBytes()
+	b.Lanes.limit, b.Outboxes.limit = b.bytes/16, b.bytes/16
 	return b
 }
 
@@ -77,6 +80,9 @@ func (p *Pool) Add(n int) { p.used.Add(int64(n)) }
 
 // Used returns the counted bytes.
 func (p *Pool) Used() int64 { return p.used.Load() }
+
+// Limit returns the size of the share.
+func (p *Pool) Limit() int64 { return p.limit }
 
 // IsFull reports whether the share is used up.
 func (p *Pool) IsFull() bool { return p.used.Load() >= p.limit }

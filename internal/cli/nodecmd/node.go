@@ -94,6 +94,8 @@ func listMemoryRows(m *pb.NodeMemory) [][]any {
 		{"memory_budget", m.GetBudget()},
 		{"memory_used", m.GetUsed()},
 		{"memory_queues", m.GetQueues()},
+		{"memory_groups", m.GetGroups()},
+		{"memory_spool", m.GetSpool()},
 		{"memory_incoming", m.GetIncoming()},
 		{"memory_links", m.GetLinks()},
 		{"memory_store", m.GetStore()},

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
@@ -49,6 +50,7 @@ type Config struct {
 	Txns     *txn.Manager
 	Outboxes *outbox.Manager
 	Groups   *group.Manager
+	Budget   *budget.Budget // may be nil
 	Losses   *loss.Ledger
 	Logger   *slog.Logger
 }

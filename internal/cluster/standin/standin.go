@@ -112,7 +112,9 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, OnJobUndelivered: in.takeBack, Metrics: metrics.New(), Logger: log}
+	boxes := outbox.Config{
+		Txns: in.txns, Store: in.store, Network: cfg.Network, Budget: cfg.Budget, OnJobUndelivered: in.takeBack, Metrics: metrics.New(), Logger: log,
+	}
 	if in.isRemoved {
 		boxes.Losses = cfg.Losses
 		in.queues.SetGroups(heirs{cfg.Groups, cfg.Txns})
@@ -190,6 +192,9 @@ func (in *standIn) close() {
 	defer close(in.closed)
 	in.s.open.Delete(in)
 	in.s.cfg.Groups.DropReplica(in.node)
+	if in.outboxes != nil {
+		in.outboxes.LeaveBudget()
+	}
 	if in.queues != nil {
 		in.queues.Close()
 	}

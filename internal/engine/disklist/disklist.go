@@ -1,5 +1,6 @@
 // Package disklist keeps a list of messages whose front is in memory and whose rest is only on disk. Outboxes and the partitions
-// of shared groups consist of such lists. A list may be used only inside a transaction.
+// of shared groups consist of such lists. The lists of one Memory share a limit. A list may be used only inside a
+// transaction.
 package disklist
 
 import (
@@ -18,10 +19,11 @@ import (
 type Store interface {
 	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
 	ReadQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
+	ListQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	Notes(name message.SessionID, fn func(key uint64, value *fields.Reader)) error
 }
 
-// The limits of the front, and the number of items in one read.
+// The limits of one front, and the number of items in one read.
 const (
 	maxLoaded      = 8192
 	maxLoadedBytes = 4 << 20
@@ -37,7 +39,9 @@ type Item struct {
 	IsStored bool
 
 	isUnsynced bool
+	charge     charge
 	size       int
+	shared     *sharedMessage // may be nil
 }
 
 // IsReady reports whether the item may leave the node. A stored item has to be durable first.
@@ -53,28 +57,34 @@ func (it *Item) TakeDone() (done txn.Done) {
 type List struct {
 	Name message.SessionID
 
-	store     Store
-	onDurable func(*txn.Tx)
+	store   Store
+	memory  *Memory
+	onReady func(*txn.Tx)
 
 	front         fifo.Queue[*Item]
 	frontBytes    int
 	unread        int          // number of items behind the front
 	position      uint64       // the unread items have higher sequence numbers
 	durable       uint64       // unread items up to this sequence number can be read
+	written       uint64       // the highest sequence number in a batch
 	last          uint64       // the highest sequence number
+	lastTaken     uint64       // no item that is taken and not yet deleted has a higher one
+	head          *Item        // describes the first unread item; may be nil
 	skipped       ticket.Spans // were taken while they were unread; the store may still have them
 	leaving       ticket.Spans // former spans of skipped, until their deletion is durable
 	count, stored int
 	bytes         int64
 	isOnDisk      bool // the store has a header for the list
 	sweep         sweep
+	held          int // the size of its items that count in memory
+	turn          turn
 }
 
-// New returns the list that on describes. onDurable is called when further items have become ready or readable.
-func New(store Store, name message.SessionID, on msgstore.QueueInfo, onDurable func(*txn.Tx)) *List {
+// New returns the list that on describes. onReady is called when further items have become ready or readable.
+func New(store Store, memory *Memory, name message.SessionID, on msgstore.QueueInfo, onReady func(*txn.Tx)) *List {
 	last := max(on.Next, 1) - 1
 	return &List{
-		Name: name, store: store, onDurable: onDurable,
+		Name: name, store: store, memory: memory, onReady: onReady, written: last,
 		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last, isOnDisk: on.Next > 0,
 		sweep: sweep{earliest: int64(min(on.Messages, 1))}, // the expiries on disk are not known
 	}
@@ -100,15 +110,19 @@ func (l *List) Front() []*Item { return l.front.All() }
 
 func (l *List) isFull() bool { return l.front.Len() >= maxLoaded || l.frontBytes >= maxLoadedBytes }
 
-// Append adds an item, and stores it if IsStored is set. If the front has no room, it calls Spill instead.
+// FrontBytes returns the size of the items in Front.
+func (l *List) FrontBytes() int { return l.frontBytes }
+
+// Append adds an item, and stores it if IsStored is set. If the front or the Memory has no room, it calls Spill instead.
 func (l *List) Append(tx *txn.Tx, it *Item) {
-	if l.unread > 0 || l.isFull() {
+	lacksMemory := l.memory.isFull() && !l.memory.has(it.Message)
+	if l.unread > 0 || l.isFull() || lacksMemory {
 		l.Spill(tx, it)
 		return
 	}
 	l.countNew(it)
 	l.position = it.Seq
-	l.push(it)
+	l.push(it, chargedAsNew)
 	if it.IsStored {
 		l.write(tx, it)
 	}
@@ -131,7 +145,8 @@ func (l *List) countNew(it *Item) {
 	l.bytes += int64(it.size)
 }
 
-func (l *List) push(it *Item) {
+func (l *List) push(it *Item, why charge) {
+	l.chargeItem(it, why)
 	l.front.Push(it)
 	l.frontBytes += it.size
 }
@@ -139,12 +154,12 @@ func (l *List) push(it *Item) {
 func (l *List) write(tx *txn.Tx, it *Item) {
 	it.IsStored, it.isUnsynced = true, true
 	l.stored++
-	l.isOnDisk = true
+	l.isOnDisk, l.written = true, max(l.written, it.Seq)
 	tx.Batch().Enqueue(l.Name, it.Seq, it.Message, it.Entry)
 	tx.OnDurable(func(tx *txn.Tx) {
 		it.isUnsynced, l.durable = false, max(l.durable, it.Seq)
 		l.sweep.addExpiry(it.Message.Expires)
-		l.onDurable(tx)
+		l.onReady(tx)
 	})
 }
 
@@ -161,26 +176,12 @@ func (l *List) SecureAll(tx *txn.Tx) {
 	}
 }
 
-// Load reads another page into the front if there is room, and reports whether it has read any item.
-func (l *List) Load() (bool, error) {
-	if l.isFull() {
-		return false, nil
-	}
-	page, err := l.readUnread(l.position)
-	for _, it := range page {
-		l.push(it)
-		l.position = it.Seq
-		l.unread--
-	}
-	return len(page) > 0, err
-}
-
 // Peek returns a page of the items that follow a sequence number. Those behind the front have to be durable.
 func (l *List) Peek(after uint64) ([]*Item, error) {
 	if front := l.FrontAfter(after); len(front) > 0 {
 		return slices.Clone(front[:min(pageSize, len(front))]), nil
 	}
-	return l.readUnread(max(after, l.position))
+	return l.readUnread(l.store.ReadQueue, max(after, l.position), pageSize)
 }
 
 // FrontAfter returns the part of Front that follows a sequence number.
@@ -190,7 +191,7 @@ func (l *List) FrontAfter(after uint64) []*Item {
 }
 
 // IsReadable reports whether Peek and Find see all items.
-func (l *List) IsReadable() bool { return l.unread == 0 || l.durable == l.last }
+func (l *List) IsReadable() bool { return l.unread == 0 || l.durable == l.written }
 
 // Find returns the item with a sequence number, or nil if there is none or it is not durable yet.
 func (l *List) Find(seq uint64) (found *Item, err error) {
@@ -213,17 +214,20 @@ func (l *List) isPresent(seq uint64) bool {
 }
 
 func newStoredItem(s msgstore.Stored) *Item {
-	return &Item{Stored: s, IsStored: true, size: s.Message.Size()}
+	return &Item{Stored: s, IsStored: true, size: s.Size()}
 }
 
-func (l *List) readUnread(after uint64) (items []*Item, err error) {
+// pageReader is Store.ReadQueue or Store.ListQueue.
+type pageReader func(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
+
+func (l *List) readUnread(read pageReader, after uint64, limit int) (items []*Item, err error) {
 	for l.unread > 0 && len(items) == 0 && after < l.durable {
 		for _, span := range l.skipped {
 			if uint64(span.After) <= after {
 				after = max(after, uint64(span.Until))
 			}
 		}
-		page, err := l.store.ReadQueue(l.Name, after+1, pageSize)
+		page, err := read(l.Name, after+1, limit)
 		if err != nil || len(page) == 0 {
 			return nil, err
 		}
@@ -238,6 +242,13 @@ func (l *List) readUnread(after uint64) (items []*Item, err error) {
 
 // Take removes an item that Front, Peek or Find has returned in this transaction. It stays on disk and in the counts until Delete.
 func (l *List) Take(it *Item) {
+	if l.countTaken() == 0 {
+		l.lastTaken = 0
+	}
+	l.lastTaken = max(l.lastTaken, it.Seq)
+	if l.head != nil && l.head.Seq == it.Seq {
+		l.head = nil
+	}
 	if it.Seq > l.position {
 		l.unread--
 		l.skipped.Add(ticket.Span{After: ticket.Time(it.Seq - 1), Until: ticket.Time(it.Seq)})
@@ -256,7 +267,7 @@ func (l *List) PutBack(items []*Item) {
 	l.front.Clear()
 	l.frontBytes = 0
 	for _, it := range all {
-		l.push(it)
+		l.push(it, chargedAsNew)
 	}
 }
 
@@ -276,6 +287,7 @@ const maxSkipped = 256
 
 // Uncount is Delete for a list in another node's store, which must not be changed.
 func (l *List) Uncount(it *Item) {
+	l.Release(it)
 	if it.IsStored {
 		l.stored--
 	}
@@ -290,16 +302,4 @@ func (l *List) Drop(tx *txn.Tx) {
 	if l.isOnDisk {
 		tx.LazyBatch().DeleteSession(l.Name)
 	}
-}
-
-// PeekUnread returns the first item behind the front, or nil if there is none or it is not durable yet.
-func (l *List) PeekUnread() (*msgstore.Stored, error) {
-	if l.position >= l.durable {
-		return nil, nil //nolint:nilnil // none is no error
-	}
-	page, err := l.store.ReadQueue(l.Name, l.position+1, 1)
-	if len(page) == 0 {
-		return nil, err
-	}
-	return &page[0], nil
 }

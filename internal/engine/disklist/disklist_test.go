@@ -38,7 +38,7 @@ func (r *rig) restart() {
 	if err != nil || flushed != nil {
 		r.t.Fatal(err, flushed)
 	}
-	r.List = New(r.disk, name, on, func(*txn.Tx) {})
+	r.List = New(r.disk, NewLaneMemory(nil), name, on, func(*txn.Tx) {})
 }
 
 func (r *rig) do(fn func(*txn.Tx)) {

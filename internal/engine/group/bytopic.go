@@ -56,6 +56,12 @@ func (p *partition) findReceiver(f *flow) *lending.Borrower {
 	return b
 }
 
+// advanceByTopic is the rest of advanceLane for this policy.
+func (p *partition) advanceByTopic(tx *txn.Tx, l *lane, mayLend bool) bool {
+	defer p.closeGaps(tx, l)
+	return p.scanLane(tx, l, mayLend) && mayLend
+}
+
 // scanLane indexes the jobs of a lane, and reports whether it has reached the end. It lends fresh jobs as it goes, and stops when no
 // member has room. All attempted jobs have to be known before any job is lent, because they come first.
 func (p *partition) scanLane(tx *txn.Tx, l *lane, mayLend bool) bool {
@@ -71,7 +77,7 @@ func (p *partition) scanLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 				p.continueLater(tx)
 				return false
 			}
-			if l.isWaiting() && l.readPage() {
+			if l.isNeededSoon() && l.IsBelowItsPart() && l.readPage(tx) {
 				continue
 			}
 			var err error
@@ -188,7 +194,7 @@ const maxGaps = 256
 // closeGaps moves jobs from the front of an adopted lane into this node's store, if many of them are being passed over.
 func (p *partition) closeGaps(tx *txn.Tx, l *lane) {
 	for n := 0; !l.isOwn() && len(l.taken.seqs) > maxGaps && n < maxMoves; n++ {
-		it := l.findFirst()
+		it := l.loadFirst(tx)
 		if it == nil || l.isWithheld(it) {
 			return
 		}

@@ -92,7 +92,7 @@ func (p *partition) trimDeadLetters(tx *txn.Tx, l *lane) {
 	if l.isHeld || oldest < 0 || p.lanes[oldest] != l {
 		return
 	}
-	for n := 0; p.hasSurplusDead(tx) && l.findFirst() != nil; n++ {
+	for n := 0; p.hasSurplusDead(tx) && l.loadFirst(tx) != nil; n++ {
 		if n == maxMoves {
 			p.continueLater(tx)
 			return

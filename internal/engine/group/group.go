@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -78,6 +79,8 @@ type Config struct {
 	Queues   *queue.Manager
 	Outboxes *outbox.Manager
 	Cluster  Cluster
+	// Budget limits the waiting jobs in memory. It may be nil.
+	Budget *budget.Budget
 	// Limits returns the default limits of a member's queue. A partition may hold the sum for all members.
 	Limits func() queue.Options
 	// Settings may be nil.
@@ -116,6 +119,8 @@ type Manager struct {
 	taken      map[message.SessionID]*takenJobs // by the name of a lane
 	mail       map[message.NodeID]*notes
 	hold       hold
+	memory     *disklist.Memory
+	readBytes  int // see mayRead
 	isRunning  bool
 	isDraining bool // see DrainMembers
 
@@ -138,6 +143,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
+		memory: disklist.NewLaneMemory(cfg.Budget),
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {
@@ -188,6 +194,7 @@ func (m *Manager) Run(ctx context.Context) {
 		case <-tick:
 			m.cfg.Queues.ReturnJobs()
 			m.reviewAccounts()
+			m.cfg.Txns.Do(func(*txn.Tx) { m.readBytes = 0 })
 			m.visit((*partition).tick)
 			tick = time.After(cadence.Until(tickInterval))
 		case <-ctx.Done():

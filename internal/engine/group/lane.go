@@ -2,7 +2,6 @@ package group
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 
@@ -63,7 +62,7 @@ const decodedBytes = 140
 
 func (p *partition) addLane(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *lane {
 	on.Bytes += int64(on.Messages) * decodedBytes
-	l := &lane{List: disklist.New(store, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixLane)])}
+	l := &lane{List: disklist.New(store, p.m.memory, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixLane)])}
 	// advance may be looping over the former slice.
 	p.lanes = slices.SortedFunc(slices.Values(append(slices.Clip(p.lanes), l)), func(a, b *lane) int {
 		return strings.Compare(a.Name.ClientID, b.Name.ClientID)
@@ -81,8 +80,7 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	if l.isIdle = false; it.IsStored && l.CountStored() < l.Len() {
 		l.SecureAll(tx)
 	}
-	isNeededSoon := l.isWaiting() && p.pool.Online > 0 && !p.isPaused()
-	if it.IsStored && l.Len() > 0 && !isNeededSoon {
+	if it.IsStored && l.Len() > 0 && !l.isNeededSoon() {
 		l.Spill(tx, it)
 	} else if l.Append(tx, it); it.IsStored {
 		tx.Answer(it.TakeDone())
@@ -142,27 +140,6 @@ func (l *lane) remove(tx *txn.Tx, it *disklist.Item) {
 	} else {
 		l.Uncount(it)
 	}
-}
-
-// readPage reports whether it has read jobs.
-func (l *lane) readPage() bool {
-	hasRead, err := l.Load()
-	l.logRead(err)
-	return hasRead
-}
-
-func (l *lane) logRead(err error) {
-	if err != nil && !errors.Is(err, msgstore.ErrUnavailable) && !errors.Is(err, msgstore.ErrClosed) {
-		l.p.m.cfg.Logger.Warn("could not read the messages of a shared subscription; retrying", "group", l.p.key.String(), "error", err)
-	}
-}
-
-// findFirst returns the first job, or nil if there is none or it cannot be read yet.
-func (l *lane) findFirst() *disklist.Item {
-	if len(l.Front()) == 0 && !l.readPage() {
-		return nil
-	}
-	return l.Front()[0]
 }
 
 // sweepGone removes some of the jobs that were lent from a replica, and reports whether none is left. No job may be taken before.

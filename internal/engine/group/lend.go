@@ -31,6 +31,7 @@ func (p *partition) advance(tx *txn.Tx) {
 		}
 		p.advanceClass(tx, classNew, mayLend)
 		p.advanceClass(tx, classDead, false)
+		p.trimLanes(tx)
 	}
 	p.reviewFlows(tx)
 }
@@ -48,7 +49,7 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayLend bool) bool {
 			mayLend = mayLend && p.m.hold.isLong
 		case l.isRetrying():
 			p.releaseDue(tx, l, l.isOwn() && p.hasEnded())
-			if it := l.findFirst(); it != nil && p.isByTopic(&it.Entry.Job) {
+			if it := l.findHead(); it != nil && p.isByTopic(&it.Entry.Job) {
 				mayLend = p.scanLane(tx, l, false) && mayLend
 			}
 		default:
@@ -61,20 +62,26 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayLend bool) bool {
 // advanceLane reports whether the jobs of later lanes may be lent.
 func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 	hasEnded := l.isOwn() && p.hasEnded()
-	for i, pages := 0, 0; i < lookAhead; {
+	for i, read := 0, 0; i < lookAhead; {
 		if i == len(l.Front()) {
-			if pages++; pages > maxPages {
+			if i == 0 && l.HasUnread() && !p.mustReadFirst(tx, l, mayLend, hasEnded) {
+				head := l.findHead()
+				return head != nil && p.isByTopic(&head.Entry.Job) && p.advanceByTopic(tx, l, mayLend)
+			}
+			if read >= maxMoves {
 				p.continueLater(tx)
 				return false
 			}
-			if !l.readPage() {
+			if !l.readPage(tx) {
 				return mayLend && !l.HasUnread()
 			}
+			read += len(l.Front()) - i
 			continue
 		}
 		it := l.Front()[i]
 		if l.isWithheld(it) {
 			l.Take(it)
+			l.Release(it)
 			continue
 		}
 		if l.isOwn() && p.displace(it) {
@@ -86,8 +93,7 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 			continue
 		}
 		if p.isByTopic(&it.Entry.Job) {
-			defer p.closeGaps(tx, l)
-			return p.scanLane(tx, l, mayLend) && mayLend
+			return p.advanceByTopic(tx, l, mayLend)
 		}
 		if !mayLend || !p.pool.HasRoom() {
 			return false
@@ -105,6 +111,19 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 		i++
 	}
 	return false
+}
+
+// mustReadFirst reports whether the first job of a lane, which is not in memory, may be lent or dropped now. With by_topic, it may
+// have to wait while later jobs are lent, so scanLane decides what is read.
+func (p *partition) mustReadFirst(tx *txn.Tx, l *lane, mayLend, hasEnded bool) bool {
+	head := l.findHead()
+	if head == nil {
+		return false
+	}
+	_, isDropped := p.findDropReason(tx, head, hasEnded)
+	mayBeDisplaced := l.isOwn() && p.displaced != amount{}
+	mayBeLent := mayLend && p.pool.HasRoom() && !p.isByTopic(&head.Entry.Job)
+	return isDropped || mayBeDisplaced || mayBeLent
 }
 
 // isWithheld reports whether a job must not arrive twice, although its node may be lending it too. It counts as waiting until that

@@ -29,7 +29,7 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 				return
 			}
 			l := p.lanes[i]
-			for l.findFirst(); len(l.Front()) > 0; moved++ {
+			for l.loadFirst(tx); len(l.Front()) > 0; moved++ {
 				put(tx, l, l.take(tx, l.Front()[0]))
 			}
 		})

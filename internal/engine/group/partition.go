@@ -207,6 +207,7 @@ func (p *partition) tick(tx *txn.Tx) {
 		}
 	}
 	p.checkClaims(tx)
+	p.unloadIdleLanes()
 	p.logWarnings()
 	p.save(tx)
 	p.schedule(tx)

@@ -91,12 +91,15 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
 	for _, l := range p.lanes {
-		switch {
-		case l.isDead() || l.findFirst() == nil:
+		if l.isDead() {
+			continue
+		}
+		switch head := l.findHead(); {
+		case head == nil:
 		case l.isRetrying():
-			r.NextRetry = earlier(r.NextRetry, timeOf(l.Front()[0].Entry.Job.Due))
+			r.NextRetry = earlier(r.NextRetry, timeOf(head.Entry.Job.Due))
 		default:
-			r.Oldest = earlier(r.Oldest, timeOf(l.Front()[0].Entry.Job.Since))
+			r.Oldest = earlier(r.Oldest, timeOf(head.Entry.Job.Since))
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (
 // releaseDue moves the jobs whose time has come to the waiting ones. If the group has ended, it moves all, so that they are dropped.
 func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
 	for moved := 0; ; moved++ {
-		it := l.findFirst()
+		it := l.findHead()
 		switch {
 		case it == nil:
 			return
@@ -57,6 +57,9 @@ func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
 			return
 		case moved == maxMoves:
 			p.continueLater(tx)
+			return
+		}
+		if it = l.loadFirst(tx); it == nil {
 			return
 		}
 		job := l.take(tx, it).Stored

@@ -24,6 +24,11 @@ func (s *countingStore) ReadQueue(name message.SessionID, from uint64, limit int
 	return s.Store.ReadQueue(name, from, limit)
 }
 
+func (s *countingStore) ListQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	s.reads.Add(1)
+	return s.Store.ListQueue(name, from, limit)
+}
+
 // fail adds a job that members have refused a number of times.
 func (r *rig) fail(tx *txn.Tx, payload string, failures int) {
 	job := &msgstore.Stored{Message: newMessage(payload), Entry: msgstore.Entry{Group: jobsKey.Name, Filter: jobsKey.Filter}}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -37,6 +38,7 @@ type rig struct {
 	cluster *fakeCluster
 	// settings is guarded by the transaction lock.
 	settings Settings
+	budget   *budget.Budget // may be nil
 	stop     func()
 }
 
@@ -63,7 +65,7 @@ func (r *rig) start() {
 	r.must(err)
 	r.Manager, err = New(Config{
 		Self: self, Txns: txns, Store: r.store, Queues: queues, Outboxes: outboxes, Cluster: r.cluster, Metrics: registry, Logger: log,
-		Limits: func() queue.Options { return queue.Options{} }, Settings: func() Settings { return r.settings },
+		Budget: r.budget, Limits: func() queue.Options { return queue.Options{} }, Settings: func() Settings { return r.settings },
 	})
 	r.must(err)
 	queues.SetGroups(r.Manager)

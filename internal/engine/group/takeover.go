@@ -97,9 +97,14 @@ func (m *Manager) DropReplica(node message.NodeID) {
 
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	for _, p := range m.partitions {
+		isAdopted := func(l *lane) bool { return !l.isOwn() && l.taken.node == node }
+		for _, l := range p.lanes {
+			if isAdopted(l) {
+				l.Abandon()
+			}
+		}
 		before := len(p.lanes)
-		p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return !l.isOwn() && l.taken.node == node })
-		if len(p.lanes) < before {
+		if p.lanes = slices.DeleteFunc(p.lanes, isAdopted); len(p.lanes) < before {
 			p.resetIndex()
 		}
 		delete(p.adopted, node)

@@ -23,8 +23,6 @@ type box struct {
 	list   *disklist.List
 	node   message.NodeID // the owner, as last located
 	bytes  int64          // its share of the limit for node
-	// head describes the first unread entry, so that an outbox for an unreachable node needs no entries in memory.
-	head *msgstore.Address
 
 	offeredTo                   message.NodeID
 	unanswered, unansweredBytes int
@@ -63,7 +61,7 @@ const (
 
 func (m *Manager) newBox(t Target, on msgstore.QueueInfo) *box {
 	b := &box{m: m, target: t}
-	if b.list = disklist.New(m.cfg.Store, t.Name(), on, b.schedule); t.Kind == ToGroups {
+	if b.list = disklist.New(m.cfg.Store, m.memory, t.Name(), on, b.schedule); t.Kind == ToGroups {
 		b.loans = map[ticket.ID]loan{}
 	}
 	b.doubtSeq, m.boxes[t] = b.list.Last(), b
@@ -153,12 +151,19 @@ func (b *box) advance(tx *txn.Tx) {
 		return
 	}
 	if len(b.list.Front()) == 0 && b.list.HasUnread() && (isReachable || b.isHeadObsolete()) {
-		b.head = nil
 		_, err := b.list.Load()
 		b.m.logRead(err)
 	}
 	for len(b.list.Front()) > 0 && b.advanceOne(tx, b.list.Front()[0], isReachable) {
 	}
+}
+
+// returnMemory follows advance. An outbox that cannot send leaves the memory to the others.
+func (b *box) returnMemory(tx *txn.Tx) {
+	if len(b.list.Front()) > 0 && (b.isStuck() && !b.list.IsBelowItsPart() || !b.locate()) {
+		b.list.Unload()
+	}
+	b.list.Trim(tx)
 }
 
 // advanceOne reports whether the first entry has left the front.
@@ -184,14 +189,9 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 
 // isHeadObsolete reports whether the first unread entry has to be given up.
 func (b *box) isHeadObsolete() bool {
-	if b.head == nil {
-		s, err := b.list.PeekUnread()
-		if b.m.logRead(err); s == nil {
-			return false
-		}
-		b.head = new(s.Entry.To)
-	}
-	return b.m.cfg.Network.HasEnded(b.target, *b.head)
+	head, err := b.list.Head()
+	b.m.logRead(err)
+	return head != nil && b.m.cfg.Network.HasEnded(b.target, head.Entry.To)
 }
 
 func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
@@ -258,6 +258,7 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 		return
 	case isLent:
 		b.loans[id] = loan{it, true}
+		b.list.Release(it) // the window of its member limits it from now on
 		tx.Reply(it.TakeDone())
 	case !isSettled:
 		b.remove(tx, it)

@@ -33,7 +33,6 @@ func (b *box) dropExpired(tx *txn.Tx) (more bool) {
 		}
 		b.m.recordLoss(loss.Expired, b.target, it.Message)
 		b.addBytes(-b.bytes / int64(b.list.Len()))
-		b.head = nil
 		b.schedule(tx)
 		tx.Answer(it.TakeDone())
 		return true

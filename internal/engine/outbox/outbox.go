@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -38,6 +39,8 @@ type Config struct {
 	Txns    *txn.Manager
 	Store   disklist.Store
 	Network Network
+	// Budget limits the entries in memory. It may be nil.
+	Budget *budget.Budget
 	// OnJobUndelivered takes back a job whose member no longer exists.
 	OnJobUndelivered func(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
 	// IsEmptyingReplica reports whether SettleAll is about to be called for a removed node. It may be nil.
@@ -61,6 +64,7 @@ type Manager struct {
 	waitingForClean atomic.Int32
 
 	// Guarded by the transaction lock.
+	memory    *disklist.Memory
 	boxes     map[Target]*box
 	busy      map[*box]struct{} // those with entries
 	due       []*box            // are sent at the end of the transaction
@@ -72,7 +76,7 @@ type Manager struct {
 // New returns the outboxes that a store has. They are sent once Run is called.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, woken: make(chan struct{}, 1),
+		cfg: cfg, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Budget),
 		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
 	}
 	m.registerMetrics(cfg.Metrics)
@@ -215,6 +219,9 @@ func (m *Manager) Run(ctx context.Context) {
 		}
 	}
 }
+
+// LeaveBudget is called for outboxes that end before the process does.
+func (m *Manager) LeaveBudget() { m.cfg.Txns.Do(func(*txn.Tx) { m.memory.LeaveBudget() }) }
 
 // Stop ends the offers, and stores the entries that are only in memory.
 func (m *Manager) Stop() {

@@ -54,6 +54,7 @@ func (m *Manager) FinishTx(tx *txn.Tx) {
 		for ; next < len(m.due); next++ {
 			m.due[next].isDue = false
 			m.due[next].advance(tx)
+			m.due[next].returnMemory(tx)
 		}
 		m.sendParcels(tx)
 	}

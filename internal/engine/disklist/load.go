@@ -1,0 +1,116 @@
+package disklist
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// This file moves the border between the front and the unread items.
+
+// CanLoad reports whether items follow the front, and the front has room for them.
+func (l *List) CanLoad() bool { return l.unread > 0 && !l.isFull() }
+
+// Load reads further items into the front, and reports whether it has read any. If the list has to wait for its turn, onReady is
+// called when that has come.
+func (l *List) Load() (bool, error) {
+	if !l.CanLoad() {
+		return false, nil
+	}
+	if isTurn, err := l.takeTurn(); !isTurn {
+		return false, err
+	}
+	page, err := l.readUnread(l.store.ReadQueue, l.position, l.choosePageSize())
+	for i, it := range page {
+		if i > 0 && !l.IsBelowItsPart() { // the items are larger than the mean
+			break
+		}
+		l.push(it, chargedAsLoaded)
+		l.position, l.head = it.Seq, nil
+		l.unread--
+	}
+	l.skipped = slices.DeleteFunc(l.skipped, func(s ticket.Span) bool { return uint64(s.Until) <= l.position })
+	return len(page) > 0, err
+}
+
+// choosePageSize returns the number of items that probably fit into the part of the list, and at least 1.
+func (l *List) choosePageSize() int {
+	if !l.IsBelowItsPart() {
+		return 1
+	}
+	meanSize := itemBytes + int(l.bytes/int64(l.count))
+	return min(1+(l.memory.part()-l.held)/meanSize, pageSize)
+}
+
+// Head describes the first item without reading its payload. It returns nil if there is none, or it is not durable yet. The caller must
+// not take the item. Its message has an ID, and an expiry if that is known.
+func (l *List) Head() (*Item, error) {
+	if l.front.Len() > 0 {
+		return l.front.Front(), nil
+	}
+	if l.head != nil {
+		return l.head, nil
+	}
+	page, err := l.readUnread(l.store.ListQueue, l.position, 1)
+	if len(page) > 0 {
+		l.head = describe(page[0])
+	}
+	return l.head, err
+}
+
+// describe returns a copy that does not keep the payload in memory.
+func describe(it *Item) *Item {
+	head := &Item{Stored: it.Stored, IsStored: true}
+	head.Message = &message.Message{ID: it.Omitted.ID}
+	if m := it.Message; m != nil {
+		head.Message.ID, head.Message.Expires = m.ID, m.Expires
+	}
+	return head
+}
+
+// Trim gives back the memory beyond twice the list's part, and lets the next list read. The owner has to call it whenever it has
+// finished its work on the list, and so after each call of onReady. Items from Front and Peek are invalid afterwards.
+func (l *List) Trim(tx *txn.Tx) {
+	if l.front.Len() > 0 && l.memory.part() < maxLoadedBytes {
+		l.unloadDownTo(2 * l.memory.part())
+	}
+	l.memory.passTurn(tx, l)
+}
+
+// Unload removes the items from the front that can be read again. It suits a list from which nothing will be taken for some time.
+func (l *List) Unload() { l.unloadDownTo(0) }
+
+// unloadDownTo turns items at the end of the front into unread ones, until the list holds at most the given size.
+func (l *List) unloadDownTo(bytes int) {
+	for l.held > bytes && l.front.Len() > 0 && l.canUnload(l.front.Back()) {
+		it := l.front.PopBack()
+		if it.Seq < l.position { // the items in between were taken, and the store may still have them
+			l.skipped.Add(ticket.Span{After: ticket.Time(it.Seq), Until: ticket.Time(l.position)})
+		}
+		l.position, l.head = it.Seq-1, nil
+		l.frontBytes -= it.size
+		l.unread++
+		l.Release(it)
+		if l.front.Len() == 0 {
+			l.head = describe(it)
+			l.front.Trim()
+		}
+	}
+}
+
+// canUnload reports whether an item can be read again, and follows all items that PutBack may return to the front.
+func (l *List) canUnload(it *Item) bool {
+	return it.IsStored && it.IsReady() && it.Done == nil && (l.countTaken() == 0 || it.Seq > l.lastTaken)
+}
+
+// countTaken returns the number of items that are taken and not yet deleted.
+func (l *List) countTaken() int { return l.count - l.front.Len() - l.unread }
+
+// Abandon stops counting the front of a list that is no longer used, although it has items.
+func (l *List) Abandon() {
+	for _, it := range l.Front() {
+		l.Release(it)
+	}
+}

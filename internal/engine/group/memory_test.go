@@ -1,0 +1,84 @@
+package group
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+const (
+	backlogGroups, backlogJobs = 30, 12
+	backlogJobBytes            = 8 << 10
+	// laneLimit is less than a tenth of the backlog.
+	laneLimit = 256 << 10
+)
+
+// fillGroups restarts the node with a small budget and many groups, each with a backlog, a retrying job and a dead letter.
+func (r *rig) fillGroups(policy lending.Policy) {
+	payload := strings.Repeat("x", backlogJobBytes)
+	r.cfg.Txns.Do(func(tx *txn.Tx) {
+		for g := range backlogGroups {
+			p := r.findPartition(Key{Name: fmt.Sprint("g", g), Filter: jobsKey.Filter})
+			p.updateMembers(tx, r.cluster)
+			newJob := func() *msgstore.Stored {
+				e := msgstore.Entry{Group: p.key.Name, Filter: p.key.Filter, Job: p.newJob(tx, string(policy))}
+				return &msgstore.Stored{Message: newMessage(payload), Entry: e}
+			}
+			for range backlogJobs {
+				p.addStored(tx, classNew, newJob())
+			}
+			retrying := newJob()
+			retrying.Message.Topic, retrying.Entry.Job.Due = "other", tx.Time()+3600*stallTime
+			p.addStored(tx, classReturned, retrying)
+			p.bury(tx, newJob(), msgstore.Death{Reason: "rejected"})
+		}
+	})
+	r.budget = budget.New(16 * laneLimit)
+	r.restart()
+	_, edition, _ := r.ListLanes()
+	r.Release(edition)
+	rest()
+}
+
+func TestGroupsWithoutWorkersLoadNoJobs(t *testing.T) {
+	for _, policy := range []lending.Policy{lending.Random, lending.ByTopic} {
+		withRig(t, func(r *rig) {
+			r.fillGroups(policy)
+			reports := r.Reports()
+			for _, got := range reports {
+				if got.Key != jobsKey && (got.Waiting != backlogJobs || got.Oldest.IsZero() || got.NextRetry.IsZero()) {
+					t.Errorf("%s: the report is %+v", policy, got)
+				}
+			}
+			if used := r.budget.Lanes.Used(); used > 0 || len(reports) < backlogGroups {
+				t.Errorf("%s: %d groups hold %d bytes", policy, len(reports), used)
+			}
+		})
+	}
+}
+
+func TestBusyGroupsShareOneLimit(t *testing.T) {
+	for _, policy := range []lending.Policy{lending.Random, lending.ByTopic} {
+		withRig(t, func(r *rig) {
+			r.fillGroups(policy)
+			w := r.join("worker") // of all groups
+			time.Sleep(3 * tickInterval)
+			if used := r.budget.Lanes.Used(); used == 0 || used > laneLimit {
+				t.Errorf("%s: the groups hold %d bytes while their worker is busy", policy, used)
+			}
+			want := make([]string, backlogGroups*backlogJobs)
+			for i := range want {
+				want[i] = strings.Repeat("x", backlogJobBytes)
+			}
+			if w.complete(want...); r.budget.Lanes.Used() != 0 {
+				t.Errorf("%s: the empty groups hold %d bytes", policy, r.budget.Lanes.Used())
+			}
+		})
+	}
+}
