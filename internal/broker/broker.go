@@ -385,7 +385,7 @@ func (b *Broker) openEngine() (err error) {
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
 		StandIns: b.mixed.WrapStandIns(b.standIns), NewTransferClient: b.mixed.NewTransferClient, StoreID: uint64(b.store.Lineage().Store),
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
-		EnqueueTimeout: b.enqueueTimeout, JoinTimeout: cfg.Duration("max_joining_time"),
+		EnqueueTimeout: b.enqueueTimeout, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
 		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,

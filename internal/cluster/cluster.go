@@ -126,6 +126,8 @@ type Config struct {
 	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the queue on the
 	// former owner.
 	EnqueueTimeout func() time.Duration
+	// TransferBytes is handover.Config.MemoryBytes.
+	TransferBytes int64
 	// JoinTimeout (max_joining_time) limits a join.
 	JoinTimeout time.Duration
 	// QueueOptions returns the options for the queue of a session without a connection.
@@ -234,7 +236,7 @@ func (c *Cluster) initHandover() {
 		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, MayHaveSources: c.holdsOldMessages, IsProvisional: func() bool { return c.cfg.Meta.Status().Provisional },
-		Go: c.wg.Go, Schedule: c.addTask,
+		Go: c.wg.Go, Schedule: c.addTask, MemoryBytes: c.cfg.TransferBytes,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)

@@ -89,7 +89,11 @@ type ReadQueueRequest struct {
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The node whose replica is to be read, or 0 for the store of the called node.
-	ReplicaOf     uint64 `protobuf:"varint,4,opt,name=replica_of,json=replicaOf,proto3" json:"replica_of,omitempty"`
+	ReplicaOf uint64 `protobuf:"varint,4,opt,name=replica_of,json=replicaOf,proto3" json:"replica_of,omitempty"`
+	// The page may have references instead of its large messages.
+	OmitsLarge bool `protobuf:"varint,5,opt,name=omits_large,json=omitsLarge,proto3" json:"omits_large,omitempty"`
+	// If set, the response has no page, but these messages of an earlier page.
+	MessageIds    [][]byte `protobuf:"bytes,6,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +156,20 @@ func (x *ReadQueueRequest) GetReplicaOf() uint64 {
 	return 0
 }
 
+func (x *ReadQueueRequest) GetOmitsLarge() bool {
+	if x != nil {
+		return x.OmitsLarge
+	}
+	return false
+}
+
+func (x *ReadQueueRequest) GetMessageIds() [][]byte {
+	if x != nil {
+		return x.MessageIds
+	}
+	return nil
+}
+
 type ReadQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Encoded by handover.EncodePage.
@@ -161,10 +179,12 @@ type ReadQueueResponse struct {
 	// The latest ticket time that the node knows.
 	Clock uint64 `protobuf:"varint,3,opt,name=clock,proto3" json:"clock,omitempty"`
 	// These describe a replica, as in state.CopiedQueue.
-	Store         uint64 `protobuf:"varint,4,opt,name=store,proto3" json:"store,omitempty"`
-	Log           uint64 `protobuf:"varint,5,opt,name=log,proto3" json:"log,omitempty"`
-	Position      uint64 `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
-	Exact         bool   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
+	Store    uint64 `protobuf:"varint,4,opt,name=store,proto3" json:"store,omitempty"`
+	Log      uint64 `protobuf:"varint,5,opt,name=log,proto3" json:"log,omitempty"`
+	Position uint64 `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
+	Exact    bool   `protobuf:"varint,7,opt,name=exact,proto3" json:"exact,omitempty"`
+	// The encoded messages for message_ids, in the same order.
+	Messages      [][]byte `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +266,13 @@ func (x *ReadQueueResponse) GetExact() bool {
 		return x.Exact
 	}
 	return false
+}
+
+func (x *ReadQueueResponse) GetMessages() [][]byte {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
 }
 
 type DeleteQueueRequest struct {
@@ -605,13 +632,17 @@ const file_transfer_proto_rawDesc = "" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
 	"mountpoint\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\x8e\x01\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\xd0\x01\n" +
 	"\x10ReadQueueRequest\x12/\n" +
 	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"replica_of\x18\x04 \x01(\x04R\treplicaOf\"\xad\x01\n" +
+	"replica_of\x18\x04 \x01(\x04R\treplicaOf\x12\x1f\n" +
+	"\vomits_large\x18\x05 \x01(\bR\n" +
+	"omitsLarge\x12\x1f\n" +
+	"\vmessage_ids\x18\x06 \x03(\fR\n" +
+	"messageIds\"\xc9\x01\n" +
 	"\x11ReadQueueResponse\x12\x12\n" +
 	"\x04page\x18\x01 \x01(\fR\x04page\x12\x14\n" +
 	"\x05ended\x18\x02 \x01(\bR\x05ended\x12\x14\n" +
@@ -619,7 +650,8 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05store\x18\x04 \x01(\x04R\x05store\x12\x10\n" +
 	"\x03log\x18\x05 \x01(\x04R\x03log\x12\x1a\n" +
 	"\bposition\x18\x06 \x01(\x04R\bposition\x12\x14\n" +
-	"\x05exact\x18\a \x01(\bR\x05exact\"[\n" +
+	"\x05exact\x18\a \x01(\bR\x05exact\x12\x1a\n" +
+	"\bmessages\x18\b \x03(\fR\bmessages\"[\n" +
 	"\x12DeleteQueueRequest\x12/\n" +
 	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\"\x15\n" +

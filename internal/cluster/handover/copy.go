@@ -23,9 +23,6 @@ type StandIns interface {
 	FlushOutbox(ctx context.Context, id message.SessionID)
 }
 
-// maxCopyPulls is the number of sessions that are fetched from replicas at the same time. Each holds a page in memory.
-const maxCopyPulls = 128
-
 // FindReplica returns the replica from which the messages of an unreachable node can be fetched, or could be if its holder were reachable.
 func FindReplica(m Metadata, node message.NodeID) (state.Replica, bool) {
 	r, ok := m.Replica(node)
@@ -63,11 +60,8 @@ var errNoReplica = errors.New("the node has no current second copy")
 
 // pullCopy merges the queue in the replica of a source, and records that in the metadata.
 func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder message.NodeID) error {
-	if err := r.copyPulls.Acquire(ctx, 1); err != nil {
-		return err
-	}
 	merged, err := r.mergePages(ctx, s, node, holder)
-	if r.copyPulls.Release(1); err != nil {
+	if err != nil {
 		return err
 	}
 	last, jobs := merged.last, state.NewJobSet(merged.jobs...)

@@ -69,6 +69,8 @@ type Config struct {
 	IsProvisional func() bool
 	// PageEntries is the number of messages in one page.
 	PageEntries int
+	// MemoryBytes limits the memory of all transfers from one node; 0 is no limit.
+	MemoryBytes int64
 	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica
 	// can answer then.
 	AwaitSteady func(ctx context.Context, source message.NodeID) Situation

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -55,6 +56,7 @@ type node struct {
 	timeout       time.Duration
 	metrics       *metrics.Registry
 	isProvisional atomic.Bool
+	sentBytes     atomic.Int64 // in answers to ReadQueue
 	// missesDeletion makes DeleteQueue fail, and cannotRead ReadQueue.
 	missesDeletion, cannotRead atomic.Bool
 	// onOpen is called once, before the next queue is opened, onHandOver before the next page is handed over.
@@ -218,7 +220,9 @@ func (c calls) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest, _
 	if err != nil {
 		return nil, err
 	}
-	return c.to.sender.ReadQueue(ctx, req, isTheirs)
+	resp, err := c.to.sender.ReadQueue(ctx, req, isTheirs)
+	c.to.sentBytes.Add(int64(proto.Size(resp)))
+	return resp, err
 }
 
 func (c calls) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest, _ ...grpc.CallOption) (*clusterpb.DeleteQueueResponse, error) {

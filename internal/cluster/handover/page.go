@@ -3,6 +3,7 @@ package handover
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -22,12 +23,18 @@ func EncodePage(p *queue.Page) []byte {
 	b = fields.AppendStrings(p.Seen.AppendBinary(b), p.History.OfflineReason)
 	b = fields.AppendNumbers(b, p.History.Dropped, fields.Flag(p.History.HasLost), offlineSince, uint64(len(p.Inbound)))
 	for pid, in := range p.Inbound {
-		b = fields.AppendNumbers(b, uint64(pid), fields.Flag(in.Routed), uint64(in.Sum), uint64(in.ID.Origin), uint64(in.ID.Incarnation), in.ID.Sequence)
+		b = appendID(fields.AppendNumbers(b, uint64(pid), fields.Flag(in.Routed), uint64(in.Sum)), in.ID)
 	}
 	var body []byte
 	for i := range p.Entries {
-		body = p.Entries[i].Message.AppendBinary(body[:0])
-		b = append(fields.AppendNumbers(msgstore.AppendEntry(b, &p.Entries[i].Entry), uint64(len(body))), body...)
+		s := &p.Entries[i]
+		b = msgstore.AppendEntry(b, &s.Entry)
+		if s.Message == nil { // a size of 0 announces a reference
+			b = appendID(fields.AppendNumbers(b, 0, uint64(s.Omitted.Size)), s.Omitted.ID)
+			continue
+		}
+		body = s.Message.AppendBinary(body[:0])
+		b = append(fields.AppendNumbers(b, uint64(len(body))), body...)
 	}
 	return b
 }
@@ -46,19 +53,36 @@ func DecodePage(b []byte) (p queue.Page, err error) {
 	}
 	for range r.Count() {
 		pid := uint16(r.Number())
-		p.Inbound[pid] = msgstore.Inbound{
-			Routed: r.Number() != 0, Sum: uint32(r.Number()),
-			ID: message.ID{Origin: message.NodeID(r.Number()), Incarnation: uint32(r.Number()), Sequence: r.Number()},
-		}
+		p.Inbound[pid] = msgstore.Inbound{Routed: r.Number() != 0, Sum: uint32(r.Number()), ID: readID(r)}
 	}
 	for len(r.Rest) > 0 && err == nil {
 		s := queue.Stored{Entry: msgstore.ReadEntry(r)}
-		n := r.Count()
-		s.Message, err = message.Decode(r.Rest[:n])
-		r.Rest, p.Entries = r.Rest[n:], append(p.Entries, s)
+		if n := r.Count(); n == 0 {
+			s.Omitted = readReference(r)
+		} else {
+			s.Message, err = message.Decode(r.Rest[:n])
+			r.Rest = r.Rest[n:]
+		}
+		p.Entries = append(p.Entries, s)
 	}
 	if err = cmp.Or(r.Err, err); err != nil {
 		return p, fmt.Errorf("decoding a page of a queue: %w", err)
 	}
 	return p, nil
+}
+
+func appendID(b []byte, id message.ID) []byte {
+	return fields.AppendNumbers(b, uint64(id.Origin), uint64(id.Incarnation), id.Sequence)
+}
+
+func readID(r *fields.Reader) message.ID {
+	return message.ID{Origin: message.NodeID(r.Number()), Incarnation: uint32(r.Number()), Sequence: r.Number()}
+}
+
+func readReference(r *fields.Reader) message.Reference {
+	size, id := r.Number(), readID(r)
+	if size > math.MaxInt32 || id.IsZero() {
+		r.Fail()
+	}
+	return message.Reference{ID: id, Size: int(size)}
 }

@@ -27,6 +27,9 @@ func newFullPage() queue.Page {
 				Ticket: ticket.Ticket{ID: ticket.ID{Run: 4, Time: 9}, Previous: 2}, InDoubt: true,
 				Job: msgstore.Job{Since: 15, Policy: "random", Loan: ticket.ID{Run: 4, Time: 8}, Refusers: []uint64{16}},
 			},
+		}, {
+			Omitted: message.Reference{ID: id, Size: 17000},
+			Entry:   msgstore.Entry{QoS: 1, Ticket: ticket.Ticket{ID: ticket.ID{Run: 4, Time: 10}, Previous: 9}},
 		}},
 	}
 }

@@ -1,7 +1,6 @@
 package handover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,32 +101,89 @@ type mergedQueue struct {
 }
 
 // mergePages merges all pages of the queue on a source. server is the source itself, or the holder of its replica.
-func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (q mergedQueue, err error) {
-	req := &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(r.cfg.PageEntries)}
+func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (mergedQueue, error) {
+	p := pull{r: r, session: s, source: source, server: r.findServer(server)}
+	p.request = &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(min(r.cfg.PageEntries, firstPageEntries)), OmitsLarge: true}
 	if server != source {
-		req.ReplicaOf = uint64(source)
+		p.request.ReplicaOf = uint64(source)
 	}
-	for page := (queue.Page{}); !page.IsLast && err == nil; req.After, q.token = uint64(page.Span.Until), page.Token {
-		if q.last, err = r.requestPage(ctx, server, req); err != nil || q.last.GetEnded() {
-			return mergedQueue{last: q.last}, err
+	for {
+		if isLast, err := p.mergeNext(ctx); isLast || err != nil {
+			return p.mergedQueue, err
 		}
-		if page, err = DecodePage(q.last.GetPage()); err != nil || q.token != 0 && q.token != page.Token {
-			return q, cmp.Or(err, queue.ErrChanged)
-		}
-		if r.cfg.Txns.Observe(ticket.Time(q.last.GetClock())); server != source {
-			r.copied.Add(len(page.Entries))
-			if page.IsForked = !q.last.GetExact(); page.IsForked {
-				r.uncertain.Add(len(page.Entries))
-			}
-		}
-		for i := range page.Entries {
-			if e := &page.Entries[i].Entry; !e.Job.Loan.IsZero() {
-				q.jobs = append(q.jobs, e.Ticket.ID)
-			}
-		}
-		err = r.mergePage(ctx, s, source, page)
 	}
-	return q, err
+}
+
+// pull is one reading of a queue, from its first page to its last.
+type pull struct {
+	mergedQueue
+	r       *Receiver
+	session *state.Session
+	source  message.NodeID
+	server  *server
+	request *clusterpb.ReadQueueRequest // for the next page
+}
+
+// mergeNext reads and merges one page, as soon as there is memory for it.
+func (p *pull) mergeNext(ctx context.Context) (isLast bool, err error) {
+	releaseEntries, err := p.server.entries.take(ctx, int(p.request.GetLimit())*entryBytes)
+	if err != nil {
+		return false, err
+	}
+	defer releaseEntries()
+	page, err := p.readPage(ctx)
+	if err != nil || p.last.GetEnded() {
+		return true, err
+	}
+	releasePayloads, err := p.server.payloads.take(ctx, p.r.countUnloaded(&page))
+	if err != nil {
+		return false, err
+	}
+	defer releasePayloads()
+	if err := p.r.fillPage(ctx, p.server, p.request, &page); err != nil {
+		return false, err
+	}
+	p.countPage(&page)
+	p.request.After = uint64(page.Span.Until)
+	p.request.Limit = min(pageGrowth*p.request.GetLimit(), uint32(p.r.cfg.PageEntries))
+	return page.IsLast, p.r.mergePage(ctx, p.session, p.source, page)
+}
+
+func (p *pull) readPage(ctx context.Context) (page queue.Page, err error) {
+	p.last, err = p.r.requestPage(ctx, p.server.id, p.request)
+	if err != nil || p.last.GetEnded() {
+		return page, err
+	}
+	page, err = DecodePage(p.last.GetPage())
+	if err != nil {
+		return page, err
+	}
+	if p.token != 0 && p.token != page.Token {
+		return page, queue.ErrChanged
+	}
+	p.token = page.Token
+	p.r.cfg.Txns.Observe(ticket.Time(p.last.GetClock()))
+	if p.isFromReplica() {
+		page.IsForked = !p.last.GetExact()
+	}
+	return page, nil
+}
+
+func (p *pull) isFromReplica() bool { return p.server.id != p.source }
+
+// countPage records the jobs of a page, and counts the messages from a replica.
+func (p *pull) countPage(page *queue.Page) {
+	if p.isFromReplica() {
+		p.r.copied.Add(len(page.Entries))
+	}
+	if p.isFromReplica() && page.IsForked {
+		p.r.uncertain.Add(len(page.Entries))
+	}
+	for i := range page.Entries {
+		if e := &page.Entries[i].Entry; !e.Job.Loan.IsZero() {
+			p.jobs = append(p.jobs, e.Ticket.ID)
+		}
+	}
 }
 
 // requestPage calls again if the connection had failed unnoticed.

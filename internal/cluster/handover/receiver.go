@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -26,8 +24,9 @@ type Receiver struct {
 	transfers     map[message.SessionID]*transfer
 	nodeBack      latch.Broadcast         // woken by Retry
 	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
+	servers       map[message.NodeID]*server
 
-	copyPulls *semaphore.Weighted // see maxCopyPulls
+	fetched message.Table // the large messages that transfers have fetched
 
 	moved, failures, forgotten, copied, uncertain *metrics.Counter
 }
@@ -37,7 +36,7 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 	r := &Receiver{
 		cfg: cfg, ctx: ctx,
 		registrations: map[message.SessionID]int{}, opening: map[message.SessionID]bool{},
-		transfers: map[message.SessionID]*transfer{},
+		transfers: map[message.SessionID]*transfer{}, servers: map[message.NodeID]*server{},
 		moved: cfg.Metrics.Counter("cluster_messages_moved", "Queued messages that this node fetched from other nodes when "+
 			"sessions moved to this node."),
 		failures: cfg.Metrics.Counter("cluster_move_errors", "Failed attempts to fetch the queue of a session from another node. Failed attempts are retried."),
@@ -45,7 +44,6 @@ func NewReceiver(ctx context.Context, cfg Config) *Receiver {
 			"although its session exists. "+
 			"This happens when two nodes that previously held the session both fail to hand over the session's in-flight messages."),
 	}
-	r.copyPulls = semaphore.NewWeighted(maxCopyPulls)
 	r.copied = cfg.Metrics.Counter("cluster_messages_from_copy", "Queued messages that this node fetched from the second copy of a "+
 		"node that was down.")
 	r.uncertain = cfg.Metrics.Counter("cluster_messages_from_copy_uncertain", "Queued messages that this node fetched from a second copy "+

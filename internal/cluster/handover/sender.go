@@ -57,8 +57,11 @@ func (c *Config) isCurrent(session *state.Session) func() bool {
 // orderTimeout limits a wait on which only the order of messages depends.
 const orderTimeout = time.Second
 
-// ReadQueue returns a page of a queue.
+// ReadQueue returns a page of a queue, or messages that a page has omitted.
 func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest, isTheirs func() bool) (*clusterpb.ReadQueueResponse, error) {
+	if ids := req.GetMessageIds(); len(ids) > 0 {
+		return s.sendMessages(ids)
+	}
 	id := SessionOf(req.GetClaim())
 	if err := s.cfg.Ending.Await(ctx, id); err != nil {
 		return nil, err
@@ -69,6 +72,9 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 		return &clusterpb.ReadQueueResponse{Ended: true, Page: s.encodeEnded(id)}, nil
 	}
 	page, err := s.cfg.Queues.Export(ctx, id, ticket.Time(req.GetAfter()), int(req.GetLimit()), isTheirs)
+	if err == nil && !req.GetOmitsLarge() {
+		err = s.fillOmitted(&page)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 type Page struct {
 	Span ticket.Span
 	Seen ticket.Set
-	// To.Stamp of an entry is its Delivery.Stamp.
+	// To.Stamp of an entry is its Delivery.Stamp. Export omits large messages; see omitted.go.
 	Entries []Stored
 	// IsLast: no ticket is later than Span.
 	IsLast bool
@@ -101,7 +101,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 		return p, err
 	}
 	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
-	p.Entries, p.Span, err = q.newReader().readSpan(rest, limit)
+	p.Entries, p.Span, err = q.newLister().readSpan(rest, limit)
 	p.Seen, p.IsLast, p.Token, p.IsForked, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hasForked(), q.history()
 	if after == 0 {
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt

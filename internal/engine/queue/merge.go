@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sort"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -24,7 +25,9 @@ func (m *Manager) Merge(ctx context.Context, id message.SessionID, p Page) error
 	}
 	defer q.wakeConsumer()
 	for isFirst := true; isFirst || p.Span.After < p.Span.Until; isFirst = false {
+		release := q.preload(firstSeqAfter(p.Span.After), len(p.Entries)+q.m.pageSize)
 		err := q.commitAndWait(ctx, func(tx *txn.Tx) error {
+			defer release()
 			if err := cmp.Or(ctx.Err(), q.prepareChange(), q.loadInbound()); err != nil {
 				return err
 			}
@@ -54,6 +57,9 @@ func (g *merger) mergeFront() error {
 	ours, span, err := q.newReader().readSpan(p.Span, PageEntries)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(p.Entries, func(s Stored) bool { return q.needsMessage(&s) }) {
+		return ErrChanged // the queue was replaced after ListNeeded
 	}
 	g.tx.Sync()
 	g.tx.Issuer().Observe(p.Span.Until)
@@ -89,6 +95,7 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	}
 	if pair.TheirIndex >= 0 {
 		theirs = theirList[pair.TheirIndex]
+		theirs.Message = cmp.Or(theirs.Message, ours.Message)
 	}
 	// An exchange that the present connection has begun has to be finished in any case.
 	e := g.window[ours.Seq]
@@ -103,7 +110,8 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 			g.q.insertEntry(theirs)
 		}
 	}
-	if loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID && g.mayBeOpen(loser.Message) {
+	hasOwnID := loser.Entry.QoS == 2 && loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID
+	if hasOwnID && g.mayBeOpen(loser.Message) {
 		g.losers = append(g.losers, loser)
 	}
 }

@@ -16,10 +16,26 @@ type entryReader struct {
 	id       message.SessionID
 	pageSize int
 	writes   *writeLog
+	// forward is the order of eachEntry and readSpan.
+	forward order
 }
 
 func (q *Queue) newReader() entryReader {
-	return entryReader{q.m.cfg.Store, q.id, q.m.pageSize, &q.writes}
+	return entryReader{q.m.cfg.Store, q.id, q.m.pageSize, &q.writes, oldestFirst{}}
+}
+
+// newLister returns a reader whose eachEntry and readSpan omit large messages.
+func (q *Queue) newLister() entryReader {
+	r := q.newReader()
+	r.forward = oldestListed{}
+	return r
+}
+
+// oldestListed is oldestFirst without reading large messages.
+type oldestListed struct{ oldestFirst }
+
+func (oldestListed) readPage(store Store, id message.SessionID, behind uint64, limit int) ([]Stored, error) {
+	return store.ListQueue(id, behind+1, limit)
 }
 
 // readPage returns about limit entries behind a place, in an order. None means that there are no more.
@@ -43,7 +59,7 @@ func (r entryReader) readPage(o order, behind uint64, limit int) ([]Stored, erro
 // eachEntry calls fn for the entries from a sequence number on, until fn returns false.
 func (r entryReader) eachEntry(from uint64, pageSize int, fn func(Stored) bool) error {
 	for behind := max(from, 1) - 1; ; {
-		page, err := r.readPage(oldestFirst{}, behind, pageSize)
+		page, err := r.readPage(r.forward, behind, pageSize)
 		if len(page) == 0 || slices.ContainsFunc(page, func(s Stored) bool { return !fn(s) }) {
 			return err
 		}
@@ -59,7 +75,7 @@ func (r entryReader) readSpan(span ticket.Span, limit int) (list []Stored, read 
 		if at > span.Until {
 			return false
 		}
-		if size += s.Message.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
+		if size += s.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
 			read.Until = last
 			return false
 		}

@@ -16,9 +16,9 @@ func isRelease(m *message.Message) bool {
 	return m.Expires == releaseExpiry || m.Expires == retiredExpiry
 }
 
-// addRelease adds the release for a message, if the client may hold its identifier.
+// addRelease adds the release for a QoS 2 message whose identifier the client may hold.
 func (g *merger) addRelease(s Stored) {
-	if s.Entry.QoS == 2 && s.Entry.PacketID != 0 && !isRelease(s.Message) {
+	if !isRelease(s.Message) {
 		g.q.insertEntry(Stored{
 			Message: &message.Message{Mountpoint: s.Message.Mountpoint, Topic: s.Message.Topic, QoS: 2, Expires: releaseExpiry},
 			Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: s.Entry.PacketID, Ticket: g.tx.Issue(g.q.id)},

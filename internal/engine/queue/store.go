@@ -21,6 +21,9 @@ type Store interface {
 	// ReadQueue and ReadQueueBelow may lack the messages of batches that Commit has not answered yet.
 	ReadQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	ReadQueueBelow(id message.SessionID, below uint64, limit int) ([]msgstore.Stored, error)
+	ListQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
+	FindLoaded(id message.ID) *message.Message
+	ReadMessage(id message.ID) (*message.Message, error)
 	InspectQueue(id message.SessionID, from uint64, how msgstore.Inspection, fn func(msgstore.Inspected) bool) error
 	Queue(id message.SessionID) (msgstore.QueueInfo, error)
 	InFlight(id message.SessionID, fn func(pid uint16, seq uint64)) error
@@ -65,7 +68,9 @@ func (q *Queue) flush(ctx context.Context) error {
 func (q *Queue) changePages(ctx context.Context, first, end uint64, change func([]Stored) error) (err error) {
 	for from := max(first, 1); from < end && err == nil; {
 		q.m.cfg.Txns.AwaitRoom(wake.Waker{})
+		release := q.preload(from, q.m.pageSize)
 		q.commit(func(*txn.Tx) {
+			defer release()
 			if err = cmp.Or(ctx.Err(), q.prepareChange()); err != nil {
 				return
 			}

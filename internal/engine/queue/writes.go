@@ -139,5 +139,5 @@ func (l *writeLog) applyTo(page []Stored, o order, behind, last uint64) []Stored
 			page = slices.Insert(page, at, w.Stored)
 		}
 	}
-	return slices.DeleteFunc(page, func(s Stored) bool { return s.Message == nil })
+	return slices.DeleteFunc(page, func(s Stored) bool { return s.Message == nil && s.Omitted.IsZero() })
 }
