@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,16 @@ func (p lossPage) Spans() []tab {
 		out = append(out, tab{s[1], Path + "losses?" + url.Values{"by": {p.By}, "since": {s[0]}}.Encode(), s[0] == p.Since})
 	}
 	return out
+}
+
+// IsOutdated reports whether a node is missing because its version does not count losses.
+func (p lossPage) IsOutdated(node string) bool {
+	return slices.Contains(p.Answer.GetOutdatedNodes(), node)
+}
+
+// IsComplete reports whether the counts cover all losses of the period.
+func (p lossPage) IsComplete() bool {
+	return len(p.Answer.GetLostDisks()) == 0 && len(p.Answer.GetMissingNodes()) == 0
 }
 
 // losses counts lost messages by one key.

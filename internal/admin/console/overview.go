@@ -110,7 +110,7 @@ func (w *window) drawCharts() []chart {
 		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{rate("in", receivedMetric), rate("out", sentMetric)}},
 		{ID: "online", Title: "Clients", Lines: []line{w.sum("connected", "", peak, clientsMetric)}},
 		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{rate("attempts", connectsMetric), rate("refused", refusedMetric)}},
-		{ID: "waiting", Title: "Waiting messages", Lines: []line{w.sum("in queues", "", peak, waitingMetric)}},
+		{ID: "waiting", Title: "Waiting messages", Lines: []line{w.sum("in sessions and groups", "", peak, waitingMetric)}},
 		{
 			ID: "dropped", Title: "Dropped messages", Unit: "/s",
 			Lines: []line{rate("queue full", droppedMetric), rate("expired or client offline", expiredMetric, unhandledMetric)},

@@ -48,14 +48,14 @@ func TestSystemStatusPageFigures(t *testing.T) {
 const assert = require('node:assert');
 const page = require(`+"`"+script+"`"+`);
 const node = (more) => ({ num_online: 1, num_offline: 2, msg_in: 100, msg_out: 50, queue_in: 10, queue_out: 4, queue_drop: 1,
-  queue_unhandled: 1, num_subscriptions: 7, num_retained: 8, matches_local: 3, matches_remote: 1, version: '1.0',
+  queue_unhandled: 1, num_queued: 4, num_subscriptions: 7, num_retained: 8, matches_local: 3, matches_remote: 1, version: '1.0',
   mystatus: [{ a: true, b: true }], listeners: [{ type: 'mqtt', status: 'running', ip: '::', port: 1883 }], ...more });
 assert.deepEqual(page.issues({ a: node(), b: node() }), []);
 assert.deepEqual(page.issues({ a: node({ version: '2.0', mystatus: [{ a: true, b: false }], listeners: [{ type: 'mqtts', status: 'suspended', ip: '::', port: 8883 }] }), c: node() }), [
   ['info', 'a', 'MQTTS listener (:::8883) is suspended'], ['danger', 'b', 'b is not reachable.'],
   ['warning', 'all', 'Different versions (1.0, 2.0) run in the same cluster']]);
 assert.equal(page.queued(node()), 4);
-assert.equal(page.queued(node({ queue_out: 99 })), 0);
+assert.equal(page.queued(node({ num_queued: 9 })), 9);
 assert.equal(page.rate('msg_in', node({ msg_in: 200 }), node(), 10), '10.0/s');
 assert.equal(page.rate('msg_in', node(), undefined, 10), '');
 assert.equal(page.rate('msg_in', node({ msg_in: 1 }), node(), 10), '', 'a node that has started again');
@@ -63,7 +63,7 @@ assert.equal(page.share(node()), '75 % / 25 %');
 assert.equal(page.share(node({ matches_local: 0, matches_remote: 0 })), '');
 assert.equal(page.protocols(node({ listeners: [] })), 'No MQTT listener');
 assert.deepEqual(page.nodeRow('a', node({ queue_drop: 21 }), node(), 10),
-  ['a', '1.0', 'mqtt', '2 of 2', '75 % / 25 %', 1, 2, '0.0/s', '0.0/s', '2.0/s', 0, 7, 8]);
+  ['a', '1.0', 'mqtt', '2 of 2', '75 % / 25 %', 1, 2, '0.0/s', '0.0/s', '2.0/s', 4, 7, 8]);
 assert.deepEqual(page.overviewRow({ a: node({ msg_in: 200 }), b: node() }, { a: node(), b: node() }, 10), [2, 2, 4, '10.0/s', '0.0/s', '0.0/s', 8]);
 assert.deepEqual(page.overviewRow({ a: node() }, {}, 10), [2, 1, 2, '', '', '', 4]);
 `), 0o600)

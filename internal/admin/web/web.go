@@ -70,6 +70,7 @@ type NodeStatus struct {
 	QueueOut       int64  `json:"queue_out"`
 	QueueDrop      int64  `json:"queue_drop"`
 	QueueUnhandled int64  `json:"queue_unhandled"`
+	Queued         int64  `json:"num_queued"`
 	Subscriptions  int64  `json:"num_subscriptions"`
 	Retained       int64  `json:"num_retained"`
 	MatchesLocal   int64  `json:"matches_local"`

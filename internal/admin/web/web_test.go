@@ -146,7 +146,7 @@ func TestStatusJSON(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if len(got) != 1 || len(got[0]) != 2 || len(got[0]["z@1"]) != 15 {
+	if len(got) != 1 || len(got[0]) != 2 || len(got[0]["z@1"]) != 16 {
 		t.Fatalf("%s", w.Body)
 	}
 	want := map[string]any{

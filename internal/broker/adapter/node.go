@@ -20,6 +20,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
+// waitingMetric is the source of every figure of a node's waiting messages. It includes the jobs of groups.
+const waitingMetric = "queue_message_waiting"
+
 // Node implements admin.Node and admin.Stopper.
 type Node struct {
 	Readiness
@@ -48,7 +51,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	st := &pb.GetNodeStatusResponse{
 		Node: n.Name, Version: version.String(), Ready: len(reasons) == 0, StartedAt: timestamppb.New(n.Started),
 		NotReadyReasons: reasons, Autonomy: n.Autonomy(), CopyMissing: v["message_store_copy_missing"] > 0,
-		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: n.Queues.Waiting(),
+		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: v[waitingMetric],
 		MsgIn: v["mqtt_publish_received"], MsgOut: v["mqtt_publish_sent"],
 		QueueIn: v["queue_message_in"], QueueOut: v["queue_message_out"],
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],

@@ -87,7 +87,7 @@ func webStatus(r *pb.GetNodeStatusResponse) web.NodeStatus {
 	n := web.NodeStatus{
 		Name: r.GetNode(), Online: r.GetNumOnline(), Offline: r.GetNumOffline(), MessagesIn: r.GetMsgIn(), MessagesOut: r.GetMsgOut(),
 		QueueIn: r.GetQueueIn(), QueueOut: r.GetQueueOut(), QueueDrop: r.GetQueueDrop(), QueueUnhandled: r.GetQueueUnhandled(),
-		Subscriptions: r.GetNumSubscriptions(), Retained: r.GetNumRetained(),
+		Queued: r.GetNumQueued(), Subscriptions: r.GetNumSubscriptions(), Retained: r.GetNumRetained(),
 		MatchesLocal: r.GetMatchesLocal(), MatchesRemote: r.GetMatchesRemote(), Version: r.GetVersion(), Members: r.GetMembers(),
 	}
 	for _, l := range r.GetListeners() {

@@ -28,9 +28,9 @@ function issues(nodes) {
   return out;
 }
 
-// queued is what waits in queues, by what went in and out of them.
+// queued is the number of messages that wait in sessions and groups.
 function queued(n) {
-  return Math.max(0, n.queue_in - (n.queue_out + n.queue_drop + n.queue_unhandled));
+  return n.num_queued;
 }
 
 // rate is the growth of a counter per second, "" before there are two answers
