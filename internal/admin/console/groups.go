@@ -20,6 +20,7 @@ type groupsPage struct {
 	*pb.ShowGroupsResponse
 	Search      string
 	First, Next string
+	Done        string
 }
 
 func (s *Console) groups(r *request) error {
@@ -28,7 +29,7 @@ func (s *Console) groups(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := groupsPage{ShowGroupsResponse: resp, Search: q.Get("q")}
+	p := groupsPage{ShowGroupsResponse: resp, Search: q.Get("q"), Done: done[q.Get("done")]}
 	p.First, p.Next = linkPages("groups", q.Get("page"), resp.GetNextPageToken(), "q", p.Search)
 	s.render(r, http.StatusOK, "groups", "Groups", p)
 	return nil
@@ -56,6 +57,11 @@ func (p groupPage) Settings() string {
 
 // Backlog returns the number of jobs that a purge or a move applies to.
 func (p groupPage) Backlog() int64 { return groupstats.CountBacklog(p.GetGroup()) }
+
+// DeclarationURL returns the address of the form that declares or changes the group.
+func (p groupPage) DeclarationURL() string {
+	return pageURL("declaration", listGroupParameters(p.GetGroup())...)
+}
 
 // HasGaps reports whether a part of the charts is shaded.
 func (p groupPage) HasGaps() bool { return slices.Contains(p.Charts[0].isShaded, true) }
@@ -162,7 +168,7 @@ func (s *Console) releaseJobs(r *request) error {
 	return s.confirmOnNodes(r, groupURL(req), "jobs-released", resp.GetEffect(), resp.GetFailures())
 }
 
-// removeDeadlines lifts the time limits of the HTTP listener, for a call that waits for room in a group.
+// removeDeadlines lifts the time limits of the HTTP listener, for a call that may take minutes.
 func (r *request) removeDeadlines() {
 	control := http.NewResponseController(r.w)
 	_ = control.SetReadDeadline(time.Time{}) // a recorder has none

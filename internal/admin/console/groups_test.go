@@ -26,6 +26,7 @@ func (a *api) InspectGroup(context.Context, *pb.InspectGroupRequest) (*pb.Inspec
 	g := a.makeGroup()
 	g.StalledMembers = []*pb.GroupMember{{ClientId: a.id, InFlight: 1}}
 	part := &pb.InspectGroupResponse{Group: g, Members: g.StalledMembers, History: slices.Repeat([]*pb.GroupSample{{InRate: 1}}, 360)}
+	part.OldestJobs = []*pb.GroupJob{{Id: "1", Node: "n1", Topic: a.id, Payload: []byte(a.id)}}
 	return groupstats.SumDetails([]*pb.InspectGroupResponse{part}, nil), nil
 }
 

@@ -14,6 +14,7 @@ import (
 type nodePage struct {
 	Cluster *pb.ShowClusterResponse
 	Nodes   []node
+	Done    string
 }
 
 // node is a member with its own description.
@@ -122,7 +123,7 @@ func (s *Console) nodes(r *request) error {
 	if err != nil {
 		return err
 	}
-	p := nodePage{Cluster: view}
+	p := nodePage{Cluster: view, Done: done[r.URL.Query().Get("done")]}
 	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (facts, error) { return s.factsOf(ctx, r, name) })
 	for _, m := range view.GetMembers() {
 		n := node{Member: m, Away: true}

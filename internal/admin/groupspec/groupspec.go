@@ -142,6 +142,18 @@ func Format(s *pb.GroupSettings) *Text {
 	}
 }
 
+// FormatAll is Format with a value for every setting.
+func FormatAll(s *pb.GroupSettings) *Text {
+	t := Format(s)
+	t.Policy, t.OnReject, t.Unconfirmed = cmp.Or(t.Policy, defaultPolicy), cmp.Or(t.OnReject, endDead), cmp.Or(t.Unconfirmed, endComplete)
+	for _, f := range t.Fields() {
+		if f.Words == nil {
+			*f.Value = cmp.Or(*f.Value, "0")
+		}
+	}
+	return t
+}
+
 // ToProto returns all settings of a declaration.
 func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
 	onReject, unconfirmed := endDead, endComplete

@@ -91,8 +91,11 @@ type Step struct {
 	Action, Target, Keys string
 }
 
-// Enter is the Enter key, for Type and Press.
-const Enter = "\r"
+// Keys for Type and Press.
+const (
+	Enter  = "\r"
+	Delete = "\u007f"
+)
 
 // Type types keys into an element.
 func Type(selector, keys string) Step { return Step{"Type", selector, keys} }

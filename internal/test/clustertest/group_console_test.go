@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/test/browser"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// TestSystemGroupConsole gives up the jobs of a hung worker, and handles the dead letters in a browser.
+// TestSystemGroupConsole declares a group in a browser, handles its jobs and dead letters, and drains a node.
 func TestSystemGroupConsole(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
@@ -27,16 +28,18 @@ func TestSystemGroupConsole(t *testing.T) {
 			return nil
 		})
 	}
-	run("group add topic=jobs window=4", "name="+markup)
+	b.Open("groups", "#key")
+	b.Do("logging in", browser.Type("#key", createKey(t, nodes[0])+browser.Enter), browser.WaitVisible("#groups"))
+	b.Picture("declaration", "declaration")
+	submitForm(t, b, "declaration", browser.Type("[name=name]", markup), browser.Type("[name=topic]", "jobs"), browser.Type("[name=window]", browser.Delete+"4"+browser.Enter))
 	dialPlain(t, nodes[1], "hung", true, "$share/"+markup+"/jobs")
 	for i := range 4 {
 		runAdminLine(t, nodes[i%2], "pub topic=jobs --qos=2", "message="+markup)
 	}
 	expect("[4,0,4,0,0,0]")
 
-	b.Open("groups", "#key")
-	b.Do("logging in", browser.Type("#key", createKey(t, nodes[0])+browser.Enter), browser.WaitVisible("#groups"),
-		browser.Click("#groups tbody a"), browser.WaitVisible("#chart-backlog"))
+	b.Open("groups", "#groups")
+	b.Do("opening the group", browser.Click("#groups tbody a"), browser.WaitVisible("#chart-backlog"))
 	page := "group" + browser.Value[string](b, "location.search")
 	submitForm(t, b, page, browser.Click(`//button[.='Pause']`))
 	for position := range strings.FieldsSeq(run("queue show client-id=hung --position --no-headers")) {
@@ -60,7 +63,42 @@ func TestSystemGroupConsole(t *testing.T) {
 	expect("[4,0,0,4,0,3]")
 	submitForm(t, b, page, browser.Click("#dead-letters .actions summary"), browser.Click(`//button[.='Replay all']`))
 	expect("[7,3,0,4,0,0]")
+	expectPart(t, b, page, `count(//*[@id='waiting']//tbody/tr) = 3`)
+	b.Picture("group-waiting", page)
+	expectWaiting(t, b, nodes[0], 3)
+	submitForm(t, b, page, browser.Click(`//a[.='Change the settings']`), browser.WaitVisible("#declaration"), browser.Type("[name=ack_timeout]", browser.Delete+"1m"+browser.Enter))
+	if got := run("group show --jq .groups[].settings|[.window,.paused,.ack_timeout]"); got != `[4,true,"60s"]` {
+		t.Errorf("the settings are %s", got)
+	}
 	submitForm(t, b, page, browser.Click(`//summary[.='Purge …']`), browser.Click(`//button[.='Delete the jobs']`))
 	expect("[7,0,0,4,3,0]")
-	expectPart(t, b, "audit", `//tr[contains(.,'Group.PurgeGroup')]`)
+	submitForm(t, b, page, browser.Click(`//summary[.='Delete …']`), browser.Click(`//button[.='Delete the group']`))
+	drainInConsole(t, b, nodes[1])
+	for _, call := range []string{"Group.AddGroup", "Group.SetGroup", "Group.PurgeGroup", "Group.DeleteGroup", "Maintenance.DrainNode"} {
+		expectPart(t, b, "audit", `//tr[contains(.,'`+call+`')]`)
+	}
+}
+
+// expectWaiting checks that the pages and the commands show the same number of waiting messages.
+func expectWaiting(t *testing.T, b *browser.Browser, n *clustertest.Node, want int) {
+	t.Helper()
+	expectPart(t, b, "", fmt.Sprintf(`contains(//*[@id='head'], ' %d messages waiting') and //*[@id='chart-waiting']//b = '%[1]d'`, want))
+	expectPart(t, b, "nodes", fmt.Sprintf(`sum(//*[@id='members']//td[@data-label='waiting']) = %d`, want))
+	awaitJob(t, n, "cluster show --jq [[.members[].queued]|add]", fmt.Sprintf("[%d]", want))
+	awaitJob(t, n, "top --jq [[.nodes[].waiting]|add]", fmt.Sprintf("[%d]", want))
+}
+
+// drainInConsole drains and uncordons a node that does not serve the browser.
+func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
+	t.Helper()
+	client := connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})
+	form := `//details[summary='Drain ` + n.Name + ` …']`
+	submitForm(t, b, "nodes", browser.Click(form+"/summary"), browser.Click(form+"//button"))
+	if reason := client.awaitEnd(t); reason != 0x9C {
+		t.Errorf("the client was told 0x%02X", reason)
+	}
+	expectClosedPort(t, n)
+	b.Picture("nodes-drained", "nodes")
+	submitForm(t, b, "nodes", browser.Click(`//button[.='Uncordon `+n.Name+`']`))
+	connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})
 }
