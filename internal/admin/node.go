@@ -21,6 +21,9 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 	if status = n.s.cfg.Node.Status(); req.GetOwnSubscriptions() {
 		status.NumSubscriptions, err = n.countOwnSubscriptions(ctx)
 	}
+	if req.GetRuleWarnings() && n.s.cfg.Access != nil {
+		status.RuleWarnings = n.s.cfg.Access.ListRuleDoubts()
+	}
 	return status, err
 }
 

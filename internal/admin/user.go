@@ -31,8 +31,11 @@ type Users interface {
 	DeleteRule(ctx context.Context, r *pb.DeleteRuleRequest) (*pb.ChangeReport, error)
 }
 
-// AccessChecker finds the rule that lets a client publish to a topic or, without write, subscribe to it.
+// AccessChecker examines the rules of the cluster and the ACL file.
 type AccessChecker interface {
+	// ListRuleDoubts describes the rules that probably do not have the intended effect.
+	ListRuleDoubts() []string
+	// CheckAccess finds the rule that lets a client publish to a topic or, without write, subscribe to it.
 	CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse
 }
 

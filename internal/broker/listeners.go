@@ -21,7 +21,7 @@ import (
 // openHooks creates the registry of plugins.
 func (b *Broker) openHooks() {
 	b.hooks = hook.New(hook.Options{
-		Logger: b.log.With("part", "hook"), Metrics: b.metrics,
+		Logger: b.log.With("part", "hook"), Metrics: b.metrics, ClientIDs: &clientIDCheck{b: b},
 		OnPanic: func(plugin string, p hook.Point, value any, stack []byte) {
 			b.log.Crash("plugin "+plugin+" in "+p.String(), value, stack)
 		},

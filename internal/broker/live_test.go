@@ -160,6 +160,7 @@ func probes(dir string) map[string]probe {
 		"queue_overflow":                        {"refuse", func(b *Broker) any { return b.routing.Load().QueuesRefuse }},
 		"overflow_wait":                         {"9s", func(b *Broker) any { return b.settings.load().OverflowWait }},
 		"max_monitored_groups":                  {"9", func(b *Broker) any { return b.live.Config().Int("max_monitored_groups") }},
+		"client_id_pattern":                     {"%u", func(b *Broker) any { return b.live.Config().String("client_id_pattern") }},
 		"max_bans":                              {"9", func(b *Broker) any { return b.live.Config().Int("max_bans") }},
 		"vmq_users.allow_stale":                 {"on", func(b *Broker) any { return b.live.Config().Flag("vmq_users.allow_stale") }},
 		"admin.max_change_size":                 {"9KB", func(b *Broker) any { return b.live.Config().Bytes("admin.max_change_size") }},

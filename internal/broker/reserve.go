@@ -26,9 +26,14 @@ func (b *Broker) newReservationCheck() func(context.Context, message.SessionID, 
 
 // checkMembersReserve returns an error if the version of a member lacks reserve_sessions.
 func (b *Broker) checkMembersReserve() error {
+	return b.checkMemberLevels(state.LevelSeals, "lets any user take a session")
+}
+
+// checkMemberLevels returns an error if a member is below a level. flaw says what such a member does.
+func (b *Broker) checkMemberLevels(level uint32, flaw string) error {
 	for _, m := range b.meta.Members() {
-		if m.Level < state.LevelSeals {
-			return fmt.Errorf("%s runs version %s, which lets any user take a session; upgrade all nodes first", m.Name, m.Version)
+		if m.Level < level {
+			return fmt.Errorf("%s runs version %s, which %s; upgrade all nodes first", m.Name, m.Version, flaw)
 		}
 	}
 	return nil
@@ -39,6 +44,11 @@ func (b *Broker) checkSettingsChange(before, after *config.Config) error {
 	if after.Flag(config.ReserveSessions) && !before.Flag(config.ReserveSessions) {
 		if err := b.checkMembersReserve(); err != nil {
 			return fmt.Errorf("%s was not changed: %w", config.ReserveSessions, err)
+		}
+	}
+	if pattern := after.String(config.ClientIDPattern); pattern != "" && pattern != before.String(config.ClientIDPattern) {
+		if err := b.checkMembersMatchIDs(); err != nil {
+			return fmt.Errorf("%s was not changed: %w", config.ClientIDPattern, err)
 		}
 	}
 	return b.checkPluginChange(before, after)

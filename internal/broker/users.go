@@ -7,7 +7,6 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/provision"
-	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -20,6 +19,7 @@ import (
 type clusterUsers struct {
 	b      *Broker
 	plugin *users.Plugin
+	review provision.Review
 }
 
 func newClusterUsers(b *Broker) *clusterUsers {
@@ -86,6 +86,18 @@ func (u *clusterUsers) RuleWarnings() []string {
 	return nil
 }
 
+// ListRuleDoubts implements admin.AccessChecker.
+func (u *clusterUsers) ListRuleDoubts() (warnings []string) {
+	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
+		warnings = acl.ListDoubts()
+	}
+	if u.b.plugins.has(users.Name) {
+		t, _ := u.b.meta.Accounts()
+		warnings = append(warnings, u.review.ListWarnings(t)...)
+	}
+	return warnings
+}
+
 // CheckAccess implements admin.AccessChecker. It does not call plugins other than those with rules, because they
 // may depend on a connection or have side effects.
 func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse {
@@ -93,7 +105,7 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 	if write {
 		point = hook.PointAuthOnPublish
 	}
-	refusal, exceptions := u.checkDenyRules(c, topic)
+	refusal, exceptions := u.checkDenyRules(c, write, topic)
 	if refusal != nil {
 		return refusal
 	}
@@ -123,12 +135,12 @@ func (u *clusterUsers) CheckAccess(c *hook.Client, write bool, topic string) *pb
 }
 
 // checkDenyRules returns a refusal if a deny rule matches all topics of a filter, and otherwise the rules that match some.
-func (u *clusterUsers) checkDenyRules(c *hook.Client, filter string) (refusal *pb.CheckAccessResponse, exceptions []*pb.AclRule) {
+func (u *clusterUsers) checkDenyRules(c *hook.Client, write bool, filter string) (refusal *pb.CheckAccessResponse, exceptions []*pb.AclRule) {
 	group, inner, _ := topic.SplitShare(filter)
 	check := func(plugin, file string, lines []authfile.ACLLine) {
 		for _, l := range lines {
-			rule := admin.RuleToProto(account.Rule{User: l.User, Topic: l.Filter, Access: account.Deny})
-			if all, some := l.CompareDenied(c, group, inner); all && refusal == nil {
+			rule := admin.RuleToProto(users.ConvertLine(l))
+			if all, some := l.CompareDenied(c, write, group, inner); all && refusal == nil {
 				refusal = &pb.CheckAccessResponse{Plugin: plugin, Rule: rule, File: file, Line: uint32(l.Number)}
 			} else if some {
 				exceptions = append(exceptions, rule)
@@ -152,6 +164,6 @@ func (u *clusterUsers) checkACLFile(resp *pb.CheckAccessResponse, c *hook.Client
 	}
 	if line, ok := acl.FindLine(c, write, topic); ok {
 		resp.Allowed, resp.File, resp.Line = true, acl.File(), uint32(line.Number)
-		resp.Rule = admin.RuleToProto(account.Rule{User: line.User, Topic: line.Filter, Access: account.NewAccess(line.Read, line.Write)})
+		resp.Rule = admin.RuleToProto(users.ConvertLine(line))
 	}
 }

@@ -1,5 +1,14 @@
 package config
 
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// ClientIDPattern is the key of the setting that limits the client ids of all users.
+const ClientIDPattern = "client_id_pattern"
+
 // ReserveSessions is the key of the setting that reserves each session for its user.
 const ReserveSessions = "reserve_sessions"
 
@@ -27,6 +36,12 @@ func userSettings() []Setting {
 				"A node applies the setting to the clients that connect to it, so turn it on for all nodes.",
 		},
 		{
+			Key: ClientIDPattern, Form: "text in which %u is the only placeholder and * the only wildcard", check: checkClientIDPattern, Runtime: true,
+			Doc: "Refuse a client unless its id matches this pattern, such as `%u:*`. In the pattern, `%u` stands for the user name and `*` for any text. " +
+				"It applies to users of all plugins, tokens and certificates, except for stored users with a pattern of their own. " +
+				"Connected clients stay connected. Set it for all nodes.",
+		},
+		{
 			Key: "vmq_users.max_users", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000000", Runtime: true,
 			Doc: "The maximum number of users that the cluster stores. Every node keeps all users in memory.",
 		},
@@ -46,6 +61,14 @@ func userSettings() []Setting {
 				"Raise the limit only if the nodes can send each other that much data within ten seconds.",
 		},
 	}
+}
+
+// checkClientIDPattern refuses the placeholders of other notations, with which no client could connect.
+func checkClientIDPattern(v any) bool {
+	text, _ := v.(string)
+	literal := strings.ReplaceAll(text, "%u", "")
+	hasOtherPlaceholder := strings.Contains(literal, "%") || strings.Contains(literal, "${")
+	return !hasOtherPlaceholder && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 // checkChangeSize keeps a change within one entry of the Raft log, which holds at most 64 MiB.

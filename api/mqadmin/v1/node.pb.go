@@ -129,8 +129,10 @@ type GetNodeStatusRequest struct {
 	// If true, num_subscriptions counts only the subscriptions of this node's sessions. This reads
 	// every session of the node.
 	OwnSubscriptions bool `protobuf:"varint,1,opt,name=own_subscriptions,json=ownSubscriptions,proto3" json:"own_subscriptions,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If true, the response has rule_warnings. This reads the ACL rules that the cluster stores.
+	RuleWarnings  bool `protobuf:"varint,10,opt,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetNodeStatusRequest) Reset() {
@@ -166,6 +168,13 @@ func (*GetNodeStatusRequest) Descriptor() ([]byte, []int) {
 func (x *GetNodeStatusRequest) GetOwnSubscriptions() bool {
 	if x != nil {
 		return x.OwnSubscriptions
+	}
+	return false
+}
+
+func (x *GetNodeStatusRequest) GetRuleWarnings() bool {
+	if x != nil {
+		return x.RuleWarnings
 	}
 	return false
 }
@@ -229,7 +238,10 @@ type GetNodeStatusResponse struct {
 	Autonomy *Autonomy `protobuf:"bytes,24,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
 	// Whether the node itself reports that it should have a second copy of its messages, but has no
 	// current one.
-	CopyMissing   bool `protobuf:"varint,25,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
+	CopyMissing bool `protobuf:"varint,25,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
+	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
+	// intended effect. The list is empty unless the request asks for it.
+	RuleWarnings  []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +456,13 @@ func (x *GetNodeStatusResponse) GetCopyMissing() bool {
 		return x.CopyMissing
 	}
 	return false
+}
+
+func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
+	if x != nil {
+		return x.RuleWarnings
+	}
+	return nil
 }
 
 // NotReadyReason is one reason why clients cannot connect, publish or receive on a node.
@@ -894,9 +913,11 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
-	"\bsessions\x18\x02 \x01(\x03R\bsessions\"C\n" +
+	"\bsessions\x18\x02 \x01(\x03R\bsessions\"h\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
-	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\"\x9d\t\n" +
+	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\x12#\n" +
+	"\rrule_warnings\x18\n" +
+	" \x01(\bR\fruleWarnings\"\xc2\t\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -929,7 +950,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x12F\n" +
 	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x18 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
-	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x1a:\n" +
+	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12#\n" +
+	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +

@@ -292,7 +292,10 @@ type QueueRow struct {
 	// Whether the message is sent with the retain flag.
 	Retain *bool `protobuf:"varint,10,opt,name=retain,proto3,oneof" json:"retain,omitempty"`
 	// Expiry time of the message in Unix milliseconds.
-	ExpiresAt     *int64 `protobuf:"varint,11,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
+	ExpiresAt *int64 `protobuf:"varint,11,opt,name=expires_at,json=expiresAt,proto3,oneof" json:"expires_at,omitempty"`
+	// The position as a decimal string, for programs that round numbers above 2^53, as JavaScript does.
+	// It is present whenever position is. Older brokers do not send it.
+	PositionStr   *string `protobuf:"bytes,12,opt,name=position_str,json=positionStr,proto3,oneof" json:"position_str,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +405,13 @@ func (x *QueueRow) GetExpiresAt() int64 {
 		return *x.ExpiresAt
 	}
 	return 0
+}
+
+func (x *QueueRow) GetPositionStr() string {
+	if x != nil && x.PositionStr != nil {
+		return *x.PositionStr
+	}
+	return ""
 }
 
 // PurgeQueueRequest identifies a session.
@@ -530,7 +540,7 @@ type DeleteQueuedMessageRequest struct {
 	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// Mountpoint. An empty value means the default mountpoint.
 	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
-	// Position of the message, as ShowQueue reports it.
+	// Position of the message, as ShowQueue reports it in position or position_str.
 	Position uint64 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -677,7 +687,7 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12\x16\n" +
-	"\x06before\x18\x04 \x01(\x04R\x06before\"\xcf\x06\n" +
+	"\x06before\x18\x04 \x01(\x04R\x06before\"\x88\a\n" +
 	"\bQueueRow\x12I\n" +
 	"\tclient_id\x18\x01 \x01(\tB'\xda\xc1\x18#client id of the session (required)H\x00R\bclientId\x88\x01\x01\x12E\n" +
 	"\n" +
@@ -694,7 +704,8 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	" \x01(\bB\"\xda\xc1\x18\x1ewhether the retain flag is setH\tR\x06retain\x88\x01\x01\x12@\n" +
 	"\n" +
 	"expires_at\x18\v \x01(\x03B\x1c\xda\xc1\x18\x18when the message expiresH\n" +
-	"R\texpiresAt\x88\x01\x01B\f\n" +
+	"R\texpiresAt\x88\x01\x01\x12&\n" +
+	"\fposition_str\x18\f \x01(\tH\vR\vpositionStr\x88\x01\x01B\f\n" +
 	"\n" +
 	"_client_idB\r\n" +
 	"\v_mountpointB\v\n" +
@@ -708,7 +719,8 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"_publisherB\t\n" +
 	"\a_retainB\r\n" +
-	"\v_expires_at\"\x8e\x01\n" +
+	"\v_expires_atB\x0f\n" +
+	"\r_position_str\"\x8e\x01\n" +
 	"\x11PurgeQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +

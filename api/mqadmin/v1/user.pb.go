@@ -381,7 +381,8 @@ type AclRule struct {
 	// user name, the client id and the mountpoint.
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The access that the rule grants: read (subscribe), write (publish) or
-	// readwrite. The value deny forbids both, whatever other rules and plugins allow.
+	// readwrite. The value deny forbids both, whatever other rules and plugins allow, and deny-read and
+	// deny-write forbid one. "read,deny-write" and "write,deny-read" also grant the other one.
 	Access        string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1130,7 +1131,8 @@ type AddRuleRequest struct {
 	// (client id) and %m (mountpoint).
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// The access that the rule grants: read (subscribe), write (publish) or
-	// readwrite. The value deny forbids both, whatever other rules and plugins allow.
+	// readwrite. The value deny forbids both, whatever other rules and plugins allow, and deny-read and
+	// deny-write forbid one. "read,deny-write" and "write,deny-read" also grant the other one.
 	Access string `protobuf:"bytes,4,opt,name=access,proto3" json:"access,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

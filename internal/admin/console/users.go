@@ -157,7 +157,12 @@ func userURL(user string) string { return pageURL("user", "name", user) }
 
 // describeAccess returns the access of a rule in the terms of MQTT.
 func describeAccess(access string) string {
-	if text, ok := map[string]string{"read": "subscribe", "write": "publish", "readwrite": "publish and subscribe", "deny": "none (deny)"}[access]; ok {
+	texts := map[string]string{
+		"read": "subscribe", "write": "publish", "readwrite": "publish and subscribe", "deny": "none (deny)",
+		"deny-read": "deny subscribing", "deny-write": "deny publishing",
+		"read,deny-write": "subscribe, deny publishing", "write,deny-read": "publish, deny subscribing",
+	}
+	if text, ok := texts[access]; ok {
 		return text
 	}
 	return strconv.Quote(access)

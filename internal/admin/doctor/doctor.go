@@ -58,6 +58,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	var majors, minors []*pb.Problem
 	wg.Go(func() { majors, minors = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
+	wg.Go(func() { e.checkRules(ctx) })
 	wg.Go(func() { e.onEachNode(ctx, e.checkClock) })
 	if view.GetHasQuorum() || readiness.ServesAlone(view) && len(e.running) == 1 { // otherwise the missing majority is the problem to report
 		wg.Go(func() { e.checkMessages(ctx) })
@@ -70,7 +71,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 // sortProblems returns all problems, the most severe first. The console has already sorted majors and minors, and
 // the problems that the checks of this package found rank between the two.
 func sortProblems(majors, found, minors []*pb.Problem) []*pb.Problem {
-	checks := []string{"messages", "clock", "config"}
+	checks := []string{"messages", "clock", "config", "rules"}
 	slices.SortFunc(found, func(a, b *pb.Problem) int {
 		return cmp.Or(slices.Index(checks, a.GetCheck())-slices.Index(checks, b.GetCheck()), strings.Compare(a.GetText(), b.GetText()))
 	})

@@ -36,6 +36,7 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 		}
 		s.reportLostJobs(ctx, p)
 		p.report.Warnings = append(p.report.Warnings, s.findWarnings(len(m.Users) > 0, len(m.Rules) > 0)...)
+		p.report.Warnings = append(p.report.Warnings, p.findConflicts(listManifestRules(m))...)
 		return nil
 	})
 	if err != nil {

@@ -74,9 +74,10 @@ func parseRule(user string, allClients bool, topic, access string) (account.Rule
 	}
 	a, ok := account.ParseAccess(access)
 	if !ok {
-		return account.Rule{}, fmt.Errorf("access must be read, write, readwrite or deny, not %.100q", access)
+		return account.Rule{}, fmt.Errorf("access must be read, write, readwrite, deny, deny-read, deny-write, "+
+			`"read,deny-write" or "write,deny-read", not %.100q`, access)
 	}
-	if a == account.Deny {
+	if a.Denied() != 0 {
 		if err := authfile.CheckDenyPattern(topic); err != nil {
 			return account.Rule{}, err
 		}

@@ -2,11 +2,13 @@ package provision
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
 // doubts collects warnings about lines that are valid, but may not have the intended effect.
@@ -25,6 +27,7 @@ func (d *doubts) addACLLines(lines []authfile.ACLLine) {
 			d.Add(aclFile, l.Number, "the topic lines before the first user line apply to all clients, as in VerneMQ; mosquitto applies them only "+
 				`to clients without a user name; if the file is from mosquitto, remove these lines, or delete their rules with "acl delete --all-clients"`)
 		}
+		d.Add(aclFile, l.Number, l.Difference)
 		d.Add(aclFile, l.Number, l.Doubts...)
 	}
 }
@@ -43,14 +46,8 @@ func findManifestDoubts(m *manifest.Manifest) []string {
 		d.addUser(manifestFile, u.Line, u.Name, u.PasswordHash)
 		d.Add(manifestFile, u.Line, findIDPatternDoubts(u.ClientID)...)
 	}
-	lines := make([]authfile.ACLLine, len(m.Rules))
-	for i, r := range m.Rules {
-		access, _ := account.ParseAccess(r.Access) // the plan has checked it
-		lines[i] = convertRule(account.Rule{User: r.User, Topic: r.Topic, Access: access})
-	}
-	authfile.AddRuleDoubts(lines)
-	for i, l := range lines {
-		d.Add(manifestFile, m.Rules[i].Line, l.Doubts...)
+	for i, doubts := range findDoubtsByRule(listManifestRules(m)) {
+		d.Add(manifestFile, m.Rules[i].Line, doubts...)
 	}
 	for _, b := range m.Bans {
 		d.Add(manifestFile, b.Line, authfile.DoubtAboutName(b.ClientID+b.User), authfile.DoubtAboutName(b.Mountpoint))
@@ -58,29 +55,90 @@ func findManifestDoubts(m *manifest.Manifest) []string {
 	return d.List()
 }
 
-// convertRule returns the facts about a rule that the search for doubts needs.
-func convertRule(r account.Rule) authfile.ACLLine {
-	return authfile.ACLLine{User: r.User, Filter: r.Topic, Deny: r.Access == account.Deny, IsPattern: true}
+// listManifestRules returns the rules of a manifest that a plan has checked.
+func listManifestRules(m *manifest.Manifest) []account.Rule {
+	rules := make([]account.Rule, len(m.Rules))
+	for i, r := range m.Rules {
+		access, _ := account.ParseAccess(r.Access)
+		rules[i] = account.Rule{User: r.User, Topic: r.Topic, Access: access}
+	}
+	return rules
 }
 
-// findRuleDoubts returns the likely mistakes in a new rule. It compares the rule with the stored ones of its user and of
-// all clients. The rules of other users can be too many for one command.
-func findRuleDoubts(rule account.Rule, t *account.Table) []string {
-	added := convertRule(rule)
-	stored := t.RulesOf("")
-	if rule.User != "" {
-		stored = append(stored, t.RulesOf(rule.User)...)
-	}
-	lines := []authfile.ACLLine{added}
-	for _, r := range stored {
-		if l := convertRule(r); l.Deny != added.Deny && r.Key() != rule.Key() {
-			lines = append(lines, l)
+// findDoubtsByRule returns the likely mistakes in each of the rules, and in their combination.
+func findDoubtsByRule(rules []account.Rule) [][]string {
+	lines := users.ConvertRules(rules)
+	authfile.AddRuleDoubts(lines)
+	byRule := make([][]string, len(rules))
+	for _, l := range lines {
+		for _, text := range l.Doubts {
+			if !slices.Contains(byRule[l.Number], text) { // a rule can have two lines
+				byRule[l.Number] = append(byRule[l.Number], text)
+			}
 		}
 	}
-	authfile.AddOverrideDoubts(lines)
-	warnings := added.FindRuleDoubts()
-	for _, l := range lines {
-		warnings = append(warnings, l.Doubts...)
+	return byRule
+}
+
+// findRuleDoubts returns the likely mistakes in one rule.
+func findRuleDoubts(rule account.Rule) []string { return findDoubtsByRule([]account.Rule{rule})[0] }
+
+// findReplacementDoubts warns if a rule takes away a part of the former one that it does not mention.
+func findReplacementDoubts(r account.Rule, former account.Access) []string {
+	a := r.Access
+	both := account.Combine(a.Allowed()|former.Allowed(), a.Denied())
+	switch {
+	case former.Denied()&^a.Denied() != 0:
+		return []string{fmt.Sprintf("the new rule replaces the deny rule on %s", nameRule(r))}
+	case a.DeniesOneWay() && both != a:
+		return []string{fmt.Sprintf("the new rule replaces the one on %s, and so no longer allows %s; to keep that, use the access %s",
+			nameRule(r), both.Allowed(), both)}
 	}
-	return warnings
+	return nil
+}
+
+// findConflicts warns if a requested rule leaves a stored one without effect, or the other way round. It looks at the stored
+// rules of the same users and of all clients. The rules of other users can be too many for one command, so doctor checks them.
+func (p *plan) findConflicts(requested []account.Rule) []string {
+	stored := p.listKeptRules(requested)
+	var d doubts
+	for _, pair := range [][2][]account.Rule{{requested, stored}, {stored, requested}} {
+		allowing := slices.DeleteFunc(users.ConvertRules(pair[0]), func(l authfile.ACLLine) bool { return l.Deny })
+		denying := slices.DeleteFunc(users.ConvertRules(pair[1]), func(l authfile.ACLLine) bool { return !l.Deny })
+		lines := slices.Concat(allowing, denying)
+		authfile.AddOverrideDoubts(lines)
+		for _, l := range lines {
+			d.addRule(users.ConvertLine(l), l.Doubts)
+		}
+	}
+	return d.List()
+}
+
+// listKeptRules returns the stored rules of all clients and of the users of requested, except for those that are requested
+// too or that the plan changes.
+func (p *plan) listKeptRules(requested []account.Rule) (kept []account.Rule) {
+	t, isReplaced := p.view.Accounts(), map[string]bool{}
+	for _, r := range p.command.GetRules() {
+		isReplaced[account.Rule{User: r.GetUser(), Topic: r.GetTopic()}.Key()] = true
+	}
+	names := []string{""}
+	for _, r := range requested {
+		isReplaced[r.Key()] = true
+		names = append(names, r.User)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		kept = append(kept, slices.DeleteFunc(t.RulesOf(name), func(r account.Rule) bool { return isReplaced[r.Key()] })...)
+	}
+	return kept
+}
+
+// addRule adds doubts about a rule that is in no file.
+func (d *doubts) addRule(r account.Rule, texts []string) {
+	d.AddAt(func() string {
+		if r.User == "" {
+			return fmt.Sprintf("rule %.100q of all clients", r.Topic)
+		}
+		return fmt.Sprintf("rule %.100q of user %.100q", r.Topic, r.User)
+	}, texts...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
 // The names of the files in errors.
@@ -23,7 +24,7 @@ const (
 // ImportUsers adds the entries of a password file and an ACL file.
 func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error) {
 	var aboutUsers, aboutRules doubts
-	users, err := readPasswordFile(r.GetPasswordFile(), &aboutUsers)
+	accounts, err := readPasswordFile(r.GetPasswordFile(), &aboutUsers)
 	if err != nil {
 		return nil, err
 	}
@@ -31,20 +32,21 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 	if err != nil {
 		return nil, err
 	}
-	if len(users)+len(rules) == 0 {
+	if len(accounts)+len(rules) == 0 {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, "there is nothing to import: the files contain no users and no rules")
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Rules = &pb.ChangeCount{}, &pb.ChangeCount{}
-		for _, u := range users {
+		for _, u := range accounts {
 			u.ClientID = p.view.Accounts().ClientID(u.Name) // a password file has no patterns
 			p.putUser(u)
 		}
 		for _, rule := range rules {
 			p.putRule(rule)
 		}
-		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(users) > 0, len(rules) > 0), aboutUsers.List(), aboutRules.List())
-		if slices.ContainsFunc(users, isSCRAM) {
+		p.report.Warnings = slices.Concat(p.report.Warnings, s.findWarnings(len(accounts) > 0, len(rules) > 0), aboutUsers.List(), aboutRules.List(),
+			p.findConflicts(rules))
+		if slices.ContainsFunc(accounts, isSCRAM) {
 			p.report.Warnings = append(p.report.Warnings,
 				"users with SCRAM entries can log in with their password, but to use the method SCRAM-SHA-256 they must also remain in the password file")
 		}
@@ -101,14 +103,14 @@ func readACLFile(data []byte, d *doubts) ([]account.Rule, error) {
 						"change the line to a pattern line, or remove the line", level))
 			}
 		}
-		r := account.Rule{User: l.User, Topic: l.Filter}
-		r.Access = byKey[r.Key()].Access | account.NewAccess(l.Read, l.Write)
-		if l.Deny || r.Access&account.Deny != 0 {
+		if l.Deny {
 			if err := authfile.CheckDenyPattern(l.Filter); err != nil {
 				return nil, invalidFile(aclFile, l.Number, err.Error())
 			}
-			r.Access = account.Deny
 		}
+		r := users.ConvertLine(l)
+		earlier := byKey[r.Key()].Access
+		r.Access = account.Combine(earlier.Allowed()|r.Access.Allowed(), earlier.Denied()|r.Access.Denied())
 		byKey[r.Key()] = r
 	}
 	return sortedValues(byKey), nil

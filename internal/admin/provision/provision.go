@@ -214,8 +214,8 @@ func (p *plan) deleteUser(name string) {
 func (p *plan) putRule(r account.Rule) action {
 	former := p.view.Accounts().Access(r.User, r.Topic)
 	a := chooseAction(former != 0, former == r.Access)
-	if a == actionUpdate && former == account.Deny && len(p.report.Warnings) < authfile.MaxWarnings {
-		p.report.Warnings = append(p.report.Warnings, fmt.Sprintf("the new rule replaces the deny rule on %s", nameRule(r)))
+	if len(p.report.Warnings) < authfile.MaxWarnings {
+		p.report.Warnings = append(p.report.Warnings, findReplacementDoubts(r, former)...)
 	}
 	if p.count(p.report.GetRules(), a) {
 		p.command.Rules = append(p.command.Rules, state.RuleToPB(r))

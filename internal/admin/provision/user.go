@@ -109,7 +109,8 @@ func (s *Service) AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.Change
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
-		p.report.Warnings = append(p.report.Warnings, findRuleDoubts(rule, p.view.Accounts())...)
+		p.report.Warnings = append(p.report.Warnings, findRuleDoubts(rule)...)
+		p.report.Warnings = append(p.report.Warnings, p.findConflicts([]account.Rule{rule})...)
 		if p.putRule(rule) == actionAdd && rule.User != "" && p.view.Accounts().Hash(rule.User) == "" {
 			p.report.Warnings = append(p.report.Warnings,
 				fmt.Sprintf("the cluster has no user %q; "+

@@ -15,6 +15,7 @@ const (
 	Refusals     = "docs/guides/client-problems.md#1-check-the-events"
 	Certificates = "docs/guides/tls.md#renewing-certificates"
 	AuthFiles    = "docs/guides/access.md#password-and-acl-files"
+	Rules        = "docs/guides/users.md#warnings-about-rules"
 	Bridge       = "docs/guides/bridges.md#when-messages-are-not-forwarded"
 	Backlog      = "docs/guides/work-queues.md#watch-the-rates"
 	GroupFull    = "docs/guides/work-queues.md#when-the-group-is-full"

@@ -49,9 +49,12 @@ func newAddRule(f *command.Factory) *cobra.Command {
 			"mountpoint. If a rule with the same user and filter exists, the new rule replaces it.\n\n" +
 			"A rule with access=deny forbids publishing and receiving, whatever other rules and plugins allow. A\n" +
 			"wider subscription stays possible, but gets no messages on the denied topics. Such messages that are\n" +
-			"already queued are discarded, or go to other members of their shared group.",
+			"already queued are discarded, or go to other members of their shared group. The values deny-read and\n" +
+			"deny-write forbid only receiving or only publishing. To allow the other operation in the same rule,\n" +
+			"use read,deny-write or write,deny-read.",
 		Example: "  mqadmin acl add user=ann topic=plant/# access=readwrite\n" +
 			"  mqadmin acl add user=ann topic=plant/secret/# access=deny\n" +
+			"  mqadmin acl add user=ann topic=plant/setpoints/# access=deny-write\n" +
 			"  mqadmin acl add --all-clients topic=devices/%u/# access=write",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkSubject(req.GetUser(), req.GetAllClients()); err != nil {
@@ -62,7 +65,10 @@ func newAddRule(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, userArg(f, &req.User),
 		kv.Arg{Key: "topic", Usage: "topic filter", Value: &req.Topic, Required: true},
-		kv.Arg{Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true, Enum: []string{"read", "write", "readwrite", "deny"}})
+		kv.Arg{
+			Key: "access", Usage: "the access that the rule grants", Value: &req.Access, Required: true,
+			Enum: []string{"read", "write", "readwrite", "deny", "deny-read", "deny-write", "read,deny-write", "write,deny-read"},
+		})
 	addAllClientsFlag(cmd, &req.AllClients)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "access", "all-clients", "topic", "user")
@@ -209,12 +215,14 @@ func printDecision(f *command.Factory, resp *pb.CheckAccessResponse) error {
 	}
 	switch {
 	case !resp.GetAllowed() && rule != nil:
-		return f.Done(fmt.Sprintf("Denied by %s: deny %s for %s", cmp.Or(source, "a rule of the cluster"), rule.GetTopic(), describeSubject(rule.GetUser())))
+		return f.Done(fmt.Sprintf("Denied by %s: %s %s for %s", cmp.Or(source, "a rule of the cluster"), rule.GetAccess(), rule.GetTopic(),
+			describeSubject(rule.GetUser())))
 	case !resp.GetAllowed():
 		return f.Done("Denied")
 	case rule == nil:
 		return f.Done("Allowed, because the node runs without a configuration file and allows all topics")
 	}
+	allowed, _, _ := strings.Cut(rule.GetAccess(), ",")
 	return f.Done(fmt.Sprintf("Allowed by %s: %s may %s %s", cmp.Or(source, "a rule of the cluster"), describeSubject(rule.GetUser()),
-		strings.Replace(rule.GetAccess(), "readwrite", "read and write", 1), rule.GetTopic()))
+		strings.Replace(allowed, "readwrite", "read and write", 1), rule.GetTopic()))
 }

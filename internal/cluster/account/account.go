@@ -17,59 +17,6 @@ type User struct {
 	ClientID IDPattern
 }
 
-// Access is a set of permissions. The numbers are stored in the metadata.
-type Access uint8
-
-// The permissions of a rule.
-const (
-	Read      Access = 1
-	Write     Access = 2
-	ReadWrite        = Read | Write
-	// Deny forbids reading and writing, whatever other rules allow. It is never combined with a permission.
-	Deny Access = 4
-)
-
-// NewAccess returns the set of the given permissions.
-func NewAccess(read, write bool) (a Access) {
-	if read {
-		a |= Read
-	}
-	if write {
-		a |= Write
-	}
-	return a
-}
-
-// String returns the word that the ACL file uses.
-func (a Access) String() string {
-	switch a {
-	case Read:
-		return "read"
-	case Write:
-		return "write"
-	case ReadWrite:
-		return "readwrite"
-	case Deny:
-		return "deny"
-	}
-	return "none"
-}
-
-// ParseAccess parses read, write, readwrite or deny, in any letter case.
-func ParseAccess(word string) (Access, bool) {
-	for _, a := range []Access{Read, Write, ReadWrite, Deny} {
-		if strings.EqualFold(word, a.String()) {
-			return a, true
-		}
-	}
-	return 0, false
-}
-
-// RevokesRead reports whether a client may lose a subscription when a replaces the former access of a rule.
-func (a Access) RevokesRead(former Access) bool {
-	return former&^a&Read != 0 || a == Deny && former != Deny
-}
-
 // Rule gives or denies access to the topics that a filter matches. There is at most one rule for each user and filter.
 type Rule struct {
 	// User is empty if the rule applies to all clients. The user need not be in the table, because other plugins
@@ -90,13 +37,14 @@ type Table struct {
 	rules btree.Map[string, Access] // by Rule.Key
 	// clientIDs has the patterns that are not empty, by the user name.
 	clientIDs btree.Map[string, IDPattern]
-	denyRules int
+	// denyRules counts the rules that deny anything, and oneWayRules those of them that deny only one operation.
+	denyRules, oneWayRules int
 }
 
 // Clone returns a copy that may be changed. It takes the same short time for any size.
 func (t *Table) Clone() *Table {
 	c := *t // btree's Copy writes to its receiver, which must not be the shared table
-	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy(), clientIDs: *c.clientIDs.Copy(), denyRules: c.denyRules}
+	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy(), clientIDs: *c.clientIDs.Copy(), denyRules: c.denyRules, oneWayRules: c.oneWayRules}
 }
 
 // SetUser adds or replaces a user.
@@ -123,13 +71,18 @@ func (t *Table) SetRule(r Rule) (former Access) {
 	} else {
 		former, _ = t.rules.Set(r.Key(), r.Access)
 	}
-	if former == Deny {
-		t.denyRules--
-	}
-	if r.Access == Deny {
-		t.denyRules++
-	}
+	t.countDenials(former, -1)
+	t.countDenials(r.Access, 1)
 	return former
+}
+
+func (t *Table) countDenials(a Access, delta int) {
+	if a.Denied() != 0 {
+		t.denyRules += delta
+	}
+	if a.DeniesOneWay() {
+		t.oneWayRules += delta
+	}
 }
 
 // Hash returns the password hash of a user, or "" if there is no such user.
@@ -149,8 +102,11 @@ func (t *Table) User(name string) User {
 	return User{Name: name, Hash: t.Hash(name), ClientID: t.ClientID(name)}
 }
 
-// HasDenyRules reports whether a rule has the access Deny.
+// HasDenyRules reports whether a rule denies anything.
 func (t *Table) HasDenyRules() bool { return t.denyRules > 0 }
+
+// HasOneWayDenyRules reports whether a rule denies only reading or only writing.
+func (t *Table) HasOneWayDenyRules() bool { return t.oneWayRules > 0 }
 
 // HasIDPatterns reports whether the client ids of any user are limited.
 func (t *Table) HasIDPatterns() bool { return t.clientIDs.Len() > 0 }
@@ -202,7 +158,7 @@ type Revoked struct {
 	Users []string
 	// Reads reports whether a rule has lost its read access, or a deny rule is new.
 	Reads bool
-	// DenyRules reports whether a deny rule was added or removed.
+	// DenyRules reports whether a deny rule was added, changed or removed.
 	DenyRules bool
 }
 
@@ -222,7 +178,7 @@ func (t *Table) RevokedSince(former *Table) (r Revoked) {
 	r.DenyRules = t.denyRules != former.denyRules
 	if t.HasDenyRules() {
 		for rule := range t.Rules("") {
-			if rule.Access == Deny && former.Access(rule.User, rule.Topic) != Deny {
+			if denied := rule.Access.Denied(); denied != 0 && former.Access(rule.User, rule.Topic).Denied() != denied {
 				r.Reads, r.DenyRules = true, true
 				break
 			}

@@ -16,16 +16,34 @@ func NewIDPattern(text string) IDPattern {
 
 // Matches reports whether the pattern matches the whole id.
 func (p IDPattern) Matches(id string) bool {
-	part, rest, hasMore := strings.Cut(string(p), "*")
-	if !hasMore {
-		return p == "" || id == part
+	return p == "" || matchParts(strings.Split(string(p), "*"), id)
+}
+
+// CommonIDPattern is an IDPattern for all users, in which %u stands for the user name.
+type CommonIDPattern string
+
+// Matches reports whether a user may use the id. An asterisk in the name is no wildcard, and without a name %u matches nothing.
+func (p CommonIDPattern) Matches(id, user string) bool {
+	const placeholder = "%u"
+	if user == "" && strings.Contains(string(p), placeholder) {
+		return false
 	}
-	id, found := strings.CutPrefix(id, part)
-	for found {
-		if part, rest, hasMore = strings.Cut(rest, "*"); !hasMore {
-			return strings.HasSuffix(id, part)
-		}
-		_, id, found = strings.Cut(id, part)
+	parts := strings.Split(string(p), "*")
+	for i, part := range parts {
+		parts[i] = strings.ReplaceAll(part, placeholder, user)
 	}
-	return false
+	return p == "" || matchParts(parts, id)
+}
+
+// matchParts reports whether id consists of the parts, with any text between them.
+func matchParts(parts []string, id string) bool {
+	last := len(parts) - 1
+	if last == 0 {
+		return id == parts[0]
+	}
+	id, found := strings.CutPrefix(id, parts[0])
+	for i := 1; found && i < last; i++ {
+		_, id, found = strings.Cut(id, parts[i])
+	}
+	return found && strings.HasSuffix(id, parts[last])
 }

@@ -24,8 +24,18 @@ func hasRetries(v *state.View) bool {
 	})
 }
 
+// hasFineLimits reports whether the cluster has limits on access that nodes below state.LevelFineLimits would ignore.
+func hasFineLimits(v *state.View) bool {
+	_, isSet := v.Settings()[config.ClientIDPattern]
+	return isSet || v.Accounts().HasOneWayDenyRules()
+}
+
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
+	if file.GetFormat() >= backupfile.FormatWithFineLimits && target.Level() < state.LevelFineLimits {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+			"the backup has client_id_pattern, or rules with deny-read or deny-write, which a node of this cluster would ignore; upgrade all nodes first")
+	}
 	if file.GetFormat() >= backupfile.FormatWithRetries && target.Level() < state.LevelRetries {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
 			"the backup has groups with retry_delay, max_retry_delay, on_reject=retry or unconfirmed=dead, "+

@@ -88,6 +88,7 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 	}
 	header.HasAccessLimits = hasAccessLimits(w.cut.view) || w.jobs.HasDeadLetters
 	header.HasRetries = hasRetries(w.cut.view)
+	header.HasFineLimits = hasFineLimits(w.cut.view)
 	if w.file, err = backupfile.NewWriter(&w.out, header); err != nil {
 		return nil, err
 	}

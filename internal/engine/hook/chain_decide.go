@@ -109,7 +109,7 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 		*refusal = exhausted("")
 		return false
 	}
-	if isDenied(t.denySources, &p.Client, "", p.Topic) {
+	if isWriteDenied(t.denySources, &p.Client, p.Topic) {
 		*refusal = refuseDenied()
 		return false
 	}
@@ -142,7 +142,7 @@ func (c *Chain) AuthOnPublishBatched(ctx context.Context, p *Publish, beforeWait
 					return false
 				}
 				m.apply(p)
-				if m.Topic != nil && isDenied(t.denySources, &p.Client, "", p.Topic) {
+				if m.Topic != nil && isWriteDenied(t.denySources, &p.Client, p.Topic) {
 					*refusal = refuseDenied()
 					return false
 				}

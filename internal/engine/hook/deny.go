@@ -17,10 +17,12 @@ type DenySource interface {
 
 // DenyRules are the deny rules of one plugin. Values are immutable and comparable, and their methods do not wait.
 type DenyRules interface {
-	// AppliesTo reports whether there is a rule for the client.
+	// AppliesTo reports whether a rule forbids the client to read anything.
 	AppliesTo(c *Client) bool
-	// Denies reports whether a rule matches a topic, or all topics of a filter. group is empty except for a shared subscription.
-	Denies(c *Client, group, filter string) bool
+	// DeniesRead reports whether a rule forbids reading a topic, or all topics of a filter. group is empty except for a shared subscription.
+	DeniesRead(c *Client, group, filter string) bool
+	// DeniesWrite reports whether a rule forbids publishing to a topic.
+	DeniesWrite(c *Client, topic string) bool
 }
 
 // ClientIDChecker is implemented by plugins that limit the client ids of users, whichever plugin has authenticated them.
@@ -31,12 +33,12 @@ type ClientIDChecker interface {
 // Denials are the deny rules of all plugins for one client, at one time.
 type Denials []DenyRules
 
-// Denies reports whether any of the rules match; see DenyRules.
-func (d Denials) Denies(c *Client, group, filter string) bool {
-	return slices.ContainsFunc(d, func(r DenyRules) bool { return r.Denies(c, group, filter) })
+// DeniesRead reports whether any of the rules forbid reading; see DenyRules.
+func (d Denials) DeniesRead(c *Client, group, filter string) bool {
+	return slices.ContainsFunc(d, func(r DenyRules) bool { return r.DeniesRead(c, group, filter) })
 }
 
-// FindDenials returns the deny rules that apply to a client, or nil.
+// FindDenials returns the deny rules that limit the reading of a client, or nil.
 func (c *Chain) FindDenials(client *Client) (d Denials) {
 	if t := c.load(); t != nil {
 		for _, s := range t.denySources {
@@ -48,15 +50,15 @@ func (c *Chain) FindDenials(client *Client) (d Denials) {
 	return d
 }
 
-// IsTopicDenied asks each DenySource among the named plugins of the chain's Registry, or among all without names.
-func (c *Chain) IsTopicDenied(plugins []string, client *Client, name string) bool {
+// IsPublishDenied asks each DenySource among the named plugins of the chain's Registry, or among all without names.
+func (c *Chain) IsPublishDenied(plugins []string, client *Client, name string) bool {
 	if c == nil {
 		return false
 	}
 	c.registry.mu.Lock()
 	sources := findImplementers[DenySource](c.registry.chosen(plugins))
 	c.registry.mu.Unlock()
-	return isDenied(sources, client, "", name)
+	return isWriteDenied(sources, client, name)
 }
 
 // Changes returns a channel for one receiver. It gets a signal after a plugin was attached, detached or refreshed.
@@ -67,9 +69,18 @@ const DeniedCause = "a deny rule forbids the topic"
 
 func refuseDenied() Result { return Deny(packet.NotAuthorized, "").Because(DeniedCause) }
 
-func isDenied(sources []DenySource, c *Client, group, filter string) bool {
+func isWriteDenied(sources []DenySource, c *Client, name string) bool {
 	for _, s := range sources {
-		if r := s.DenyRules(); r != nil && r.Denies(c, group, filter) {
+		if r := s.DenyRules(); r != nil && r.DeniesWrite(c, name) {
+			return true
+		}
+	}
+	return false
+}
+
+func isReadDenied(sources []DenySource, c *Client, group, filter string) bool {
+	for _, s := range sources {
+		if r := s.DenyRules(); r != nil && r.DeniesRead(c, group, filter) {
 			return true
 		}
 	}
@@ -79,7 +90,7 @@ func isDenied(sources []DenySource, c *Client, group, filter string) bool {
 // hasDeniedFilter reports whether a filter of s matches only denied topics.
 func (t *table) hasDeniedFilter(s *Subscribe) bool {
 	for _, sub := range s.Subscriptions {
-		if group, inner, _ := topic.SplitShare(sub.Filter); isDenied(t.denySources, &s.Client, group, inner) {
+		if group, inner, _ := topic.SplitShare(sub.Filter); isReadDenied(t.denySources, &s.Client, group, inner) {
 			return true
 		}
 	}

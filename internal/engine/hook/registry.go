@@ -29,6 +29,8 @@ type Options struct {
 	Metrics *metrics.Registry
 	// OnPanic receives the panics of plugins for the crash log.
 	OnPanic func(plugin string, p Point, value any, stack []byte)
+	// ClientIDs checks every authenticated client, whichever plugins its listener has.
+	ClientIDs ClientIDChecker
 }
 
 // Registry has the attached plugins, in the order in which they are called.
@@ -37,6 +39,8 @@ type Registry struct {
 	metrics *metrics.Registry
 	onPanic func(plugin string, p Point, value any, stack []byte)
 	changed chan struct{}
+	// clientIDs may be nil.
+	clientIDs ClientIDChecker
 
 	mu      sync.Mutex // guards the fields below
 	plugins []*plugin
@@ -62,7 +66,9 @@ func New(o Options) *Registry {
 	if o.OnPanic == nil {
 		o.OnPanic = func(string, Point, any, []byte) {}
 	}
-	return &Registry{log: o.Logger, metrics: o.Metrics, onPanic: o.OnPanic, changed: make(chan struct{}, 1), chains: map[chainKey]*Chain{}}
+	return &Registry{
+		log: o.Logger, metrics: o.Metrics, onPanic: o.OnPanic, clientIDs: o.ClientIDs, changed: make(chan struct{}, 1), chains: map[chainKey]*Chain{},
+	}
 }
 
 // Attach appends a plugin to the order. It takes effect with the next call of each
@@ -193,6 +199,9 @@ func (r *Registry) build(c *Chain) *table {
 	t := &table{}
 	auth, authz := r.chosen(c.auth), r.chosen(c.authz)
 	t.clientIDCheckers, t.denySources = findImplementers[ClientIDChecker](auth), findImplementers[DenySource](authz)
+	if r.clientIDs != nil {
+		t.clientIDCheckers = append(t.clientIDCheckers, r.clientIDs)
+	}
 	t.authOnRegister = subscribers[AuthOnRegister](auth, PointAuthOnRegister)
 	t.onAuth = subscribers[OnAuth](auth, PointOnAuth)
 	for _, s := range subscribers[AuthOnPublish](authz, PointAuthOnPublish) {

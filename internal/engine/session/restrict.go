@@ -148,7 +148,9 @@ func (p *permissions) AllowsGroup(group, filter string) bool {
 }
 
 // Denies implements queue.Permissions.
-func (p *permissions) Denies(group, name string) bool { return p.denials.Denies(p.client, group, name) }
+func (p *permissions) Denies(group, name string) bool {
+	return p.denials.DeniesRead(p.client, group, name)
+}
 
 // HasDenyRules implements queue.Permissions.
 func (p *permissions) HasDenyRules() bool { return len(p.denials) > 0 }

@@ -32,7 +32,7 @@ func (m *Manager) reauthorizeWill(id message.SessionID, w *queue.Will) (bool, er
 	id.ClientID = w.Message.Publisher // the queue of a further connection has another name
 	cause := m.checkBan(id, a.User.Name, netip.Addr{}).Cause
 	client := &hook.Client{ID: id, Username: a.User.Name, HasUsername: a.User.Named}
-	if cause == "" && m.cfg.Chain.IsTopicDenied(a.Plugins, client, w.Message.Topic) {
+	if cause == "" && m.cfg.Chain.IsPublishDenied(a.Plugins, client, w.Message.Topic) {
 		cause = hook.DeniedCause
 	}
 	if cause == "" && a.NeedsRule {

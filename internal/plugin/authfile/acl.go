@@ -78,7 +78,7 @@ func (a *ACL) AuthOnPublish(_ context.Context, p *hook.Publish) (*hook.PublishMo
 	if r == nil {
 		return nil, hook.Pass().Because(a.file.whyNotLoaded())
 	}
-	if r.allows(accessWrite, &p.Client, p.Topic) && !r.Denies(&p.Client, "", p.Topic) { // the file may have changed since the chain has asked
+	if r.allows(accessWrite, &p.Client, p.Topic) && !r.DeniesWrite(&p.Client, p.Topic) { // the file may have changed since the chain has asked
 		return nil, hook.Allow()
 	}
 	return nil, hook.Pass().Because("no line of the ACL file allows publishing to this topic")
@@ -110,17 +110,18 @@ type access int
 const (
 	accessRead access = iota
 	accessWrite
-	accessDeny
+	accessDenyRead
+	accessDenyWrite
 	numAccess
 )
 
 // rules is a loaded ACL file.
 type rules struct {
 	lines []ACLLine
-	// deniesAll: a deny line applies to all clients.
-	deniesAll bool
-	all       [numAccess]*node            // topic lines before the first user, pattern lines
-	byUser    [numAccess]map[string]*node // topic lines behind a user line
+	// hasDenials: there is a deny line.
+	hasDenials bool
+	all        [numAccess]*node            // topic lines before the first user, pattern lines; nil without such lines
+	byUser     [numAccess]map[string]*node // topic lines behind a user line
 }
 
 // node is one level of the lines with a common beginning.

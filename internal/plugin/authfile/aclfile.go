@@ -1,7 +1,8 @@
 package authfile
 
 import (
-	"slices"
+	"errors"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
@@ -16,12 +17,14 @@ type ACLLine struct {
 	User        string
 	Filter      string
 	Read, Write bool
-	// Deny excludes Read and Write.
+	// Deny says that the line forbids the operations that Read and Write name.
 	Deny bool
 	// IsPattern reports whether the levels %u, %c and %m of the filter are substituted.
 	IsPattern bool
 	// Doubts are the reasons why the line may not have the intended effect.
 	Doubts []string
+	// Difference describes what the line would do in mosquitto, if that is something else. The line may well be intended.
+	Difference string
 }
 
 // parseRules parses an ACL file and prepares its lines for matching.
@@ -37,23 +40,21 @@ func parseRules(path string, data []byte) (*rules, error) {
 func newRules(lines []ACLLine) *rules {
 	r := &rules{lines: lines}
 	for a := range numAccess {
-		r.all[a] = &node{}
 		r.byUser[a] = map[string]*node{}
 	}
 	for _, l := range lines {
+		read, write := accessRead, accessWrite
+		if l.Deny {
+			read, write, r.hasDenials = accessDenyRead, accessDenyWrite, true
+		}
 		if l.Read {
-			r.tree(accessRead, l.User, l.User != "").add(l.Filter, l.IsPattern)
+			r.ensureTree(read, l.User).add(l.Filter, l.IsPattern)
 		}
 		if l.Read && topic.HasQueuePrefix(l.Filter) {
-			r.tree(accessRead, l.User, l.User != "").add(topic.ExpandQueue(l.Filter), l.IsPattern)
-		}
-		if l.Deny {
-			r.tree(accessDeny, l.User, l.User != "").add(l.Filter, l.IsPattern)
-			r.tree(accessDeny, l.User, l.User != "").add(topic.ExpandQueue(l.Filter), l.IsPattern)
-			r.deniesAll = r.deniesAll || l.User == ""
+			r.ensureTree(read, l.User).add(topic.ExpandQueue(l.Filter), l.IsPattern)
 		}
 		if l.Write {
-			r.tree(accessWrite, l.User, l.User != "").add(l.Filter, l.IsPattern)
+			r.ensureTree(write, l.User).add(l.Filter, l.IsPattern)
 		}
 	}
 	return r
@@ -64,6 +65,9 @@ func newRules(lines []ACLLine) *rules {
 // are ignored at the ends; names and filters may contain them. Topic lines before the first user
 // line apply to all clients, later ones to the user of the last user line. Pattern lines always
 // apply to all clients.
+//
+// With "deny" in front, a topic or pattern line forbids what it would otherwise allow. The word comes first because
+// older versions then refuse the file. They would take an unknown word after "topic" for a part of the filter.
 func ParseACL(path string, data []byte) ([]ACLLine, error) {
 	var lines []ACLLine
 	user := ""
@@ -76,46 +80,62 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 		if !utf8.ValidString(line) {
 			return fail("not UTF-8")
 		}
-		keyword, rest := cutWord(line)
-		switch keyword {
-		case "user":
+		if keyword, rest := cutWord(line); keyword == "user" {
 			if rest == "" {
 				return fail("expected user NAME")
 			}
 			user = cutComment(rest)
 			return nil
-		case "topic", "pattern":
-			filter, which, msg := parseRule(rest)
-			if accessOf(rest) != nil && strings.HasSuffix(line, " ") { // a template without its value
-				msg = "expected a topic filter"
-			}
-			if msg != "" {
-				return fail(keyword + ": " + msg)
-			}
-			l := ACLLine{Number: n, Filter: filter, Read: slices.Contains(which, accessRead), Write: slices.Contains(which, accessWrite)}
-			if l.IsPattern = keyword == "pattern"; !l.IsPattern {
-				l.User = user
-			}
-			if l.Deny = slices.Contains(which, accessDeny); l.Deny && l.IsPattern {
-				if err := CheckDenyPattern(filter); err != nil {
-					return fail(keyword + ": " + err.Error())
-				}
-			}
-			l.Doubts = l.findSyntaxDoubts(user, rest)
-			lines = append(lines, l)
-			return nil
 		}
-		return fail("expected a line that starts with topic, user or pattern")
+		l, err := parseRuleLine(line, user)
+		if err != nil {
+			return fail(err.Error())
+		}
+		l.Number = n
+		lines = append(lines, l)
+		return nil
 	})
-	addDenyDoubts(lines)
+	addDifferences(lines)
 	AddRuleDoubts(lines)
 	return lines, err
 }
 
-// tree returns where a line is filed.
-func (r *rules) tree(a access, user string, perUser bool) *node {
-	if !perUser {
-		return r.all[a]
+// parseRuleLine parses a topic or pattern line. user is that of the last user line.
+func parseRuleLine(line, user string) (ACLLine, error) {
+	keyword, rest := cutWord(line)
+	hasDenyPrefix := keyword == "deny"
+	if hasDenyPrefix {
+		keyword, rest = cutWord(rest)
+	}
+	switch isRule := keyword == "topic" || keyword == "pattern"; {
+	case !isRule && hasDenyPrefix:
+		return ACLLine{}, errors.New("expected topic or pattern after deny, as in: deny topic write FILTER")
+	case !isRule:
+		return ACLLine{}, errors.New("expected a line that starts with topic, user or pattern")
+	}
+	l := parseRule(rest)
+	l.Deny = l.Deny || hasDenyPrefix
+	if l.IsPattern = keyword == "pattern"; !l.IsPattern {
+		l.User = user
+	}
+	err := CheckFilter(l.Filter)
+	switch isAccessOnly := isAccessWord(rest); {
+	case isAccessOnly && (hasDenyPrefix || strings.HasSuffix(line, " ")): // a template without its value
+		err = errors.New("expected a topic filter")
+	case err == nil && l.Deny && l.IsPattern:
+		err = CheckDenyPattern(l.Filter)
+	}
+	if err != nil {
+		return ACLLine{}, fmt.Errorf("%s: %w", keyword, err)
+	}
+	l.Doubts = l.findSyntaxDoubts(user, rest)
+	return l, nil
+}
+
+// ensureTree returns the tree for the lines of a user or, for "", of all clients. It creates the tree if necessary.
+func (r *rules) ensureTree(a access, user string) *node {
+	if user == "" {
+		return ensureChild(&r.all[a])
 	}
 	n := r.byUser[a][user]
 	if n == nil {
@@ -147,30 +167,18 @@ func cutComment(s string) string {
 	return s
 }
 
-// accessOf returns the permissions for a word of a rule, nil for any other word.
-func accessOf(word string) []access {
-	switch word {
-	case "read":
-		return []access{accessRead}
-	case "write":
-		return []access{accessWrite}
-	case "deny":
-		return []access{accessDeny}
-	case "readwrite":
-		return []access{accessRead, accessWrite}
-	}
-	return nil
+// isAccessWord reports whether a word can be the access of a line.
+func isAccessWord(word string) bool {
+	return word == "read" || word == "write" || word == "readwrite" || word == "deny"
 }
 
-// parseRule parses "[read|write|readwrite|deny] FILTER". msg describes an error.
-func parseRule(s string) (filter string, which []access, msg string) {
+// parseRule parses "[read|write|readwrite|deny] FILTER". It does not check the filter.
+func parseRule(s string) ACLLine {
 	word, rest := cutWord(s)
-	which = accessOf(word)
-	if rest == "" || which == nil {
-		which, rest = []access{accessRead, accessWrite}, s
+	if rest == "" || !isAccessWord(word) {
+		word, rest = "readwrite", s
 	}
-	rest = cutComment(rest)
-	return rest, which, checkFilter(rest)
+	return ACLLine{Filter: cutComment(rest), Read: word != "write", Write: word != "read", Deny: word == "deny"}
 }
 
 // checkFilter returns the error of a line's filter. Unlike in a subscription, the group of a shared

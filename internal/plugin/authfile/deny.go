@@ -14,7 +14,7 @@ import (
 
 // DenyRules implements hook.DenySource.
 func (a *ACL) DenyRules() hook.DenyRules {
-	if r := a.file.good.Load(); r != nil && (r.deniesAll || len(r.byUser[accessDeny]) > 0) {
+	if r := a.file.good.Load(); r != nil && r.hasDenials {
 		return r
 	}
 	return nil
@@ -25,12 +25,17 @@ func (m Matcher) DenyRules() hook.DenyRules { return m.rules }
 
 // AppliesTo implements hook.DenyRules.
 func (r *rules) AppliesTo(c *hook.Client) bool {
-	return r.deniesAll || r.byUser[accessDeny][c.Username] != nil
+	return r.all[accessDenyRead] != nil || r.byUser[accessDenyRead][c.Username] != nil
 }
 
-// Denies implements hook.DenyRules.
-func (r *rules) Denies(c *hook.Client, group, filter string) bool {
-	return r.deniesAll && r.all[accessDeny].deniesInGroup(c, group, filter) || r.byUser[accessDeny][c.Username].deniesInGroup(c, group, filter)
+// DeniesRead implements hook.DenyRules.
+func (r *rules) DeniesRead(c *hook.Client, group, filter string) bool {
+	return r.all[accessDenyRead].deniesInGroup(c, group, filter) || r.byUser[accessDenyRead][c.Username].deniesInGroup(c, group, filter)
+}
+
+// DeniesWrite implements hook.DenyRules.
+func (r *rules) DeniesWrite(c *hook.Client, name string) bool {
+	return r.all[accessDenyWrite].denies(c, name) || r.byUser[accessDenyWrite][c.Username].denies(c, name)
 }
 
 // deniesInGroup also looks at the lines that begin with "$share/", unless group is empty.
@@ -87,10 +92,16 @@ func (a *ACL) ListDenyLines(c *hook.Client) (lines []ACLLine) {
 	return lines
 }
 
-// CompareDenied reports whether a deny line matches all topics of a filter, and whether it matches some. group is empty
-// except for a shared subscription.
-func (l *ACLLine) CompareDenied(c *hook.Client, group, filter string) (all, some bool) {
-	if newRules([]ACLLine{*l}).Denies(c, group, filter) {
+// CompareDenied reports whether a deny line forbids writing or, without write, reading all topics of a filter, and whether
+// it forbids some. group is empty except for a shared subscription.
+func (l *ACLLine) CompareDenied(c *hook.Client, write bool, group, filter string) (all, some bool) {
+	switch r := newRules([]ACLLine{*l}); {
+	case write:
+		all = r.DeniesWrite(c, filter)
+		return all, all
+	case !l.Read:
+		return false, false
+	case r.DeniesRead(c, group, filter):
 		return true, true
 	}
 	denied := topic.ExpandQueue(l.Filter)
@@ -118,13 +129,13 @@ func haveCommonTopic(a, b string) bool {
 	return moreA == moreB || restA == "#" || restB == "#"
 }
 
-// addDenyDoubts marks the deny lines that forbid more here than in mosquitto. That broker looks at topic lines before
+// addDifferences marks the deny lines that forbid more here than in mosquitto. That broker looks at topic lines before
 // pattern lines, and applies the topic lines before the first user line only to clients without a user name.
-func addDenyDoubts(lines []ACLLine) {
+func addDifferences(lines []ACLLine) {
 	const maxChecked = 100 // each check reads all lines
 	for i, checked := 0, 0; i < len(lines) && checked < maxChecked; i++ {
 		l := &lines[i]
-		if !l.Deny || l.User != "" {
+		if !l.Deny || l.User != "" || l.Read != l.Write { // mosquitto cannot deny only one operation
 			continue
 		}
 		checked++
@@ -138,7 +149,7 @@ func addDenyDoubts(lines []ACLLine) {
 		}
 		j := slices.IndexFunc(lines, func(o ACLLine) bool { return !o.Deny && isAllowedInMosquitto(o) && haveCommonTopic(denied, o.Filter) })
 		if j >= 0 {
-			l.Doubts = append(l.Doubts, fmt.Sprintf("this deny line overrides line %d; %s", lines[j].Number, difference))
+			l.Difference = fmt.Sprintf("this deny line overrides line %d; %s", lines[j].Number, difference)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package authfile
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -11,6 +12,8 @@ import (
 
 var (
 	placeholder = regexp.MustCompile(`%[ucm]`)
+	// oneWayDenial matches the spellings of a denial of one operation that authors try after "topic".
+	oneWayDenial = regexp.MustCompile(`(?i)^(deny[\s_-]*(read|write)|(read|write)[\s_-]*deny)\s`)
 	// foreignPlaceholder matches those of EMQX and HiveMQ.
 	foreignPlaceholder = regexp.MustCompile(`\$\{+[\w.-]+\}+`)
 )
@@ -50,8 +53,12 @@ func doubtAboutFilter(filter string) string {
 // findSyntaxDoubts returns the likely mistakes in the notation of a line. user is that of the last user line, and text
 // follows the keyword.
 func (l *ACLLine) findSyntaxDoubts(user, text string) (doubts []string) {
-	if word, rest := cutWord(cutComment(text)); rest != "" && accessOf(word) == nil && !strings.Contains(word, "/") {
+	word, rest := cutWord(cutComment(text))
+	if rest != "" && !isAccessWord(word) && !strings.Contains(word, "/") {
 		doubts = append(doubts, fmt.Sprintf("%.40q is not read, write, readwrite or deny, so it is part of the topic filter", word))
+	}
+	if oneWayDenial.MatchString(text) {
+		doubts = append(doubts, `to deny only reading or only writing, begin the line with deny, as in "deny topic write FILTER"`)
 	}
 	hasPlaceholder := placeholder.MatchString(l.Filter)
 	if l.IsPattern && user != "" && !hasPlaceholder {
@@ -77,13 +84,18 @@ type Warnings struct {
 
 // Add adds doubts about a line, and ignores empty ones. file is the kind of the file, such as "ACL file".
 func (w *Warnings) Add(file string, line int, doubts ...string) {
+	w.AddAt(func() string { return fmt.Sprintf("line %d of the %s", line, file) }, doubts...)
+}
+
+// AddAt is Add for any place. It calls namePlace only for the doubts that it keeps.
+func (w *Warnings) AddAt(namePlace func() string, doubts ...string) {
 	for _, text := range doubts {
 		switch {
 		case text == "":
 		case len(w.texts) == MaxWarnings:
 			w.omitted++
 		default:
-			w.texts = append(w.texts, fmt.Sprintf("line %d of the %s: %s", line, file, text))
+			w.texts = append(w.texts, namePlace()+": "+text)
 		}
 	}
 }
@@ -93,14 +105,26 @@ func (w *Warnings) List() []string {
 	if w.omitted == 0 {
 		return w.texts
 	}
-	return append(w.texts, fmt.Sprintf("further warnings that are not shown: %d", w.omitted))
+	return append(slices.Clip(w.texts), fmt.Sprintf("further warnings that are not shown: %d", w.omitted))
 }
 
 // listWarnings describes the doubtful lines.
 func (r *rules) listWarnings() []string {
 	var w Warnings
 	for _, l := range r.lines {
+		w.Add("ACL file", l.Number, l.Difference)
 		w.Add("ACL file", l.Number, l.Doubts...)
+	}
+	return w.List()
+}
+
+// ListDoubts describes the likely mistakes in the loaded file. Unlike the log, it leaves out mere differences from mosquitto.
+func (a *ACL) ListDoubts() []string {
+	var w Warnings
+	if r := a.file.good.Load(); r != nil {
+		for _, l := range r.lines {
+			w.Add("ACL file", l.Number, l.Doubts...)
+		}
 	}
 	return w.List()
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file finds the likely mistakes in rules that do not depend on their notation. It serves ACL files, imports,
@@ -25,7 +26,10 @@ func AddRuleDoubts(lines []ACLLine) {
 // FindRuleDoubts returns the likely mistakes in one rule.
 func (l *ACLLine) FindRuleDoubts() []string {
 	doubts := []string{doubtAboutAccessWord(l.Filter), doubtAboutFilter(l.Filter), DoubtAboutName(l.User)}
-	if l.Deny && l.User == "" && l.Filter == "#" {
+	if l.Deny && !l.Read && topic.IsShared(topic.ExpandQueue(l.Filter)) {
+		doubts = append(doubts, fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))
+	}
+	if l.Deny && l.Read && l.Write && l.User == "" && l.Filter == "#" {
 		doubts = append(doubts, "this rule denies all topics to all clients, including those with a user name, and no other rule can allow them; "+
 			"a topic that no rule allows is closed without it")
 	}
@@ -40,7 +44,7 @@ func doubtAboutAccessWord(filter string) string {
 	first, _ := cutWord(filter)
 	last := strings.ToLower(filter[strings.LastIndexAny(filter, blanks)+1:])
 	for _, word := range []string{first, last} {
-		if accessOf(word) != nil {
+		if isAccessWord(word) {
 			return fmt.Sprintf("the word %q is part of the topic filter %.100q; a rule has only one access, which precedes the filter in an ACL file",
 				word, filter)
 		}
@@ -48,7 +52,7 @@ func doubtAboutAccessWord(filter string) string {
 	return ""
 }
 
-// AddOverrideDoubts marks the allowing rules that have no effect, because a deny rule matches all their topics.
+// AddOverrideDoubts marks the allowing rules that have no effect, because deny rules forbid all that they allow.
 func AddOverrideDoubts(lines []ACLLine) {
 	var denials []ACLLine
 	for _, l := range lines {
@@ -65,12 +69,17 @@ func AddOverrideDoubts(lines []ACLLine) {
 		if l.Deny {
 			continue
 		}
-		client, filter := l.describeTypicalUse()
-		if all.Denies(client, "", filter) {
+		if read, write := all.findOverrides(l); read == l.Read && write == l.Write {
 			found++
 			l.Doubts = append(l.Doubts, describeOverride(l, denials))
 		}
 	}
+}
+
+// findOverrides reports which of the operations that l allows are denied for all its topics.
+func (r *rules) findOverrides(l *ACLLine) (read, write bool) {
+	client, filter := l.describeTypicalUse()
+	return l.Read && r.DeniesRead(client, "", filter), l.Write && r.DeniesWrite(client, filter)
 }
 
 // describeTypicalUse returns a client to which the line applies, and the line's filter for that client. The unknown
@@ -85,9 +94,13 @@ func (l *ACLLine) describeTypicalUse() (c *hook.Client, filter string) {
 
 // describeOverride names the first of the denials that matches all topics of l. There must be one.
 func describeOverride(l *ACLLine, denials []ACLLine) string {
-	client, filter := l.describeTypicalUse()
+	client, _ := l.describeTypicalUse()
 	i := slices.IndexFunc(denials, func(d ACLLine) bool {
-		return (d.User == "" || d.User == client.Username) && newRules([]ACLLine{d}).Denies(client, "", filter)
+		if d.User != "" && d.User != client.Username {
+			return false
+		}
+		read, write := newRules([]ACLLine{d}).findOverrides(l)
+		return read || write
 	})
 	denied := denials[i].Filter
 	text := fmt.Sprintf("the rule on %.100q has no effect, because the deny rule on %.100q overrides it", l.Filter, denied)

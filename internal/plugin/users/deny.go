@@ -2,8 +2,8 @@ package users
 
 import (
 	"fmt"
+	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -20,6 +20,9 @@ func (p *Plugin) CheckClientID(c *hook.Client) hook.Result {
 	return hook.Pass()
 }
 
+// HasIDPattern reports whether a user has a client id pattern of its own.
+func (p *Plugin) HasIDPattern(user string) bool { return p.rules.Load().table.ClientID(user) != "" }
+
 // DenyRules implements hook.DenySource.
 func (p *Plugin) DenyRules() hook.DenyRules {
 	if s := p.rules.Load().denying; s != nil {
@@ -34,32 +37,36 @@ func (s *ruleSet) AppliesTo(c *hook.Client) bool {
 	return ok && m.DenyRules().AppliesTo(c) || s.forAll().DenyRules().AppliesTo(c)
 }
 
-// Denies implements hook.DenyRules.
-func (s *ruleSet) Denies(c *hook.Client, group, filter string) bool {
+// DeniesRead implements hook.DenyRules.
+func (s *ruleSet) DeniesRead(c *hook.Client, group, filter string) bool {
 	m, ok := s.findMatcher(c.Username)
-	return ok && m.DenyRules().Denies(c, group, filter) || s.forAll().DenyRules().Denies(c, group, filter)
+	return ok && m.DenyRules().DeniesRead(c, group, filter) || s.forAll().DenyRules().DeniesRead(c, group, filter)
 }
 
-// deniesFilter is Denies for a filter as the client has sent it.
+// DeniesWrite implements hook.DenyRules.
+func (s *ruleSet) DeniesWrite(c *hook.Client, name string) bool {
+	if !s.table.HasDenyRules() {
+		return false
+	}
+	m, ok := s.findMatcher(c.Username)
+	return ok && m.DenyRules().DeniesWrite(c, name) || s.forAll().DenyRules().DeniesWrite(c, name)
+}
+
+// deniesFilter is DeniesRead for a filter as the client has sent it.
 func (s *ruleSet) deniesFilter(c *hook.Client, filter string) bool {
 	if !s.table.HasDenyRules() {
 		return false
 	}
 	group, inner, _ := topic.SplitShare(filter)
-	return s.Denies(c, group, inner)
+	return s.DeniesRead(c, group, inner)
 }
 
 // ListDenyLines returns the deny rules that apply to a client, those of its user first.
-func (p *Plugin) ListDenyLines(c *hook.Client) (lines []authfile.ACLLine) {
+func (p *Plugin) ListDenyLines(c *hook.Client) []authfile.ACLLine {
 	t := p.rules.Load().table
 	rules := t.RulesOf(c.Username)
 	if c.Username != "" {
 		rules = append(rules, t.RulesOf("")...)
 	}
-	for _, r := range rules {
-		if r.Access == account.Deny {
-			lines = append(lines, authfile.ACLLine{User: r.User, Filter: r.Topic, Deny: true, IsPattern: true})
-		}
-	}
-	return lines
+	return slices.DeleteFunc(ConvertRules(rules), func(l authfile.ACLLine) bool { return !l.Deny })
 }

@@ -26,18 +26,39 @@ func newRuleSet(t *account.Table) *ruleSet {
 
 // newMatcher prepares rules for matching. The number of each line is its position in the list.
 func newMatcher(rules []account.Rule) authfile.Matcher {
-	lines := make([]authfile.ACLLine, len(rules))
+	return authfile.NewMatcher(ConvertRules(rules))
+}
+
+// ConvertRules returns the lines that have the effect of the rules: for each rule one that allows, one that denies, or
+// both. The number of a line is the position of its rule in the list.
+func ConvertRules(rules []account.Rule) []authfile.ACLLine {
+	lines := make([]authfile.ACLLine, 0, len(rules))
 	for i, r := range rules {
-		lines[i] = authfile.ACLLine{
-			Number: i, Filter: r.Topic, Read: r.Access&account.Read != 0, Write: r.Access&account.Write != 0, Deny: r.Access == account.Deny, IsPattern: true,
+		add := func(operations account.Access, deny bool) {
+			if operations != 0 {
+				lines = append(lines, authfile.ACLLine{
+					Number: i, User: r.User, Filter: r.Topic, Read: operations&account.Read != 0, Write: operations&account.Write != 0, Deny: deny, IsPattern: true,
+				})
+			}
 		}
+		add(r.Access.Allowed(), false)
+		add(r.Access.Denied(), true)
 	}
-	return authfile.NewMatcher(lines)
+	return lines
+}
+
+// ConvertLine returns the rule that has the effect of a line.
+func ConvertLine(l authfile.ACLLine) account.Rule {
+	access := account.NewAccess(l.Read, l.Write)
+	if l.Deny {
+		access = account.Combine(0, access)
+	}
+	return account.Rule{User: l.User, Topic: l.Filter, Access: access}
 }
 
 // allows reports whether the rules let the client publish to the topic or, without write, subscribe to it.
 func (s *ruleSet) allows(c *hook.Client, write bool, name string) bool {
-	if s.deniesFilter(c, name) {
+	if write && s.DeniesWrite(c, name) || !write && s.deniesFilter(c, name) {
 		return false
 	}
 	if s.forAll().Allows(c, write, name) {

@@ -30,6 +30,8 @@ const (
 	FormatWithLimits = 2
 	// FormatWithRetries keeps a file with Header.HasRetries from the versions that would restore its groups without those settings.
 	FormatWithRetries = 3
+	// FormatWithFineLimits keeps a file with Header.HasFineLimits from the versions that would ignore those limits.
+	FormatWithFineLimits = 4
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -78,6 +80,8 @@ type Entry struct {
 
 func formatOf(h *Header) byte {
 	switch {
+	case h.GetHasFineLimits():
+		return FormatWithFineLimits
 	case h.GetHasRetries():
 		return FormatWithRetries
 	case h.GetHasAccessLimits():

@@ -35,8 +35,10 @@ const (
 	LevelSeals
 	// LevelRetries: a group can retry its jobs later, and nodes tell each other which topics of a group they hold.
 	LevelRetries
+	// LevelFineLimits: a rule can deny only reading or only writing, and one client id pattern can apply to all users.
+	LevelFineLimits
 	// Level is the highest level that this version knows.
-	Level = LevelRetries
+	Level = LevelFineLimits
 )
 
 // LevelOf returns the level that a command belongs to.
@@ -51,9 +53,7 @@ func LevelOf(c *metapb.Command) uint32 {
 	case *metapb.Command_Provision:
 		return LevelOfProvision(c.GetProvision())
 	case *metapb.Command_ChangeSettings:
-		if setsReservations(c.GetChangeSettings()) {
-			return LevelSeals
-		}
+		return levelOfSettings(c.GetChangeSettings())
 	case *metapb.Command_PutGroup:
 		return max(LevelOfGroup(c.GetPutGroup().GetGroup()), LevelOfGroup(c.GetPutGroup().GetFormer()))
 	case *metapb.Command_PutKey:
@@ -77,6 +77,20 @@ func LevelOf(c *metapb.Command) uint32 {
 		return levelUser
 	}
 	return LevelFirst
+}
+
+// levelOfSettings returns the level of a change of settings. An older node would store a limit on access without applying it.
+func levelOfSettings(c *metapb.ChangeSettings) uint32 {
+	level := LevelFirst
+	for _, s := range c.GetSet() {
+		switch s.GetKey() {
+		case "client_id_pattern":
+			level = max(level, LevelFineLimits)
+		case "reserve_sessions":
+			level = max(level, LevelSeals)
+		}
+	}
+	return level
 }
 
 // raiseLevel raises the level of the cluster if all members know the new one.

@@ -20,17 +20,25 @@ type AccountsChanged struct {
 // Accounts returns the users and ACL rules.
 func (v *View) Accounts() *account.Table { return v.accounts }
 
-// LevelOfProvision returns the level that p belongs to. An older node would store deny rules, client id patterns
-// and reserve_sessions without applying them.
+// LevelOfProvision returns the level that p belongs to. An older node would store deny rules and client id patterns
+// without applying them.
 func LevelOfProvision(p *metapb.Provision) uint32 {
-	if slices.ContainsFunc(p.GetPutGroups(), func(g *metapb.Group) bool { return LevelOfGroup(g) == LevelRetries }) {
-		return LevelRetries
+	level := max(LevelAccounts, levelOfSettings(p.GetSettings()))
+	if hasGroups(p) || slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
+		level = max(level, LevelSeals)
 	}
-	if slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool { return r.GetAccess() == uint32(account.Deny) }) ||
-		slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) || setsReservations(p.GetSettings()) || hasGroups(p) {
-		return LevelSeals
+	for _, g := range p.GetPutGroups() {
+		level = max(level, LevelOfGroup(g))
 	}
-	return LevelAccounts
+	for _, r := range p.GetRules() {
+		switch a := ruleFromPB(r).Access; {
+		case a.DeniesOneWay():
+			level = max(level, LevelFineLimits)
+		case a == account.Deny:
+			level = max(level, LevelSeals)
+		}
+	}
+	return level
 }
 
 // provision applies all changes of the command, or none if its condition does not hold. The result has one
@@ -80,7 +88,7 @@ func (s *State) changeAccounts(p *metapb.Provision) {
 		r := ruleFromPB(encoded)
 		former := e.Table.SetRule(r)
 		e.Revoked.Reads = e.Revoked.Reads || r.Access.RevokesRead(former)
-		e.Revoked.DenyRules = e.Revoked.DenyRules || (former == account.Deny) != (r.Access == account.Deny)
+		e.Revoked.DenyRules = e.Revoked.DenyRules || former.Denied() != r.Access.Denied()
 	}
 	s.accounts = e.Table
 	s.emit(e)

@@ -2,7 +2,6 @@ package state
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -64,8 +63,4 @@ func (s *State) setLogin(n *Session, u *message.User) {
 		u = nil
 	}
 	n.LastLogin = u
-}
-
-func setsReservations(c *metapb.ChangeSettings) bool {
-	return slices.ContainsFunc(c.GetSet(), func(s *metapb.Setting) bool { return s.GetKey() == "reserve_sessions" })
 }

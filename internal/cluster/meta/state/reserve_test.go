@@ -85,3 +85,45 @@ func TestReserveSessionsNeedsItsLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestFineLimitsNeedTheirLevel(t *testing.T) {
+	set := &metapb.ChangeSettings{Set: []*metapb.Setting{{Key: config.ClientIDPattern, Value: "%u"}, {Key: config.ReserveSessions, Value: "on"}}}
+	commands := []*metapb.Command{NewCommand(set), NewCommand(&metapb.Provision{Settings: set})}
+	for _, a := range []account.Access{account.DenyRead, account.DenyWrite, account.Read | account.DenyWrite} {
+		commands = append(commands, NewCommand(&metapb.Provision{
+			Rules:     []*metapb.Rule{{Topic: "a", Access: uint32(a)}, {Topic: "b", Access: uint32(account.Deny)}},
+			PutGroups: []*metapb.Group{{RetryDelay: 1}},
+		}))
+	}
+	for _, c := range commands {
+		if got := LevelOf(c); got != LevelFineLimits {
+			t.Errorf("%v has level %d", c, got)
+		}
+	}
+}
+
+// Whatever a node has accepted during a netsplit, its late arrival neither grants an operation nor ends a denial.
+func TestLateRuleOnlyTakesAccessAway(t *testing.T) {
+	all := []account.Access{
+		0, account.Read, account.Write, account.ReadWrite, account.Deny, account.DenyRead, account.DenyWrite,
+		account.Read | account.DenyWrite, account.Write | account.DenyRead,
+	}
+	put := func(a account.Access) *metapb.Command {
+		return NewCommand(&metapb.Provision{Rules: []*metapb.Rule{{User: "ann", Topic: "a", Access: uint32(a)}}})
+	}
+	for _, stored := range all {
+		for _, requested := range all {
+			m := NewMachine(t)
+			m.state.level = Level
+			m.apply(1, put(stored))
+			late := put(requested)
+			late.Overlay = true
+			m.apply(2, late)
+			m.Restart()
+			got := m.View().Accounts().Access("ann", "a")
+			if got.Denied() != stored.Denied()|requested.Denied() || got.Allowed() != stored.Allowed()&requested.Allowed() {
+				t.Errorf("%v after %v gave %v", requested, stored, got)
+			}
+		}
+	}
+}

@@ -24,14 +24,15 @@ func (v *View) IsRevocation(p *metapb.Provision) bool {
 	return !addsUser && !hasGroups(p) && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
 }
 
-// limitAccess returns the part of the access of r that the stored rule gives too. A deny rule stays, unless p deletes its user.
+// limitAccess returns the access of r without the permissions that the stored rule lacks. A stored denial stays, unless p
+// deletes its user.
 func (v *View) limitAccess(p *metapb.Provision, r *metapb.Rule) uint32 {
-	const deny = uint32(account.Deny)
-	stored := uint32(v.accounts.Access(r.GetUser(), r.GetTopic()))
-	if r.GetAccess() == deny || stored == deny && !slices.Contains(p.GetDropAccounts(), r.GetUser()) {
-		return deny
+	requested, stored := account.Access(r.GetAccess()), v.accounts.Access(r.GetUser(), r.GetTopic())
+	denied := requested.Denied()
+	if stored.Denied() != 0 && !slices.Contains(p.GetDropAccounts(), r.GetUser()) {
+		denied |= stored.Denied()
 	}
-	return r.GetAccess() & stored
+	return uint32(account.Combine(requested.Allowed()&stored.Allowed(), denied))
 }
 
 // replacesIDPattern reports whether u may allow client ids that the stored user cannot use.

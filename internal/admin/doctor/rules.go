@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+)
+
+// maxRuleProblems keeps a generated ACL file with one repeated mistake from hiding the other problems.
+const maxRuleProblems = 5
+
+// checkRules reports the ACL rules that probably do not have the intended effect. A warning that several nodes have is one problem.
+func (e *examination) checkRules(ctx context.Context) {
+	var mu sync.Mutex // guards nodesByWarning
+	nodesByWarning := map[string][]string{}
+	e.onEachNode(ctx, func(ctx context.Context, node string) {
+		// The other checks report a node that does not answer.
+		status, _ := pb.NewNodeServiceClient(e.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{RuleWarnings: true})
+		mu.Lock()
+		defer mu.Unlock()
+		for _, text := range status.GetRuleWarnings() {
+			nodesByWarning[text] = append(nodesByWarning[text], node)
+		}
+	})
+	warnings := slices.Sorted(maps.Keys(nodesByWarning))
+	for _, text := range warnings[:min(len(warnings), maxRuleProblems)] {
+		subject := "A permission"
+		if nodes := nodesByWarning[text]; len(nodes) < len(e.running) {
+			subject += " on " + strings.Join(slices.Sorted(slices.Values(nodes)), ", ")
+		}
+		e.add(&pb.Problem{
+			Manual: remedy.Rules, Check: "rules", Text: subject + " may not work as intended: " + text,
+			Help: "Correct a line in the ACL file, or remove a stored rule with: mqadmin acl delete",
+		})
+	}
+	if further := len(warnings) - maxRuleProblems; further > 0 {
+		e.add(&pb.Problem{
+			Manual: remedy.Rules, Check: "rules", Text: fmt.Sprintf("Further warnings about permissions: %d", further),
+			Help: "They appear here when the others are resolved.",
+		})
+	}
+}
