@@ -102,7 +102,7 @@ func (l *lineup) choose(d *dispatch) (chosen *candidate) {
 func (l *lineup) chooseFrom(ranks []*rank, count int, d *dispatch) (chosen *candidate) {
 	var name uint64
 	if d.policy == lending.ByTopic {
-		name = lending.Hash(d.message.Topic)
+		name = lending.HashTopic(d.message.Topic)
 	}
 	for i := range count {
 		at, r := (l.turn+i)%count, 0

@@ -28,7 +28,7 @@ func (p *partition) isBlocked(f *flow, since ticket.Time, b *lending.Borrower) b
 
 // chooseByTopic returns the member for a job that is in no lane, or nil.
 func (p *partition) chooseByTopic(it *disklist.Item) *lending.Borrower {
-	topic := lending.Hash(it.Message.Topic)
+	topic := lending.HashTopic(it.Message.Topic)
 	b := p.pool.FindByTopic(topic, nil)
 	if b == nil || !b.HasRoom() || p.measure((*lane).isRetrying).count > 0 {
 		return nil

@@ -47,7 +47,7 @@ func (p *partition) addClaim(b *lending.Borrower, job *msgstore.Stored, wasAttem
 	if b.Node != p.m.cfg.Self && !p.m.cfg.AreAllUpgraded() {
 		return nil
 	}
-	f, j := p.topics.openFlow(lending.Hash(job.Message.Topic)), &job.Entry.Job
+	f, j := p.topics.openFlow(lending.HashTopic(job.Message.Topic)), &job.Entry.Job
 	at := slices.IndexFunc(f.claims, func(c *claim) bool { return c.borrower == b && c.wasAttempted == wasAttempted })
 	if at < 0 {
 		at, f.claims = len(f.claims), append(f.claims, &claim{borrower: b, first: noJob, wasAttempted: wasAttempted})

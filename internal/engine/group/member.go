@@ -89,7 +89,7 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
 	loan := lending.Loan{Lender: lender, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
 	if findPolicy(a.declared, &d.Job) == lending.ByTopic {
-		loan.Topic = lending.Hash(d.Message.Topic)
+		loan.Topic = lending.HashTopic(d.Message.Topic)
 	}
 	isNew := a.Open(d.Job.Loan, loan)
 	if isNew && loan.Topic != 0 {

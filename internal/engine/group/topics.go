@@ -84,7 +84,7 @@ func (x *topicIndex) deleteIfUnused(f *flow) {
 
 // add records the job that follows l.indexed.
 func (x *topicIndex) add(l *lane, it *disklist.Item) {
-	f := x.openFlow(lending.Hash(it.Message.Topic))
+	f := x.openFlow(lending.HashTopic(it.Message.Topic))
 	ref := jobRef{lane: l, seq: it.Seq, since: it.Entry.Job.Since}
 	if l.hasAttempted() {
 		at := sort.Search(len(f.attempted), func(i int) bool { return f.attempted[i].since > ref.since })
@@ -102,7 +102,7 @@ func (x *topicIndex) remove(l *lane, it *disklist.Item) {
 	if it.Seq > l.indexed {
 		return
 	}
-	if f := x.flows[lending.Hash(it.Message.Topic)]; f != nil {
+	if f := x.flows[lending.HashTopic(it.Message.Topic)]; f != nil {
 		x.removeRef(f, jobRef{lane: l, seq: it.Seq, since: it.Entry.Job.Since})
 	}
 }
