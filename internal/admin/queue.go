@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
 
 	"google.golang.org/grpc"
 
@@ -28,15 +29,23 @@ func (qs queueService) ShowQueue(req *pb.ShowQueueRequest, stream grpc.ServerStr
 	if err != nil {
 		return err
 	}
+	send := func(resp *pb.ShowQueueResponse) error {
+		for _, r := range resp.GetRows() {
+			if r.Position != nil { // here, because the owner may be an older node
+				r.PositionStr = new(strconv.FormatUint(r.GetPosition(), 10))
+			}
+		}
+		return stream.Send(resp)
+	}
 	_, err = onOwner(ctx, qs.s, id, req.GetLocalOnly(), func() (struct{}, error) {
-		return struct{}{}, qs.s.lists.ShowQueue(ctx, id, q, stream.Send)
+		return struct{}{}, qs.s.lists.ShowQueue(ctx, id, q, send)
 	}, func(conn grpc.ClientConnInterface) (struct{}, error) {
 		req.LocalOnly = true
 		from, err := pb.NewQueueServiceClient(conn).ShowQueue(ctx, req)
 		for err == nil {
 			var resp *pb.ShowQueueResponse
 			if resp, err = from.Recv(); err == nil {
-				err = stream.Send(resp)
+				err = send(resp)
 			}
 		}
 		if errors.Is(err, io.EOF) {

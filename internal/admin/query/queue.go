@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -28,6 +29,9 @@ var queueFields = map[string]func(*pb.QueueRow, message.SessionID, *queue.Waitin
 		r.Mountpoint = text(id.Mountpoint)
 	},
 	"position": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) { r.Position = &w.Position },
+	"position_str": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) {
+		r.PositionStr = new(strconv.FormatUint(w.Position, 10))
+	},
 	"state": func(r *pb.QueueRow, _ message.SessionID, w *queue.WaitingMessage) {
 		if r.State = new("waiting"); w.InFlight {
 			*r.State = "in flight"

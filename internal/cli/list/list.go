@@ -313,7 +313,8 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 		return err
 	}
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
-	cells := newCells[R](o.Fields, f.OutputFormat())
+	fields := addStringForms[R](o.Fields, f.OutputFormat())
+	cells := newCells[R](fields, f.OutputFormat())
 	all := listSummary{next: o.token}
 	for more := true; more; more = all.next != "" && left > 0 {
 		next, err := fetch(ctx, conn, Page{uint32(min(left, math.MaxUint32)), all.next})
@@ -322,7 +323,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 		}
 		sum, err := each(next, func(row R) error {
 			if t == nil {
-				t = f.Table(o.Fields...)
+				t = f.Table(fields...)
 			}
 			return t.Row(cells(row)...)
 		})
@@ -333,7 +334,7 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 		left -= min(left, sum.GetShown())
 	}
 	if t == nil {
-		t = f.Table(o.Fields...)
+		t = f.Table(fields...)
 	}
 	if err := t.Close(); err != nil {
 		return err
@@ -392,6 +393,19 @@ func (t *listSummary) reportRange(f *command.Factory) {
 	if t.next != "" {
 		f.Note("for the next page, add --page-token=%s", t.next)
 	}
+}
+
+// addStringForms adds the column NAME_str after each column that has one. Many readers of JSON and YAML round large numbers.
+func addStringForms[R proto.Message](fields []string, format output.Format) (out []string) {
+	var zero R
+	for _, name := range fields {
+		out = append(out, name)
+		hasStringForm := zero.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(name+"_str")) != nil
+		if hasStringForm && format.Structured() {
+			out = append(out, name+"_str")
+		}
+	}
+	return out
 }
 
 // newCells returns a func that takes the columns out of a row.

@@ -1,6 +1,7 @@
 package list
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -16,7 +17,13 @@ func TestEveryFieldIsAColumn(t *testing.T) {
 		&pb.QueueRow{}:    Columns[*pb.QueueRow](),
 		&pb.RouteRow{}:    Columns[*pb.RouteRow](),
 	} {
-		if n := row.ProtoReflect().Descriptor().Fields().Len(); len(columns) != n {
+		n, fields := 0, row.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			if !strings.HasSuffix(string(fields.Get(i).Name()), "_str") { // it comes with its number
+				n++
+			}
+		}
+		if len(columns) != n {
 			t.Errorf("%s has %d fields and %d columns", row.ProtoReflect().Descriptor().Name(), n, len(columns))
 		}
 	}

@@ -29,7 +29,11 @@ func newDelete(f *command.Factory) *cobra.Command {
 			if err := f.Confirm(fmt.Sprintf("One message will be removed from the queue of %q. Continue?", req.GetClientId())); err != nil {
 				return err
 			}
-			return command.Do(cmd.Context(), f, "Done", pb.NewQueueServiceClient, pb.QueueServiceClient.DeleteQueuedMessage, req)
+			resp, err := command.Ask(cmd.Context(), f, pb.NewQueueServiceClient, pb.QueueServiceClient.DeleteQueuedMessage, req)
+			if effect := resp.GetEffect(); err == nil && effect != nil && !effect.GetChanged() {
+				return f.Unchanged("Done", fmt.Sprintf("the queue has no message at position %d; in JSON, read it from position_str", req.GetPosition()))
+			}
+			return f.PrintEffect("Done", resp.GetEffect(), err)
 		},
 	}
 	kv.Bind(cmd,
