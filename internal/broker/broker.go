@@ -116,6 +116,7 @@ type Broker struct {
 	// sessionListeners are those of MQTT that have had connections.
 	sessionListeners sessionListeners
 	hooks            *hook.Registry
+	hasChains        atomic.Bool                   // see openChains
 	chain            *hook.Chain                   // of listeners that choose no plugins
 	notifier         *hook.Notifier                // about queues
 	nextIDs          func(n int) message.ID        // of accepted messages
@@ -190,7 +191,7 @@ func openBroker(o Options) (_ *Broker, err error) {
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
 		b.wrapDisk, b.openData, b.openClusterPort, b.openStates, b.repairWithoutCopy, b.checkNotCopy, b.openReplicas, b.openAccess,
-		b.openEngine, b.openBackups, b.openPlugins, cordon{b}.restore,
+		b.openEngine, b.openBackups, b.openPlugins, b.openChains, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -343,6 +344,7 @@ func (b *Broker) openQueues() (err error) {
 		Refuses:         func() bool { return b.routing.Load().QueuesRefuse },
 		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return b.groups.FindDeclaration(job) },
 		OnlineOnlyTopic: b.onlineOnly.match,
+		OfflineRules:    session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
 		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
 	})
 	return err

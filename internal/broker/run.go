@@ -33,6 +33,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.runDelivery(serve); return nil })
 	group.Go(func() error { b.refreshRevoked(serve); return nil })
 	group.Go(func() error { b.sessions.FollowDenyRules(serve, b.hooks.Changes()); return nil })
+	group.Go(func() error { b.queues.RunEvictions(serve); return nil })
 	group.Go(func() error { b.notifier.Run(serve); return nil })
 	group.Go(func() error { b.banned.run(serve); return nil })
 	group.Go(func() error { b.users.plugin.Run(serve); return nil })

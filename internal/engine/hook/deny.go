@@ -50,6 +50,12 @@ func (c *Chain) FindDenials(client *Client) (d Denials) {
 	return d
 }
 
+// HasDenyRules reports whether a plugin of the chain has a deny rule for any client.
+func (c *Chain) HasDenyRules() bool {
+	t := c.load()
+	return t != nil && slices.ContainsFunc(t.denySources, func(s DenySource) bool { return s.DenyRules() != nil })
+}
+
 // IsPublishDenied asks each DenySource among the named plugins of the chain's Registry, or among all without names.
 func (c *Chain) IsPublishDenied(plugins []string, client *Client, name string) bool {
 	if c == nil {

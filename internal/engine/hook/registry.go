@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -41,6 +42,9 @@ type Registry struct {
 	changed chan struct{}
 	// clientIDs may be nil.
 	clientIDs ClientIDChecker
+	// chainList and edition are for readers that must not wait for mu; see Chains.
+	chainList atomic.Pointer[[]*Chain]
+	edition   atomic.Uint64
 
 	mu      sync.Mutex // guards the fields below
 	plugins []*plugin
@@ -158,6 +162,8 @@ func (r *Registry) Chain(auth, authz []string) (*Chain, error) {
 	c := &Chain{registry: r, auth: slices.Clone(auth), authz: slices.Clone(authz)}
 	c.table.Store(r.build(c))
 	r.chains[key] = c
+	r.chainList.Store(new(append(slices.Clone(r.Chains()), c)))
+	r.edition.Add(1)
 	return c, nil
 }
 
@@ -166,6 +172,17 @@ func (r *Registry) Default() *Chain {
 	c, _ := r.Chain(nil, nil) // empty lists name nothing unknown
 	return c
 }
+
+// Chains returns all chains that were ever requested. The caller must not change the list.
+func (r *Registry) Chains() []*Chain {
+	if list := r.chainList.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// Edition grows when a chain is added, and when a plugin is attached, detached or refreshed.
+func (r *Registry) Edition() uint64 { return r.edition.Load() }
 
 // find returns the position of a plugin, or -1. r.mu is held.
 func (r *Registry) find(name string) int {
@@ -177,6 +194,7 @@ func (r *Registry) rebuild() {
 	for _, c := range r.chains {
 		c.table.Store(r.build(c))
 	}
+	r.edition.Add(1)
 	latch.Signal(r.changed)
 }
 

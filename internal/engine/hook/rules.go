@@ -16,6 +16,20 @@ func (c *Chain) AuthzPlugins() []string {
 	return c.authz
 }
 
+// SubscribesByRules reports whether RuleSources alone decide about subscriptions, so that the chain needs no connection for that.
+func (c *Chain) SubscribesByRules() bool {
+	t := c.load()
+	if t == nil {
+		return false
+	}
+	for _, s := range t.authOnSubscribe {
+		if _, ok := s.call.(RuleSource); !ok {
+			return false
+		}
+	}
+	return len(t.authOnSubscribe) > 0
+}
+
 // HasWriteRule asks each RuleSource among the named plugins of the chain's Registry, or among all without names.
 func (c *Chain) HasWriteRule(plugins []string, client *Client, topic string) (_ bool, undecided error) {
 	if c == nil {

@@ -31,6 +31,7 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 	if !isAccepted {
 		return nil, err
 	}
+	q.eviction.noteArrival(d.Message.Topic)
 	if q.m.cfg.OnAccepted != nil {
 		q.m.cfg.OnAccepted(q.sessionID(), d.Message)
 	}
@@ -66,7 +67,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 		q.m.unhandled.Inc()
 		q.reportLoss(loss.Offline, d.Message)
 		return false, nil
-	case q.backlog.blocked.isDiscarded(d.Group, d.Message.Topic): // not a loss: the subscription excludes the topic
+	case q.isExcluded(d): // not a loss: the subscription excludes the topic
 		q.m.withheld.Inc()
 		return false, nil
 	case d.Message.Expires != 0 && d.Message.Expired(time.Now().UnixMilli()):
@@ -108,6 +109,9 @@ func (in *arrival) admitMessage() (bool, error) {
 			return false, err
 		}
 		full = q.countUnblocked() >= limit
+	}
+	if hasRoom, isDecided := in.admitByPermissions(full); isDecided {
+		return hasRoom, nil
 	}
 	if full && (limit == 0 || !q.backlog.order.dropOldest(q)) {
 		return false, nil

@@ -129,8 +129,10 @@ func (q *Queue) detachConsumer() *Attachment {
 		memory.Clear()
 	}
 	q.revokePreassigned()
-	if q.backlog.blocked.len() == 0 {
+	if h := q.backlog.blocked; h.len() == 0 {
 		q.backlog.blocked = nil
+	} else if h.permissions != nil {
+		h.permissions = withoutDenials{h.permissions}
 	}
 	return a
 }

@@ -54,15 +54,20 @@ func (in *arrival) admitBeyondLimits() {
 	}
 }
 
-func (q *Queue) isFull() bool {
+// checkFull reports whether the queue refuses publishers, and then has it searched for denied messages.
+func (q *Queue) checkFull() bool {
 	q.lock()
 	defer q.mu.Unlock()
-	return !q.closed && !q.isBeingDrained() && q.isRefusing() && (&arrival{q: q}).isAtLimit(0)
+	isFull := !q.closed && !q.isBeingDrained() && q.isRefusing() && (&arrival{q: q}).isAtLimit(0)
+	if isFull {
+		q.requestEviction()
+	}
+	return isFull
 }
 
 // IsFull reports whether a publisher has to be refused because of a session.
 func (m *Manager) IsFull(id message.SessionID) bool {
-	return slices.ContainsFunc(m.queuesOf(id), (*Queue).isFull)
+	return slices.ContainsFunc(m.queuesOf(id), (*Queue).checkFull)
 }
 
 // WatchFull has notify called, under any lock, when ListFull may return a further session.
@@ -71,7 +76,7 @@ func (m *Manager) WatchFull(notify func()) { m.full.added.Store(&notify) }
 // ListFull returns the sessions whose queues a message has filled, and that are still full.
 func (m *Manager) ListFull() (list []message.SessionID) {
 	for key := range m.full.queues.Range {
-		if q := key.(*Queue); q.isFull() {
+		if q := key.(*Queue); q.checkFull() {
 			list = append(list, q.sessionID())
 		} else {
 			m.full.queues.Delete(key) // if it has filled again meanwhile, the next message adds it

@@ -70,6 +70,8 @@ type Config struct {
 	Refuses func() bool
 	// FindDeclaration returns nil unless the group of a job is declared. It is called under any lock, and may be nil.
 	FindDeclaration func(job *Stored) *groupinfo.Declaration
+	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs. They may be nil.
+	OfflineRules OfflineRules
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Losses counts every message that a client does not get; may be nil.
@@ -99,6 +101,7 @@ type Manager struct {
 	jobHolders   sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
 	borrowers    sync.Map // its keys are the queues that may have jobs; see CountJobs
 	full         fullQueues
+	evictions    dueEvictions
 	lastPosition atomic.Uint64 // see listUnstored
 
 	subscriptionsEdition atomic.Uint64           // incremented by OutdateSubscriptions
@@ -119,6 +122,7 @@ type Manager struct {
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
+	m.evictions.added = make(chan struct{}, 1)
 	m.wills = willKeeper{m: m, stored: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Txns == nil {

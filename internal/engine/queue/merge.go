@@ -61,6 +61,7 @@ func (g *merger) mergeFront() error {
 	if slices.ContainsFunc(p.Entries, func(s Stored) bool { return q.needsMessage(&s) }) {
 		return ErrChanged // the queue was replaced after ListNeeded
 	}
+	q.eviction = nil // messages may enter before its position
 	g.tx.Sync()
 	g.tx.Issuer().Observe(p.Span.Until)
 	if p.Span.After == 0 {

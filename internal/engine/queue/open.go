@@ -25,7 +25,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd,
 		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
-	q.absence.hasDefaultExpiry = false
+	q.absence.hasDefaultExpiry, q.eviction = false, nil
 	if r.SourcesUntil != 0 {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)
 	}

@@ -68,6 +68,7 @@ type Queue struct {
 	ledger    ledger
 	move      move
 	expiries  expiryIndex
+	eviction  *eviction // nil unless the queue has been full while offline
 
 	// The session.
 	epoch         message.Epoch // of its registration

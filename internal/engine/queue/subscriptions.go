@@ -40,6 +40,9 @@ func (m *Manager) SetSubscriptions(id message.SessionID, filters []string, find 
 	}
 	q.storeSubscriptions(changed, removed)
 	q.subscriptionsMu.Unlock()
+	q.mu.Lock()
+	q.eviction = nil // its limits depend on the subscriptions
+	q.mu.Unlock()
 	if len(filters) > maxUnawaited {
 		q.m.logCommit(q.flush(context.Background()))
 	}

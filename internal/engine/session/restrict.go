@@ -151,6 +151,3 @@ func (p *permissions) AllowsGroup(group, filter string) bool {
 func (p *permissions) Denies(group, name string) bool {
 	return p.denials.DeniesRead(p.client, group, name)
 }
-
-// HasDenyRules implements queue.Permissions.
-func (p *permissions) HasDenyRules() bool { return len(p.denials) > 0 }

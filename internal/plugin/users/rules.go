@@ -112,6 +112,7 @@ func (p *Plugin) currentRules() *ruleSet {
 		return newRuleSet(t)
 	}
 	p.hasCaughtUp.Store(true)
+	p.edition.Add(1)
 	return s
 }
 

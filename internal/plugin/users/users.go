@@ -62,6 +62,7 @@ type Plugin struct {
 	rules atomic.Pointer[ruleSet]
 	// hasCaughtUp is set once the node has had the current rules. Before that they are those on its disk.
 	hasCaughtUp atomic.Bool
+	edition     atomic.Uint64 // see Edition
 	// hadUsers stays set, because a login may still be in progress when the last user is deleted.
 	hadUsers atomic.Bool
 	// passwords has a *password for each user who has tried to log in, by name.
@@ -93,6 +94,7 @@ func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
 		}
 	}
 	p.rules.Store(next)
+	p.edition.Add(1)
 	if t.UserCount() > 0 {
 		p.hadUsers.Store(true)
 	}
@@ -111,6 +113,9 @@ func (p *Plugin) Update(t *account.Table, revoked account.Revoked) {
 
 // Replace is Update for a table whose changes are not known, such as that of a snapshot.
 func (p *Plugin) Replace(t *account.Table) { p.Update(t, t.RevokedSince(p.rules.Load().table)) }
+
+// Edition grows whenever the plugin may answer a question about a topic differently.
+func (p *Plugin) Edition() uint64 { return p.edition.Load() }
 
 // Uses implements hook.Selective.
 func (p *Plugin) Uses(at hook.Point) bool {
