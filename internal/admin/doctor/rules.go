@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
@@ -34,15 +35,17 @@ func (e *examination) checkRules(ctx context.Context) {
 		if nodes := nodesByWarning[text]; len(nodes) < len(e.running) {
 			subject += " on " + strings.Join(slices.Sorted(slices.Values(nodes)), ", ")
 		}
-		e.add(&pb.Problem{
-			Manual: remedy.Rules, Check: "rules", Text: subject + " may not work as intended: " + text,
-			Help: "Correct a line in the ACL file, or remove a stored rule with: mqadmin acl delete",
-		})
+		e.addRuleProblem(subject + " may not work as intended: " + text)
 	}
 	if further := len(warnings) - maxRuleProblems; further > 0 {
-		e.add(&pb.Problem{
-			Manual: remedy.Rules, Check: "rules", Text: fmt.Sprintf("Further warnings about permissions: %d", further),
-			Help: "They appear here when the others are resolved.",
-		})
+		e.addRuleProblem(fmt.Sprintf("Further warnings about permissions appear when the others are resolved: %d", further))
 	}
+}
+
+func (e *examination) addRuleProblem(text string) {
+	const command = "mqadmin acl show"
+	e.add(&pb.Problem{
+		Kind: string(finding.RuleDoubtful), Manual: remedy.Rules, Check: "rules", Text: text, Command: command,
+		Help: "Correct the line of the ACL file, or delete the stored rule and add the intended one. To list the stored rules, run: " + command,
+	})
 }

@@ -53,6 +53,7 @@ const (
 	ConfigUnchecked  Kind = "config_unchecked"
 	ConfigDiffers    Kind = "config_differs"
 	ConfigNotApplied Kind = "config_not_applied"
+	RuleDoubtful     Kind = "rule_doubtful"
 )
 
 // The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned.

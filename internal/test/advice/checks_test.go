@@ -30,6 +30,16 @@ func listCheckRows() []row {
 			s.n1.Settings["admin.max_streams"] = "77"
 			s.find().do("Restart the broker", func() { s.restart(s.n1) })
 		}},
+		{kind: finding.RuleDoubtful, run: func(s *site) {
+			s.run("mqadmin acl add user=ann 'topic=plant/*' access=deny")
+			a := s.find()
+			a.expectWords("the wildcards are + for one level and #")
+			a.look("plant/*")
+			a.do("delete the stored rule and add the intended one", func() {
+				s.run("mqadmin acl delete user=ann 'topic=plant/*' --yes")
+				s.run("mqadmin acl add user=ann topic=plant/# access=deny")
+			})
+		}},
 		{kind: finding.ConfigUnchecked, run: func(s *site) {
 			s.n2.Settings["max_inflight_messages"] = "many"
 			a := s.find()
