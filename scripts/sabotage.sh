@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Checks that the simulation notices a broker that is broken on purpose: sabotage.sh [NAME...]
-# Each patch is compiled in with -overlay, so the source tree does not change. Its line "Expect:" names the findings that count.
+# Each patch is compiled in with -overlay, so the source tree does not change. Its line "Expect:" names the findings that count,
+# and its line "Workload:" the test, if that is not TestPairWorkload.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=50 status=0
@@ -16,12 +17,13 @@ for name; do
 	patch -s -o "$work/$name.go" "$source" "$file" || { echo "sabotage: $file no longer applies; update it" >&2 && exit 2; }
 	printf '{"Replace": {"%s": "%s"}}' "$source" "$work/$name.go" >"$work/overlay.json"
 	$go test -c -vet=off -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
-	"$work/simulation.test" -test.run '^TestPairWorkload$' -pair-seeds $seeds -history "$work" >"$work/log" 2>&1 || true
+	workload=$(sed -n 's/^Workload: //p' "$file")
+	"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -pair-seeds $seeds -clock-seeds 10 -history "$work" >"$work/log" 2>&1 || true
 	if verdict=$(grep -Eo -m1 "seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" "$work/log"); then
 		echo "sabotage: $name was caught by $verdict"
 	else
 		tail -n 20 "$work/log" >&2
-		echo "sabotage: $name was not caught within $seeds seeds" >&2
+		echo "sabotage: $name was not caught" >&2
 		status=1
 	fi
 done

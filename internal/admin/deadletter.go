@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -72,7 +71,7 @@ func (v groupService) replayOwnDeadLetters(ctx context.Context, req *pb.ReplayDe
 
 // planReplay returns the result that a replay would have if the group had room.
 func (v groupService) planReplay(ctx context.Context, k groupinfo.Key, s groupinfo.Selection) (n groupinfo.Transfer, err error) {
-	now := time.Now().UnixMilli()
+	now := v.s.cfg.Clock.Millis()
 	err = v.visitSelected(ctx, k, s, "", func(d *groupinfo.DeadLetter) bool {
 		if d.Message.Expired(now) {
 			n.Skipped++

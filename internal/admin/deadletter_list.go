@@ -98,7 +98,7 @@ func (v groupService) describeDeadLetter(d *groupinfo.DeadLetter, isWhole bool) 
 	j := v.describeJob(d.Job, maxPayload)
 	j.Reason, j.Member, j.DeadAt, j.Code = d.Reason, d.Member, timestamp(d.Died), uint32(d.Code)
 	if d.Message.Expires != 0 {
-		j.ExpiresAt = timestamp(time.UnixMilli(d.Message.Expires))
+		j.ExpiresAt = timestamp(v.s.cfg.Clock.ToWall(time.UnixMilli(d.Message.Expires)))
 	}
 	j.Properties = describeProperties(d.Message.Properties)
 	if !isWhole && proto.Size(j.GetProperties()) > maxListedProperties {

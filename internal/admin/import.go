@@ -89,7 +89,7 @@ func (rs retainService) ImportRetained(ctx context.Context, req *pb.ImportRetain
 		Mountpoint: req.GetMountpoint(), Topic: req.GetTopic(), Payload: req.GetPayload(), QoS: byte(req.GetQos()), Properties: properties(req.GetProperties()),
 	}
 	if s := req.GetExpiry(); s > 0 {
-		m.Expires = time.Now().Add(time.Duration(s) * time.Second).UnixMilli()
+		m.Expires = rs.s.cfg.Clock.Now().Add(time.Duration(s) * time.Second).UnixMilli()
 	}
 	outcome, err := rs.s.cfg.Retained.Import(ctx, m, req.GetValidateOnly())
 	return &pb.ImportRetainedResponse{Outcome: importOutcomes[outcome]}, err

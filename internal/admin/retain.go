@@ -60,7 +60,7 @@ func (rs retainService) DeleteRetained(ctx context.Context, req *pb.DeleteRetain
 }
 
 func (rs retainService) DeleteExpiredRetained(ctx context.Context, req *pb.DeleteExpiredRetainedRequest) (*pb.DeleteExpiredRetainedResponse, error) {
-	now := time.Now()
+	now := rs.s.cfg.Clock.Now()
 	n, err := rs.applyToMatching(ctx, "", "", func(m *message.Packed) (bool, bool) {
 		return m.Expired(now.UnixMilli()), false
 	}, func(m *message.Packed) (bool, error) {

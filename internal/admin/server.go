@@ -21,6 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -112,6 +113,8 @@ type Config struct {
 	MaxListEntries int
 	// MaxConnections bounds the connections of one listener; 1000 when 0.
 	MaxConnections int
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // maxRequest is the longest request in bytes: a client id and a mountpoint of
@@ -188,7 +191,8 @@ func New(cfg Config) (*Server, error) {
 		"Admin API calls that were refused because they exceeded one of these limits: admin.max_streams, admin.max_regexp_size, admin.max_list_entries, "+
 			"admin.max_viewer_bytes or admin.max_viewer_message_size.")
 	s.lists = &query.Engine{
-		Node: cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
+		Clock: cfg.Clock,
+		Node:  cfg.Name, Sessions: cfg.Sessions, Queues: cfg.Queues, Retained: cfg.Retained, Routes: cfg.Routes,
 		Peers: cfg.Peers, PeerTimeout: cfg.PeerTimeout, Recover: s.recoverPanic,
 	}
 	if cfg.Users != nil {

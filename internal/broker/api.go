@@ -31,7 +31,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Groups: b.groups, GroupMonitor: b.groupMonitor, Declarations: b.declarations(), ListTakenOver: b.standIns.ListTakenOver,
-		Settings: settings, Backups: b.backups, Budget: b.budget,
+		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
@@ -82,7 +82,7 @@ func (b *Broker) node() adapter.Node {
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) },
 
-		Budget: b.budget,
+		Budget: b.budget, Clock: b.clock,
 	}
 }
 

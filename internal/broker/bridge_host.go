@@ -96,6 +96,11 @@ func (h bridgeHost) HasClient(clientID string) bool {
 // Cluster implements bridge.Broker.
 func (h bridgeHost) Cluster() string { return h.b.clusterName() }
 
+// UntilExpiry implements bridge.Broker.
+func (h bridgeHost) UntilExpiry(expires int64) time.Duration {
+	return h.b.clock.Until(time.UnixMilli(expires))
+}
+
 // Retained implements bridge.Broker.
 func (h bridgeHost) Retained(ctx context.Context, mountpoint, filter string) (list []*message.Packed) {
 	h.b.router.AwaitRetained(ctx)

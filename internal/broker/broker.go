@@ -22,6 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/base/watch"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -151,6 +152,8 @@ type Broker struct {
 	failed       chan struct{} // closed when an error ends Run
 	started      time.Time
 	stalls       stall.Detector
+	clock        *steady.Clock
+	clockKeeper  *clockKeeper
 
 	bridgeSessions *bridgeSessions
 	lifecycle      Lifecycle
@@ -243,6 +246,7 @@ func (b *Broker) openData() (err error) {
 	b.onClose(func() { _ = lock.Close() })
 	b.markStopped(false)
 	b.openLosses()
+	b.openClock()
 	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0); err != nil {
 		return err
 	}
@@ -271,7 +275,7 @@ func (b *Broker) openData() (err error) {
 	if err := b.forgetStalePacketIDs(); err != nil {
 		return err
 	}
-	b.txns = txn.New(b.store)
+	b.txns = txn.NewWithClock(b.store, b.clock)
 	return nil
 }
 
@@ -359,7 +363,7 @@ func (b *Broker) openEngine() (err error) {
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
 		HasReceived: func(m message.ID, id message.SessionID, g group.Key) bool { return b.remnants.HasReceived(m, id, g) },
 		Settings:    b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
-		Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
+		Clock: b.clock, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "router"),
 	})
 	b.onClose(b.router.Close)
 	if err := b.openDelivery(); err != nil {
@@ -371,7 +375,7 @@ func (b *Broker) openEngine() (err error) {
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
-		Budget: b.budget, Announcer: b.presence,
+		Budget: b.budget, Announcer: b.presence, Clock: b.clock,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		StoresWillAuthors: b.meta.KeepsWillAuthors,
@@ -391,9 +395,9 @@ func (b *Broker) openEngine() (err error) {
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
 		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,
-		OnLeft:  func() { b.leave.Do(func() { close(b.left) }) },
-		Stop:    func() { b.stop.Do(func() { close(b.stopped) }) },
-		Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
+		OnLeft: func() { b.leave.Do(func() { close(b.left) }) },
+		Stop:   func() { b.stop.Do(func() { close(b.stopped) }) },
+		Clock:  b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.port.SetReceiver(b.mixed)
 	b.followSettings()

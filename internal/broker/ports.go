@@ -94,7 +94,7 @@ func (b *Broker) openClusterPort() error {
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		AckTimeout:       b.cfg.Duration("link_ack_timeout"),
 		MaxFrame:         int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
-		Logger: b.log.With("part", "peer"), Metrics: b.metrics,
+		Clock: b.clock, Logger: b.log.With("part", "peer"), Metrics: b.metrics,
 	})
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (b *Broker) openMetadata() error {
 			b.port.SetIdentity(id)
 		},
 		Transport: transport,
-		WallClock: b.sys.WallClock,
+		Clock:     b.clock,
 		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
 			return b.port.Conn(ctx, node)
 		},

@@ -10,7 +10,8 @@ import (
 
 func newAnnouncer(b *Broker) *presence.Announcer {
 	return presence.New(presence.Config{
-		Self: b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,
+		Clock: b.clock,
+		Self:  b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,
 		IsSettled: func() bool { return b.cluster.KnowsAllRegistrations() },
 		Publish:   func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
 		Logger:    b.log.With("part", "presence"),

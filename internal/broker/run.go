@@ -29,6 +29,9 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { return b.cluster.Run(serve) })
 	group.Go(func() error { b.replica.Run(serve); return nil })
 	group.Go(func() error { b.holder.Run(serve); return nil })
+	clockWait := b.clockKeeper.settle(ctx)
+	group.Go(func() error { b.clockKeeper.watch(serve); return nil })
+	group.Go(func() error { b.clockKeeper.compare(serve); return nil })
 	group.Go(func() error { b.standIns.Run(serve); return nil })
 	group.Go(func() error { b.runDelivery(serve); return nil })
 	group.Go(func() error { b.refreshRevoked(serve); return nil })
@@ -50,7 +53,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.watchMemory(serve); return nil })
 	group.Go(func() error { b.recordRestore(serve); return nil })
 	b.waiting("waiting for a majority of the cluster")
-	b.awaitQuorum(ctx)
+	b.awaitQuorum(ctx, clockWait)
 	startConfigured(serve, b, group)
 	b.limits.warnIfTooLow(b.cfg, b.log)
 	switch {
@@ -147,8 +150,8 @@ func (b *Broker) watchFiles(ctx context.Context, group *errgroup.Group) {
 // awaitQuorum waits for the election of a leader on a new node, or one whose cluster is up, so that
 // its first clients are served at once. The time limit only opens the listeners: each CONNECT still waits until the
 // node has caught up.
-func (b *Broker) awaitQuorum(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+func (b *Broker) awaitQuorum(ctx context.Context, waited time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second-waited)
 	defer cancel()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()

@@ -57,7 +57,7 @@ type System struct {
 	Addresses func() ([]net.Addr, error)
 	// Secret stretches the cookie, which is slow on purpose.
 	Secret func(cookie string) peer.Secret
-	// WallClock stamps the changes of the metadata, which other nodes compare with theirs. Nil stands for time.Now.
+	// WallClock is the system clock, from which the steady clock begins. It also stamps the changes of the metadata. Nil stands for time.Now.
 	WallClock func() time.Time
 	// OpenFiles is the number of files, sockets included, that the process may have open; 0 if it
 	// is unknown.

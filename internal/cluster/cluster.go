@@ -29,13 +29,13 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -156,6 +156,8 @@ type Config struct {
 	Stop    func()
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Cluster is the part of one node in the cluster. Its methods may be called from any goroutine.
@@ -169,19 +171,16 @@ type Cluster struct {
 	tasks   serial.Tasks // see addTask
 
 	// Sessions.
-	receiver        *handover.Receiver // fetches the queues of sessions that move here
-	sender          *handover.Sender   // hands over those of sessions that have moved
-	ending          handover.EndingSessions
-	replaced        replacedConnections
-	absences        absences
-	readSteadyClock func() time.Time // tests replace it
-	clockWarnings   rate.Sometimes
-	begunWills      sync.Map            // its keys are tokens; see awaitWill
-	holdsWills      atomic.Bool         // see FinishWills
-	unrecordedEnds  atomic.Int64        // connections whose end is being recorded in the metadata
-	reconciling     *semaphore.Weighted // held by reconcile
-	takeovers       sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
-	willReconcile   atomic.Bool         // see reconcileLater
+	receiver       *handover.Receiver // fetches the queues of sessions that move here
+	sender         *handover.Sender   // hands over those of sessions that have moved
+	ending         handover.EndingSessions
+	replaced       replacedConnections
+	begunWills     sync.Map            // its keys are tokens; see awaitWill
+	holdsWills     atomic.Bool         // see FinishWills
+	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
+	reconciling    *semaphore.Weighted // held by reconcile
+	takeovers      sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
+	willReconcile  atomic.Bool         // see reconcileLater
 	// hasUnreadSessions: the last reconcile could not read or register all sessions on the disk.
 	hasUnreadSessions atomic.Bool
 	reconciled        chan struct{} // closed once this start is announced and reconcile has run
@@ -211,7 +210,6 @@ type Cluster struct {
 func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
-		readSteadyClock: readSteadyClock, clockWarnings: rate.Sometimes{Interval: time.Minute},
 		links:     links{states: map[message.NodeID]linkState{}, settling: map[message.NodeID]bool{}},
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}

@@ -24,14 +24,13 @@ const (
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.ending.Prune(c.cfg.Meta.Session)
-		c.absences.prune(c.cfg.Meta.Session)
 		c.takeOverUnowned()
 		if !c.cfg.Meta.Status().Leads {
 			continue
 		}
 		var g errgroup.Group
 		g.SetLimit(maxRemovals)
-		v, now := c.cfg.Meta.View(), time.Now()
+		v, now := c.cfg.Meta.View(), c.cfg.Clock.Now()
 		v.AllRetained(func(m *message.Packed) bool {
 			if m.Expired(now.UnixMilli()) {
 				g.Go(func() error {
@@ -42,7 +41,7 @@ func (c *Cluster) removeExpired() {
 			return c.ctx.Err() == nil
 		})
 		c.removeExpiredSessions(v, &g)
-		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, now) })
+		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, time.Now()) })
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
 			c.log.Warn("could not delete all expired sessions and expired retained messages from the cluster; retrying", "error", err)
 		}
@@ -58,7 +57,7 @@ func (c *Cluster) removeExpiredSessions(v *state.View, g *errgroup.Group) {
 		return
 	}
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if m, ok := v.Member(s.Owner); ok && isDown(m) && s.Absence == state.AbsenceEnded && c.isExpired(c.ctx, s) {
+		if m, ok := v.Member(s.Owner); ok && isDown(m) && s.Absence == state.AbsenceEnded && c.isExpired(s) {
 			g.Go(func() error {
 				if _, err := c.cfg.Meta.DeleteSession(c.ctx, s.ID, s.Epoch); !isSessionGone(err) {
 					return err

@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
@@ -50,8 +49,6 @@ type node struct {
 	stop      func()
 	timeout   atomic.Int64 // remote_enqueue_timeout
 	isStopped atomic.Bool  // by Config.Stop
-	// The offsets are durations. They shift the node's steady clock, and the wall clock that it reports to other nodes.
-	steadyOffset, wallOffset atomic.Int64
 }
 
 type fakeSessions struct {
@@ -306,7 +303,6 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 		Replicas:      noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
 	})
-	n.readSteadyClock = func() time.Time { return readSteadyClock().Add(time.Duration(n.steadyOffset.Load())) }
 	obs.mu.Lock()
 	obs.c = n.Cluster
 	obs.mu.Unlock()
@@ -314,7 +310,6 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 	n.meta.RegisterGRPC(srv)
 	n.RegisterGRPC(srv)
 	pb.RegisterSessionServiceServer(srv, sessionCalls{c: n.Cluster})
-	pb.RegisterNodeServiceServer(srv, nodeCalls{n: n})
 	wg.Go(func() { _ = srv.Serve(n.port.GRPC()) })
 	wg.Go(func() { _ = n.Run(ctx) })
 	n.stop = sync.OnceFunc(func() {
@@ -345,16 +340,6 @@ type sessionCalls struct {
 
 func (s sessionCalls) DisconnectSession(ctx context.Context, r *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
 	return s.c.Disconnect(ctx, r)
-}
-
-// nodeCalls answers the question for the clock.
-type nodeCalls struct {
-	pb.UnimplementedNodeServiceServer
-	n *node
-}
-
-func (s nodeCalls) PingNode(context.Context, *pb.PingNodeRequest) (*pb.PingNodeResponse, error) {
-	return &pb.PingNodeResponse{Time: timestamppb.New(time.Now().Add(time.Duration(s.n.wallOffset.Load())))}, nil
 }
 
 func (n *node) discovery() string { return n.name + ":" + strconv.Itoa(int(n.cfg.Self>>20)) }

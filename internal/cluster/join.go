@@ -256,6 +256,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		}
 		c.refreshMembers()
 	}()
+	defer c.yieldClock()()
 	id := before
 	id.Cluster = message.ClusterID(other.GetCluster())
 	id.Generation = message.Generation{Number: other.GetGeneration(), Random: other.GetGenerationId()}

@@ -23,7 +23,6 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 		switch e := e.(type) {
 		case state.SessionChanged:
 			c.recordReplaced(index, e)
-			c.observeAbsence(e)
 			c.onSessionChanged(e)
 		case state.WillTakenOver:
 			c.onWillTakenOver(e)
@@ -232,7 +231,7 @@ func (c *Cluster) registerOffline(ctx context.Context, rec *message.SessionRecor
 	if err != nil {
 		return reg.Epoch, err
 	}
-	at := time.Now()
+	at := c.cfg.Clock.Now()
 	if rec.OfflineSince != 0 {
 		at = time.UnixMilli(rec.OfflineSince)
 	}

@@ -76,7 +76,7 @@ func (c *Cluster) isDue(id message.SessionID, o *orphan) bool {
 	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
 	offline := now.Sub(o.foundAt)
 	if offline >= minOwnWait {
-		offline = max(offline, now.Sub(time.UnixMilli(s.OfflineSince)))
+		offline = max(offline, c.cfg.Clock.Now().Sub(time.UnixMilli(s.OfflineSince)))
 	}
 	return now.After(o.retryAt) && !s.IsConnected() && offline >= delay
 }

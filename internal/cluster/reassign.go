@@ -232,7 +232,7 @@ func (c *Cluster) adoptRegistration(ctx context.Context, old *state.Session) err
 	if err != nil {
 		return err
 	}
-	at := time.Now()
+	at := c.cfg.Clock.Now()
 	if !old.IsConnected() {
 		at = time.UnixMilli(old.OfflineSince)
 	}

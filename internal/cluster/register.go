@@ -32,7 +32,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		return session.Registration{}, err
 	}
 	defer c.receiver.BeginRegistration(r.ID)()
-	if s, ok := c.cfg.Meta.Session(r.ID); ok && !r.CleanStart && c.isExpired(ctx, s) {
+	if s, ok := c.cfg.Meta.Session(r.ID); ok && !r.CleanStart && c.isExpired(s) {
 		r.CleanStart = true // the owner may be down and cannot delete the session
 	}
 	user := &r.User
@@ -67,7 +67,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if err != nil {
 		// The client has disconnected, or its queue cannot be opened: the session has no
 		// connection. A new session ends, because no client knows of it.
-		end := session.ConnectionEnd{ID: r.ID, Epoch: reg.Epoch, Durable: r.Durable, At: time.Now()}
+		end := session.ConnectionEnd{ID: r.ID, Epoch: reg.Epoch, Durable: r.Durable, At: c.cfg.Clock.Now()}
 		if reg.Present && !r.CleanStart {
 			end.Expiry = r.Expiry
 		}

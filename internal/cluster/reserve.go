@@ -16,20 +16,20 @@ func (c *Cluster) CheckReservation(ctx context.Context, id message.SessionID, u 
 	if err := c.awaitSessionKnown(ctx, id); err != nil {
 		return err
 	}
-	if c.checkLogin(ctx, id, u) == nil && c.cfg.Meta.KeepsLogins() { // the registration checks it again
+	if c.checkLogin(id, u) == nil && c.cfg.Meta.KeepsLogins() { // the registration checks it again
 		return nil
 	}
 	if err := c.cfg.Meta.Sync(ctx); err != nil && !errors.Is(err, meta.ErrNoQuorum) { // the session may just have begun or ended
 		return err
 	}
-	return c.checkLogin(ctx, id, u)
+	return c.checkLogin(id, u)
 }
 
 // checkLogin is CheckReservation with the metadata that this node has.
-func (c *Cluster) checkLogin(ctx context.Context, id message.SessionID, u message.User) error {
+func (c *Cluster) checkLogin(id message.SessionID, u message.User) error {
 	switch s, ok := c.cfg.Meta.Session(id); {
 	case !ok:
-	case s.HasOtherUser(u) && !c.isExpired(ctx, s):
+	case s.HasOtherUser(u) && !c.isExpired(s):
 		return session.ErrReserved
 	case s.Login() == nil && s.IsConnected() && s.Owner != c.cfg.Self:
 		return errUnknownLogin

@@ -9,6 +9,7 @@ package mqadminv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -840,7 +841,11 @@ type PingNodeResponse struct {
 	// Whether the node is ready to serve clients.
 	Ready bool `protobuf:"varint,3,opt,name=ready,proto3" json:"ready,omitempty"`
 	// Current time on the node's clock.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// The last step of that clock that the running broker has noticed, negative if the clock was set back.
+	ClockStep *durationpb.Duration `protobuf:"bytes,5,opt,name=clock_step,json=clockStep,proto3" json:"clock_step,omitempty"`
+	// The time since the broker noticed that step.
+	ClockStepAge  *durationpb.Duration `protobuf:"bytes,6,opt,name=clock_step_age,json=clockStepAge,proto3" json:"clock_step_age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -903,12 +908,26 @@ func (x *PingNodeResponse) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *PingNodeResponse) GetClockStep() *durationpb.Duration {
+	if x != nil {
+		return x.ClockStep
+	}
+	return nil
+}
+
+func (x *PingNodeResponse) GetClockStepAge() *durationpb.Duration {
+	if x != nil {
+		return x.ClockStepAge
+	}
+	return nil
+}
+
 var File_mqadmin_v1_node_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"0\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"0\n" +
 	"\x0fStopNodeRequest\x12\x1d\n" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
@@ -986,12 +1005,15 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12'\n" +
 	"\x0fmax_connections\x18\x06 \x01(\x05R\x0emaxConnections\"\x11\n" +
-	"\x0fPingNodeRequest\"\x86\x01\n" +
+	"\x0fPingNodeRequest\"\x81\x02\n" +
 	"\x10PingNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05ready\x18\x03 \x01(\bR\x05ready\x12.\n" +
-	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time2\xb5\x02\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x128\n" +
+	"\n" +
+	"clock_step\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tclockStep\x12?\n" +
+	"\x0eclock_step_age\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\fclockStepAge2\xb5\x02\n" +
 	"\vNodeService\x12g\n" +
 	"\rGetNodeStatus\x12 .mqadmin.v1.GetNodeStatusRequest\x1a!.mqadmin.v1.GetNodeStatusResponse\"\x11\xc8\xc1\x18\x01\xd2\xc1\x18\tGET /node\x12^\n" +
 	"\bStopNode\x12\x1b.mqadmin.v1.StopNodeRequest\x1a\x1c.mqadmin.v1.StopNodeResponse\"\x17\xc8\xc1\x18\x03\xd2\xc1\x18\x0fPOST /node/stop\x12]\n" +
@@ -1024,6 +1046,7 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	nil,                           // 10: mqadmin.v1.GetNodeStatusResponse.MembersEntry
 	nil,                           // 11: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
 	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	12, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
@@ -1034,17 +1057,19 @@ var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	4,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
 	5,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
 	12, // 7: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	2,  // 8: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0,  // 9: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	8,  // 10: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3,  // 11: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1,  // 12: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	9,  // 13: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 8: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	13, // 9: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	2,  // 10: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	0,  // 11: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	8,  // 12: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	3,  // 13: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	1,  // 14: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	9,  // 15: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }

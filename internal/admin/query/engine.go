@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin/search"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -31,6 +32,8 @@ type Engine struct {
 	PeerTimeout func() time.Duration
 	// Recover runs fn and turns a panic into an error. The Engine uses it in the goroutines that it starts.
 	Recover func(ctx context.Context, method string, fn func(context.Context) error) error
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Sessions finds the sessions whose queue is on this node. It is implemented by search.Finder.
@@ -79,4 +82,12 @@ type Peers interface {
 	Names() []string
 	// Conn returns a connection to the admin API of a node.
 	Conn(ctx context.Context, name string) (grpc.ClientConnInterface, error)
+}
+
+// toWall converts an optional time of the steady clock, in Unix milliseconds.
+func (e *Engine) toWall(ms *int64) *int64 {
+	if ms == nil {
+		return nil
+	}
+	return new(e.Clock.MillisToWall(*ms))
 }

@@ -101,6 +101,7 @@ func (e *Engine) walkQueue(ctx context.Context, id message.SessionID, q *query, 
 		for _, f := range q.filled {
 			queueFields[f](row, id, &w)
 		}
+		row.ExpiresAt = e.toWall(row.ExpiresAt)
 		if failed = q.Garbage.Add(ctx, rowCost); failed == nil && matchesAll(q.base, row) {
 			failed = sel.add(row)
 			left--

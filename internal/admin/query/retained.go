@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -88,7 +87,7 @@ func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetaine
 		mountpoint, name = after.GetMountpoint(), after.GetTopic()
 	}
 	accept := q.textFilter("topic")
-	now := time.Now().UnixMilli()
+	now := e.Clock.Millis()
 	var failed error
 	err := e.Retained.Each(ctx, mountpoint, name, func(p *message.Packed) bool {
 		switch {
@@ -109,6 +108,7 @@ func (e *Engine) walkRetained(ctx context.Context, q *query, req *pb.ShowRetaine
 		for _, f := range q.filled {
 			retainFields[f](row, m)
 		}
+		row.ExpiresAt = e.toWall(row.ExpiresAt)
 		switch failed = q.Garbage.Add(ctx, rowCost); {
 		case failed != nil, !matchesAll(q.base, row):
 		case expired:

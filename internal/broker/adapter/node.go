@@ -6,11 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -40,7 +42,8 @@ type Node struct {
 	// SpooledBytes returns how much waits on this node's disk for another one.
 	SpooledBytes func(message.NodeID) int64
 	// End ends the process.
-	End func()
+	End   func()
+	Clock *steady.Clock
 }
 
 // Status implements admin.Node.
@@ -89,7 +92,11 @@ func (n Node) describeMemory(v map[string]int64) *pb.NodeMemory {
 
 // Ping implements admin.Node.
 func (n Node) Ping() *pb.PingNodeResponse {
-	return &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.IsReady(), Time: timestamppb.Now()}
+	pong := &pb.PingNodeResponse{Node: n.Name, Version: version.String(), Ready: n.Router.IsReady(), Time: timestamppb.New(n.Clock.Wall())}
+	if step := n.Clock.LastStep(); step.By != 0 {
+		pong.ClockStep, pong.ClockStepAge = durationpb.New(step.By), durationpb.New(time.Since(step.At))
+	}
+	return pong
 }
 
 // answerTime is how long Stop waits after its call for the answer to be sent, which gRPC does not report.

@@ -34,9 +34,10 @@ const (
 
 // cut is one moment of the cluster. Its snapshots exist until the context of takeCut ends.
 type cut struct {
-	at    time.Time
-	view  *state.View
-	nodes []*snapshotClient
+	at     time.Time // on the steady clock
+	toWall timeShift
+	view   *state.View
+	nodes  []*snapshotClient
 	// missing are the names of the members that have no snapshot of their own. copied are those whose second copy has one.
 	missing, copied []string
 	// withoutQuorum: the view may lack sessions that are in the snapshots.
@@ -195,7 +196,7 @@ func (s *Service) pauseStores(ctx context.Context, c *cut) (mayRetry bool, err e
 		syncErr = s.cfg.Meta.Sync(limited)
 		cancel()
 	}
-	c.at, c.view = time.Now(), s.cfg.Meta.View()
+	c.at, c.toWall, c.view = s.cfg.Clock.Now(), timeShift(s.cfg.Clock.WallAhead()), s.cfg.Meta.View()
 	lateToResume, err := c.askAll(clusterpb.SnapshotStep_SNAPSHOT_STEP_RESUME)
 	switch {
 	case err != nil:

@@ -118,7 +118,7 @@ func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadReq
 }
 
 func (d *distributor) readUpload(ctx context.Context, upload io.Reader) error {
-	store := d.s.cfg.Meta
+	store, fromWall := d.s.cfg.Meta, timeShift(-d.s.cfg.Clock.WallAhead())
 	retained, ctx := errgroup.WithContext(ctx)
 	retained.SetLimit(commandsAtOnce)
 	room := semaphore.NewWeighted(pendingBytes)
@@ -140,13 +140,16 @@ func (d *distributor) readUpload(ctx context.Context, upload io.Reader) error {
 			}
 			retained.Go(func() error {
 				defer room.Release(size)
-				_, err := store.SetRetained(ctx, d.renewID(m), meta.Options{})
+				_, err := store.SetRetained(ctx, d.renewID(fromWall.applyToMessage(m)), meta.Options{})
 				return err
 			})
 			return nil
 		},
-		OnSession: d.sendSession,
-		OnQueued:  d.sendQueued,
+		OnSession: func(s backupfile.Session) error {
+			s.OfflineSince = fromWall.applyToMillis(s.OfflineSince)
+			return d.sendSession(s)
+		},
+		OnQueued: func(q backupfile.Queued) error { return d.sendQueued(fromWall.applyToQueued(q)) },
 	})
 	return cmp.Or(retained.Wait(), err)
 }

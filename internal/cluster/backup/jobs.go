@@ -57,7 +57,7 @@ func (w *saver) saveJob(s *msgstore.Stored) error {
 			q.Entry.SubscriptionIDs = []uint32{sub.Identifier}
 		}
 	}
-	return w.file.AddQueued(q)
+	return w.file.AddQueued(w.cut.toWall.applyToQueued(q))
 }
 
 // findGroup returns nil if a group has no durable member.

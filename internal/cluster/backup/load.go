@@ -43,7 +43,7 @@ func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
 		return err
 	}
 	l := &loader{
-		s: n.s, restore: first.GetRestore(), began: time.Now(), fail: fail,
+		s: n.s, restore: first.GetRestore(), began: n.s.cfg.Clock.Now(), fail: fail,
 		queues: map[message.SessionID]restoredQueue{}, room: semaphore.NewWeighted(pendingBytes),
 	}
 	if l.jobs, err = n.s.cfg.Groups.BeginRestore(ctx, first.GetFile(), first.GetFollowsInterrupted()); err != nil {

@@ -141,7 +141,8 @@ func (m *queueMerge) saveCandidate(c candidate) error {
 	switch {
 	case progress == ticket.Done, progress == ticket.Received && (!c.isCurrent || c.Message.Expired(m.w.cut.at.UnixMilli())):
 	case c.isCurrent && c.Entry.QoS > 0: // queues do not store QoS 0
-		return m.w.file.AddQueued(backupfile.Queued{Session: m.id, Message: c.Message, Entry: encodeEntry(&c.Entry)})
+		q := backupfile.Queued{Session: m.id, Message: c.Message, Entry: encodeEntry(&c.Entry)}
+		return m.w.file.AddQueued(m.w.cut.toWall.applyToQueued(q))
 	case c.Entry.Group != "":
 		return m.w.saveJob(c.Stored)
 	}

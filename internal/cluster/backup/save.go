@@ -71,7 +71,7 @@ type saver struct {
 
 func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err error) {
 	header := &backupfile.Header{
-		Created: w.cut.at.UnixMilli(), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
+		Created: w.cut.toWall.applyToMillis(w.cut.at.UnixMilli()), Cluster: uint64(w.cut.view.ClusterID()), Version: w.s.cfg.Version,
 		MissingNodes: w.cut.missing, CopiedNodes: w.cut.copied, WithoutQuorum: w.cut.withoutQuorum,
 	}
 	for _, n := range w.cut.nodes {
@@ -157,7 +157,7 @@ func (w *saver) saveRetained(ctx context.Context) (err error) {
 		}
 		var m *message.Message
 		if m, err = packed.Unpack(); err == nil {
-			err = cmp.Or(w.file.AddRetained(m), w.throttle(ctx, len(m.Payload)))
+			err = cmp.Or(w.file.AddRetained(w.cut.toWall.applyToMessage(m)), w.throttle(ctx, len(m.Payload)))
 		}
 		return err == nil
 	})
@@ -169,7 +169,7 @@ func (w *saver) saveSessions(ctx context.Context) (err error) {
 		if s.Durable {
 			subs := w.cut.view.Subscriptions(s.ID)
 			err = cmp.Or(w.file.AddSession(backupfile.Session{
-				ID: s.ID, Expiry: s.Expiry, OfflineSince: s.OfflineSince, User: s.User, LastLogin: s.LastLogin,
+				ID: s.ID, Expiry: s.Expiry, OfflineSince: w.cut.toWall.applyToMillis(s.OfflineSince), User: s.User, LastLogin: s.LastLogin,
 				SubscriptionsRemoved: s.SubscriptionsRemoved, Subscriptions: subs,
 			}), w.throttle(ctx, len(subs)*recordCost))
 		}

@@ -44,7 +44,7 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 		result.ReportAsNew, err = true, r.repeatReset(ctx, result.Queue, reg)
 	}
 	if err != nil && result.Queue != nil { // no client attaches
-		result.Queue.SetOfflineSince(time.Now())
+		result.Queue.SetOfflineSince(r.cfg.Txns.Clock().Now())
 	}
 	return result, err
 }
@@ -197,7 +197,7 @@ func (r *Receiver) openOffline(s *state.Session) error {
 	if err != nil {
 		return err
 	}
-	since := time.Now()
+	since := r.cfg.Txns.Clock().Now()
 	if s.OfflineSince > 0 {
 		since = time.UnixMilli(s.OfflineSince)
 	}

@@ -210,7 +210,7 @@ func (s *Store) endAbandoned(o *op, r state.Result) {
 	}
 	s.enqueue(&metapb.Release{
 		Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Epoch: state.EpochToPB(r.Registration.Epoch),
-		Durable: reg.GetDurable(), Expiry: reg.GetExpiry(), At: time.Now().UnixMilli(),
+		Durable: reg.GetDurable(), Expiry: reg.GetExpiry(), At: s.cfg.Clock.Millis(),
 	}, Options{WithoutQuorum: true})
 }
 

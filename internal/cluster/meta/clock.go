@@ -4,28 +4,25 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // clock is a hybrid logical clock. It follows the wall clock, never goes back, and is always later
 // than every observed stamp.
 type clock struct {
-	now  func() time.Time // nil stands for time.Now
-	mu   sync.Mutex
-	last uint64
+	steady *steady.Clock
+	mu     sync.Mutex
+	last   uint64
 }
 
-// nextStamp returns the next stamp, and the wall clock in Unix milliseconds.
-func (c *clock) nextStamp() (stamp uint64, wall int64) {
-	now := c.now
-	if now == nil {
-		now = time.Now
-	}
-	wall = now().UnixMilli()
+// nextStamp returns the next stamp, and the time of the steady clock in Unix milliseconds.
+func (c *clock) nextStamp() (stamp uint64, now int64) {
+	wall := c.steady.Wall().UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last = max(c.last+1, state.StampAt(wall-1)+1)
-	return c.last, wall
+	return c.last, c.steady.Millis()
 }
 
 // observe moves the clock past a stamp.

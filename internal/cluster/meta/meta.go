@@ -25,6 +25,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -71,8 +72,8 @@ type Config struct {
 	// HasCommittedRetained reports whether all retained messages that this node has routed are in the metadata;
 	// see Store.HasCommittedRetainedAt. Nil stands for false.
 	HasCommittedRetained func() bool
-	// WallClock is the source of the times in commands. Nil stands for time.Now.
-	WallClock func() time.Time
+	// Clock dates the commands, and its wall clock stamps them. Nil stands for time.Now.
+	Clock *steady.Clock
 	// Logger and Metrics may be nil.
 	Logger  *slog.Logger
 	Metrics *metrics.Registry

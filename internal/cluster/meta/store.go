@@ -134,7 +134,7 @@ func newStore(cfg Config) *Store {
 		modeSince: time.Now(), loop: runLoop{calls: make(chan func())},
 	}
 	s.payloads = payloadfile.New(cfg.Disk.FS(), s.path(payloadFile), s.log)
-	s.clock.now = s.cfg.WallClock
+	s.clock.steady = s.cfg.Clock
 	s.proposer = newProposer(&s.cfg, &s.clock)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.counters.register(cfg.Metrics)

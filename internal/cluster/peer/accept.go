@@ -78,7 +78,8 @@ func (p *Port) handleConn(raw net.Conn) {
 // the connection closed.
 func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	defer context.AfterFunc(p.ctx, func() { raw.Close() })()
-	raw.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+	began := time.Now()
+	raw.SetDeadline(began.Add(p.cfg.HandshakeTimeout))
 	below := &netio.BelowTLS{Conn: raw}
 	t := tls.Server(below, p.server)
 	if err := t.HandshakeContext(p.ctx); err != nil {
@@ -103,7 +104,10 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 		}
 	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)
-	answer := hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own, process: p.start}
+	if st == statusOK {
+		p.compareClock(own, h, began)
+	}
+	answer := hello{kind: byte(st), versions: p.versions, target: h.id.Node, id: own, process: p.start, clock: p.readClock()}
 	if h.isTooOld() {
 		cause = newTooOldError(h)
 		answer.addUpgradeAdvice()

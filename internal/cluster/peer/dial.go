@@ -86,6 +86,8 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello
 	if err != nil {
 		return hello{}, err
 	}
+	sentAt := time.Now()
+	own.clock = p.readClock()
 	proof, err := s.writeHello(t, labelDialer, nil, own)
 	if err != nil {
 		return hello{}, explainAnswerError(err)
@@ -100,6 +102,7 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello
 	}
 	p.noteGeneration(h.id.Node, Kind(own.kind), st)
 	if st == statusOK {
+		p.compareClock(own.id, h, sentAt)
 		return h, nil
 	}
 	err = describeRefusal(st, own, h)

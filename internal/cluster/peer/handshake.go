@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -75,7 +76,8 @@ type hello struct {
 	versions   versionRange
 	target     message.NodeID // expected at the other end, 0 when unknown
 	id         Identity
-	process    uint64 // Port.start of the sender, 0 from versions that do not send it
+	process    uint64         // Port.start of the sender, 0 from versions that do not send it
+	clock      steady.Reading // follows process; zero from versions that do not send it
 }
 
 // handshake holds the secrets that prove one TLS session.
@@ -116,6 +118,9 @@ func (s handshake) writeHello(w io.Writer, label string, former []byte, h hello)
 	}
 	if h.process != 0 {
 		body = binary.BigEndian.AppendUint64(body, h.process)
+		if h.clock.Origin != 0 {
+			body = h.clock.AppendTo(body)
+		}
 	}
 	pre := preamble{
 		Magic: [len(magic)]byte([]byte(magic)), Kind: h.kind, Versions: h.versions, BodySize: uint16(len(body)),
@@ -182,7 +187,7 @@ func decodeHello(p, body []byte) (hello, error) {
 		*f, body = string(body[1:end]), body[end:]
 	}
 	if len(body) >= 8 {
-		h.process = binary.BigEndian.Uint64(body)
+		h.process, h.clock = binary.BigEndian.Uint64(body), steady.DecodeReading(body[8:])
 	}
 	return h, nil
 }

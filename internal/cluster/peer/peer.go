@@ -20,6 +20,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -74,6 +75,8 @@ type Config struct {
 	// BufferSize (outgoing_clustering_buffer_size) limits the bytes of frames in memory for one
 	// node, written or not (64 MiB).
 	BufferSize int
+	// Clock is compared with that of each member in the handshake. It may be nil.
+	Clock *steady.Clock
 }
 
 const (

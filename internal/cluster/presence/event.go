@@ -88,7 +88,7 @@ func (a *Announcer) describeSession(s *state.Session, revision int64, reason str
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	e := newEvent(s.ID, a.names[s.Owner], s.Stamp, revision)
-	e.ConnectedAt, e.Reason = s.ConnectedAt, reason
+	e.ConnectedAt, e.Reason = a.cfg.Clock.MillisToWall(s.ConnectedAt), reason
 	if user := s.Login(); user != nil && user.Named {
 		e.Username = &user.Name
 	}

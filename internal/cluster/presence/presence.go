@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -39,6 +40,8 @@ type Config struct {
 	// Publish routes a message, also without a quorum, and counts it as a loss if that fails.
 	Publish func(m *message.Message, done func(error))
 	Logger  *slog.Logger
+	// Clock has the times in the metadata; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Announcer implements session.Announcer and meta.Observer. Its methods may be called from any goroutine.

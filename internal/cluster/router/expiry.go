@@ -8,19 +8,19 @@ import (
 
 // withDefaultExpiry returns a copy of m that expires after lifetime. It returns m itself if lifetime is 0, or if the
 // publisher has set an expiry.
-func withDefaultExpiry(m *message.Message, lifetime time.Duration) *message.Message {
+func (r *Router) withDefaultExpiry(m *message.Message, lifetime time.Duration) *message.Message {
 	if lifetime == 0 || m.Expires != 0 {
 		return m
 	}
 	limited := *m
-	limited.Expires = time.Now().Add(lifetime).UnixMilli()
+	limited.Expires = r.cfg.Clock.Now().Add(lifetime).UnixMilli()
 	return &limited
 }
 
 // applyDefaultExpiries returns the forms in which m is queued and retained.
 func (r *Router) applyDefaultExpiries(m *message.Message) (queued, retained *message.Message) {
 	s := r.cfg.Settings()
-	queued = withDefaultExpiry(m, s.MessageExpiry)
+	queued = r.withDefaultExpiry(m, s.MessageExpiry)
 	if !m.Retain || m.Expires != 0 || s.RetainedExpiry == s.MessageExpiry {
 		return queued, queued
 	}
@@ -28,7 +28,7 @@ func (r *Router) applyDefaultExpiries(m *message.Message) (queued, retained *mes
 		queued.RetainedLonger = measureRetainedLonger(s)
 	}
 	// Both forms can be in queues, and the message store keeps only one message for each id.
-	own := *withDefaultExpiry(m, s.RetainedExpiry)
+	own := *r.withDefaultExpiry(m, s.RetainedExpiry)
 	own.ID = r.cfg.NewID()
 	return queued, &own
 }

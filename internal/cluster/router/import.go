@@ -18,7 +18,7 @@ const expiryTolerance = 5 * time.Second
 // replace a message that a client of this cluster has retained. With try it only returns the
 // outcome. The caller must not use m afterwards.
 func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try bool) (message.Import, error) {
-	m = withDefaultExpiry(m, r.cfg.Settings().RetainedExpiry)
+	m = r.withDefaultExpiry(m, r.cfg.Settings().RetainedExpiry)
 	m.Retain = true
 	m.MarkImported()
 	outcome := message.ImportCreated

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/stack"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -174,7 +173,7 @@ func (r *Router) Retained(mountpoint, filter string, fn func(*message.Packed)) {
 		return
 	}
 	var list []*message.Packed
-	now := time.Now().UnixMilli()
+	now := r.cfg.Clock.Millis()
 	r.version.readTables(func() {
 		list = list[:0]
 		t.retained.MatchFilter(filter, func(_ string, m *message.Packed) bool {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/serial"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -76,6 +77,8 @@ type Config struct {
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Settings can change while messages are routed.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -53,6 +54,8 @@ type Config struct {
 	Budget   *budget.Budget // may be nil
 	Losses   *loss.Ledger
 	Logger   *slog.Logger
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Service runs the stand-ins of one node, and reaches those of other nodes. Its methods may be called from any goroutine.

@@ -105,7 +105,7 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	in.txns = txn.New(in.store)
+	in.txns = txn.NewWithClock(in.store, cfg.Clock)
 	in.queues, err = queue.New(queue.Config{
 		Store: in.store, Txns: in.txns, WasFetched: in.wasFetched, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log,
 	})

@@ -33,7 +33,7 @@ func (s *sweep) addExpiry(at int64) {
 func (l *List) DropExpired(tx *txn.Tx, drop func(*Item) bool) (more bool, err error) {
 	s, now := &l.sweep, tx.Now()
 	if s.next == 0 {
-		if s.earliest == 0 || s.earliest > now.UnixMilli() || now.Before(s.notBefore) {
+		if s.earliest == 0 || s.earliest > tx.Millis() || now.Before(s.notBefore) {
 			return false, nil
 		}
 		s.earliest, s.next = 0, 1
@@ -59,7 +59,7 @@ func (l *List) checkExpiry(tx *txn.Tx, it *Item, drop func(*Item) bool) bool {
 	if follows {
 		t.Previous = s.dropped.Previous
 	}
-	if it.IsReady() && it.Message.Expired(tx.Now().UnixMilli()) && drop(it) {
+	if it.IsReady() && it.Message.Expired(tx.Millis()) && drop(it) {
 		s.dropped = *t
 		return true
 	}

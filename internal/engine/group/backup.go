@@ -108,7 +108,7 @@ type Restorer struct {
 func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (*Restorer, error) {
 	r := &Restorer{m: m}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		r.id = ticket.ID{Run: ticket.Run(file << 4), Time: tx.Issuer().NewID(tx.Time()).Time}
+		r.id = ticket.ID{Run: ticket.Run(file << 4), Time: tx.NewID().Time}
 	})
 	suffix := strconv.FormatUint(uint64(r.id.Run), 16)
 	if anyFile {

@@ -22,9 +22,9 @@ func (l *lane) id() string {
 
 func (l *lane) describe(it *disklist.Item) groupinfo.Job {
 	j := &it.Entry.Job
-	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", l.id(), it.Seq), Message: it.Message, Accepted: timeOf(j.Since), Attempts: int(j.Failures)}
+	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", l.id(), it.Seq), Message: it.Message, Accepted: l.p.m.toWall(j.Since), Attempts: int(j.Failures)}
 	if l.isRetrying() {
-		job.Due = timeOf(j.Due)
+		job.Due = l.p.m.toWall(l.p.findDue(j))
 	}
 	return job
 }
@@ -40,6 +40,9 @@ func parseID(id string) (laneID string, seq uint64) {
 }
 
 func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
+
+// toWall converts a time of the steady clock for operators.
+func (m *Manager) toWall(t ticket.Time) time.Time { return m.cfg.Txns.Clock().ToWall(timeOf(t)) }
 
 // cursor is a range of a lane that is visited in several transactions.
 type cursor struct {

@@ -15,7 +15,7 @@ import (
 
 // bury makes a dead letter of a job that no other member may get.
 func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death) {
-	death.At = tx.Time()
+	death.At = tx.WallTime()
 	if !p.m.cfg.AreAllUpgraded() {
 		death.Code = 0
 	}

@@ -118,7 +118,7 @@ func (p *partition) openLane(tx *txn.Tx, c class) *lane {
 	if i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.isOpen && l.class == c }); i >= 0 {
 		return p.lanes[i]
 	}
-	l := p.addLane(p.m.cfg.Store, nameLane(p.key, c, tx.Issuer().NewID(tx.Time())), msgstore.QueueInfo{})
+	l := p.addLane(p.m.cfg.Store, nameLane(p.key, c, tx.NewID()), msgstore.QueueInfo{})
 	l.isOpen = true
 	return l
 }

@@ -137,7 +137,7 @@ const maxPages = 4
 
 func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
 	switch j := &it.Entry.Job; {
-	case it.Message.Expired(tx.Now().UnixMilli()) || p.isOverdue(tx, it):
+	case it.Message.Expired(tx.Millis()) || p.isOverdue(tx, it):
 		return loss.Expired, true
 	case len(j.Refusers) > 0 && p.pool.HaveAllRefused(j.Refusers):
 		if j.IsTooLarge {
@@ -181,7 +181,7 @@ func (p *partition) lend(tx *txn.Tx, b *lending.Borrower, it *disklist.Item, fro
 	m, job := p.m, it.Stored
 	e := &job.Entry
 	e.QoS, e.Retain, e.SubscriptionIDs = b.QoS, it.Message.Retain && b.RetainAsPublished, b.SubscriptionIDs
-	e.Job.Loan, e.To = tx.Issuer().NewID(tx.Time()), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
+	e.Job.Loan, e.To = tx.NewID(), msgstore.Address{ClientID: b.ClientID, Stamp: b.Stamp}
 	p.pool.RecordLoan(b, e.Job.Loan)
 	e.Job.LeavesRoom = b.HasRoom()
 	var c *claim

@@ -78,7 +78,7 @@ func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool
 		return l.isOwn() && (!onlyWanted || !l.isHeld && l.hasJobs() && l.p.pool.Online > l.p.pool.OnlineLocal)
 	}
 	send := func(tx *txn.Tx, _ *lane, it *disklist.Item) {
-		it.Entry.Job.Loan = tx.Issuer().NewID(tx.Time())
+		it.Entry.Job.Loan = tx.NewID()
 		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
 	}
 	if err := m.moveJobs(ctx, isSelected, send, m.cfg.Outboxes.FlushAll); err != nil || onlyWanted {

@@ -158,7 +158,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 		if !s.Matches(new(l.describeDead(it))) {
 			return nil
 		}
-		if it.Message.Expired(tx.Now().UnixMilli()) {
+		if it.Message.Expired(tx.Millis()) {
 			n.Skipped++
 			return nil
 		}

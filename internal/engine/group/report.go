@@ -97,9 +97,9 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 		switch head := l.findHead(); {
 		case head == nil:
 		case l.isRetrying():
-			r.NextRetry = earlier(r.NextRetry, timeOf(head.Entry.Job.Due))
+			r.NextRetry = earlier(r.NextRetry, p.m.toWall(p.findDue(&head.Entry.Job)))
 		default:
-			r.Oldest = earlier(r.Oldest, timeOf(head.Entry.Job.Since))
+			r.Oldest = earlier(r.Oldest, p.m.toWall(head.Entry.Job.Since))
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 		r.OldestLoan = a.oldestSince
 	}
 	for _, loan := range a.Loans() {
-		r.OldestLoan = earlier(r.OldestLoan, timeOf(loan.Since))
+		r.OldestLoan = earlier(r.OldestLoan, s.m.toWall(loan.Since))
 	}
 }
 

@@ -37,7 +37,7 @@ func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (
 		}
 	}
 	if best == nil {
-		id := ticket.ID{Run: run, Time: tx.Issuer().NewID(tx.Time()).Time}
+		id := ticket.ID{Run: run, Time: tx.NewID().Time}
 		best = p.addLane(p.m.cfg.Store, nameLane(p.key, classRetry, id), msgstore.QueueInfo{})
 		best.isOpen, best.run = true, run
 	}
@@ -49,11 +49,12 @@ func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (
 func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
 	for moved := 0; ; moved++ {
 		it := l.findHead()
-		switch {
-		case it == nil:
+		if it == nil {
 			return
-		case it.Entry.Job.Due > tx.Time() && !hasEnded:
-			p.wakeAt(tx, it.Entry.Job.Due)
+		}
+		switch due := p.findDue(&it.Entry.Job); {
+		case due > tx.Time() && !hasEnded:
+			p.wakeAt(tx, due)
 			return
 		case moved == maxMoves:
 			p.continueLater(tx)
@@ -68,12 +69,17 @@ func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
 	}
 }
 
+// findDue returns the time of a job's next attempt.
+func (p *partition) findDue(j *msgstore.Job) ticket.Time {
+	return queue.CorrectDue(p.m.cfg.Txns.Clock(), j, p.declared)
+}
+
 // maxMoves limits the jobs that one transaction moves or deletes.
 const maxMoves = 1024
 
 // wakeAt schedules the partition at a time before the next tick. Jobs that are due close together share one wake-up.
 func (p *partition) wakeAt(tx *txn.Tx, due ticket.Time) {
-	wait := timeOf(due).Sub(tx.Now())
+	wait := timeOf(due).Sub(timeOf(tx.Time()))
 	if wait > tickInterval || p.wakesAt != 0 && p.wakesAt <= due {
 		return
 	}

@@ -3,7 +3,6 @@ package queue
 import (
 	"cmp"
 	"errors"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -70,7 +69,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 	case q.isExcluded(d): // not a loss: the subscription excludes the topic
 		q.m.withheld.Inc()
 		return false, nil
-	case d.Message.Expires != 0 && d.Message.Expired(time.Now().UnixMilli()):
+	case d.Message.Expires != 0 && d.Message.Expired(q.m.clock().Millis()):
 		q.reportDrop(loss.Expired, d.Message)
 		return false, nil
 	}

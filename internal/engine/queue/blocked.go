@@ -2,7 +2,6 @@ package queue
 
 import (
 	"maps"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -192,7 +191,7 @@ func (q *Queue) blockStored(e *entry) bool {
 	if e.state == entryReceived || !q.backlog.blocked.isEntryForbidden(e) { // PUBREL reveals nothing
 		return false
 	}
-	if e.pid == 0 && e.msg.Expired(time.Now().UnixMilli()) {
+	if e.pid == 0 && e.msg.Expired(q.m.clock().Millis()) {
 		q.discardEntry(e, loss.Expired)
 		return true
 	}

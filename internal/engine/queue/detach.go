@@ -11,13 +11,14 @@ import (
 // absence is the time in which a session has no connection. It ends with a connection, or ends
 // the session. Guarded by Queue.mu.
 type absence struct {
-	since       time.Time // zero while a client is connected or connecting
+	since       time.Time // on the steady clock; zero while a client is connected or connecting
 	reason      string    // why the last connection ended
 	will        *Will     // published after its delay; nil if there is none
 	willTimer   *time.Timer
 	expiryTimer *time.Timer
 	// hasDefaultExpiry says that the expiry comes from the broker's setting and not from the client.
 	hasDefaultExpiry bool
+	isUndated        bool // see dateCrash
 }
 
 // DetachOptions describe the end of a connection.
@@ -80,14 +81,14 @@ func (q *Queue) endConnection(o DetachOptions) {
 		return
 	}
 	q.trim()
-	q.absence.since, q.absence.reason = time.Now(), o.Reason
+	q.absence.since, q.absence.reason = q.m.clock().Now(), o.Reason
 	q.absence.hasDefaultExpiry = o.HasDefaultExpiry
 	q.applyDefaultExpiry()
 	q.startExpiryTimer()
 	var delayed *Will
 	if o.Will != nil && o.Will.Delay > 0 {
 		delayed = new(*o.Will)
-		delayed.Due = time.Now().Add(delayed.Delay).UnixMilli()
+		delayed.Due = q.m.clock().Now().Add(delayed.Delay).UnixMilli()
 		q.absence.will = delayed
 		q.startWillTimer(delayed.Delay)
 	}
@@ -161,17 +162,18 @@ func (q *Queue) startExpiryTimer() {
 	if q.expiry >= message.MaxOwnExpiry {
 		return
 	}
-	remaining := time.Until(q.absence.since.Add(time.Duration(q.expiry) * time.Second))
+	end := q.absence.since.Add(time.Duration(q.expiry) * time.Second)
 	var timer *time.Timer
-	timer = time.AfterFunc(max(remaining, 0), func() {
-		if q.m.cfg.MayExpire == nil || q.m.cfg.MayExpire(q.id) {
+	timer = time.AfterFunc(max(q.m.clock().Until(end), 0), func() {
+		remaining := q.m.clock().Until(end) // another node may have shown that the clock was ahead
+		if remaining <= 0 && (q.m.cfg.MayExpire == nil || q.m.cfg.MayExpire(q.id)) {
 			q.onExpiry(&timer)
 			return
 		}
 		q.lock()
 		defer q.mu.Unlock()
 		if q.absence.expiryTimer == timer {
-			timer.Reset(expiryRetry)
+			timer.Reset(max(remaining, expiryRetry))
 		}
 	})
 	q.absence.expiryTimer = timer

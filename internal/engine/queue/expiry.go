@@ -35,7 +35,7 @@ func (q *Queue) applyDefaultExpiry() bool {
 	if limit == 0 || q.expiry != message.NeverExpires && !q.absence.hasDefaultExpiry {
 		return false
 	}
-	expiry := max(int64(time.Since(q.absence.since)/time.Second), 0) + int64(limit)
+	expiry := max(int64(q.m.clock().Now().Sub(q.absence.since)/time.Second), 0) + int64(limit)
 	if expiry >= int64(q.expiry) {
 		return false
 	}

@@ -2,7 +2,9 @@ package queue
 
 import (
 	"math"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -144,4 +146,16 @@ func CountFailure(tx *txn.Tx, job *msgstore.Job, rules *groupinfo.Declaration) (
 		job.Due = tx.Time() + ticket.Time(pause.Microseconds())
 	}
 	return true
+}
+
+// CorrectDue returns the time of a job's next attempt, also if the clock has been set back since CountFailure. rules may be nil.
+func CorrectDue(clock *steady.Clock, job *msgstore.Job, rules *groupinfo.Declaration) ticket.Time {
+	if job.Due == 0 || !clock.WasSetBack() {
+		return job.Due
+	}
+	var pause time.Duration
+	if rules != nil {
+		pause = rules.PauseAfter(int(job.Failures))
+	}
+	return ticket.Time(clock.CorrectDue(time.UnixMicro(int64(job.Due)), pause).UnixMicro())
 }

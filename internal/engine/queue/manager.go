@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -191,11 +192,15 @@ func (m *Manager) Start() {
 	for _, q := range m.allQueues() {
 		q.mu.Lock()
 		if q.att == nil {
+			q.dateCrash()
 			q.startExpiryTimer()
 		}
 		q.mu.Unlock()
 	}
 }
+
+// clock returns the clock that measures expiry and delays.
+func (m *Manager) clock() *steady.Clock { return m.cfg.Txns.Clock() }
 
 // Close stops the timers, closes the connections and removes all queues from memory. Durable
 // ones stay on disk.

@@ -121,7 +121,7 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 // the same exchange. It has not after a fork, or if it is done because its store has dropped a waiting version.
 func (g *merger) mayBeOpen(m *message.Message) bool {
 	q, p := g.q, g.page
-	mayBeDropped := q.drops.hasLost.Load() || p.History.HasLost || m.Expired(g.tx.Now().UnixMilli())
+	mayBeDropped := q.drops.hasLost.Load() || p.History.HasLost || m.Expired(g.tx.Millis())
 	return mayBeDropped || p.IsForked || p.MayBeForked || q.hasForked()
 }
 

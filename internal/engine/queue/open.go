@@ -146,7 +146,7 @@ func (m *Manager) SetEpoch(id message.SessionID, e message.Epoch) {
 }
 
 // SetOfflineSince sets the time since which a session without a connection has been offline, and starts
-// its expiry. It is for queues to which no connection attaches after Open.
+// its expiry. since is a time of the steady clock. It is for queues to which no connection attaches after Open.
 func (q *Queue) SetOfflineSince(since time.Time) {
 	isAlone := len(q.queues()) == 1
 	q.lock()

@@ -28,7 +28,7 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 	p := pull{packets: dst, limit: limit}
 	for {
 		now := time.Now()
-		p.now, p.instant = now.UnixMilli(), monotonic.Of(now)
+		p.now, p.instant = q.m.clock().At(now).UnixMilli(), monotonic.Of(now)
 		q.mu.Lock()
 		if q.att != a {
 			q.mu.Unlock()

@@ -49,7 +49,8 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf, ResetPending: r.ResetPending,
 		Options: m.cfg.Defaults(),
 	})
-	q.absence.since, q.absence.reason = time.Now(), brokerEnded
+	q.absence.since, q.absence.reason = m.clock().Now(), brokerEnded
+	q.absence.isUndated = r.OfflineSince == 0
 	if r.OfflineSince != 0 {
 		q.absence.since, q.absence.reason = time.UnixMilli(r.OfflineSince), unique.Make(r.OfflineReason).Value()
 	}
@@ -59,4 +60,13 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	q.drops.hasLost.Store(q.drops.isLossSaved)
 	q.subs.inGroups, q.jobs.isUnread = r.InGroups, r.InGroups
 	return q
+}
+
+// dateCrash begins the absence of a client that was connected to the previous process. The clock may have been set forward since the
+// record was read. q.mu is held.
+func (q *Queue) dateCrash() {
+	if q.absence.isUndated && !q.absence.since.IsZero() {
+		q.absence.since = q.m.clock().Now()
+	}
+	q.absence.isUndated = false
 }

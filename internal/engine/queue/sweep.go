@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -52,7 +51,7 @@ func (x expiryIndex) takeDue(now int64) (spans []uint64) {
 func (m *Manager) DropExpired(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(maxSweeps)
-	now := time.Now().UnixMilli()
+	now := m.clock().Millis()
 	for _, q := range m.everyQueue() {
 		if w := (sweep{q, now}); ctx.Err() == nil && !m.isStopping.Load() && w.dropUnstored() {
 			g.Go(func() error { return w.dropStored(ctx) })

@@ -99,6 +99,7 @@ func (m *Manager) Info(id message.SessionID) (Info, bool) {
 // disk, so it is cheap enough for a list of all sessions.
 func (q *Queue) Info() Info {
 	i := q.ownInfo()
+	i.OfflineSince = q.m.clock().ToWall(i.OfflineSince)
 	for _, further := range q.queues()[1:] {
 		b := further.ownInfo()
 		i.Pending, i.Inflight, i.Inbound = i.Pending+b.Pending, i.Inflight+b.Inflight, i.Inbound+b.Inbound

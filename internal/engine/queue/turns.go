@@ -82,8 +82,11 @@ func (a *Attachment) startDueTimer() {
 	if t.due == t.timerDue {
 		return
 	}
+	if q.m.clock().WasSetBack() && q.m.cfg.FindDeclaration != nil {
+		q.correctDueTimes()
+	}
 	t.timerDue = t.due
-	time.AfterFunc(time.Until(time.UnixMicro(int64(t.due))), func() {
+	time.AfterFunc(q.m.clock().Until(time.UnixMicro(int64(t.due))), func() {
 		q.mu.Lock()
 		if q.att == a {
 			t := &q.inflight.turns
@@ -92,6 +95,16 @@ func (a *Attachment) startDueTimer() {
 		q.mu.Unlock()
 		a.wake()
 	})
+}
+
+// correctDueTimes keeps the parked jobs from waiting for the time by which the clock has been set back. q.mu is held.
+func (q *Queue) correctDueTimes() {
+	t := &q.inflight.turns
+	t.due = 1 // the timer has to run, even if no job waits any more
+	for _, o := range t.parked {
+		o.e.job.Due = CorrectDue(q.m.clock(), &o.e.job, q.m.cfg.FindDeclaration(new(o.e.asStored())))
+		t.due = max(t.due, o.e.job.Due)
+	}
 }
 
 func (w *inflight) isGroupWindowFull(e *entry) bool {

@@ -147,7 +147,7 @@ func (k *willKeeper) resume(id message.SessionID, w *Will) {
 	q := k.m.Get(id)
 	remaining := w.Delay
 	if w.Due != 0 {
-		remaining = time.Until(time.UnixMilli(w.Due))
+		remaining = min(k.m.clock().Until(time.UnixMilli(w.Due)), w.Delay) // the clock may have been set back
 	}
 	if q == nil {
 		k.publish(id, w)

@@ -107,7 +107,8 @@ func (c *conn) detachSession(e *closeReason) {
 		return
 	}
 	c.m.cfg.Registrar.OnConnectionEnded(context.Background(), ConnectionEnd{
-		ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, Expiry: c.expiry, At: time.Now(), Announced: c.announceDisconnect(e, isRefused),
+		ID: c.client.ID, Epoch: *c.epoch.Load(), Durable: c.durable, Expiry: c.expiry, At: c.m.cfg.Clock.Now(),
+		Announced: c.announceDisconnect(e, isRefused),
 	})
 	c.m.removeLast(c)
 	if len(filters) > 0 {

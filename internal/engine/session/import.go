@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -45,7 +44,7 @@ func (m *Manager) createImport(ctx context.Context, id message.SessionID, subs [
 	if err != nil {
 		return err
 	}
-	end := ConnectionEnd{ID: id, Epoch: reg.Epoch, Durable: true, Expiry: set.PersistentExpiry, At: time.Now()}
+	end := ConnectionEnd{ID: id, Epoch: reg.Epoch, Durable: true, Expiry: set.PersistentExpiry, At: m.cfg.Clock.Now()}
 	// The client received the retained messages from its former broker.
 	if _, err = m.addSubscriptions(ctx, Subject{ID: id, Epoch: reg.Epoch, Durable: true}, subs); err != nil {
 		end.Expiry = 0 // deletes the session, because its client must not resume it with a part of its subscriptions

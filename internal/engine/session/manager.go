@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -123,6 +124,8 @@ type Config struct {
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
 	Logger  *slog.Logger
+	// Clock measures expiry; nil stands for the wall clock.
+	Clock *steady.Clock
 }
 
 // Manager runs the client connections of a node. Its methods may be called from any goroutine.
@@ -314,7 +317,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	}
 	msg := *w.Message
 	if w.HasExpiry {
-		msg.Expires = expiryTime(w.Expiry)
+		msg.Expires = m.expiryTime(w.Expiry)
 	}
 	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, IsRepeat: isRepeated, IsFinal: true}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) {
@@ -341,8 +344,8 @@ func (m *Manager) publishFor(id message.SessionID, msg *message.Message, o Publi
 }
 
 // expiryTime returns the time, in Unix milliseconds, at which a message expiry interval ends.
-func expiryTime(seconds uint32) int64 {
-	return time.Now().Add(time.Duration(seconds) * time.Second).UnixMilli()
+func (m *Manager) expiryTime(seconds uint32) int64 {
+	return m.cfg.Clock.Now().Add(time.Duration(seconds) * time.Second).UnixMilli()
 }
 
 // Shutdown refuses new connections, ends all others with reason, and waits for their end or for the

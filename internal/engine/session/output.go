@@ -3,7 +3,6 @@ package session
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -282,7 +281,7 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		p.Properties = addAttempt(m.Properties, o.Attempt)
 	}
 	if m.Expires != 0 { // the remaining time [MQTT-3.3.2-6]
-		now := time.Now().UnixMilli()
+		now := c.m.cfg.Clock.Millis()
 		if expires := m.AnnouncedExpiry(p.Retain); expires != 0 {
 			p.Expiry, p.HasExpiry = uint32(max(expires-now+999, 1000)/1000), true
 		}

@@ -134,7 +134,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool) (isNew bool, res hook.Result) {
 	if registration.Present {
 		if isNew, res = c.authorizeResumed(registration, checkSubscriptions); !res.Allowed() {
-			registration.Queue.SetOfflineSince(time.Now())
+			registration.Queue.SetOfflineSince(c.m.cfg.Clock.Now())
 			return false, res
 		}
 	}

@@ -46,7 +46,7 @@ func (m *Manager) Begin(w wake.Waker) *Tx {
 	return tx
 }
 
-// Now returns the time of the transaction.
+// Now returns the time of the transaction, for durations within this process.
 func (tx *Tx) Now() time.Time {
 	if tx.now.IsZero() {
 		tx.now = time.Now()
@@ -54,15 +54,24 @@ func (tx *Tx) Now() time.Time {
 	return tx.now
 }
 
-// Time is Now in the unit of tickets.
-func (tx *Tx) Time() ticket.Time { return ticket.Time(tx.Now().UnixMicro()) }
+// Time is Now on the steady clock, for times that are stored or sent to another node.
+func (tx *Tx) Time() ticket.Time { return ticket.Time(tx.m.clock.At(tx.Now()).UnixMicro()) }
+
+// Millis is Time in the unit of Message.Expires.
+func (tx *Tx) Millis() int64 { return int64(tx.Time() / 1000) }
+
+// WallTime is Now in the unit of tickets.
+func (tx *Tx) WallTime() ticket.Time { return ticket.Time(tx.Now().UnixMicro()) }
+
+// NewID returns an identifier that no ticket has.
+func (tx *Tx) NewID() ticket.ID { return tx.m.issuer.NewID(tx.WallTime()) }
 
 // Issuer returns the source of this node's tickets.
 func (tx *Tx) Issuer() *ticket.Issuer[message.SessionID] { return tx.m.issuer }
 
 // Issue returns the next ticket for a queue.
 func (tx *Tx) Issue(queue message.SessionID) ticket.Ticket {
-	return tx.m.issuer.Issue(queue, tx.Time())
+	return tx.m.issuer.Issue(queue, tx.WallTime())
 }
 
 // Batch returns the batch, for changes that somebody waits for.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -33,6 +34,7 @@ type Done func(err error, w wake.Waker)
 // Manager hands out one transaction at a time. Its methods may be called from any goroutine that is not inside a transaction.
 type Manager struct {
 	store Store
+	clock *steady.Clock
 
 	mu     sync.Mutex // held from Begin to Commit
 	issuer *ticket.Issuer[message.SessionID]
@@ -44,9 +46,15 @@ type Manager struct {
 }
 
 // New returns a Manager with a new run. With a nil store, transactions must not write.
-func New(store Store) *Manager {
-	return &Manager{store: store, issuer: ticket.NewIssuer[message.SessionID](ticket.Run(rand.Uint64()>>8 | 1))}
+func New(store Store) *Manager { return NewWithClock(store, nil) }
+
+// NewWithClock is New with the clock that measures the expiry and the delays of all entries.
+func NewWithClock(store Store, clock *steady.Clock) *Manager {
+	return &Manager{store: store, clock: clock, issuer: ticket.NewIssuer[message.SessionID](ticket.Run(rand.Uint64()>>8 | 1))}
 }
+
+// Clock returns the clock of Tx.Time.
+func (m *Manager) Clock() *steady.Clock { return m.clock }
 
 // Run identifies this process.
 func (m *Manager) Run() ticket.Run { return m.issuer.Run() }

@@ -8,7 +8,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -78,5 +77,5 @@ func (a *Adapter) newJob() msgstore.Job {
 	if policy == lending.Random {
 		policy = lending.PreferLocal
 	}
-	return msgstore.Job{Since: ticket.Time(time.Now().UnixMicro()), Policy: string(policy)}
+	return msgstore.Job{Since: ticket.Time(a.cfg.Txns.Clock().Now().UnixMicro()), Policy: string(policy)}
 }

@@ -35,6 +35,8 @@ type Broker interface {
 	HasClient(clientID string) bool
 	// Cluster names this broker's cluster, for brokers of its kind at the other end.
 	Cluster() string
+	// UntilExpiry returns the time that is left until a Message.Expires.
+	UntilExpiry(expires int64) time.Duration
 	// Retained returns the retained messages that match a filter, including all that were published before the call.
 	Retained(ctx context.Context, mountpoint, filter string) []*message.Packed
 

@@ -33,10 +33,14 @@ func (localBroker) DialLocal(*Config, LocalOptions) net.Conn {
 func (localBroker) DialRemote(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, network, address)
 }
-func (localBroker) RunsElsewhere(message.SessionID) string                     { return "" }
-func (localBroker) IsCatchingUp() bool                                         { return false }
-func (localBroker) HasClient(string) bool                                      { return false }
-func (localBroker) Cluster() string                                            { return "0123456789abcdef" }
+func (localBroker) RunsElsewhere(message.SessionID) string { return "" }
+func (localBroker) IsCatchingUp() bool                     { return false }
+func (localBroker) HasClient(string) bool                  { return false }
+func (localBroker) Cluster() string                        { return "0123456789abcdef" }
+func (localBroker) UntilExpiry(expires int64) time.Duration {
+	return time.Until(time.UnixMilli(expires))
+}
+
 func (localBroker) Retained(context.Context, string, string) []*message.Packed { return nil }
 func (localBroker) Subscriptions(message.SessionID) []message.Subscription     { return nil }
 func (localBroker) Waiting(message.SessionID) int                              { return 0 }

@@ -176,7 +176,7 @@ func (r *relay) sendRetained(now time.Time) {
 		}
 		v := s.toSend[0]
 		s.toSend = s.toSend[1:]
-		if m := s.pending[s.keyOf(v.name)]; m != nil && !m.Expired(now.UnixMilli()) {
+		if m := s.pending[s.keyOf(v.name)]; m != nil && !r.isExpired(m) {
 			r.addRetained(m, v)
 			f.send(now)
 		}
@@ -186,6 +186,11 @@ func (r *relay) sendRetained(now time.Time) {
 		r.markRetained(retainedSent, s.due...)
 		s.due, s.toSend, s.pending = nil, nil, nil
 	}
+}
+
+func (r *relay) isExpired(p *message.Packed) bool {
+	m, _ := p.Header()
+	return m.Expires != 0 && r.b.broker.UntilExpiry(m.Expires) <= 0
 }
 
 // addRetained makes a transfer for a retained message. Its QoS is 1 at most: nothing would remember an identifier
@@ -199,7 +204,7 @@ func (r *relay) addRetained(p *message.Packed, v retainedValue) {
 	t := &transfer{names: []string{v.name}, sourceTopic: m.Topic, wasRetained: true, isOwn: true}
 	t.msg = packet.Publish{QoS: min(r.b.cfg.qosOut(m.Topic), 1), Retain: v.retain, Payload: m.Payload, Properties: m.Properties}
 	if m.Expires != 0 {
-		t.expires, t.msg.HasExpiry = time.UnixMilli(m.Expires), true
+		t.expires, t.msg.HasExpiry = time.Now().Add(r.b.broker.UntilExpiry(m.Expires)), true
 	}
 	if !r.hasBeenAt(r.out, &t.msg) {
 		r.adapt(r.out, &t.msg)

@@ -174,6 +174,7 @@ func (cl *Client) RecordMessages(sent []*Sending) (messages []*record.Message) {
 		if len(s.attempts) > 0 {
 			messages = append(messages, &record.Message{
 				Topic: s.Topic, Payload: s.Payload, QoS: s.QoS, Retain: s.Retain, PacketID: s.pid, Attempts: slices.Clone(s.attempts),
+				Lifetime:     time.Duration(s.Lifetime) * time.Second,
 				Acknowledged: cl.c.History.Offset(s.KeptAt), Completed: cl.c.History.Offset(s.completed),
 			})
 		}

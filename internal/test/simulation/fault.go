@@ -75,8 +75,8 @@ func (n *Node) FailStore(reads, writes int32) {
 // hardly any start would get as far as running with a bad disk.
 func (n *Node) SpareOpening() { n.defects.suspended.Store(true) }
 
-// StepClock moves the node's wall clock. It affects the times that the node writes into the metadata;
-// timers keep running on the clock of the simulation, as they do on the monotonic clock of a real host.
+// StepClock moves the node's wall clock. Timers keep running on the clock of the simulation, as they do
+// on the monotonic clock of a real host.
 func (n *Node) StepClock(by time.Duration) {
 	n.c.History.Add(n.Name, "clock steps by %v", by)
 	n.clockAhead.Add(int64(by))

@@ -106,9 +106,15 @@ func (w *workload) injectFault(s step, rng *rand.Rand) {
 		defer w.breakDisk(n, rng)()
 		time.Sleep(s.lasts)
 	case faultClockStep:
-		by := pick(rng, time.Second, time.Minute, 24*time.Hour) * time.Duration(pick(rng, 1, -1))
+		by := drawClockStep(rng)
 		defer w.timeline.begin(s.kind, by.String(), n)()
 		n.StepClock(by)
+		time.Sleep(2 * time.Second) // the broker notices the step
+	case faultClockReset:
+		w.takeDown(s, func(n *simulation.Node) {
+			n.PowerOff()
+			n.StepClock(drawClockStep(rng))
+		}, one)
 	default:
 		panic("unknown fault " + s.kind)
 	}

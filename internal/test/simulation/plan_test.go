@@ -17,20 +17,21 @@ type stepKind string
 
 // The faults. Several may be in effect at the same time.
 const (
-	faultKill      stepKind = "kill"
-	faultPowerOff  stepKind = "power-off"
-	faultStop      stepKind = "stop"
-	faultRestart   stepKind = record.PlannedStop // a stop that waits until it is safe
-	faultBlackout  stepKind = "blackout"         // all nodes lose their power
-	faultIsolate   stepKind = "isolate"          // all links of a node, in one direction or both
-	faultCutLink   stepKind = "cut-link"         // one link, in one direction or both
-	faultSplit     stepKind = "split"            // the links between two groups of nodes
-	faultPause     stepKind = "pause"            // a node exchanges no data with nodes or clients
-	faultTear      stepKind = "tear"             // connections break in mid-frame
-	faultSlow      stepKind = "slow"             // long delays or 5 % packet loss
-	faultDiskFull  stepKind = "disk-full"        // no write succeeds
-	faultBadDisk   stepKind = "bad-disk"         // some reads and writes of the message store fail
-	faultClockStep stepKind = "clock-step"
+	faultKill       stepKind = "kill"
+	faultPowerOff   stepKind = "power-off"
+	faultStop       stepKind = "stop"
+	faultRestart    stepKind = record.PlannedStop // a stop that waits until it is safe
+	faultBlackout   stepKind = "blackout"         // all nodes lose their power
+	faultIsolate    stepKind = "isolate"          // all links of a node, in one direction or both
+	faultCutLink    stepKind = "cut-link"         // one link, in one direction or both
+	faultSplit      stepKind = "split"            // the links between two groups of nodes
+	faultPause      stepKind = "pause"            // a node exchanges no data with nodes or clients
+	faultTear       stepKind = "tear"             // connections break in mid-frame
+	faultSlow       stepKind = "slow"             // long delays or 5 % packet loss
+	faultDiskFull   stepKind = "disk-full"        // no write succeeds
+	faultBadDisk    stepKind = "bad-disk"         // some reads and writes of the message store fail
+	faultClockStep  stepKind = "clock-step"
+	faultClockReset stepKind = "clock-reset" // a node loses its power, and returns with another time
 )
 
 // The operator's actions. They run one after the other, while the faults continue.
@@ -135,6 +136,9 @@ type plan struct {
 	isPair bool
 	// isSequential plans begin a fault only when the cluster has recovered from the previous one.
 	isSequential bool
+	// lifetime is the expiry of messages and durable sessions in seconds, or 0 for none. clockErrors is as in simulation.Options.
+	lifetime    uint32
+	clockErrors []time.Duration
 }
 
 // pick returns a random element.
@@ -228,6 +232,26 @@ func newRestartPlan(seed uint64) plan {
 	}
 	p.drawSequence(rng, 4, 14*time.Second, faultRestart)
 	return p
+}
+
+// newClockPlan draws a plan in which everything has an expiry that is longer than the run, and shorter than most errors of the clocks.
+// Even seeds use the pair. No clock is set while all nodes are down, because no broker could notice that.
+func newClockPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 95))
+	p := drawCluster(rng, seed, seed%2 == 0)
+	p.lifetime = 3600
+	for _, key := range []string{"persistent_client_expiration", "default_message_expiry", "default_retained_expiry"} { // for MQTT 3
+		p.settings[key] = "1h"
+	}
+	for range p.nodes {
+		p.clockErrors = append(p.clockErrors, pick(rng, 0, drawClockStep(rng)))
+	}
+	p.drawSequence(rng, 5, 5*time.Second, faultClockStep, faultClockStep, faultClockStep, faultClockReset, faultClockReset, faultBlackout, faultIsolate)
+	return p
+}
+
+func drawClockStep(rng *rand.Rand) time.Duration {
+	return pick(rng, time.Second, time.Minute, 2*time.Hour, 24*time.Hour, 24*time.Hour) * time.Duration(pick(rng, 1, -1))
 }
 
 // drawSequence draws faults that follow each other, and are shorter than longest.

@@ -25,6 +25,7 @@ var (
 	basicSeeds   = flag.Uint64("basic-seeds", defaultSeeds, "number of basic workloads to run")
 	pairSeeds    = flag.Uint64("pair-seeds", defaultPairSeeds, "number of workloads on two nodes to run")
 	restartSeeds = flag.Uint64("restart-seeds", defaultRestartSeeds, "number of workloads with only planned stops to run")
+	clockSeeds   = flag.Uint64("clock-seeds", defaultRestartSeeds, "number of workloads with wrong clocks to run")
 	budget       = flag.Duration("budget", 0, "real time for which each workload test starts new seeds; overrides the numbers of seeds")
 	firstSeed    = flag.Uint64("first-seed", 1, "the seed of the first workload")
 	without      = flag.String("without", "", "kinds of faults and actions, and settings, that are removed from each plan, separated by commas")
@@ -49,6 +50,9 @@ func TestPairWorkload(t *testing.T) { runWorkloads(t, *pairSeeds, newPairPlan) }
 
 // TestRestartWorkload runs them during rolling restarts, which excuse nothing.
 func TestRestartWorkload(t *testing.T) { runWorkloads(t, *restartSeeds, newRestartPlan) }
+
+// TestClockWorkload runs them with expiries, on nodes whose clocks differ and are set forwards and backwards.
+func TestClockWorkload(t *testing.T) { runWorkloads(t, *clockSeeds, newClockPlan) }
 
 // runSeeds runs a subtest for each of count seeds on all processors. With a limit, it starts seeds for that long instead.
 func runSeeds(t *testing.T, count uint64, limit time.Duration, run func(t *testing.T, seed uint64)) {
@@ -118,7 +122,7 @@ func runPlan(t *testing.T, p plan) *record.Run {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorkload(simulation.New(t, simulation.Options{
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
-				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true,
+				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
 			}), p)
 			w.run()
 			r = w.finish()

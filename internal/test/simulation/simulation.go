@@ -40,6 +40,8 @@ type Options struct {
 	Spare int
 	// LeaveTimeout is the --timeout of `cluster leave`; a second if 0.
 	LeaveTimeout time.Duration
+	// ClockErrors are the times by which the wall clocks of the first nodes are ahead from the beginning.
+	ClockErrors []time.Duration
 	// CollectsEvidence records drops, moves of sessions and outages for the checker.
 	CollectsEvidence bool
 }
@@ -82,6 +84,9 @@ func New(t *testing.T, o Options) *Cluster {
 	t.Cleanup(c.end)
 	for i := range o.Nodes + o.Spare {
 		c.Nodes = append(c.Nodes, c.node(i+1))
+	}
+	for i, by := range o.ClockErrors {
+		c.Nodes[i].StepClock(by)
 	}
 	if o.Seeds {
 		return c

@@ -15,6 +15,7 @@ var effects = map[stepKind][]record.Effect{
 	faultPause: {record.Cut}, faultTear: {record.Cut}, faultSlow: {record.Cut},
 	faultDiskFull: {record.BadDisk}, faultBadDisk: {record.BadDisk},
 	faultClockStep:     {record.ClockStep},
+	faultClockReset:    {record.Down, record.ClockStep},
 	actionRemoveDead:   {record.Down, record.Removed},
 	actionReplaceDead:  {record.Down, record.Removed, record.MetadataLost, record.DiskLost},
 	actionRecover:      {record.Down, record.Removed, record.MetadataLost},

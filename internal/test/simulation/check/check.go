@@ -87,6 +87,7 @@ func Run(r *record.Run) Result {
 	}
 	for _, p := range r.Publishers {
 		k.checkRetained(p)
+		k.checkExpiries(p)
 		k.checkResets(&p.Client)
 	}
 	for _, d := range r.Devices {

@@ -36,6 +36,8 @@ type Message struct {
 	QoS            byte
 	Retain         bool
 	PacketID       uint16
+	// Lifetime is the message expiry interval, or 0 for none.
+	Lifetime time.Duration
 	// Attempts has one element for each PUBLISH packet. Only the last one can have been answered.
 	Attempts []Attempt
 	// Acknowledged is the time of a positive PUBACK or PUBREC. At Completed the packet identifier became free.

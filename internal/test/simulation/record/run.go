@@ -71,6 +71,7 @@ const (
 	KindTwice        Kind = "twice"
 	KindOrder        Kind = "order"
 	KindLate         Kind = "late"
+	KindEarly        Kind = "early"
 	KindUnreleased   Kind = "unreleased"
 	KindSession      Kind = "session"
 	KindOwner        Kind = "owner"
