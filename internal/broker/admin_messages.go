@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -37,7 +38,8 @@ func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn 
 		return 0, err
 	}
 	listener := &session.Listener{
-		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5}, Internal: &session.Internal{IsObserver: true},
+		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
+		Internal: &session.Internal{IsObserver: true, IsProbe: strings.HasPrefix(filter, admin.ProbePrefix)},
 	}
 	near, far := bridge.Pipe()
 	go a.b.sessions.Serve(far, &session.ListenerInfo{Listener: listener, Chain: hooks.Default()}, func() {}) // ends with the connection

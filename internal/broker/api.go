@@ -65,7 +65,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 
 // checkCluster runs the doctor as a caller of its own, because the call may have come from another node, whose calls are never forwarded.
 func (b *Broker) checkCluster(ctx context.Context) (*pb.CheckClusterResponse, error) {
-	return doctor.Check(ctx, b.ConnectAdmin(admin.Identity{Name: "doctor", Role: pb.Role_ROLE_OPERATOR}))
+	return doctor.Check(ctx, b.ConnectAdmin(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_OPERATOR}))
 }
 
 func (b *Broker) finder() *search.Finder {

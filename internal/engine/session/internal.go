@@ -21,6 +21,8 @@ type Internal struct {
 	ResetInFlight bool
 	// IsObserver marks a client that only watches messages, see queue.DetachOptions.
 	IsObserver bool
+	// IsProbe marks a subscriber of a health check. Its connects and disconnects are neither events nor logged.
+	IsProbe bool
 }
 
 // adjustSettings returns the settings for a connection. It returns s itself for a client, whose

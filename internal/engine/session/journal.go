@@ -50,9 +50,11 @@ type incident struct {
 	level slog.Level
 	// routine incidents are logged only with log.clients.connections.
 	routine bool
-	id      message.SessionID
-	user    string
-	peer    netip.AddrPort
+	// isOfProbe: see Internal.IsProbe.
+	isOfProbe bool
+	id        message.SessionID
+	user      string
+	peer      netip.AddrPort
 	// takeover: the session was taken over by another connection.
 	takeover bool
 	reason   string    // empty only for clientConnected
@@ -103,6 +105,9 @@ func newJournal(log *slog.Logger, events *event.Log, settings func() *Settings, 
 
 // write adds an incident to the events, and logs it unless it is a repetition or exceeds the limit.
 func (j *journal) write(i incident) {
+	if i.isOfProbe {
+		return
+	}
 	id := i.id
 	s := j.settings()
 	logged := j.log.Enabled(context.Background(), i.level) && (!i.routine || s.LogConnections)

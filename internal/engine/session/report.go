@@ -23,7 +23,10 @@ const (
 
 // newIncident returns an incident of this connection.
 func (c *conn) newIncident(event, reason string) incident {
-	return incident{event: event, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason}
+	return incident{
+		event: event, level: slog.LevelInfo, id: c.client.ID, user: c.client.Username, peer: c.listener.Peer, reason: reason,
+		isOfProbe: c.listener.Internal != nil && c.listener.Internal.IsProbe,
+	}
 }
 
 // reportClose reports the end of the connection. Only the reader may call it, because it reads the
