@@ -20,13 +20,14 @@ const (
 	maxCommandBytes = 1000
 )
 
-// formatCommand returns a command line for a group with one more argument, or "" if a name cannot be copied from a screen.
-func formatCommand(verb string, g *pb.Group, key, value string) string {
-	line := "mqadmin group " + verb + " name=" + shellword.Quote(g.GetName()) + " topic=" + shellword.Quote(g.GetTopic())
+// formatCommand returns a command line for a group, or "" if a name cannot be copied from a screen. start ends with the key
+// for the group's name, and more has quoted arguments.
+func formatCommand(start string, g *pb.Group, more ...string) string {
+	line := "mqadmin " + start + "=" + shellword.Quote(g.GetName()) + " topic=" + shellword.Quote(g.GetTopic())
 	if g.GetMountpoint() != "" {
 		line += " mountpoint=" + shellword.Quote(g.GetMountpoint())
 	}
-	line += " " + key + "=" + shellword.Quote(value)
+	line = strings.Join(append([]string{line}, more...), " ")
 	if len(line) > maxCommandBytes || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return ""
 	}
@@ -85,8 +86,19 @@ func judgeDeadLetterLimit(g *pb.Group) *pb.GroupFinding {
 	}
 	return &pb.GroupFinding{
 		Kind: KindDeadLettersFull, IsProblem: true,
-		Text: "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
-		Help: `Fix the cause, and replay or delete the dead letters with "mqadmin dead-letter", or raise max_dead_letters or max_dead_letter_bytes.`,
+		Text:    "The group has stopped on " + strings.Join(nodes, ", ") + ": its dead letters have reached their limit, so the members there get no jobs.",
+		Help:    `Raise max_dead_letters or max_dead_letter_bytes, or fix the cause that "mqadmin dead-letter show" lists and replay the dead letters.`,
+		Command: formatCommand("dead-letter replay group", g),
+	}
+}
+
+func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
+	if g.GetDeadLetters() == 0 {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: "dead_letters", Text: "The group has " + Plural(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
+		Help: `List them with "mqadmin dead-letter show". Delete those whose work was done, and replay the others.`,
 	}
 }
 
@@ -105,13 +117,16 @@ func judgeLookAhead(g *pb.Group) *pb.GroupFinding {
 // judgeStalled does not advise a restart, because a restarted worker completes its QoS 2 jobs without doing them.
 func judgeStalled(g *pb.Group, m *pb.GroupMember) *pb.GroupFinding {
 	f := &pb.GroupFinding{
-		Kind: KindStalled, IsProblem: true, Command: formatCommand("release", g, "client-id", m.GetClientId()),
+		Kind: KindStalled, IsProblem: true, Command: formatCommand("group release name", g, "client-id="+shellword.Quote(m.GetClientId())),
 		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
 			m.GetClientId(), Plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
 		Help: `An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back with "group release".`,
 	}
 	if !m.GetIsOnline() {
 		f.Help = `The worker is offline. Unless it has kept its jobs and will return, take them back with "group release".`
+	}
+	if m.GetQos() == 2 {
+		f.Help += " Its QoS 2 jobs then become dead letters, which you can replay."
 	}
 	return f
 }
@@ -146,7 +161,7 @@ func judgePublishing(g *pb.Group) *pb.GroupFinding {
 	}
 	return &pb.GroupFinding{
 		Kind: "publishing", Text: "No jobs go to " + Plural(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
-		Help: `Look for the full group with "mqadmin group show".`,
+		Help: `Look for the full group with "mqadmin group show", and add workers to it or raise its limit.`,
 	}
 }
 
@@ -178,6 +193,6 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 		verb = "add"
 	}
 	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < unconfirmedSeconds
-	f.Help, f.Command = "Such jobs count as completed. With unconfirmed=dead, they become dead letters.", formatCommand(verb, g, "unconfirmed", "dead")
+	f.Help, f.Command = "Such jobs count as completed. With unconfirmed=dead, they become dead letters.", formatCommand("group "+verb+" name", g, "unconfirmed=dead")
 	return f
 }

@@ -45,6 +45,23 @@ func isGrowing(g *pb.Group) bool {
 // isServed reports whether jobs can leave the group. If not, another finding names the cause.
 func isServed(g *pb.Group) bool { return g.GetOnlineMembers() > 0 && !g.GetSettings().GetPaused() }
 
+// countWorking returns the number of online members that are not stalled.
+func countWorking(g *pb.Group) int64 {
+	working := g.GetOnlineMembers()
+	for _, m := range g.GetStalledMembers() {
+		if m.GetIsOnline() {
+			working--
+		}
+	}
+	return working
+}
+
+// isKeepingUp reports whether the members that work complete the jobs as they arrive.
+func isKeepingUp(g *pb.Group) bool {
+	isMoving := g.GetOutRate() > 0 || g.GetWaiting() == 0
+	return countWorking(g) > 0 && isMoving && !isGrowing(g)
+}
+
 // addForecast sets the times until the group is empty and full.
 func addForecast(g *pb.Group) {
 	if isServed(g) && hasTrend(g) && g.GetGrowthRate() < 0 && g.GetOutRate() > g.GetInRate() { // the growth alone would include a purge
@@ -64,11 +81,15 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 		findings = append(findings, judgeHeld(p))
 	}
 	findings = append(findings, judgeDeadLetterLimit(g), judgeMembers(g, isPartial), judgeLimit(g))
+	var remarks []*pb.GroupFinding // the first finding names the state, so these follow the trend
 	for _, m := range g.GetStalledMembers() {
-		findings = append(findings, judgeStalled(g, m))
+		if isKeepingUp(g) {
+			remarks = append(remarks, judgeStalled(g, m))
+		} else {
+			findings = append(findings, judgeStalled(g, m))
+		}
 	}
 	findings = append(findings, judgePublishing(g), judgeLookAhead(g))
-	var remarks []*pb.GroupFinding // the first finding names the state, so these follow the trend
 	for _, f := range []*pb.GroupFinding{judgeQoS0(g), judgeUnconfirmed(g)} {
 		if f.GetIsProblem() {
 			findings = append(findings, f)
@@ -77,11 +98,7 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 		}
 	}
 	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
-	if n := g.GetDeadLetters(); n > 0 {
-		findings = append(findings, &pb.GroupFinding{
-			Kind: "dead_letters", Text: "The group has " + Plural(n, "dead letter") + ".", Help: `List, replay or delete dead letters with "mqadmin dead-letter".`,
-		})
-	}
+	findings = append(findings, judgeDeadLetters(g))
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
 }
 
@@ -89,7 +106,9 @@ func judgePause(g *pb.Group) *pb.GroupFinding {
 	if !g.GetSettings().GetPaused() {
 		return nil
 	}
-	return &pb.GroupFinding{Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`}
+	return &pb.GroupFinding{
+		Kind: "paused", Text: "The group is paused.", Help: `It accepts jobs, but sends none until "mqadmin group resume".`, Command: formatCommand("group resume name", g),
+	}
 }
 
 func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
@@ -101,7 +120,7 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 		where = " to the nodes that answered"
 	}
 	return &pb.GroupFinding{
-		Kind: "no_members", IsProblem: (CountBacklog(g) > 0 || g.GetDeclared()) && !g.GetSettings().GetPaused(),
+		Kind: "no_members", IsProblem: CountBacklog(g) > 0 && !g.GetSettings().GetPaused(),
 		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, Plural(CountBacklog(g), "job")),
 		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
 	}
@@ -148,12 +167,7 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 
 // adviseWorkers estimates how many workers are missing. While jobs wait, each member works at its full speed.
 func adviseWorkers(g *pb.Group) string {
-	working := g.GetOnlineMembers()
-	for _, m := range g.GetStalledMembers() {
-		if m.GetIsOnline() {
-			working--
-		}
-	}
+	working := countWorking(g)
 	if working <= 0 || g.GetOutRate() == 0 || g.GetSettings().GetPaused() || isBlocked(g) {
 		return ""
 	}
@@ -196,11 +210,18 @@ func FormatSeconds(s float64) string {
 	return fmt.Sprintf("%.0f d", s/day)
 }
 
-// Summarize returns the state of a group in a few words, such as "stalled, full in 3 min".
+// Summarize returns the state of a group in a few words, such as "stalled, full in 3 min" or "steady, 1 hung member".
 func Summarize(g *pb.Group) string {
 	if len(g.GetVerdict()) == 0 {
 		return ""
 	}
+	if hung := len(g.GetStalledMembers()); hung > 0 && isKeepingUp(g) {
+		return describeState(g) + ", " + Plural(int64(hung), "hung member")
+	}
+	return describeState(g)
+}
+
+func describeState(g *pb.Group) string {
 	kind := strings.NewReplacer("no_members", "no members online", KindQoS0, "QoS 0 member", "publishing", "next stage full", "_", " ").Replace(g.GetVerdict()[0].GetKind())
 	var forecast string
 	switch {
