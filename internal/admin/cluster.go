@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -111,11 +113,36 @@ func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.Serv
 			send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
 		})
 		result.Members = c.memberNames()
+		if err == nil {
+			result.Effect.Warnings = append(result.Effect.Warnings, c.warnOfNetsplitSettings(stream.Context())...)
+		}
 	}
 	if e, ok := errors.AsType[*apierror.Error](err); ok && e.Reason == pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER {
 		err = e.MarkGoalReached()
 	}
 	return send.end(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Result{Result: result}}, err)
+}
+
+// settingsTimeout is how long a node that has joined may take to apply the settings that are stored in the cluster.
+const settingsTimeout = time.Second
+
+// warnOfNetsplitSettings returns a warning if the netsplit settings do not suit the cluster that this node has joined.
+func (c clusterService) warnOfNetsplitSettings(ctx context.Context) []string {
+	var view *pb.ShowClusterResponse
+	for began := time.Now(); ; {
+		view = c.s.cfg.Cluster.Show()
+		c.askFigures(ctx, view)
+		allOn, notAllOn := readiness.SortByNetsplitSettings(view)
+		isSettled := allOn == nil || notAllOn == nil || time.Since(began) >= settingsTimeout
+		if isSettled || !cadence.Pause(ctx, readiness.PollInterval) {
+			break
+		}
+	}
+	a := readiness.AdviseNetsplit(view)
+	if a == nil {
+		return nil
+	}
+	return []string{a.Text + ". " + a.Help + " " + a.Command}
 }
 
 func (c clusterService) memberNames() []string {

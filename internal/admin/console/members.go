@@ -36,6 +36,9 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	if !view.GetHasQuorum() {
 		out = append(out, quorumProblem(view))
 	}
+	if a := readiness.AdviseNetsplit(view); a != nil {
+		out = append(out, problem{kind: a.Kind, Manual: remedy.TwoNodes, severity: upcoming, Text: a.Text, Help: a.Help, Command: a.Command})
+	}
 	for _, m := range view.GetMembers() {
 		switch {
 		case !m.GetRunning():

@@ -21,6 +21,12 @@ const (
 	CopyRequired   Kind = "copy_required"
 )
 
+// Findings about netsplit settings that do not suit the size of the cluster.
+const (
+	PairWithoutFailover Kind = "pair_without_failover"
+	NetsplitSettingsOn  Kind = "netsplit_settings_on"
+)
+
 // Findings about the resources and files of a node.
 const (
 	StoreUnwritable       Kind = "store_unwritable"

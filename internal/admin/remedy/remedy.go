@@ -7,6 +7,7 @@ const (
 	NodeReturned = "docs/guides/recovery.md#if-a-lost-node-comes-back"
 	Diverged     = "docs/guides/recovery.md#if-both-sides-were-recovered"
 	CopyMissing  = "docs/guides/recovery.md#a-second-copy-is-not-current"
+	TwoNodes     = "docs/guides/two-nodes.md#set-up"
 	NotReady     = "docs/guides/load-balancers.md#why-a-node-is-not-ready"
 	Cordoned     = "docs/guides/operate.md#stop-new-connections-to-a-node"
 	DiskFull     = "docs/guides/disks.md#a-full-disk"

@@ -42,6 +42,8 @@ func listRows() []row {
 		listMemberRows(),
 		listCheckRows(),
 		listClientRows(),
+		listNetsplitRows(),
+		listGroupRows(),
 	)
 }
 

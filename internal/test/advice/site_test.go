@@ -30,6 +30,8 @@ type site struct {
 	jobs    []*simulation.Sending
 	// remaining are the findings that doctor may still report at the end.
 	remaining []finding.Kind
+	// isRemarkLeft is set if group inspect goes on to report the row's kind, although it is no longer a problem.
+	isRemarkLeft bool
 }
 
 // setNetsplit returns the four netsplit settings with one value.
@@ -41,14 +43,33 @@ func setNetsplit(value string) map[string]string {
 	return settings
 }
 
+// inSite runs a test that has no finding.
+func inSite(t *testing.T, r row, test func(*site)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(startSite(t, r)) })
+}
+
 func runOnSite(t *testing.T, r row) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSite(t, r)
 		r.run(s)
-		s.expectGone()
+		if !s.isRemarkLeft {
+			s.expectGone()
+		}
 		s.expectJobsDone()
 		s.expectQuiet(s.remaining...)
 	})
+}
+
+func newSite(t *testing.T, c *simulation.Cluster) *site {
+	s := &site{cluster: c}
+	s.operator = &operator{
+		t: t, pause: time.Second, limit: patience, onPause: s.restartEnded, describe: func() string { return c.History.About(40) },
+	}
+	nodes := slices.Concat(c.Nodes, make([]*simulation.Node, 2))
+	s.n1, s.n2, s.n3 = nodes[0], nodes[1], nodes[2]
+	s.workOn(s.n1)
+	return s
 }
 
 func startSite(t *testing.T, r row) *site {
@@ -58,13 +79,8 @@ func startSite(t *testing.T, r row) *site {
 	}
 	maps.Copy(settings, r.settings)
 	c := simulation.New(t, simulation.Options{Spare: r.nodes, Apart: true, Settings: settings})
-	s := &site{cluster: c}
-	s.operator = &operator{
-		t: t, kind: r.kind, pause: time.Second, limit: patience, onPause: s.restartEnded, describe: func() string { return c.History.About(40) },
-	}
-	nodes := slices.Concat(c.Nodes, make([]*simulation.Node, 2))
-	s.n1, s.n2, s.n3 = nodes[0], nodes[1], nodes[2]
-	s.workOn(s.n1)
+	s := newSite(t, c)
+	s.kind = r.kind
 	for _, n := range c.Nodes {
 		n.Settings = map[string]string{}
 	}
