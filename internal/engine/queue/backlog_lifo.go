@@ -59,16 +59,24 @@ func (o newestFirst) dropOldest(q *Queue) bool {
 
 // findOldest returns the oldest waiting message on disk, or nil. It skips a message whose packet identifier the client may hold
 // until PUBREL. q.mu is held.
-func (newestFirst) findOldest(q *Queue) (oldest *entry) {
+func (newestFirst) findOldest(q *Queue) *entry {
 	window := q.inflight.entriesBySeq()
 	for _, e := range q.backlog.memory.All() {
 		window[e.seq] = e
 	}
-	q.m.logCommit(q.newReader().eachEntry(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
+	var found *Stored
+	err := q.newLister().eachEntry(q.backlog.searchFrom, len(window)+1, func(s Stored) bool {
 		if window[s.Seq] == nil && (s.Entry.QoS < 2 || s.Entry.PacketID == 0) {
-			oldest = entryOf(s)
+			found = &s
 		}
-		return oldest == nil
-	}))
-	return oldest
+		return found == nil
+	})
+	if found != nil {
+		err = q.loadMessage(found, nil)
+	}
+	q.m.logCommit(err)
+	if found == nil || err != nil {
+		return nil
+	}
+	return entryOf(*found)
 }

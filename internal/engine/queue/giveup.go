@@ -86,7 +86,7 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 		if err := q.loadHead(); err != nil {
 			return err
 		}
-		list, err := q.newReader().readMessages([]uint64{position})
+		list, err := q.readMessages([]uint64{position})
 		q.takeStored(list, take)
 		return err
 	})

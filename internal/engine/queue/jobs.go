@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Groups owns the jobs of shared groups. Implemented by group.Manager.
@@ -42,14 +43,14 @@ type finishedJob struct {
 	isOwned bool // see Delivery.Owned
 }
 
-func (j *jobs) addStored(e *entry) {
-	if !e.isJob() {
+func (j *jobs) addStored(seq uint64, e *msgstore.Entry) {
+	if e.Job.Since == 0 {
 		return
 	}
 	if j.stored == nil {
 		j.stored = map[uint64]groupKey{}
 	}
-	j.stored[e.seq] = groupKey{e.group, e.filter}
+	j.stored[seq] = groupKey{e.Group, e.Filter}
 }
 
 // Capacity describes a session as a member of one group.
@@ -192,7 +193,7 @@ func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) Outco
 		return err
 	}
 	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq]) })
-	list, err := q.newReader().readMessages(seqs)
+	list, err := q.readMessages(seqs)
 	q.takeStored(list, take)
 	return err
 }
@@ -202,8 +203,8 @@ func (q *Queue) indexJobs() error {
 	if !q.jobs.isUnread {
 		return nil
 	}
-	err := errors.Join(q.loadExtent(), q.newReader().eachEntry(0, q.m.pageSize, func(s Stored) bool {
-		q.jobs.addStored(entryOf(s))
+	err := errors.Join(q.loadExtent(), q.newLister().eachEntry(0, q.m.pageSize, func(s Stored) bool {
+		q.jobs.addStored(s.Seq, &s.Entry)
 		return true
 	}))
 	q.jobs.isUnread = err != nil

@@ -251,6 +251,10 @@ func (s unreadStore) ReadQueue(message.SessionID, uint64, int) ([]msgstore.Store
 	return nil, nil
 }
 
+func (s unreadStore) ListQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	return s.ReadQueue(id, from, limit)
+}
+
 func (s unreadStore) Queue(message.SessionID) (msgstore.QueueInfo, error) {
 	s.t.Error("a queue was opened")
 	return msgstore.QueueInfo{}, nil

@@ -75,7 +75,7 @@ func (q *Queue) loadInFlight() error {
 	if err != nil {
 		return fmt.Errorf("could not read the messages in flight: %w", err)
 	}
-	list, err := q.newReader().readMessages(seqs)
+	list, err := q.readMessages(seqs)
 	for _, s := range list {
 		if isRelease(s.Message) && uses[s.Entry.PacketID] > 1 {
 			uses[s.Entry.PacketID]--

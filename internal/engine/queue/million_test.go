@@ -41,7 +41,14 @@ type countingStore struct {
 }
 
 func (s *countingStore) ReadQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
-	list, err := s.Store.ReadQueue(id, from, limit)
+	return s.count(s.Store.ReadQueue(id, from, limit))
+}
+
+func (s *countingStore) ListQueue(id message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	return s.count(s.Store.ListQueue(id, from, limit))
+}
+
+func (s *countingStore) count(list []msgstore.Stored, err error) ([]msgstore.Stored, error) {
 	s.reads.Add(1)
 	s.messages.Add(int64(len(list)))
 	return list, err

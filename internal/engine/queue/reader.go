@@ -85,11 +85,12 @@ func (r entryReader) readSpan(span ticket.Span, limit int) (list []Stored, read 
 	return list, read, err
 }
 
-// readMessages reads the messages at some places, which are in ascending order. Messages that are
-// gone are missing from the result.
-func (r entryReader) readMessages(seqs []uint64) (list []Stored, err error) {
+// readMessages returns the messages at some places, which are in ascending order. Messages that are gone are missing from the
+// result. It reads a large message only if that is not in flight. q.mu is held.
+func (q *Queue) readMessages(seqs []uint64) (list []Stored, err error) {
+	r, window := q.newLister(), q.inflight.entriesBySeq()
 	for len(seqs) > 0 {
-		page, err := r.readPage(oldestFirst{}, seqs[0]-1, min(len(seqs), r.pageSize))
+		page, err := r.readPage(r.forward, seqs[0]-1, min(len(seqs), r.pageSize))
 		if err != nil {
 			return nil, err
 		}
@@ -97,12 +98,33 @@ func (r entryReader) readMessages(seqs []uint64) (list []Stored, err error) {
 			break
 		}
 		for _, s := range page {
-			if _, wanted := slices.BinarySearch(seqs, s.Seq); wanted {
-				list = append(list, s)
+			if _, wanted := slices.BinarySearch(seqs, s.Seq); !wanted {
+				continue
 			}
+			if err := q.loadMessage(&s, window[s.Seq]); err != nil {
+				return nil, err
+			}
+			list = append(list, s)
 		}
 		read, _ := slices.BinarySearch(seqs, page[len(page)-1].Seq+1)
 		seqs = seqs[read:]
 	}
 	return list, nil
+}
+
+// loadMessage completes an entry whose message was omitted. inFlight is the same entry in the window, or nil. q.mu is held.
+func (q *Queue) loadMessage(s *Stored, inFlight *entry) (err error) {
+	switch {
+	case s.Message != nil:
+		return nil
+	case inFlight != nil:
+		s.Message = inFlight.msg
+	default:
+		s.Message, err = q.m.ReadMessage(s.Omitted.ID)
+	}
+	if s.Message == nil && err == nil {
+		err = fmt.Errorf("could not read the queue of session %s: %w: message %s is missing", q.id, msgstore.ErrCorrupt, s.Omitted.ID)
+	}
+	s.Omitted = message.Reference{}
+	return err
 }

@@ -39,9 +39,11 @@ func writeOf(e *entry, isNew bool) write {
 
 // addStored stores a new entry. q.mu is held.
 func (q *Queue) addStored(e *entry) {
-	q.writes.add(writeOf(e, true))
+	w := writeOf(e, true)
+	q.writes.add(w)
 	q.expiries.add(e.seq, e.msg)
-	if q.jobs.addStored(e); e.isJob() {
+	q.jobs.addStored(e.seq, &w.Entry)
+	if e.isJob() {
 		q.listAsBorrower()
 	}
 }
