@@ -34,7 +34,6 @@ func TestFormats(t *testing.T) {
 		name("a\u200bb\tc"): "a⟨U+200B⟩b⟨U+0009⟩c", name("größe 7"): "größe 7",
 		preview([]byte("21.5 °C"), 0).Text: "21.5 °C", preview([]byte{0, 1, 0xfe}, 0).Text: "0001 fe", preview([]byte(strings.Repeat("é", 200)), 0).Text: strings.Repeat("é", 128),
 		formatSeconds(90): "90 seconds", formatSeconds(7200): "2 hours", abbreviate(roundUp(2500) / 2): "1.5k", abbreviate(roundUp(2.5)): "4",
-		protocolName(4): "MQTT 3.1.1", protocolName(131): "MQTT 3.1, bridge",
 	} {
 		if got != want {
 			t.Errorf("%q, want %q", got, want)

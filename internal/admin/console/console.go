@@ -81,7 +81,7 @@ func New(c Config) *Console {
 		"GET groups": s.groups, "GET group": s.group, "POST group/pause": s.pauseGroup, "POST group/purge": s.purgeGroup,
 		"POST group/replay": s.replayDeadLetters, "POST group/discard": s.deleteDeadLetters, "POST group/move": s.moveJobs, "POST group/release": s.releaseJobs,
 		"GET declaration": s.declaration, "POST group/add": s.addGroup, "POST group/set": s.setGroup, "POST group/delete": s.deleteGroup,
-		"POST nodes/drain": s.drainNode, "POST nodes/uncordon": s.uncordonNode,
+		"POST nodes/drain": s.drainNode, "POST nodes/uncordon": s.uncordonNode, "GET manual/{page}": s.manual,
 		"GET bridges": s.bridges, "POST bridges/start": s.startBridge, "POST bridges/stop": s.stopBridge,
 		"GET users": s.users, "GET user": s.user, "POST users/add": s.addUser, "POST users/password": s.setPassword, "POST users/delete": s.deleteUser,
 		"POST users/set":  s.setUser,

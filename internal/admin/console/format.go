@@ -16,21 +16,22 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
+	"github.com/mqadmin/mqadmin/internal/mqtt/protocol"
 )
 
 // functions are those of the templates.
 var functions = template.FuncMap{
 	"asset": assetURL, "count": count, "size": size, "rate": rate, "name": name, "ago": ago, "moment": moment, "span": span,
 	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": plural, "delay": delay, "share": share, "at": at,
-	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocolName, "role": roleName,
+	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocol.Name, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
 	"groupURL": groupURL, "groupClass": classifyGroup, "groupState": groupstats.Summarize, "age": groupstats.FormatSeconds,
-	"backlogBytes": measureBacklog,
-	"failure":      describeFailure,
-	"title":        func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
-	"lines":        func(s string) string { return escapeHidden(s, layoutControls) },
-	"int64":        func(n uint64) int64 { return int64(n) },
+	"backlogBytes": measureBacklog, "manual": linkManual, "groupRemedy": findGroupRemedy,
+	"failure": describeFailure,
+	"title":   func(s string) string { return strings.ToUpper(s[:1]) + s[1:] },
+	"lines":   func(s string) string { return escapeHidden(s, layoutControls) },
+	"int64":   func(n uint64) int64 { return int64(n) },
 }
 
 // shellWord returns a text as one word of a command line that users copy.

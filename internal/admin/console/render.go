@@ -50,7 +50,7 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 // pages are the templates by name, each in the layout. Each is parsed at its first use, because parsing all would delay every start.
 var pages = parsePages(
 	"login", "error", "result", "overview", "clients", "client", "topics", "messages", "nodes", "bridges", "losses", "events",
-	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "declaration",
+	"users", "user", "permissions", "keys", "bans", "settings", "setting", "audit", "groups", "group", "declaration", "manual",
 )
 
 func parsePages(names ...string) map[string]func() *template.Template {

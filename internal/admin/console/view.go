@@ -67,16 +67,6 @@ func groupOf(filter string) string {
 	return group
 }
 
-// protocolName is an MQTT version as people call it.
-func protocolName(level uint32) string {
-	const bridge = 128 // set by bridges
-	text := map[uint32]string{3: "MQTT 3.1", 4: "MQTT 3.1.1", 5: "MQTT 5"}[level%bridge]
-	if level >= bridge {
-		text += ", bridge"
-	}
-	return text
-}
-
 func roleName(r pb.MemberRole) string {
 	if r == pb.MemberRole_MEMBER_ROLE_UNSPECIFIED {
 		return "–"

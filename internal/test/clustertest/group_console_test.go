@@ -99,6 +99,9 @@ func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	}
 	expectClosedPort(t, n)
 	b.Picture("nodes-drained", "nodes")
+	b.Open("", "#problems")
+	b.Do("reading about the cordon", browser.Click(`//li[contains(.,'is cordoned')]//a[.='Read more']`), browser.WaitVisible("article :target"))
+	b.Picture("manual", "manual/recovery")
 	submitForm(t, b, "nodes", browser.Click(`//button[.='Uncordon `+n.Name+`']`))
 	connect(t, who{Addr: n.MQTT, ID: "drained", Version: 5})
 }

@@ -1,0 +1,10 @@
+// Package docs embeds the manual, so that mqadmin and the console can show it without the repository.
+package docs
+
+import "embed"
+
+// Pages has the pages for operators. The generated references are left out, because commands show the same information.
+//
+//go:embed getting-started/*.md guides/*.md reliability.md
+//go:embed reference/cli-output.md reference/compat.md reference/glossary.md reference/performance.md
+var Pages embed.FS

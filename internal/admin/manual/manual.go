@@ -1,0 +1,198 @@
+// Package manual opens the pages and sections of the embedded manual.
+package manual
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/yuin/goldmark"
+	"github.com/yuin/goldmark/ast"
+	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/util"
+
+	"github.com/mqadmin/mqadmin/docs"
+)
+
+// Reference names a page, such as recovery, and optionally one of its sections, such as a-node-is-down.
+type Reference struct{ Page, Section string }
+
+// ParseReference reads a path in the repository, such as docs/guides/recovery.md#a-node-is-down. The folders, the
+// extension and the section may be missing.
+func ParseReference(s string) Reference {
+	file, section, _ := strings.Cut(s, "#")
+	return Reference{Page: strings.TrimSuffix(path.Base(file), ".md"), Section: section}
+}
+
+// Command returns the command line that prints the page or section.
+func (r Reference) Command(program string) string {
+	return strings.TrimSpace(program + " help manual " + r.Page + " " + r.Section)
+}
+
+// Entry is a line in the table of contents.
+type Entry struct{ Page, Title string }
+
+// ListPages returns all pages, ordered by name.
+func ListPages() (entries []Entry) {
+	for page, file := range listFiles() {
+		source, _ := docs.Pages.ReadFile(file) // listFiles has found it
+		title, _, _ := bytes.Cut(source, []byte("\n"))
+		entries = append(entries, Entry{page, strings.TrimSpace(strings.TrimPrefix(string(title), "#"))})
+	}
+	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Page, b.Page) })
+	return entries
+}
+
+// listFiles returns the paths of the pages by their names.
+func listFiles() map[string]string {
+	files := map[string]string{}
+	for _, pattern := range []string{"*.md", "*/*.md"} {
+		found, _ := fs.Glob(docs.Pages, pattern) // the patterns are valid
+		for _, file := range found {
+			files[ParseReference(file).Page] = file
+		}
+	}
+	return files
+}
+
+// Document is a page or one of its sections.
+type Document struct {
+	// Blocks are the headings, paragraphs, lists and tables. The first is the title.
+	Blocks []ast.Node
+	source []byte
+	file   string
+}
+
+func newMarkdown() goldmark.Markdown {
+	// The console's policy forbids the style attribute, which is the default for aligned cells.
+	return goldmark.New(goldmark.WithExtensions(extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))))
+}
+
+// Open returns a page, or a section with its subsections.
+func Open(ref Reference) (*Document, error) {
+	file := listFiles()[ref.Page]
+	source, err := docs.Pages.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("the manual has no page %q", ref.Page)
+	}
+	d := &Document{source: source, file: file}
+	for block := newMarkdown().Parser().Parse(text.NewReader(source)).FirstChild(); block != nil; block = block.NextSibling() {
+		d.Blocks = append(d.Blocks, block)
+	}
+	sections := d.nameSections()
+	if ref.Section == "" {
+		return d, nil
+	}
+	title, ok := sections[ref.Section]
+	if !ok {
+		return nil, fmt.Errorf("the page %s has no section %q", ref.Page, ref.Section)
+	}
+	d.Blocks = d.Blocks[slices.Index(d.Blocks, ast.Node(title)):]
+	if end := slices.IndexFunc(d.Blocks, func(block ast.Node) bool {
+		heading, isHeading := block.(*ast.Heading)
+		return isHeading && heading != title && heading.Level <= title.Level
+	}); end >= 0 {
+		d.Blocks = d.Blocks[:end]
+	}
+	return d, nil
+}
+
+// nameSections gives each heading the id that GitHub gives it, because the links in the pages use those.
+func (d *Document) nameSections() map[string]*ast.Heading {
+	sections := map[string]*ast.Heading{}
+	for _, block := range d.Blocks {
+		heading, ok := block.(*ast.Heading)
+		if !ok {
+			continue
+		}
+		base := strings.Map(mapToID, d.Text(heading))
+		id := base
+		for n := 1; sections[id] != nil; n++ {
+			id = fmt.Sprintf("%s-%d", base, n)
+		}
+		heading.SetAttributeString("id", []byte(id))
+		sections[id] = heading
+	}
+	return sections
+}
+
+func mapToID(r rune) rune {
+	switch {
+	case r == ' ':
+		return '-'
+	case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r):
+		return unicode.ToLower(r)
+	}
+	return -1
+}
+
+// Text returns the words of a heading, paragraph or cell on one line, without pictures. Only code keeps its markup.
+func (d *Document) Text(n ast.Node) string {
+	var b strings.Builder
+	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
+		switch c := child.(type) {
+		case *ast.Text:
+			if words := c.Value(d.source); c.IsRaw() { // in a code span
+				b.Write(bytes.ReplaceAll(words, []byte("\n"), []byte(" ")))
+			} else {
+				b.Write(util.ResolveEntityNames(util.UnescapePunctuations(words)))
+			}
+			if c.SoftLineBreak() || c.HardLineBreak() {
+				b.WriteByte(' ')
+			}
+		case *ast.CodeSpan:
+			b.WriteString("`" + d.Text(c) + "`")
+		case *ast.AutoLink:
+			b.Write(c.URL(d.source))
+		case *ast.Image:
+		default:
+			b.WriteString(d.Text(c))
+		}
+	}
+	return b.String()
+}
+
+// Code returns the lines of a block of code.
+func (d *Document) Code(block ast.Node) []string {
+	return strings.Split(strings.TrimSuffix(string(block.Lines().Value(d.source)), "\n"), "\n")
+}
+
+// ListLinks returns the embedded pages and sections to which the document links, each once.
+func (d *Document) ListLinks() (targets []Reference) {
+	for _, link := range collect[*ast.Link](d.Blocks) {
+		if target, ok := d.resolveLink(link); ok && !slices.Contains(targets, target) {
+			targets = append(targets, target)
+		}
+	}
+	return targets
+}
+
+// resolveLink returns the target of a link, and whether it is embedded.
+func (d *Document) resolveLink(link *ast.Link) (target Reference, isEmbedded bool) {
+	relative, section, _ := strings.Cut(string(link.Destination), "#")
+	file := d.file
+	if relative != "" {
+		file = path.Join(path.Dir(d.file), relative)
+	}
+	info, err := fs.Stat(docs.Pages, file)
+	return ParseReference(file + "#" + section), err == nil && !info.IsDir()
+}
+
+// collect returns the nodes of one type at any depth.
+func collect[T ast.Node](blocks []ast.Node) (found []T) {
+	for _, block := range blocks {
+		_ = ast.Walk(block, func(n ast.Node, isEntering bool) (ast.WalkStatus, error) { // the function never fails
+			if match, ok := n.(T); ok && isEntering {
+				found = append(found, match)
+			}
+			return ast.WalkContinue, nil
+		})
+	}
+	return found
+}

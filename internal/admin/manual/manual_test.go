@@ -1,0 +1,62 @@
+package manual
+
+import (
+	"io/fs"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/docs"
+)
+
+func TestPagesHaveDistinctNames(t *testing.T) {
+	files := listFiles()
+	err := fs.WalkDir(docs.Pages, ".", func(file string, entry fs.DirEntry, err error) error {
+		if other := files[ParseReference(file).Page]; err == nil && !entry.IsDir() && other != file {
+			t.Errorf("%s cannot be opened, because its name leads to %q", file, other)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestEveryLinkOpens(t *testing.T) {
+	targets, foreign := map[Reference]bool{}, regexp.MustCompile(`href="[^/h][^"]*"|<img|<[^>]* style=`)
+	for _, entry := range ListPages() {
+		d, err := Open(Reference{Page: entry.Page})
+		if err != nil {
+			t.Fatal(err)
+		}
+		page, err := d.RenderHTML(func(target Reference) string { targets[target] = true; return "/" })
+		if found := foreign.FindString(page); err != nil || found != "" || !strings.HasPrefix(page, "<h1 id=") {
+			t.Errorf("%s: %v, %q in %.100s", entry.Page, err, found, page)
+		}
+	}
+	for target := range targets {
+		if _, err := Open(target); err != nil {
+			t.Error(err)
+		}
+	}
+	if len(targets) < 50 {
+		t.Errorf("found only %d links", len(targets))
+	}
+}
+
+func TestASectionEndsAtTheNextOne(t *testing.T) {
+	page, _ := Open(Reference{Page: "recovery"})
+	section, err := Open(ParseReference("docs/guides/recovery.md#a-node-is-down"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	html, _ := section.RenderHTML(func(Reference) string { return "/" })
+	if section.Text(section.Blocks[0]) != "A node is down" || len(section.Blocks) >= len(page.Blocks) || strings.Count(html, "<h2") != 1 {
+		t.Error(html)
+	}
+	for _, missing := range []Reference{{}, {Page: "guides"}, {Page: "../go.mod"}, {Page: "recovery", Section: "nothing"}} {
+		if _, err := Open(missing); err == nil {
+			t.Errorf("%v was opened", missing)
+		}
+	}
+}
