@@ -31,7 +31,7 @@ func Answer(ctx context.Context, conn grpc.ClientConnInterface, words []string, 
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		var text bytes.Buffer
-		help(cmd, &text, false)
+		help(cmd, &text, 0)
 		_ = output.Text(out, output.JSON, text.String()) // fails when the caller has left
 	})
 	check := root.PersistentPreRunE

@@ -29,7 +29,7 @@ type System struct {
 	In                    io.Reader
 	Out, Err              io.Writer
 	InTTY, OutTTY, ErrTTY bool
-	Size                  func() (columns, lines int) // of the terminal behind Out; may be nil
+	Size                  func() (columns, lines int) // of the terminal behind Out, or else Err; may be nil
 	Getenv                func(string) string
 	// Dial replaces the connection that the flags select. It may be nil.
 	Dial func(context.Context) (grpc.ClientConnInterface, error)
@@ -43,7 +43,10 @@ func Process() System {
 		OutTTY: term.IsTerminal(int(os.Stdout.Fd())),
 		ErrTTY: term.IsTerminal(int(os.Stderr.Fd())),
 		Size: func() (columns, lines int) {
-			columns, lines, _ = term.GetSize(int(os.Stdout.Fd())) // 0 when there is none
+			columns, lines, err := term.GetSize(int(os.Stdout.Fd()))
+			if err != nil {
+				columns, lines, _ = term.GetSize(int(os.Stderr.Fd())) // 0 when there is none
+			}
 			return columns, lines
 		},
 		Getenv: os.Getenv,
@@ -164,8 +167,8 @@ func newTree(f *command.Factory) *cobra.Command {
 	root.SetOut(f.IO.Out)
 	root.SetErr(f.IO.Err)
 	root.SetIn(f.IO.In)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { help(cmd, f.IO.Out, f.IO.OutTTY) })
-	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err, f.IO.ErrTTY); return nil })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { help(cmd, f.IO.Out, f.IO.Room(f.IO.OutTTY)) })
+	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err, f.IO.Room(f.IO.ErrTTY)); return nil })
 	root.SetFlagErrorFunc(flagError)
 	globals(f, root)
 	kv.ExtendDurations(root.PersistentFlags())
@@ -180,7 +183,7 @@ func newTree(f *command.Factory) *cobra.Command {
 		return checkOutputFlags(f, cmd)
 	}
 	addVersionFlag(root)
-	root.SetHelpCommand(newHelp(root))
+	root.SetHelpCommand(newHelp(f, root))
 	f.Equip(root)
 	return root
 }
@@ -261,18 +264,18 @@ func newVersion(f *command.Factory) *cobra.Command {
 	return cmd
 }
 
-func newHelp(root *cobra.Command) *cobra.Command {
+func newHelp(f *command.Factory, root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "help [command]...",
 		Short:   "Show help for a command or topic",
-		Long:    "Shows help for a command, or for a help topic such as \"grammar\".",
+		Long:    "Shows help for a command, a help topic such as \"grammar\", or a page of the manual.",
 		Example: "  mqadmin help cluster join\n  mqadmin help exit-codes",
 		RunE: func(_ *cobra.Command, words []string) error {
 			cmd, rest, err := root.Find(words)
+			if len(rest) > 0 && (cmd.Name() == manualTopic || cmd == root && isManualPage(rest[0])) {
+				return printManual(f, rest)
+			}
 			if err != nil || len(rest) > 0 {
-				if cmd == nil {
-					cmd = root
-				}
 				return command.Subcommand(cmd, append(rest, words...)[:1])
 			}
 			return cmd.Help()

@@ -62,7 +62,7 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add(programSection, profilecmd.New(f), newVersion(f))
 	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), usercmd.NewManifestVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)
 	root.SetCompletionCommandGroupID(programSection)
-	root.AddCommand(newGrammarTopic(), newFlagsTopic(), newCompatTopic(), newExitCodes(), newEnvironment())
+	root.AddCommand(newManualTopic(), newGrammarTopic(), newFlagsTopic(), newCompatTopic(), newExitCodes(), newEnvironment())
 	command.AddSynonyms(root)
 }
 

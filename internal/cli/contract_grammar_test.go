@@ -20,6 +20,9 @@ func (c *contractCluster) checkGuesses() {
 		{line: "subscription add g1 guess 2"},
 		{line: "pub -t guess message=m qos=2 retain=true"},
 		{line: "queue show g1 --qos --no-headers", stdout: "2"},
+		{line: "queue list --no-headers", stdout: "g1\t\tn2@127.0.0.1\tfalse\t1\n", stderr: "showing 1 of 1"},
+		{line: "topic show", stdout: "guess"},
+		{line: "dlq show", stderr: "no dead letters"},
 		{line: "pub -t guess -m hello", code: command.ExitUsage, stderr: "-m is the mountpoint"},
 		{line: "retain delete topic=guess --must-change"},
 		{line: "session reauthorize user=ann g1", stdout: "Unchanged"},
@@ -47,7 +50,8 @@ func (c *contractCluster) checkGuesses() {
 		{line: "ban rm user=mallory --must-change"},
 		{line: "events --since 1d", stdout: "g1"},
 		{line: "api-key create guess -o csv", stdout: "key,id\r\n"},
-		{line: "backup show --socket={new}", code: command.ExitUnreachable, stderr: `"show" is not a command`},
+		{line: "backup list --socket={new}", code: command.ExitUsage, stderr: `"list" is not a command`},
+		{line: "backup new --socket={new}", code: command.ExitUnreachable, stderr: `"new" is not a command`},
 	} {
 		got := c.executeWords(strings.Fields(c.expand(want.line)), "password", func(f *command.Factory) { f.IO.ErrTTY = false })
 		if got.code != want.code || !strings.Contains(got.stdout, want.stdout) || !strings.Contains(got.stderr, want.stderr) {

@@ -169,6 +169,7 @@ func TestContract(t *testing.T) {
 			cluster.prepare(step)
 		}
 		r.checkRefusals()
+		r.checkTerminal()
 		switch c.kind {
 		case reads, streams:
 			r.checkFormats("")

@@ -83,17 +83,11 @@ func TestGrammarFaultsAreFound(t *testing.T) {
 }
 
 func TestOverviewFitsOnAPage(t *testing.T) {
-	for _, c := range []struct {
-		word                 string
-		isTerminal, hasIndex bool
-	}{{"--help", true, false}, {"help", true, false}, {"help", false, false}, {"--help", false, true}} {
-		var text strings.Builder
-		execute(t.Context(), &command.Factory{
-			Name: "mqadmin", Getenv: func(string) string { return "" }, Close: func() {}, IO: command.IO{Out: &text, Err: &text, OutTTY: c.isTerminal},
-		}, []string{c.word})
-		overview, _, hasIndex := strings.Cut(text.String(), "\nCommands:")
-		if strings.Count(overview, "\n") > 60 || strings.Count(overview, "\n  session") != 1 || hasIndex != c.hasIndex {
-			t.Errorf("%+v:\n%s", c, &text)
+	for _, word := range []string{"--help", "help"} {
+		f, text, _ := clitest.Factory(t, &clitest.API{})
+		execute(t.Context(), f, []string{word})
+		if strings.Count(text.String(), "\n") > 60 || strings.Count(text.String(), "\n  session") != 1 {
+			t.Errorf("%s:\n%s", word, text)
 		}
 	}
 }
@@ -136,6 +130,11 @@ func TestSpellingsAreEqual(t *testing.T) {
 		{"session show --client_id --limit 5", "session show --client_id limit=5"},
 		{"session show --all", "session show --no-limit", "session show no_limit=true"},
 		{"sessions list", "sessions ls"},
+		{"doctor", "health"},
+		{"tls show", "cert show", "certificates list"},
+		{"dead-letter show", "dlq show"},
+		{"retain show", "retained list"},
+		{"session disconnect c1", "session kick c1"},
 		{"session inspect client-id=c1", "session inspect c1", "session inspect client_id=c1"},
 		{"session disconnect client-id=c1 -c -m x", "session disconnect c1 cleanup=true -m x", "session disconnect -cm x c1"},
 		{"session delete user=ann", "session delete --user ann", "session rm --username=ann", "session del username=ann"},
@@ -184,7 +183,8 @@ func TestUnclearArgumentsAreRefused(t *testing.T) {
 		"node stop ", "node stop now", "node stop node=", "node stop a@h b@h", "node stop node=a@h --node b@h", "cluster leave ",
 		"retain delete a topic=b", "config reset ", "config set a=1 node=", "config set a=1 --persist node=a@h",
 		"api-key create viewer", "api-key add a-name-that-is-long-enough", "ban add ann", "ban add user=a for=1d expires=2d",
-		"ban show address=127.0.0.1:1", "backups list", "backup create rat=1", "backup create",
+		"ban show address=127.0.0.1:1", "backups list", "backup list", "queue show ", "topic show ", "topic show topic=",
+		"backup create rat=1", "backup create",
 	} {
 		if code, trace := traceCalls(t, line); code != command.ExitUsage {
 			t.Errorf("%q: exit %d\n%s", line, code, trace)

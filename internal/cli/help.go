@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 func flagNames(cmd *cobra.Command) []string {
@@ -23,14 +23,10 @@ func flagNames(cmd *cobra.Command) []string {
 }
 
 // help prints a command's help text. cobra's template would show keys as flags, and the placeholder of optional values.
-func help(cmd *cobra.Command, out io.Writer, isTerminal bool) {
-	w := bufio.NewWriter(out)
-	page(cmd, w)
-	if !cmd.HasParent() && cmd.Flags().Changed("help") && !isTerminal { // scripts find the released commands and flags here
-		subcommands(w, cmd)
-		section(w, "Global flags", cmd.LocalFlags(), func(*pflag.Flag) bool { return true })
-	}
-	_ = w.Flush() // there is no other place for the error
+func help(cmd *cobra.Command, out io.Writer, room int) {
+	var text strings.Builder
+	page(cmd, &text)
+	fmt.Fprint(out, output.Reflow(text.String(), room))
 }
 
 func page(cmd *cobra.Command, w io.Writer) {
@@ -41,8 +37,11 @@ func page(cmd *cobra.Command, w io.Writer) {
 		printOverview(w, cmd)
 		return
 	case !cmd.Runnable(): // a topic
-		if cmd.Name() == flagsTopic {
+		switch cmd.Name() {
+		case flagsTopic:
 			section(w, "Global flags", cmd.Root().PersistentFlags(), func(*pflag.Flag) bool { return true })
+		case manualTopic:
+			listManualPages(w)
 		}
 		return
 	}

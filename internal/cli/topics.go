@@ -13,9 +13,11 @@ func newGrammarTopic() *cobra.Command {
 		Long: `A command has the form: mqadmin ` + grammar + `
 
 Nouns       The singular and the plural are the same: "user show", "users show". The exception is
-            "sessions", which is a command of emqttd_ctl.
+            "sessions", which is a command of emqttd_ctl. There are a few synonyms: health for doctor,
+            cert for tls, dlq for dead-letter, and retained for retain.
 Verbs       The usual verbs are show, inspect, add, set and delete. Unless a noun gives them another
-            meaning, list and ls mean show, create means add, and remove, del and rm mean delete.
+            meaning, list and ls mean show, create means add, kick means disconnect, and remove, del
+            and rm mean delete.
 Name        The first bare word names the thing: "user delete ann", "session inspect sensor-17".
             A name from a variable may contain = ! < or >, so give it with its key instead: name="$N",
             or client_id=="$ID" in a command that takes filters.
@@ -26,7 +28,9 @@ Durations   The units are ms, s, min, h, d and w, as in 90s or 1d12h. The unit m
             values of settings follow the rules of the configuration file.
 Scope       --node limits a command to one node, and --all-nodes runs it on every node. Users, bans
             and other data of the whole cluster always change on all nodes. --no-limit prints all
-            rows of a paged list. "config set --persist" stores a setting for all nodes.`,
+            rows of a paged list. "config set --persist" stores a setting for all nodes.
+Tables      A narrow terminal omits the least important columns of a table. Every command accepts
+            --wide, which shows them all. Output to a pipe does not depend on the terminal.`,
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
@@ -60,6 +61,7 @@ func execute(ctx context.Context, args []string, stdio Stdio) int {
 	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: installedConfig, stdio: stdio}
 	words := c.translate(args[1:])
 	root := c.root()
+	fitHelp(root, output.MeasureRoom(stdio.Out))
 	root.SetArgs(words)
 	root.SetIn(stdio.In)
 	root.SetOut(stdio.Out)

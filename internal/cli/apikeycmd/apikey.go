@@ -217,6 +217,7 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 	}
 	kv.Bind(cmd, kv.Arg{Key: "scope", Usage: "show only keys with this scope", Value: &scope, Enum: append(scopes(), "all")})
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "has expired", "Scope", "Expires (UTC)")
 	command.MarkWide(cmd, "Created (UTC)", "Created by")
 	command.MarkHTTP(cmd, "scope")
 	return cmd

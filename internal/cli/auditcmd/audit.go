@@ -68,6 +68,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	fs.BoolVar(&o.failed, "failed", false, "show only calls that failed")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "Node", "Arguments", "Caller")
 	command.MarkWide(cmd, "For", "Remote", "Target", "Error", "Took")
 	command.MarkHTTP(cmd, "caller", "failed", "method", "since")
 	return cmd

@@ -31,6 +31,12 @@ func New(f *command.Factory) *cobra.Command {
 		if cmd.CalledAs() != cmd.Name() && len(words) > 0 { // "backups list"
 			return command.Subcommand(cmd, words)
 		}
+		if len(words) == 1 && command.IsReadingVerb(words[0]) {
+			return &kv.Error{
+				Message: fmt.Sprintf("%q is not a command: backups are files, and the broker keeps no list of them", words[0]),
+				Hint:    fmt.Sprintf(`to see the contents of a backup, use "backup verify FILE"; to write one, use "backup create %s"`, words[0]),
+			}
+		}
 		if len(words) == 1 && command.IsVerb(words[0]) {
 			f.Note("warning: %[1]q is not a command, so a backup is written to the file %[1]s; if you mean that, use \"backup create %[1]s\"", words[0])
 		}

@@ -58,6 +58,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "buffer max", "error at", "since", "dropped by reason", "missing subscriptions", "buffer dropped msgs", "node", "endpoint")
 	command.MarkHTTP(cmd)
 	return cmd
 }

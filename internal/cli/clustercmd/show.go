@@ -24,7 +24,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Short:   "List the nodes and their states",
 		Long: "Lists the nodes of the cluster, sorted by name. The main columns are:\n\n" +
 			"  Running   whether the node responds\n" +
-			"  State     empty if the node accepts clients; otherwise not ready, cordoned or diverged\n" +
+			"  State     not ready, cordoned or diverged; otherwise empty, or on a terminal ready or down\n" +
 			"  Sessions  number of sessions that the node owns\n" +
 			"  Since     when the node started, or when it became unreachable\n" +
 			"  Applied   index of the last metadata change that the node has applied (--wide)\n" +
@@ -52,6 +52,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd.Flags().BoolVar(&o.check, "check", false, "exit with 8 if the cluster is not healthy")
 	cmd.Flags().BoolVar(&o.wait, "wait-ready", false, "wait until the cluster is healthy, at most for --timeout")
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "Since", "Role", "Running")
 	command.MarkWide(cmd, "Applied", "Lag", "Version", "Address", "Queued", "Spooled", "Holder", "Copy")
 	command.MarkHTTP(cmd, "check", "wait-ready")
 	return cmd
@@ -67,7 +68,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled", "Holder", "Copy")
 	for _, m := range resp.GetMembers() {
 		err := t.Row(m.GetNode(), m.GetRunning(), roleName(m.GetRole()), output.Value(m.Applied), output.Value(m.Lag),
-			m.GetVersion(), m.GetAddress(), state(m), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
+			m.GetVersion(), m.GetAddress(), state(m, f.IsForTerminal()), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
 			holderName(m), copyStateName(m.GetCopyState()))
 		if err != nil {
 			return err
@@ -137,7 +138,8 @@ func roleName(r pb.MemberRole) any {
 	}
 }
 
-func state(m *pb.Member) any {
+// state is empty in the ordinary cases, as scripts expect. A terminal names them too.
+func state(m *pb.Member, isForTerminal bool) any {
 	var s []string
 	if m.Ready != nil && !m.GetReady() {
 		s = append(s, "not ready")
@@ -148,8 +150,13 @@ func state(m *pb.Member) any {
 	if m.GetDiverged() {
 		s = append(s, "diverged")
 	}
-	if s == nil {
-		return nil
+	switch {
+	case s != nil:
+		return strings.Join(s, " ")
+	case isForTerminal && !m.GetRunning():
+		return "down"
+	case isForTerminal && m.GetReady():
+		return "ready"
 	}
-	return strings.Join(s, " ")
+	return nil
 }

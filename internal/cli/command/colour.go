@@ -30,3 +30,14 @@ func (f *Factory) colour(tty bool) bool {
 	}
 	return tty && f.Getenv("TERM") != "dumb"
 }
+
+// Highlight colours a part of the result as a warning or as an error, if colours are in use.
+func (f *Factory) Highlight(text string, isError bool) string {
+	switch {
+	case !f.colour(f.IO.OutTTY):
+		return text
+	case isError:
+		return red + text + plain
+	}
+	return yellow + text + plain
+}

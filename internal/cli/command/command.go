@@ -23,7 +23,7 @@ type IO struct {
 	In                    io.Reader
 	Out, Err              io.Writer
 	InTTY, OutTTY, ErrTTY bool
-	// Size returns how many columns and lines the terminal behind Out has; nil or 0 when
+	// Size returns how many columns and lines the terminal behind Out, or else Err, has; nil or 0 when
 	// that is not known.
 	Size func() (columns, lines int)
 }
@@ -89,6 +89,8 @@ type Factory struct {
 	hasChanged bool
 	// hidden are the columns that the running command shows with Wide only.
 	hidden []string
+	// minor are the columns that the running command omits first on a narrow terminal.
+	minor []string
 	// widths keeps the columns in place during --watch; otherwise it is nil.
 	widths output.Widths
 	// result collects the output of --format api while a command runs; nil in other formats.
@@ -139,6 +141,9 @@ func (f *Factory) LongContext(ctx context.Context) (context.Context, context.Can
 
 // Done prints a message as the result. With --all, the message of each node becomes a row.
 func (f *Factory) Done(s string) error {
+	if f.merged == nil && f.IsForTerminal() {
+		return f.Text(s)
+	}
 	if f.merged == nil {
 		return output.Text(f.IO.Out, f.OutputFormat(), s)
 	}
@@ -184,9 +189,10 @@ func (f *Factory) newTable(columns ...string) *output.Table {
 	t := output.NewTable(f.IO.Out, format, columns...)
 	t.KeepWidths(f.widths)
 	f.HideColumns(t)
-	if f.IO.OutTTY {
-		columns, _ := f.IO.size()
-		t.Fit(columns)
+	t.Fit(f.Room())
+	t.OmitFirst(f.minor...)
+	if f.Wide {
+		t.KeepColumns()
 	}
 	if f.colour(f.IO.OutTTY) {
 		t.Colour()
@@ -200,16 +206,16 @@ func (f *Factory) Lines(write func(io.Writer)) error {
 	if f.merged != nil {
 		f.merged.heading(w)
 	}
-	write(w)
+	f.writeFitted(w, write)
 	return w.Flush()
 }
 
 // Note writes a human-readable remark to stderr.
 func (f *Factory) Note(format string, args ...any) {
-	text := output.Escape(fmt.Sprintf(format, args...))
+	text := f.wrapRemark(output.Escape(fmt.Sprintf(format, args...)))
 	if f.colour(f.IO.ErrTTY) {
-		if rest, ok := strings.CutPrefix(text, "warning: "); ok {
-			text = yellow + "warning:" + plain + " " + rest
+		if rest, ok := strings.CutPrefix(text, "warning:"); ok {
+			text = yellow + "warning:" + plain + rest
 		}
 	}
 	fmt.Fprintln(f.IO.Err, text)
@@ -224,7 +230,7 @@ func (f *Factory) Confirm(question string) error {
 	if !f.AsksFirst() {
 		return nil
 	}
-	fmt.Fprintf(f.IO.Err, "%s [y/N] ", output.Escape(question))
+	fmt.Fprint(f.IO.Err, output.Fill("", output.Escape(question)+" [y/N]", "", f.IO.Room(f.IO.ErrTTY))+" ")
 	var answer strings.Builder
 	b := make([]byte, 1)
 	for answer.Len() < 16 {

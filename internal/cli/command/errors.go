@@ -203,8 +203,11 @@ func (f *Factory) Report(e *Failure) {
 	if f.colour(f.IO.ErrTTY) {
 		on, hint, off = red, cyan, plain
 	}
-	fmt.Fprintf(w, "%serror:%s %s\n", on, off, output.Escape(e.Message))
+	write := func(colour, label, text string) {
+		fmt.Fprintln(w, colour+label+off+strings.TrimPrefix(f.wrapRemark(label+" "+output.Escape(text)), label))
+	}
+	write(on, "error:", e.Message)
 	if e.Hint != "" {
-		fmt.Fprintf(w, "%shint:%s %s\n", hint, off, output.Escape(e.Hint))
+		write(hint, "hint:", e.Hint)
 	}
 }

@@ -18,12 +18,25 @@ func listVerbs() []verbGroup {
 		{common: []string{"inspect"}, special: []string{"status"}},
 		{common: []string{"add", "create"}, special: []string{"register"}},
 		{common: []string{"delete", "remove", "del", "rm"}, special: []string{"deregister"}},
+		{common: []string{"disconnect", "kick"}},
 	}
+}
+
+// listNounSynonyms returns the words that users of other brokers try for the commands at the top of the tree.
+func listNounSynonyms() map[string][]string {
+	return map[string][]string{
+		"doctor": {"health"}, "tls": {"cert", "certs", "certificate", "certificates"}, "dead-letter": {"dlq"}, "retain": {"retained"},
+	}
+}
+
+// IsReadingVerb reports whether a user who types a word expects that nothing changes.
+func IsReadingVerb(word string) bool {
+	return word == "inspect" || word == "help" || slices.Contains(verbs()[0], word)
 }
 
 // IsVerb reports whether a word is a verb that users are likely to try with any noun.
 func IsVerb(word string) bool {
-	return word == "inspect" || word == "set" || word == "help" || slices.Contains(slices.Concat(verbs()...), word)
+	return IsReadingVerb(word) || word == "set" || slices.Contains(slices.Concat(verbs()...), word)
 }
 
 // Singular returns the singular of a noun.
@@ -37,9 +50,11 @@ func Singular(noun string) string {
 	return strings.TrimSuffix(noun, "s")
 }
 
-// AddSynonyms gives each noun below root its singular and plural, and each verb its synonyms, wherever the word is free.
+// AddSynonyms gives each noun below root its singular and plural, and each noun and verb its synonyms, wherever the word is free.
 func AddSynonyms(root *cobra.Command) {
+	synonyms := listNounSynonyms()
 	for _, noun := range root.Commands() {
+		addAliases(noun, synonyms[noun.Name()]...)
 		if !noun.HasSubCommands() {
 			continue
 		}

@@ -28,6 +28,8 @@ const (
 	group = "mqadmin_group"
 	// wide lists the columns that the human format shows only with --wide.
 	wide = "mqadmin_wide"
+	// minor lists the columns that a narrow terminal omits first.
+	minor = "mqadmin_minor"
 	// moreFormats lists formats that only this command has.
 	moreFormats = "mqadmin_formats"
 )
@@ -64,6 +66,11 @@ func MarkReading(cmds ...*cobra.Command) { mark(reading, "true", cmds) }
 // MarkWide adds --wide to a command. Without that flag, the human format hides the given columns.
 func MarkWide(cmd *cobra.Command, columns ...string) {
 	mark(wide, strings.Join(columns, ","), []*cobra.Command{cmd})
+}
+
+// MarkMinor names the columns that a narrow terminal omits first, the least important first. Without it, they go from the right.
+func MarkMinor(cmd *cobra.Command, columns ...string) {
+	mark(minor, strings.Join(columns, ","), []*cobra.Command{cmd})
 }
 
 // MoreFormats adds formats to one command.

@@ -57,6 +57,9 @@ func verbs() [][]string {
 // suggest returns the subcommand that word probably means, or "". Users tend to run what is suggested, so it skips a
 // command if a less harmful one is equally similar.
 func suggest(parent *cobra.Command, word string) string {
+	if verb := synonym(parent, word); verb != "" {
+		return verb
+	}
 	best, least := "", 0
 	for _, c := range parent.Commands() {
 		if !c.IsAvailableCommand() {
@@ -69,9 +72,6 @@ func suggest(parent *cobra.Command, word string) string {
 				best, least = name, d
 			}
 		}
-	}
-	if best == "" {
-		best = synonym(parent, word)
 	}
 	return best
 }

@@ -104,6 +104,7 @@ func (f *Factory) Equip(root *cobra.Command) {
 			cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "report what would change, without changing it")
 			cmd.Flags().BoolVar(&f.MustChange, "must-change", false, "fail if there is nothing to change")
 		}
+		f.addWideFlag(cmd)
 		kv.ExtendDurations(cmd.Flags())
 		f.wrapRun(cmd)
 	}
@@ -135,9 +136,13 @@ func (f *Factory) addFlags(cmd *cobra.Command) {
 	if all := fs.Lookup("all"); all != nil { // its meaning depends on the command, so help marks it
 		all.Usage = "older spelling: " + all.Usage
 	}
-	if cmd.Annotations[wide] != "" {
-		fs.BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(cmd.Annotations[wide], ",", ", "))
-	}
+}
+
+// addWideFlag gives every command --wide, because a narrow terminal can omit columns of any table.
+func (f *Factory) addWideFlag(cmd *cobra.Command) {
+	columns := cmd.Annotations[wide]
+	cmd.Flags().BoolVar(&f.Wide, "wide", false, "also show the columns "+strings.ReplaceAll(columns, ",", ", "))
+	cmd.Flags().Lookup("wide").Hidden = columns == ""
 }
 
 func (f *Factory) wrapRun(cmd *cobra.Command) {
@@ -149,7 +154,7 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		if cmd.Annotations[changing] != "" && cmd.Annotations[perNode]+cmd.Annotations[oneNode]+cmd.Annotations[nodeFilter] == "" {
 			f.WarnIfNodeIsNoLimit()
 		}
-		f.hidden = strings.Split(cmd.Annotations[wide], ",")
+		f.hidden, f.minor = strings.Split(cmd.Annotations[wide], ","), strings.Split(cmd.Annotations[minor], ",")
 		f.isNodeImplied = isNodeImplied(cmd)
 		once := func() error { return run(cmd, words) }
 		switch {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -58,14 +59,22 @@ func printProblems(f *command.Factory, r *pb.CheckClusterResponse) error {
 	if len(r.GetProblems()) == 0 && f.OutputFormat() == output.Human {
 		return f.Done("No problems found: " + summarize(r))
 	}
+	printAll := printTable
+	if f.IsForTerminal() {
+		printAll = printParagraphs
+	}
+	if err := printAll(f, r.GetProblems()); err != nil || len(r.GetProblems()) == 0 {
+		return err
+	}
+	return command.CheckFailed("found " + plural.Count(len(r.GetProblems()), "problem") + "; " + summarize(r))
+}
+
+func printTable(f *command.Factory, problems []*pb.Problem) error {
 	t := f.Table("severity", "check", "problem", "help", "manual")
-	for _, p := range r.GetProblems() {
+	for _, p := range problems {
 		if err := t.Row(severityOf(p), p.GetCheck(), p.GetText(), p.GetHelp(), p.GetManual()); err != nil {
 			return err
 		}
 	}
-	if err := t.Close(); err != nil || len(r.GetProblems()) == 0 {
-		return err
-	}
-	return command.CheckFailed("found " + command.Count(len(r.GetProblems()), "problem", "problems") + "; " + summarize(r))
+	return t.Close()
 }

@@ -1,9 +1,9 @@
 package doctorcmd
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,13 +61,13 @@ func printNagios(f *command.Factory, r *pb.CheckClusterResponse) (err error) {
 		code, text = nagiosWarning, problems[0].GetText()
 	}
 	if !f.IsAPIFormat() {
-		err = f.Lines(func(w io.Writer) {
-			fmt.Fprintf(w, "MQADMIN %s - %s | problems=%d running=%d;;;0;%d paths=%d;;;0;%d\n", nameState(code), escapeNagios(text),
-				len(r.GetProblems()), r.GetRunning(), r.GetNodes(), r.GetPathsWorking(), r.GetPathsTested())
-			for _, p := range r.GetProblems() {
-				fmt.Fprintf(w, "%s: %s\n", severityOf(p), escapeNagios(p.GetText()))
-			}
-		})
+		w := bufio.NewWriter(f.IO.Out) // a terminal gets the same lines as Nagios
+		fmt.Fprintf(w, "MQADMIN %s - %s | problems=%d running=%d;;;0;%d paths=%d;;;0;%d\n", nameState(code), escapeNagios(text),
+			len(r.GetProblems()), r.GetRunning(), r.GetNodes(), r.GetPathsWorking(), r.GetPathsTested())
+		for _, p := range r.GetProblems() {
+			fmt.Fprintf(w, "%s: %s\n", severityOf(p), escapeNagios(p.GetText()))
+		}
+		err = w.Flush()
 	}
 	if err != nil || code == nagiosOK {
 		return err

@@ -268,6 +268,6 @@ func write(f *command.Factory, t *output.Table, e *pb.Event) error {
 	if e.GetReason() != "" {
 		line += ": " + e.GetReason()
 	}
-	_, err := io.WriteString(f.IO.Out, output.Escape(line)+"\n")
+	_, err := io.WriteString(f.IO.Out, output.WrapMessage(output.Escape(line), f.Room())+"\n")
 	return err
 }

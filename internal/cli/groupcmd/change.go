@@ -50,7 +50,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"By default a failed job is delivered again at once, and a job that a worker rejects with an error\n" +
 			"code becomes a dead letter. With retry-delay, a failed job waits first. With on-reject=retry, a\n" +
 			"rejection counts as a failed attempt too. With unconfirmed=dead, a QoS 2 job becomes a dead letter\n" +
-			"if its worker was interrupted after it had confirmed the receipt.",
+			"if its worker was interrupted during the job, before or after it confirmed the receipt.",
 		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3\n" +
 			"  mqadmin group add name=sync topic=sync/# retry-delay=5s max-retry-delay=10m on-reject=retry",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -94,6 +94,7 @@ func writeFigures(w io.Writer, g *pb.Group) {
 func listSections(resp *pb.InspectGroupResponse) []output.Section {
 	members := output.Section{
 		Title: "Members", Columns: []string{"client_id", "node", "is_online", "qos", "window", "in_flight", "completed", "out_rate", "oldest_seconds"},
+		Minor: []string{"window", "completed", "node", "qos", "out_rate"},
 	}
 	for _, m := range resp.GetMembers() {
 		members.Rows = append(members.Rows, []any{
@@ -106,6 +107,7 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 	}
 	partitions := output.Section{
 		Title: "Partitions", Columns: []string{"node", "waiting", "waiting_bytes", "retrying", "in_flight", "dead_letters", "max_messages", "max_bytes"},
+		Minor: []string{"max_bytes", "max_messages", "waiting_bytes"},
 	}
 	if resp.GetGroup().GetRetrying() == 0 {
 		partitions.Hidden = []string{"retrying"}
@@ -116,7 +118,9 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 			formatLimit(p.GetMaxMessages()), formatLimit(p.GetMaxBytes()),
 		})
 	}
-	jobs := output.Section{Title: "Oldest waiting jobs", Columns: []string{"accepted_at", "node", "attempts", "topic", "payload"}}
+	jobs := output.Section{
+		Title: "Oldest waiting jobs", Columns: []string{"accepted_at", "node", "attempts", "topic", "payload"}, Minor: []string{"node", "attempts"},
+	}
 	for _, j := range resp.GetOldestJobs() {
 		jobs.Rows = append(jobs.Rows, []any{output.Time(j.GetAcceptedAt()), j.GetNode(), j.GetAttempts(), j.GetTopic(), shortenPayload(j.GetPayload())})
 	}

@@ -43,6 +43,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	args[0].Required = false
 	bindArgs(cmd, args...)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "in_rate", "topic", "dead", "in_flight", "members", "out_rate")
 	command.MarkWide(cmd, "mountpoint", "declared", "online_members", "oldest_seconds", "next_retry_seconds", "accepted", "completed", "dropped",
 		"moved", "refused", "unconfirmed", "dead_letters", "dead_letter_bytes")
 	return cmd

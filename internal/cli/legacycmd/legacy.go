@@ -155,6 +155,7 @@ func newSessionList(f *command.Factory, l listing) *cobra.Command {
 	}
 	o.BindPaging(cmd, l.columns)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "peer_port", "session_started_at", "node")
 	if l.wide != nil {
 		command.MarkWide(cmd, l.wide...)
 	}

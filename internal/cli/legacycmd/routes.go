@@ -39,9 +39,9 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 		cmd.Long = "Lists the topic filters that match a topic, and shows which nodes have subscribers for each filter.\n" +
 			"In a shared subscription, only one client of the group receives each message. To see the clients,\n" +
 			"use \"subscriptions list topic=<topic>\". If you give a topic filter with wildcards, the command shows\n" +
-			"only that exact filter."
+			"only that exact filter. Without a topic, it shows all filters."
 		cmd.Example = "  mqadmin " + noun + " show topic=sensors/17/temperature\n  mqadmin " + noun + " show sensors/#"
-		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Required: true, Bare: true})
+		kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic name or topic filter", Value: &topic, Bare: true})
 		o.BindPaging(cmd, []string{"topic", "node", "group"})
 	} else {
 		o.Bind(cmd, list.Columns[*pb.RouteRow](), []string{"topic", "node"})
@@ -51,7 +51,7 @@ func newRouteList(f *command.Factory, noun, use string, one bool) *cobra.Command
 			return err
 		}
 		filters := o.Filters
-		if one {
+		if topic != "" {
 			filters = []*pb.Filter{matching(topic)}
 		}
 		return routes(cmd.Context(), f, o, filters)

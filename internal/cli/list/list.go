@@ -336,6 +336,9 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	if t == nil {
 		t = f.Table(fields...)
 	}
+	if len(o.chosen) > 0 {
+		t.KeepColumns()
+	}
 	if err := t.Close(); err != nil {
 		return err
 	}

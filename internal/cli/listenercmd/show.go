@@ -35,6 +35,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	cmd.Flags().BoolVarP(&o.mqtt, "mqtt", "m", false, "also show the MQTT options")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "all_conns", "max_conns", "mountpoint")
 	command.MarkHTTP(cmd, "mqtt", "tls")
 	return cmd
 }

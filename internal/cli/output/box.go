@@ -17,6 +17,8 @@ type column struct {
 	name  string
 	cells []string
 	width int
+	// word is the width of the longest word in the cells. It is measured only for a terminal.
+	word int
 }
 
 // box draws VerneMQ's table: +---+ borders, cells left aligned with a blank on
@@ -25,8 +27,25 @@ func (t *Table) box() error {
 	if len(t.human) == 0 {
 		return nil
 	}
-	columns := t.visible()
-	fit(columns, t.room)
+	all := t.visible()
+	if len(all) == 0 {
+		return nil
+	}
+	omitted := t.chooseOmitted(all)
+	columns := without(all, omitted)
+	if !t.hasRoom(columns, column.leastWidth) {
+		t.writeParagraphs(all)
+		return nil
+	}
+	t.narrowColumns(columns)
+	if err := t.drawBox(columns); err != nil {
+		return err
+	}
+	t.noteOmitted(omitted)
+	return nil
+}
+
+func (t *Table) drawBox(columns []column) error {
 	table := tablewriter.NewTable(
 		t.w,
 		tablewriter.WithRenderer(renderer.NewBlueprint(tw.Rendition{Symbols: tw.NewSymbols(tw.StyleASCII)})),
@@ -39,10 +58,6 @@ func (t *Table) box() error {
 	)
 	header, rows := make([]string, len(columns)), make([][]string, len(t.human))
 	for i, c := range columns {
-		if t.widths != nil { // as wide as in former boxes
-			c.width = max(c.width, t.widths[c.name])
-			t.widths[c.name] = c.width
-		}
 		header[i] = t.header + c.name + t.footer + strings.Repeat(" ", max(c.width-width(c.name), 0))
 		for n, cell := range c.cells {
 			rows[n] = append(rows[n], cell)
@@ -68,61 +83,22 @@ func (t *Table) visible() []column {
 		for _, row := range t.human {
 			c.cells = append(c.cells, row[i])
 			c.width = max(c.width, width(row[i]))
+			if t.room > 0 {
+				c.word = max(c.word, measureLongestWord(row[i]))
+			}
+		}
+		if t.widths != nil { // as wide as in former boxes
+			c.width = max(c.width, t.widths[c.name])
+			t.widths[c.name] = c.width
 		}
 		out = append(out, c)
 	}
 	return out
 }
 
-// narrowest is the minimum width of a wrapped column, so that names and times stay on one line.
-const narrowest = 24
-
-// fit makes the widest columns narrower until the box has room, as far as that goes.
-func fit(columns []column, room int) {
-	excess := 1 - room
-	for _, c := range columns {
-		excess += c.width + len("|  ")
+func measureLongestWord(text string) (longest int) {
+	for word := range strings.FieldsSeq(text) {
+		longest = max(longest, width(word))
 	}
-	if room == 0 || excess <= 0 {
-		return
-	}
-	target := make([]int, len(columns))
-	for i, c := range columns {
-		target[i] = c.width
-	}
-	for ; excess > 0; excess-- {
-		widest := 0
-		for i := range target {
-			if target[i] > target[widest] {
-				widest = i
-			}
-		}
-		if target[widest] <= narrowest {
-			return // too many columns: broken cells would not help
-		}
-		target[widest]--
-	}
-	for i := range columns {
-		if c := &columns[i]; target[i] < c.width {
-			c.width = target[i]
-			for n := range c.cells {
-				c.cells[n] = wrapCell(c.cells[n], c.width)
-			}
-		}
-	}
-}
-
-// wrapCell breaks a text into lines of the given width.
-func wrapCell(s string, room int) string {
-	var b strings.Builder
-	used := 0
-	for _, r := range s {
-		w := width(string(r))
-		if used += w; used > room {
-			b.WriteByte('\n')
-			used = w
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
+	return longest
 }

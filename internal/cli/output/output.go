@@ -76,7 +76,10 @@ type Table struct {
 	// hidden columns are left out for people; widths are those that columns have at least.
 	hidden []string
 	widths Widths
-	room   int // columns of the terminal; 0 for any number
+	// room, minor and keepsColumns are set by Fit, OmitFirst and KeepColumns.
+	room         int
+	minor        []string
+	keepsColumns bool
 	// whole and prefix make it a part of another table, see Part.
 	whole  *Table
 	prefix []any
@@ -112,10 +115,6 @@ type Widths map[string]int
 // KeepWidths makes the columns of a box as wide as they were in former ones, and
 // notes by how much they grow.
 func (t *Table) KeepWidths(w Widths) { t.widths = w }
-
-// Fit breaks long cells of a box over several lines, as far as the box is wider than
-// a terminal. With 0 it may have any width.
-func (t *Table) Fit(columns int) { t.room = columns }
 
 // Hide omits columns from the human format. The other formats always have all columns.
 func (t *Table) Hide(columns ...string) { t.hidden = columns }

@@ -284,7 +284,7 @@ func TestCSVHasNoFormulas(t *testing.T) {
 func TestFit(t *testing.T) {
 	for _, tc := range []struct {
 		room, lines, width int
-	}{{0, 5, 122}, {122, 5, 122}, {100, 6, 100}, {80, 6, 80}, {60, 8, 60}, {10, 5, 122}} {
+	}{{0, 5, 122}, {122, 5, 122}, {100, 6, 100}, {80, 6, 80}, {60, 8, 60}} {
 		var b strings.Builder
 		table := NewTable(&b, Human, "Node", "Arguments", "Code")
 		table.Fit(tc.room)

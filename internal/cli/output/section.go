@@ -12,6 +12,8 @@ type Section struct {
 	Rows    [][]any
 	// Hidden are columns that the box leaves out.
 	Hidden []string
+	// Minor are the columns that a narrow terminal omits first; see Table.OmitFirst.
+	Minor []string
 }
 
 // WriteSections writes each section as a title and a table, with an empty line between sections.
@@ -32,6 +34,9 @@ func WriteSections(w io.Writer, sections []Section, noHeaders bool) {
 		}
 		t := NewTable(w, format, s.Columns...)
 		t.Hide(s.Hidden...)
+		if screen, ok := w.(*Screen); ok {
+			t.room, t.minor, t.keepsColumns = screen.Room, s.Minor, screen.KeepsColumns
+		}
 		for _, row := range s.Rows {
 			_ = t.Row(row...) // rows for people are kept until Close
 		}

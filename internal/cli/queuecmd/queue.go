@@ -4,6 +4,7 @@ package queuecmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -51,16 +52,22 @@ func request(o *list.Options) (*pb.ShowQueueRequest, error) {
 
 func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest) error) *cobra.Command {
 	o := &list.Options{Complete: map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}}
+	defaults := []string{"state", "qos", "topic", "payload"}
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "List the queued messages of a client",
+		Short: "List the queued messages of a client, or all queues",
 		Long: list.Grammar + "\nThe default columns are state, qos, topic and payload. Messages are listed in delivery order. A message\n" +
-			"that is in flight has been sent, but the client has not acknowledged it yet.\n\n" + list.Times,
+			"that is in flight has been sent, but the client has not acknowledged it yet.\n\n" +
+			"Without arguments, the command lists the queues that have messages, the longest first. For the jobs of\n" +
+			"shared groups, use \"group show\".\n\n" + list.Times,
 		Example: "  mqadmin queue show client-id=sensor-17\n" +
-			"  mqadmin queue show client-id=sensor-17 topic=~^alarms/ --topic --payload_size --limit=1000",
+			"  mqadmin queue show client-id=sensor-17 topic=~^alarms/ --topic --payload_size --limit=1000\n  mqadmin queue show",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.Check(); err != nil {
 				return err
+			}
+			if o.Filters == nil && o.OrderBy == nil && slices.Equal(o.Fields, defaults) {
+				return showQueues(cmd.Context(), f, o)
 			}
 			req, err := request(o)
 			if err != nil {
@@ -72,10 +79,21 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest
 			return show(cmd.Context(), f, o, req)
 		},
 	}
-	o.Bind(cmd, list.Columns[*pb.QueueRow](), []string{"state", "qos", "topic", "payload"})
+	o.Bind(cmd, list.Columns[*pb.QueueRow](), defaults)
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd)
 	return cmd
+}
+
+// showQueues lists the sessions that have messages.
+func showQueues(ctx context.Context, f *command.Factory, o *list.Options) error {
+	o.Fields = []string{"client_id", "mountpoint", "node", "is_online", "queue_size"}
+	o.OrderBy = []*pb.Order{{Field: "queue_size", Descending: true}}
+	err := sessioncmd.Show(ctx, f, o, []*pb.Filter{{Field: "queue_size", Operator: pb.Filter_OPERATOR_GREATER, Value: "0"}})
+	if err == nil && f.IsForTerminal() {
+		f.Note("for the jobs of shared groups, run: %s group show", f.Name)
+	}
+	return err
 }
 
 func show(ctx context.Context, f *command.Factory, o *list.Options, req *pb.ShowQueueRequest) error {

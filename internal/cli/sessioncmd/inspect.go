@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
+	"github.com/mqadmin/mqadmin/internal/mqtt/protocol"
 )
 
 // latest is how many subscriptions, messages and events inspect shows.
@@ -49,6 +50,7 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 // inspection has the data of a client from all sources.
 type inspection struct {
 	clientID, mountpoint string
+	isForTerminal        bool
 	parts                []part
 	recent               []command.Message // events, for --format api
 	missing              command.Missing   // members without an answer about losses or events
@@ -72,6 +74,7 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	i.parts, i.recent, i.missing = nil, []command.Message{}, command.Missing{} // --watch repeats it
+	i.isForTerminal = f.IsForTerminal()
 	responses := map[string]map[string]any{}
 	for _, read := range []func(context.Context, grpc.ClientConnInterface) (part, error){
 		i.session, i.subscriptions, i.messages, i.losses, i.events,
@@ -151,7 +154,7 @@ func (i *inspection) session(ctx context.Context, conn grpc.ClientConnInterface)
 		add("state", r.GetStatename(), true)
 		add("user", r.GetUser(), r.GetUser() != "")
 		add("address", fmt.Sprintf("%s:%d", r.GetPeerHost(), r.GetPeerPort()), r.PeerHost != nil)
-		add("protocol", r.GetProtocol(), r.Protocol != nil)
+		add("protocol", i.describeProtocol(r.GetProtocol()), r.Protocol != nil)
 		add("connected since", at(r.GetSessionStartedAt()), r.SessionStartedAt != nil)
 		add("offline since", at(r.GetOfflineSince()), r.OfflineSince != nil)
 		add("offline because", r.GetOfflineReason(), r.OfflineReason != nil)
@@ -163,6 +166,14 @@ func (i *inspection) session(ctx context.Context, conn grpc.ClientConnInterface)
 		add("a part of its queue is on", r.GetMissingNodes(), r.MissingNodes != nil)
 	}
 	return p, nil
+}
+
+// describeProtocol returns the name of a protocol level for a terminal, and its number for scripts.
+func (i *inspection) describeProtocol(level uint32) any {
+	if i.isForTerminal {
+		return protocol.Name(level)
+	}
+	return level
 }
 
 func (i *inspection) subscriptions(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
@@ -210,6 +221,7 @@ func (i *inspection) losses(ctx context.Context, conn grpc.ClientConnInterface) 
 
 func (i *inspection) events(ctx context.Context, conn grpc.ClientConnInterface) (part, error) {
 	p := newPart("events", "Latest events", "time", "event", "node", "address", "reason")
+	p.Minor = []string{"address", "node"}
 	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx,
 		&pb.WatchEventsRequest{ClientId: i.clientID, Mountpoint: &i.mountpoint, Limit: new(uint32(latest))})
 	for err == nil {

@@ -54,6 +54,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "Not_Before", "Issuer", "SAN")
 	command.MarkHTTP(cmd)
 	return cmd
 }

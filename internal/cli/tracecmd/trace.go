@@ -165,7 +165,7 @@ func write(f *command.Factory, t *output.Table, o clientOptions, e *pb.TraceClie
 		}
 		b.WriteString("    " + output.Escape(string(e.GetPayload())) + more + "\n")
 	}
-	_, err := io.WriteString(f.IO.Out, b.String())
+	_, err := io.WriteString(f.IO.Out, output.Wrap(b.String(), f.Room()))
 	return err
 }
 

@@ -56,6 +56,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	}
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "base64payload", "response_timeout")
 	command.MarkHTTP(cmd)
 	return cmd
 }

@@ -1,0 +1,49 @@
+package doctorcmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/manual"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// printParagraphs prints the problems for a person at a terminal.
+func printParagraphs(f *command.Factory, problems []*pb.Problem) error {
+	var b strings.Builder
+	for _, p := range problems {
+		writeParagraph(&b, f, p)
+	}
+	_, err := io.WriteString(f.IO.Out, b.String())
+	return err
+}
+
+func writeParagraph(w io.Writer, f *command.Factory, p *pb.Problem) {
+	const indent = "  "
+	room, label := f.Room(), severityOf(p)+":"
+	title := output.WrapMessage(label+" "+output.Escape(p.GetText()), room)
+	fmt.Fprintln(w, f.Highlight(label, p.GetCritical())+strings.TrimPrefix(title, label))
+	advice, commandLine := splitAdvice(p)
+	if advice != "" {
+		fmt.Fprintln(w, output.Fill(indent, output.Escape(advice), indent, room))
+	}
+	if commandLine != "" {
+		fmt.Fprintf(w, "\n%s\n\n", output.WrapCommand(indent+indent, output.Escape(commandLine), room))
+	}
+	if p.GetManual() != "" {
+		opener := manual.ParseReference(p.GetManual()).Command(f.Name)
+		fmt.Fprintln(w, output.Wrap(indent+"Read more: "+output.Escape(opener), room))
+	}
+	fmt.Fprintln(w)
+}
+
+// splitAdvice separates the command with which the help of a problem ends.
+func splitAdvice(p *pb.Problem) (advice, commandLine string) {
+	if before, found := strings.CutSuffix(p.GetHelp(), p.GetCommand()); found && p.GetCommand() != "" {
+		return strings.TrimSpace(before), p.GetCommand()
+	}
+	return output.SplitCommand(p.GetHelp()) // older brokers do not name the command
+}

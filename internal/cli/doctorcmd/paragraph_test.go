@@ -1,0 +1,33 @@
+package doctorcmd
+
+import (
+	"strings"
+	"testing"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/cli/clitest"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+)
+
+func TestATerminalGetsParagraphs(t *testing.T) {
+	const leave = "mqadmin cluster leave node=broker@mqtt-2.frankfurt.plant.example.com --accept-risk=quorum-loss"
+	resp := &pb.CheckClusterResponse{Problems: []*pb.Problem{
+		{
+			Critical: true, Text: "broker@mqtt-2.frankfurt.plant.example.com has been down for 8 s, and has \x1b[31m jobs", Manual: remedy.NodeDown,
+			Help: "Start the broker on that node. If all unreachable nodes are permanently lost, force a recovery. " + leave, Command: leave,
+		},
+		{Text: "An older broker names no command", Help: "To end the cordon: mqadmin node uncordon", Manual: remedy.Cordoned},
+		{Text: "A problem without advice"},
+	}}
+	var terminal, pipe strings.Builder
+	for _, streams := range []command.IO{{Out: &terminal, OutTTY: true, Size: func() (int, int) { return 80, 24 }}, {Out: &pipe}} {
+		if err := printProblems(&command.Factory{Name: "mqadmin", IO: streams}, resp); command.ExitCode(err) != command.ExitCheck {
+			t.Errorf("got %v", err)
+		}
+	}
+	clitest.Golden(t, "terminal.txt", terminal.String())
+	if !strings.Contains(pipe.String(), "recovery. "+leave+" | "+remedy.NodeDown) {
+		t.Errorf("a pipe gets no table:\n%s", &pipe)
+	}
+}

@@ -1,0 +1,121 @@
+// Package manualtext writes the embedded manual as plain text.
+package manualtext
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/yuin/goldmark/ast"
+	tables "github.com/yuin/goldmark/extension/ast"
+
+	"github.com/mqadmin/mqadmin/internal/admin/manual"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// codeIndent sets code apart from the text around it.
+const codeIndent = "    "
+
+// Format returns a document in lines of at most room columns, followed by the commands that open its links. Only
+// code can be wider, because a break would change its meaning.
+func Format(d *manual.Document, program string, room int) string {
+	text := formatter{d}.formatBlocks(d.Blocks, "\n\n", room) + "\n"
+	if links := d.ListLinks(); len(links) > 0 {
+		text += "\nSee also:\n"
+		for _, link := range links {
+			text += output.WrapCommand("  ", link.Command(program), room) + "\n"
+		}
+	}
+	return text
+}
+
+type formatter struct{ *manual.Document }
+
+func listChildren(n ast.Node) (children []ast.Node) {
+	for child := n.FirstChild(); child != nil; child = child.NextSibling() {
+		children = append(children, child)
+	}
+	return children
+}
+
+func (f formatter) formatBlocks(blocks []ast.Node, separator string, room int) string {
+	var texts []string
+	for _, block := range blocks {
+		if text := f.formatBlock(block, room); text != "" {
+			texts = append(texts, text)
+		}
+	}
+	return strings.Join(texts, separator)
+}
+
+func (f formatter) formatBlock(block ast.Node, room int) string {
+	switch b := block.(type) {
+	case *ast.Heading:
+		title, rule := f.Text(b), "-"
+		if b.Level == 1 {
+			rule = "="
+		}
+		return output.Fill("", title, "", room) + "\n" + strings.Repeat(rule, min(utf8.RuneCountInString(title), room))
+	case *ast.FencedCodeBlock, *ast.CodeBlock:
+		return f.formatCode(b, room)
+	case *ast.List:
+		return f.formatList(b, room)
+	case *ast.Blockquote:
+		return f.formatBlocks(listChildren(b), "\n\n", room)
+	case *tables.Table:
+		return f.formatTable(b, room)
+	}
+	return output.Fill("", f.Text(block), "", room)
+}
+
+func (f formatter) formatCode(block ast.Node, room int) string {
+	lines := f.Code(block)
+	for i, line := range lines {
+		isWholeCommand := (strings.HasPrefix(line, "mqadmin ") || strings.HasPrefix(line, "broker ")) && !strings.HasSuffix(line, `\`)
+		if isWholeCommand {
+			lines[i] = output.WrapCommand(codeIndent, line, room)
+		} else if line != "" {
+			lines[i] = codeIndent + line
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (f formatter) formatList(list *ast.List, room int) string {
+	separator := "\n\n"
+	if list.IsTight {
+		separator = "\n"
+	}
+	var items []string
+	for i, item := range listChildren(list) {
+		marker := "- "
+		if list.IsOrdered() {
+			marker = strconv.Itoa(list.Start+i) + ". "
+		}
+		text := f.formatBlocks(listChildren(item), separator, max(room-len(marker), 1))
+		items = append(items, marker+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(marker))))
+	}
+	return strings.Join(items, separator)
+}
+
+// formatTable returns a paragraph for each row, because the cells are sentences. The first cell is its title.
+func (f formatter) formatTable(table *tables.Table, room int) string {
+	rows := listChildren(table)
+	header := listChildren(rows[0])
+	var paragraphs []string
+	for _, row := range rows[1:] {
+		var lines []string
+		for i, cell := range listChildren(row) {
+			switch text := f.Text(cell); {
+			case text == "":
+			case i == 0:
+				lines = append(lines, output.Fill("", text, "", room))
+			default:
+				lines = append(lines, output.Fill("  ", fmt.Sprintf("%s: %s", f.Text(header[i]), text), codeIndent, room))
+			}
+		}
+		paragraphs = append(paragraphs, strings.Join(lines, "\n"))
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
