@@ -20,6 +20,8 @@ type relay struct {
 	cut sync.RWMutex
 	// answerRate limits the bytes per second from the node on each connection; 0 for no limit.
 	answerRate atomic.Int64
+	// bytes counts what has passed in both directions.
+	bytes atomic.Int64
 }
 
 // newRelayedRing is newRing with a relay in front of each node. The relays are in the order of the nodes.
@@ -82,6 +84,7 @@ func (r *relay) forward(to, from net.Conn, rate func() int64) {
 			time.Sleep(time.Duration(n) * time.Second / time.Duration(limit))
 		}
 		r.awaitUncut()
+		r.bytes.Add(int64(n))
 		if _, writeErr := to.Write(buf[:n]); err != nil || writeErr != nil {
 			return
 		}
