@@ -20,6 +20,8 @@ type Store interface {
 	Queues(fn func(message.SessionID, msgstore.QueueInfo) bool) error
 	ReadQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	ListQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
+	FindLoaded(id message.ID) *message.Message
+	ReadMessage(id message.ID) (*message.Message, error)
 	Notes(name message.SessionID, fn func(key uint64, value *fields.Reader)) error
 }
 
@@ -27,8 +29,11 @@ type Store interface {
 const (
 	maxLoaded      = 8192
 	maxLoadedBytes = 4 << 20
-	pageSize       = 256
+	PageSize       = 256
 )
+
+// DecodedBytes is about what message.Message.Size counts beyond the stored form.
+const DecodedBytes = 140
 
 // Item is a message in a list.
 type Item struct {
@@ -46,6 +51,13 @@ type Item struct {
 
 // IsReady reports whether the item may leave the node. A stored item has to be durable first.
 func (it *Item) IsReady() bool { return !it.isUnsynced }
+
+func (it *Item) messageID() message.ID {
+	if it.Message == nil {
+		return it.Omitted.ID
+	}
+	return it.Message.ID
+}
 
 // TakeDone returns Done, which the caller now has to call.
 func (it *Item) TakeDone() (done txn.Done) {
@@ -78,6 +90,10 @@ type List struct {
 	sweep         sweep
 	held          int // the size of its items that count in memory
 	turn          turn
+
+	incoming []*Item // the first unread items, while their messages are being read
+	fetch    *fetch  // nil unless they are
+	failure  error   // of the last fetch, until Load has returned it
 }
 
 // New returns the list that on describes. onReady is called when further items have become ready or readable.
@@ -110,8 +126,8 @@ func (l *List) Front() []*Item { return l.front.All() }
 
 func (l *List) isFull() bool { return l.front.Len() >= maxLoaded || l.frontBytes >= maxLoadedBytes }
 
-// FrontBytes returns the size of the items in Front.
-func (l *List) FrontBytes() int { return l.frontBytes }
+// HeldBytes returns the size of the items that are in memory, or are being read into it.
+func (l *List) HeldBytes() int { return l.held }
 
 // Append adds an item, and stores it if IsStored is set. If the front or the Memory has no room, it calls Spill instead.
 func (l *List) Append(tx *txn.Tx, it *Item) {
@@ -176,12 +192,21 @@ func (l *List) SecureAll(tx *txn.Tx) {
 	}
 }
 
-// Peek returns a page of the items that follow a sequence number. Those behind the front have to be durable.
-func (l *List) Peek(after uint64) ([]*Item, error) {
+// Peek returns up to limit items that follow a sequence number. Those behind the front have to be durable.
+func (l *List) Peek(after uint64, limit int) ([]*Item, error) {
+	return l.peek(l.store.ReadQueue, after, limit)
+}
+
+// PeekEntries is Peek without reading large messages, for which Item.Message is nil.
+func (l *List) PeekEntries(after uint64, limit int) ([]*Item, error) {
+	return l.peek(l.store.ListQueue, after, limit)
+}
+
+func (l *List) peek(read pageReader, after uint64, limit int) ([]*Item, error) {
 	if front := l.FrontAfter(after); len(front) > 0 {
-		return slices.Clone(front[:min(pageSize, len(front))]), nil
+		return slices.Clone(front[:min(limit, len(front))]), nil
 	}
-	return l.readUnread(l.store.ReadQueue, max(after, l.position), pageSize)
+	return l.readUnread(read, max(after, l.position), limit)
 }
 
 // FrontAfter returns the part of Front that follows a sequence number.
@@ -214,7 +239,11 @@ func (l *List) isPresent(seq uint64) bool {
 }
 
 func newStoredItem(s msgstore.Stored) *Item {
-	return &Item{Stored: s, IsStored: true, size: s.Size()}
+	it := &Item{Stored: s, IsStored: true, size: s.Size()}
+	if s.Message == nil {
+		it.size += DecodedBytes
+	}
+	return it
 }
 
 // pageReader is Store.ReadQueue or Store.ListQueue.
@@ -250,6 +279,7 @@ func (l *List) Take(it *Item) {
 		l.head = nil
 	}
 	if it.Seq > l.position {
+		l.forgetIncoming(it.Seq)
 		l.unread--
 		l.skipped.Add(ticket.Span{After: ticket.Time(it.Seq - 1), Until: ticket.Time(it.Seq)})
 		return

@@ -38,7 +38,7 @@ func (r *rig) restart() {
 	if err != nil || flushed != nil {
 		r.t.Fatal(err, flushed)
 	}
-	r.List = New(r.disk, NewLaneMemory(nil), name, on, func(*txn.Tx) {})
+	r.List = New(r.disk, NewLaneMemory(r.txns, nil), name, on, func(*txn.Tx) {})
 }
 
 func (r *rig) do(fn func(*txn.Tx)) {
@@ -61,14 +61,17 @@ func (r *rig) add(n int, isStored bool) {
 func (r *rig) expect(want ...uint64) {
 	r.t.Helper()
 	var got []uint64
-	r.do(func(tx *txn.Tx) {
-		for _, err := r.Load(); err == nil && len(r.Front()) > 0 && r.Front()[0].IsReady(); _, err = r.Load() {
-			it := r.Front()[0]
-			got = append(got, it.Message.ID.Sequence)
-			r.Take(it)
-			r.Delete(tx, it)
-		}
-	})
+	for isBusy := true; isBusy; {
+		r.do(func(tx *txn.Tx) {
+			for _, err := r.Load(); err == nil && len(r.Front()) > 0 && r.Front()[0].IsReady(); _, err = r.Load() {
+				it := r.Front()[0]
+				got = append(got, it.Message.ID.Sequence)
+				r.Take(it)
+				r.Delete(tx, it)
+			}
+			isBusy = r.IsFetching()
+		})
+	}
 	if !slices.Equal(got, want) {
 		r.t.Errorf("got %v, want %v", got, want)
 	}

@@ -10,29 +10,39 @@ import (
 
 // This file moves the border between the front and the unread items.
 
-// CanLoad reports whether items follow the front, and the front has room for them.
-func (l *List) CanLoad() bool { return l.unread > 0 && !l.isFull() }
+// CanLoad reports whether items follow the front, and Load may begin to read them.
+func (l *List) CanLoad() bool { return l.unread > 0 && !l.isFull() && !l.IsFetching() }
 
-// Load reads further items into the front, and reports whether it has read any. If the list has to wait for its turn, onReady is
-// called when that has come.
-func (l *List) Load() (bool, error) {
+// Load reads further items into the front, and reports whether any have arrived. If the list has to wait for its turn or for large
+// messages, onReady is called later.
+func (l *List) Load() (bool, error) { return l.LoadAtMost(PageSize) }
+
+// LoadAtMost is Load with a limit for the number of items.
+func (l *List) LoadAtMost(limit int) (hasRead bool, err error) {
+	if l.failure != nil { // another fetch at once would fail for ever without a pause
+		err, l.failure = l.failure, nil
+		return false, err
+	}
 	if !l.CanLoad() {
 		return false, nil
 	}
 	if isTurn, err := l.takeTurn(); !isTurn {
 		return false, err
 	}
-	page, err := l.readUnread(l.store.ReadQueue, l.position, l.choosePageSize())
+	l.skipped = slices.DeleteFunc(l.skipped, func(s ticket.Span) bool { return uint64(s.Until) <= l.position })
+	page, err := l.readUnread(l.store.ListQueue, l.position, min(l.choosePageSize(), limit))
 	for i, it := range page {
 		if i > 0 && !l.IsBelowItsPart() { // the items are larger than the mean
 			break
 		}
-		l.push(it, chargedAsLoaded)
-		l.position, l.head = it.Seq, nil
-		l.unread--
+		l.chargeItem(it, chargedAsLoaded)
+		l.incoming = append(l.incoming, it)
 	}
-	l.skipped = slices.DeleteFunc(l.skipped, func(s ticket.Span) bool { return uint64(s.Until) <= l.position })
-	return len(page) > 0, err
+	before := l.position
+	if l.admitIncoming(l.store.FindLoaded); len(l.incoming) > 0 {
+		l.startFetch()
+	}
+	return l.position > before, err
 }
 
 // choosePageSize returns the number of items that probably fit into the part of the list, and at least 1.
@@ -41,7 +51,7 @@ func (l *List) choosePageSize() int {
 		return 1
 	}
 	meanSize := itemBytes + int(l.bytes/int64(l.count))
-	return min(1+(l.memory.part()-l.held)/meanSize, pageSize)
+	return min(1+(l.memory.part()-l.held)/meanSize, PageSize)
 }
 
 // Head describes the first item without reading its payload. It returns nil if there is none, or it is not durable yet. The caller must
@@ -60,12 +70,18 @@ func (l *List) Head() (*Item, error) {
 	return l.head, err
 }
 
+// HidesExpiry reports whether the first item may expire although Head does not show it.
+func (l *List) HidesExpiry() bool {
+	mayExpire := l.sweep.earliest != 0 || l.sweep.next != 0
+	return mayExpire && l.front.Len() == 0 && l.head != nil && !l.head.Omitted.IsZero()
+}
+
 // describe returns a copy that does not keep the payload in memory.
 func describe(it *Item) *Item {
 	head := &Item{Stored: it.Stored, IsStored: true}
-	head.Message = &message.Message{ID: it.Omitted.ID}
-	if m := it.Message; m != nil {
-		head.Message.ID, head.Message.Expires = m.ID, m.Expires
+	head.Message = &message.Message{ID: it.messageID()}
+	if it.Message != nil {
+		head.Message.Expires = it.Message.Expires
 	}
 	return head
 }
@@ -84,6 +100,9 @@ func (l *List) Unload() { l.unloadDownTo(0) }
 
 // unloadDownTo turns items at the end of the front into unread ones, until the list holds at most the given size.
 func (l *List) unloadDownTo(bytes int) {
+	if l.IsFetching() { // the incoming items follow the present front
+		return
+	}
 	for l.held > bytes && l.front.Len() > 0 && l.canUnload(l.front.Back()) {
 		it := l.front.PopBack()
 		if it.Seq < l.position { // the items in between were taken, and the store may still have them
@@ -110,6 +129,7 @@ func (l *List) countTaken() int { return l.count - l.front.Len() - l.unread }
 
 // Abandon stops counting the front of a list that is no longer used, although it has items.
 func (l *List) Abandon() {
+	l.dropIncoming()
 	for _, it := range l.Front() {
 		l.Release(it)
 	}

@@ -15,6 +15,7 @@ import (
 // New items go to the disk while the limit is reached. Reading aims at half of the limit, in equal parts for all lists, and a list that
 // has more than twice its part gives the surplus back in Trim.
 type Memory struct {
+	txns   *txn.Manager
 	budget *budget.Budget
 	pool   *budget.Pool
 	// takesTurns: a list waits for room before it reads. Otherwise it may always read one item.
@@ -29,6 +30,9 @@ type Memory struct {
 	line            fifo.Queue[*place]
 	places          map[message.ID]*place
 	waiting, called int // the number of lists in each state
+
+	fetches    fifo.Queue[*fetch]
+	isFetching bool // runFetches is running
 }
 
 // sharedMessage is a message that items of several lists may refer to.
@@ -68,24 +72,24 @@ const (
 
 // NewLaneMemory returns the Memory for lists that pass an item on in the transaction that has read it. They never wait for each other.
 // b may be nil.
-func NewLaneMemory(b *budget.Budget) *Memory {
-	m := newMemory(b)
+func NewLaneMemory(txns *txn.Manager, b *budget.Budget) *Memory {
+	m := newMemory(txns, b)
 	m.pool = &m.budget.Lanes
 	return m
 }
 
 // NewOutboxMemory returns the Memory for lists that keep an item until another node has answered. They take turns. b may be nil.
-func NewOutboxMemory(b *budget.Budget) *Memory {
-	m := newMemory(b)
+func NewOutboxMemory(txns *txn.Manager, b *budget.Budget) *Memory {
+	m := newMemory(txns, b)
 	m.pool, m.takesTurns = &m.budget.Outboxes, true
 	return m
 }
 
-func newMemory(b *budget.Budget) *Memory {
+func newMemory(txns *txn.Manager, b *budget.Budget) *Memory {
 	if b == nil {
 		b = budget.New(budget.Unlimited)
 	}
-	return &Memory{budget: b, shared: map[message.ID]*sharedMessage{}, places: map[message.ID]*place{}}
+	return &Memory{txns: txns, budget: b, shared: map[message.ID]*sharedMessage{}, places: map[message.ID]*place{}}
 }
 
 // LeaveBudget returns all memory to the node's budget, because the lists are about to become garbage.
@@ -123,7 +127,7 @@ func (m *Memory) addBytes(n int) {
 	m.pool.Add(n)
 }
 
-func isShareable(it *Item) bool { return it.size >= minSharedBytes && it.Message.ID != message.ID{} }
+func isShareable(it *Item) bool { return it.size >= minSharedBytes && !it.messageID().IsZero() }
 
 // chargeItem counts an item, unless it counts already.
 func (l *List) chargeItem(it *Item, why charge) {
@@ -146,7 +150,7 @@ func (m *Memory) addReference(it *Item) int {
 	if !isShareable(it) {
 		return it.size
 	}
-	id := it.Message.ID
+	id := it.messageID()
 	if it.shared = m.shared[id]; it.shared != nil {
 		it.shared.items++
 		return 0
@@ -220,7 +224,7 @@ func (m *Memory) lineUp(l *List, first message.ID) {
 	if p == nil {
 		p = &place{id: first}
 		m.line.Push(p)
-		if first != (message.ID{}) {
+		if !first.IsZero() {
 			m.places[first] = p
 		}
 	}

@@ -1,10 +1,12 @@
 package disklist
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -49,6 +51,7 @@ func answerAll(senders []*sender, rounds map[uint64]int) (hasAnswered bool) {
 	for _, s := range senders {
 		open[s], s.unanswered = s.unanswered, nil
 	}
+	defer synctest.Wait()
 	for _, s := range senders {
 		s.r.txns.Do(func(tx *txn.Tx) {
 			for _, it := range open[s] {
@@ -77,7 +80,7 @@ func TestListsTakeTurnsWithinOneLimit(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			withList(t, func(t *testing.T, r *rig) {
 				b := budget.New(16 * limit)
-				memory, senders := NewOutboxMemory(b), make([]*sender, lists)
+				memory, senders := NewOutboxMemory(r.txns, b), make([]*sender, lists)
 				idOf := func(list, n int) uint64 { return uint64(1 + list%c.audiences*length + n) }
 				r.do(func(tx *txn.Tx) {
 					for i := range senders {
@@ -121,7 +124,7 @@ func TestListsTakeTurnsWithinOneLimit(t *testing.T) {
 func TestFullMemorySpillsOnlyNewMessages(t *testing.T) {
 	withList(t, func(t *testing.T, r *rig) {
 		b := budget.New(16 << 20)
-		memory := NewOutboxMemory(b)
+		memory := NewOutboxMemory(r.txns, b)
 		r.do(func(tx *txn.Tx) {
 			for i, c := range []struct {
 				id      uint64
@@ -148,7 +151,7 @@ type randomUser struct {
 }
 
 func (u *randomUser) step(tx *txn.Tx) {
-	switch front := u.Front(); u.random.IntN(9) {
+	switch front := u.Front(); u.random.IntN(11) {
 	case 0, 1, 2:
 		it := newItem(u.Last()+1, u.random.IntN(3000))
 		it.IsStored = u.random.IntN(4) > 0
@@ -167,6 +170,13 @@ func (u *randomUser) step(tx *txn.Tx) {
 		u.Trim(tx)
 	case 7:
 		u.Unload()
+	case 8:
+		if page, _ := u.Peek(u.position, 3); len(page) > 0 {
+			it := page[u.random.IntN(len(page))]
+			u.Take(it)
+			u.Delete(tx, it)
+			u.waiting = slices.DeleteFunc(u.waiting, func(seq uint64) bool { return seq == it.Seq })
+		}
 	default:
 		if _, err := u.Load(); err != nil {
 			u.t.Error(err)
@@ -195,7 +205,7 @@ func TestUnloadingNeitherLosesNorRepeatsItems(t *testing.T) {
 		for seed := range uint64(40) {
 			b := budget.New(16 * 20_000)
 			u := &randomUser{rig: r, random: rand.New(rand.NewPCG(seed, 0))}
-			r.List = New(r.disk, NewLaneMemory(b), message.SessionID{ClientID: fmt.Sprint(seed)}, msgstore.QueueInfo{Next: seed*1000 + 1}, func(*txn.Tx) {})
+			r.List = New(r.disk, NewLaneMemory(r.txns, b), message.SessionID{ClientID: fmt.Sprint(seed)}, msgstore.QueueInfo{Next: seed*1000 + 1}, func(*txn.Tx) {})
 			for range 8 {
 				r.do(func(tx *txn.Tx) {
 					for range 12 {
@@ -212,5 +222,46 @@ func TestUnloadingNeitherLosesNorRepeatsItems(t *testing.T) {
 				t.Fatalf("seed %d: %d bytes are left", seed, b.Lanes.Used())
 			}
 		}
+	})
+}
+
+// slowStore reads a large message only when the test has sent the result.
+type slowStore struct {
+	Store
+	results chan error
+}
+
+func (slowStore) FindLoaded(message.ID) *message.Message { return nil }
+
+func (s slowStore) ReadMessage(id message.ID) (*message.Message, error) {
+	if err := <-s.results; err != nil {
+		return nil, err
+	}
+	return s.Store.ReadMessage(id)
+}
+
+func TestPayloadsAreReadOutsideOfTheLock(t *testing.T) {
+	withList(t, func(t *testing.T, r *rig) {
+		store := slowStore{r.disk, make(chan error)}
+		r.store = store
+		r.do(func(tx *txn.Tx) { r.Spill(tx, newItem(1, 1<<20)) })
+		load := func(want error) {
+			r.do(func(*txn.Tx) {
+				if hasRead, err := r.Load(); hasRead || !errors.Is(err, want) {
+					t.Errorf("Load returned %v and %v, want the error %v", hasRead, err, want)
+				}
+			})
+		}
+		load(nil)
+		load(nil) // the lock is free meanwhile
+		store.results <- msgstore.ErrUnavailable
+		synctest.Wait()
+		if load(msgstore.ErrUnavailable); r.HeldBytes() != 0 {
+			t.Errorf("the failed read holds %d bytes", r.HeldBytes())
+		}
+		load(nil)
+		store.results <- nil
+		synctest.Wait()
+		r.expect(1)
 	})
 }

@@ -38,7 +38,7 @@ func (l *List) DropExpired(tx *txn.Tx, drop func(*Item) bool) (more bool, err er
 		}
 		s.earliest, s.next = 0, 1
 	}
-	page, err := l.Peek(s.next - 1)
+	page, err := l.Peek(s.next-1, PageSize)
 	for _, it := range page {
 		if s.next = it.Seq + 1; l.checkExpiry(tx, it, drop) {
 			l.Take(it)

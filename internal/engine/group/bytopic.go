@@ -77,11 +77,14 @@ func (p *partition) scanLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 				p.continueLater(tx)
 				return false
 			}
-			if l.isNeededSoon() && l.IsBelowItsPart() && l.readPage(tx) {
+			if l.isNeededSoon() && l.IsBelowItsPart() && l.readJobs(tx, disklist.PageSize) {
 				continue
 			}
+			if l.IsFetching() {
+				return false
+			}
 			var err error
-			if page, err = l.Peek(l.indexed); len(page) == 0 {
+			if page, err = l.Peek(l.indexed, disklist.PageSize); len(page) == 0 {
 				l.logRead(err)
 				return err == nil && l.finishScan()
 			}

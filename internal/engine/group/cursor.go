@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -48,6 +49,7 @@ func (m *Manager) toWall(t ticket.Time) time.Time { return m.cfg.Txns.Clock().To
 type cursor struct {
 	lane        *lane
 	after, last uint64
+	limit       int // of a page; 0 for the default
 }
 
 // selectLanes selects the present jobs in some lanes of a group, or only the one with an ID.
@@ -61,12 +63,19 @@ func (m *Manager) selectLanes(k Key, isSelected func(*lane) bool, id string) (cu
 		switch {
 		case !isSelected(l) || l.Len() == 0:
 		case id == "":
-			cursors = append(cursors, cursor{l, 0, l.Last()})
+			cursors = append(cursors, cursor{lane: l, last: l.Last()})
 		case l.id() == laneID && seq > 0:
-			cursors = append(cursors, cursor{l, seq - 1, seq})
+			cursors = append(cursors, cursor{lane: l, after: seq - 1, last: seq})
 		}
 	}
 	return cursors
+}
+
+// withPage runs fn in a transaction in which visitPage finds the next payloads in memory.
+func (c *cursor) withPage(fn func(*txn.Tx)) { c.lane.WithPage(c.after, c.pageSize(), fn) }
+
+func (c *cursor) pageSize() int {
+	return int(min(c.last-c.after, uint64(cmp.Or(c.limit, disklist.PageSize))))
 }
 
 // visitPage calls fn for the next jobs, inside a transaction. After an error, the cursor is before the job that has failed.
@@ -75,7 +84,7 @@ func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
 	if l.Len() > 0 && !slices.Contains(l.p.lanes, l) {
 		return errors.New("a node has returned and taken its jobs back; repeat the command")
 	}
-	page, err := l.Peek(c.after)
+	page, err := l.Peek(c.after, c.pageSize())
 	if len(page) == 0 {
 		c.after = c.last
 	}
@@ -92,11 +101,11 @@ func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
 }
 
 // visitLanes calls visit outside of a transaction, with the descriptions of some jobs, until it returns false.
-func visitLanes[T groupinfo.Job | groupinfo.DeadLetter](m *Manager, cursors []cursor, describe func(*lane, *disklist.Item) T, visit func(T) bool) (err error) {
+func visitLanes[T groupinfo.Job | groupinfo.DeadLetter](cursors []cursor, describe func(*lane, *disklist.Item) T, visit func(T) bool) (err error) {
 	for _, c := range cursors {
 		for c.after < c.last {
 			var page []T
-			m.cfg.Txns.Do(func(*txn.Tx) {
+			c.withPage(func(*txn.Tx) {
 				err = c.visitPage(func(it *disklist.Item) error {
 					page = append(page, describe(c.lane, it))
 					return nil

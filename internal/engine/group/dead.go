@@ -116,5 +116,5 @@ func (m *Manager) DeadLetters(k Key, from string, visit func(groupinfo.DeadLette
 	if len(cursors) > 0 && cursors[0].lane.id() == laneID {
 		cursors[0].after = max(seq, 1) - 1
 	}
-	return visitLanes(m, cursors, (*lane).describeDead, visit)
+	return visitLanes(cursors, (*lane).describeDead, visit)
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -56,7 +57,7 @@ func (p *partition) endAttempt(tx *txn.Tx, a *account, job *msgstore.Stored, end
 			p.retry(tx, a.id.ClientID, job, end.Code)
 			return
 		}
-		j.Failures++
+		j.Failures = min(j.Failures, math.MaxUint16-1) + 1
 		bury(groupinfo.ReasonRejected)
 	case queue.JobResumed:
 		p.countUnconfirmed(tx)

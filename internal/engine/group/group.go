@@ -109,6 +109,8 @@ type Manager struct {
 	// linkEdition changes when the members on another node become reachable or unreachable.
 	linkEdition atomic.Uint64
 	hasAccounts atomic.Bool
+	// needsWorkers is as old as the last tick.
+	needsWorkers atomic.Bool
 
 	// Guarded by the transaction lock.
 	partitions map[Key]*partition
@@ -143,7 +145,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
-		memory: disklist.NewLaneMemory(cfg.Budget),
+		memory: disklist.NewLaneMemory(cfg.Txns, cfg.Budget),
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {
@@ -194,13 +196,25 @@ func (m *Manager) Run(ctx context.Context) {
 		case <-tick:
 			m.cfg.Queues.ReturnJobs()
 			m.reviewAccounts()
-			m.cfg.Txns.Do(func(*txn.Tx) { m.readBytes = 0 })
-			m.visit((*partition).tick)
+			m.tickPartitions()
 			tick = time.After(cadence.Until(tickInterval))
 		case <-ctx.Done():
 		}
 	}
 }
+
+func (m *Manager) tickPartitions() {
+	needsWorkers := false
+	m.cfg.Txns.Do(func(*txn.Tx) { m.readBytes = 0 })
+	m.visit(func(p *partition, tx *txn.Tx) {
+		p.tick(tx)
+		needsWorkers = needsWorkers || !p.isPaused() && p.measure((*lane).hasJobs).count > 0
+	})
+	m.needsWorkers.Store(needsWorkers)
+}
+
+// NeedsWorkers reports whether jobs wait on this node in a group that is not paused. It may be a second late, and does not block.
+func (m *Manager) NeedsWorkers() bool { return m.needsWorkers.Load() }
 
 // visit calls fn for all partitions in short transactions, and returns their number.
 func (m *Manager) visit(fn func(*partition, *txn.Tx)) int {

@@ -23,6 +23,8 @@ type lane struct {
 	// isHeld: another node may have lent its jobs from the replica; see Manager.Hold.
 	isHeld bool
 	isIdle bool
+	// isMoving: moveJobs has asked for its next jobs since the last tick, so they stay in memory.
+	isMoving bool
 	// gone has the sequence numbers of the jobs that were lent from a replica.
 	gone ticket.Spans
 	// swept is the sequence number up to which those jobs have been removed.
@@ -57,11 +59,8 @@ func (l *lane) isWaiting() bool  { return l.class == classReturned || l.class ==
 // isLimited excludes the jobs of a node that is down, because they were accepted under that node's limits.
 func (l *lane) isLimited() bool { return l.isOwn() && l.hasJobs() }
 
-// decodedBytes is about what message.Message.Size counts beyond the stored form, so that limits mean the same after a restart.
-const decodedBytes = 140
-
 func (p *partition) addLane(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *lane {
-	on.Bytes += int64(on.Messages) * decodedBytes
+	on.Bytes += int64(on.Messages) * disklist.DecodedBytes // so that limits mean the same after a restart
 	l := &lane{List: disklist.New(store, p.m.memory, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixLane)])}
 	// advance may be looping over the former slice.
 	p.lanes = slices.SortedFunc(slices.Values(append(slices.Clip(p.lanes), l)), func(a, b *lane) int {
@@ -145,7 +144,11 @@ func (l *lane) remove(tx *txn.Tx, it *disklist.Item) {
 // sweepGone removes some of the jobs that were lent from a replica, and reports whether none is left. No job may be taken before.
 func (l *lane) sweepGone(tx *txn.Tx) bool {
 	for pages := 0; l.swept < uint64(l.gone.Latest()); pages++ {
-		page, err := l.Peek(l.swept)
+		peek := l.PeekEntries
+		if l.swept < l.indexed { // the index needs the topics
+			peek = l.Peek
+		}
+		page, err := peek(l.swept, disklist.PageSize)
 		switch {
 		case err != nil:
 			l.logRead(err)

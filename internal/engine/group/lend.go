@@ -61,10 +61,14 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayLend bool) bool {
 
 // advanceLane reports whether the jobs of later lanes may be lent.
 func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
-	hasEnded := l.isOwn() && p.hasEnded()
+	hasEnded, length := l.isOwn() && p.hasEnded(), l.Len()
 	for i, read := 0, 0; i < lookAhead; {
 		if i == len(l.Front()) {
-			if i == 0 && l.HasUnread() && !p.mustReadFirst(tx, l, mayLend, hasEnded) {
+			limit := disklist.PageSize
+			if i == 0 && l.HasUnread() {
+				limit = p.countWanted(tx, l, mayLend, l.Len() < length)
+			}
+			if limit == 0 {
 				head := l.findHead()
 				return head != nil && p.isByTopic(&head.Entry.Job) && p.advanceByTopic(tx, l, mayLend)
 			}
@@ -72,7 +76,7 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 				p.continueLater(tx)
 				return false
 			}
-			if !l.readPage(tx) {
+			if !l.readJobs(tx, limit) {
 				return mayLend && !l.HasUnread()
 			}
 			read += len(l.Front()) - i
@@ -113,17 +117,23 @@ func (p *partition) advanceLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 	return false
 }
 
-// mustReadFirst reports whether the first job of a lane, which is not in memory, may be lent or dropped now. With by_topic, it may
-// have to wait while later jobs are lent, so scanLane decides what is read.
-func (p *partition) mustReadFirst(tx *txn.Tx, l *lane, mayLend, hasEnded bool) bool {
+// countWanted returns the number of jobs to read into the empty front of a lane: none, unless the first may be lent or dropped now. With
+// by_topic it may have to wait while later jobs are lent, so scanLane decides. isShrinking says that jobs have just left the lane.
+func (p *partition) countWanted(tx *txn.Tx, l *lane, mayLend, isShrinking bool) int {
 	head := l.findHead()
 	if head == nil {
-		return false
+		return 0
 	}
-	_, isDropped := p.findDropReason(tx, head, hasEnded)
+	_, isDropped := p.findDropReason(tx, head, l.isOwn() && p.hasEnded())
 	mayBeDisplaced := l.isOwn() && p.displaced != amount{}
 	mayBeLent := mayLend && p.pool.HasRoom() && !p.isByTopic(&head.Entry.Job)
-	return isDropped || mayBeDisplaced || mayBeLent
+	switch {
+	case isDropped || mayBeDisplaced || mayBeLent, l.HidesExpiry() && isShrinking:
+		return disklist.PageSize
+	case l.HidesExpiry(): // only the message itself has its expiry
+		return 1
+	}
+	return 0
 }
 
 // isWithheld reports whether a job must not arrive twice, although its node may be lending it too. It counts as waiting until that

@@ -25,15 +25,15 @@ func (p *partition) mayRead(tx *txn.Tx) bool {
 	return false
 }
 
-// readPage reports whether it has read jobs.
-func (l *lane) readPage(tx *txn.Tx) bool {
+// readJobs reports whether jobs have entered the front. If they do so later, the partition is scheduled.
+func (l *lane) readJobs(tx *txn.Tx, limit int) bool {
 	if !l.CanLoad() || !l.p.mayRead(tx) {
 		return false
 	}
-	before := l.FrontBytes()
-	hasRead, err := l.Load()
+	before := l.HeldBytes()
+	hasRead, err := l.LoadAtMost(limit)
 	l.logRead(err)
-	l.p.m.readBytes += l.FrontBytes() - before
+	l.p.m.readBytes += l.HeldBytes() - before
 	return hasRead
 }
 
@@ -45,7 +45,7 @@ func (l *lane) logRead(err error) {
 
 // loadFirst returns the first job, or nil if there is none or it cannot be read yet.
 func (l *lane) loadFirst(tx *txn.Tx) *disklist.Item {
-	if len(l.Front()) == 0 && !l.readPage(tx) {
+	if len(l.Front()) == 0 && !l.readJobs(tx, disklist.PageSize) {
 		return nil
 	}
 	return l.Front()[0]
@@ -66,15 +66,18 @@ func (l *lane) isNeededSoon() bool {
 // trimLanes gives back what the lanes have beyond their part of the memory.
 func (p *partition) trimLanes(tx *txn.Tx) {
 	for _, l := range p.lanes {
-		l.Trim(tx)
+		if !l.isMoving {
+			l.Trim(tx)
+		}
 	}
 }
 
 // unloadIdleLanes is called by tick. A lane from which jobs are dropped or become due one by one is thus not read again for each.
 func (p *partition) unloadIdleLanes() {
 	for _, l := range p.lanes {
-		if !l.isNeededSoon() {
+		if !l.isNeededSoon() && !l.isMoving {
 			l.Unload()
 		}
+		l.isMoving = false
 	}
 }

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -46,10 +48,11 @@ func (r *rig) fillGroups(policy lending.Policy) {
 	rest()
 }
 
-func TestGroupsWithoutWorkersLoadNoJobs(t *testing.T) {
+func TestGroupsWithoutWorkersKeepNoJobsInMemory(t *testing.T) {
 	for _, policy := range []lending.Policy{lending.Random, lending.ByTopic} {
 		withRig(t, func(r *rig) {
 			r.fillGroups(policy)
+			time.Sleep(2 * tickInterval)
 			reports := r.Reports()
 			for _, got := range reports {
 				if got.Key != jobsKey && (got.Waiting != backlogJobs || got.Oldest.IsZero() || got.NextRetry.IsZero()) {
@@ -81,4 +84,28 @@ func TestBusyGroupsShareOneLimit(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestExpiredJobsLeaveALaneThatIsNotInMemory(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.cfg.Txns.Do(func(tx *txn.Tx) {
+			for i := range uint64(6) {
+				a := &Arrival{Key: jobsKey, Roster: r.cluster, Message: newMessage(strings.Repeat("x", backlogJobBytes))}
+				a.Message.ID = message.ID{Origin: self, Sequence: i + 1}
+				if i < 5 {
+					a.Message.Expires = time.Now().Add(time.Duration(1+i/2) * time.Minute).UnixMilli()
+				}
+				r.must(r.Check(tx, a))
+				r.Accept(tx, a)
+			}
+		})
+		r.restart()
+		_, edition, _ := r.ListLanes()
+		r.Release(edition)
+		time.Sleep(2 * tickInterval)
+		for _, dropped := range []uint64{2, 4, 5} {
+			time.Sleep(time.Minute)
+			r.expectCounters(groupinfo.Counters{Accepted: 6, Dropped: dropped}, 6-int64(dropped))
+		}
+	})
 }

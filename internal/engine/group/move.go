@@ -32,6 +32,8 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 			for l.loadFirst(tx); len(l.Front()) > 0; moved++ {
 				put(tx, l, l.take(tx, l.Front()[0]))
 			}
+			l.isMoving = true
+			l.loadFirst(tx) // the next page is read while this one is written
 		})
 		if !isLeft {
 			return nil

@@ -39,7 +39,7 @@ func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(
 	heldUntil := time.Now().Add(heldPatience)
 	for pages := 1; err == nil && len(cursors) > 0; pages++ {
 		c := &cursors[0]
-		m.cfg.Txns.Do(func(tx *txn.Tx) {
+		c.withPage(func(tx *txn.Tx) {
 			if c.lane.isHeld {
 				err = groupinfo.ErrHeld
 				return
@@ -173,7 +173,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 		n.Done++
 		return nil
 	})
-	countErr := visitLanes(m, left, (*lane).describeDead, func(d groupinfo.DeadLetter) bool {
+	countErr := visitLanes(left, (*lane).describeDead, func(d groupinfo.DeadLetter) bool {
 		if s.Matches(&d) {
 			n.Left++
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -133,16 +132,16 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 
 // OldestJobs implements groupinfo.Reader.
 func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error) {
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		for _, c := range m.selectLanes(k, (*lane).isWaiting, "") {
-			for goal := len(jobs) + limit; err == nil && len(jobs) < goal && c.after < c.last; {
-				err = c.visitPage(func(it *disklist.Item) error {
-					jobs = append(jobs, c.lane.describe(it))
-					return nil
-				})
-			}
-		}
-	})
+	var cursors []cursor
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).isWaiting, "") })
+	for i := 0; i < len(cursors) && err == nil; i++ {
+		goal := len(jobs) + limit
+		cursors[i].limit = limit
+		err = visitLanes(cursors[i:i+1], (*lane).describe, func(j groupinfo.Job) bool {
+			jobs = append(jobs, j)
+			return len(jobs) < goal
+		})
+	}
 	slices.SortStableFunc(jobs, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
 	return jobs[:min(limit, len(jobs))], err
 }
@@ -151,5 +150,5 @@ func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error)
 func (m *Manager) EachJob(k Key, visit func(groupinfo.Job) bool) error {
 	var cursors []cursor
 	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).hasJobs, "") })
-	return visitLanes(m, cursors, (*lane).describe, visit)
+	return visitLanes(cursors, (*lane).describe, visit)
 }

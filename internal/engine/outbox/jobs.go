@@ -24,7 +24,7 @@ func (b *box) recordJob(it *disklist.Item) bool {
 // findStoredJobs stops at the first page without a job. Jobs are lent only while an outbox is flowing, so they are near its front.
 func (b *box) findStoredJobs() {
 	for after, hasJobs := uint64(0), true; hasJobs; {
-		page, err := b.list.Peek(after)
+		page, err := b.list.Peek(after, disklist.PageSize)
 		b.m.logRead(err)
 		hasJobs, b.hasUnknownJobs = false, err != nil
 		for _, it := range page {

@@ -76,7 +76,7 @@ type Manager struct {
 // New returns the outboxes that a store has. They are sent once Run is called.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Budget),
+		cfg: cfg, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Txns, cfg.Budget),
 		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
 	}
 	m.registerMetrics(cfg.Metrics)
