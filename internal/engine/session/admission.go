@@ -48,7 +48,7 @@ func (c *conn) awaitAdmission() (release func(), err error) {
 		return func() {}, nil
 	}
 	if c.m.cfg.Budget.Pressure() == budget.Exhausted {
-		if present, _ := c.m.cfg.Registrar.Find(c.client.ID); !present { // a client that returns may empty its queue
+		if isAdmitted := c.admitDespiteMemory(); !isAdmitted {
 			c.m.count.refusedForMemory.Inc()
 			return nil, ErrNoMemory
 		}

@@ -84,6 +84,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		c.rate = &rateLimit{user: c.m.users.acquire(c.client.ID.Mountpoint, c.client.Username, c.settings.MaxUserMessageRate)}
 	}
 	c.finishConnect(p, r, assigned, present)
+	c.startProbationTimer()
 	return true
 }
 

@@ -69,7 +69,8 @@ func (c *conn) finish() {
 	c.terminate(closeReason{code: packet.UnspecifiedError, cause: connectionLost})
 	e := c.out.closeReason // does not change any more
 	c.reportClose(e)
-	c.wg.Wait()                // a SUBSCRIBE in progress must not outlive the session
+	c.wg.Wait() // a SUBSCRIBE in progress must not outlive the session
+	c.endProbation(e)
 	if c.epoch.Load() != nil { // registered
 		c.detachSession(e)
 	}

@@ -93,6 +93,8 @@ type Config struct {
 	Registrar Registrar
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
+	// NeedsWorkers reports whether jobs of shared groups wait on this node. It must not block, and may be nil.
+	NeedsWorkers func() bool
 	// AcceptDelay is the time for which the operating system withholds a TCP connection without
 	// data from the listener; 0 if it does not.
 	AcceptDelay time.Duration
@@ -148,6 +150,7 @@ type Manager struct {
 	// Limits that apply to several connections together.
 	connects     connectCounter
 	admission    admission
+	probations   probations
 	readTurn     chan struct{} // full while a connection reads a large packet although Budget.Incoming is full
 	users        userRates
 	requestRates userRates // max_message_rate of clients without a connection
