@@ -75,7 +75,7 @@ func (b *box) restore() error {
 	}
 	bytes, store := b.list.Bytes(), b.m.cfg.Store
 	err := store.Notes(b.list.Name, func(_ uint64, r *fields.Reader) { bytes = int64(r.Number()) * int64(b.list.Len()) })
-	last, failure := store.ReadQueue(b.list.Name, b.list.Last(), 1)
+	last, failure := store.ListQueue(b.list.Name, b.list.Last(), 1)
 	for _, s := range last {
 		b.m.cfg.Txns.Observe(s.Entry.Ticket.Time)
 	}

@@ -17,14 +17,22 @@ func (b *box) recordJob(it *disklist.Item) bool {
 	if b.jobs == nil {
 		b.jobs = map[ticket.ID]groupinfo.Key{}
 	}
-	b.jobs[e.Ticket.ID] = groupinfo.Key{Mountpoint: it.Message.Mountpoint, Name: e.Group, Filter: e.Filter}
+	mountpoint := b.target.Session.Mountpoint
+	if it.Message != nil {
+		mountpoint = it.Message.Mountpoint
+	}
+	b.jobs[e.Ticket.ID] = groupinfo.Key{Mountpoint: mountpoint, Name: e.Group, Filter: e.Filter}
 	return true
 }
 
 // findStoredJobs stops at the first page without a job. Jobs are lent only while an outbox is flowing, so they are near its front.
 func (b *box) findStoredJobs() {
+	peek := b.list.PeekEntries
+	if b.target.Kind != ToSession { // only the messages have their mountpoints
+		peek = b.list.Peek
+	}
 	for after, hasJobs := uint64(0), true; hasJobs; {
-		page, err := b.list.Peek(after, disklist.PageSize)
+		page, err := peek(after, disklist.PageSize)
 		b.m.logRead(err)
 		hasJobs, b.hasUnknownJobs = false, err != nil
 		for _, it := range page {
