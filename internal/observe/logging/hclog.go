@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -32,8 +33,11 @@ type sink struct {
 // Accept forwards one record.
 func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	ctx, to := context.Background(), slogLevel(level)
-	if s.isDebug || isRoutine(msg, args) {
+	switch {
+	case s.isDebug, isRoutine(msg, args):
 		to = slog.LevelDebug
+	case isLostContact(msg, args):
+		to = slog.LevelWarn
 	}
 	if !s.log.Enabled(ctx, to) {
 		return
@@ -52,15 +56,39 @@ func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	s.log.LogAttrs(ctx, to, msg, attrs...)
 }
 
-// isRoutine reports whether a record is one of the warnings that hashicorp/raft writes whenever a node joins or catches up.
+// isRoutine reports whether a record is one of the warnings that hashicorp/raft writes whenever a node joins, catches up,
+// stops or passes the leadership on.
 func isRoutine(msg string, args []any) bool {
 	switch msg {
-	case "appendEntries rejected, sending older logs", "unable to get address for server, using fallback address":
+	case "appendEntries rejected, sending older logs", "unable to get address for server, using fallback address",
+		"peer has newer term, stopping replication":
 		return true
 	case "failed to get previous log": // with another error, the disk is failing
 		return slices.ContainsFunc(args, func(arg any) bool { return fmt.Sprint(arg) == "log not found" })
+	case "failed to decode incoming command", "failed to flush response", "failed to accept connection":
+		return hasCause(args, "use of closed network connection", "transport shutdown") // this node has closed the connection
 	}
 	return false
+}
+
+// isLostContact reports whether an error of hashicorp/raft says only that another node cannot be reached. That follows every
+// planned stop, and the library cannot tell one from a failure, so package cluster logs the failures.
+func isLostContact(msg string, args []any) bool {
+	switch msg {
+	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to install snapshot",
+		"failed to send snapshot to", "failed to decode incoming command", "failed to flush response":
+		return hasCause(args, "connecting to ", "EOF", "read tcp", "write tcp", "use of closed network connection", "transport shutdown",
+			"raft is already shutdown")
+	}
+	return false
+}
+
+// hasCause reports whether the error of a record contains one of some texts. Errors of other nodes arrive only as text.
+func hasCause(args []any, texts ...string) bool {
+	return slices.ContainsFunc(args, func(arg any) bool {
+		err, ok := arg.(error)
+		return ok && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
+	})
 }
 
 // plain turns hclog's own kinds of values into text.

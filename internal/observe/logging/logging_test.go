@@ -282,6 +282,23 @@ func TestRaftWarnsOnlyAboutAnUnreadableLog(t *testing.T) {
 	}
 }
 
+func TestRaftLogsLostContactAsAWarning(t *testing.T) {
+	for _, tt := range []struct{ msg, cause, want string }{
+		{"failed to heartbeat to", "connecting to 127.0.0.1:1: dial tcp 127.0.0.1:1: connect: connection refused", "level=WARN"},
+		{"failed to appendEntries to", "EOF", "level=WARN"},
+		{"failed to decode incoming command", "read tcp 127.0.0.1:1: use of closed network connection", "level=DEBUG"},
+		{"failed to decode incoming command", "unknown rpc type 9", "level=ERROR"},
+		{"failed to appendEntries to", "no space left on device", "level=ERROR"},
+		{"failed to get log", "unexpected EOF", "level=ERROR"},
+	} {
+		var b bytes.Buffer
+		HCLog(slog.New(slog.NewTextHandler(&b, &slog.HandlerOptions{Level: slog.LevelDebug}))).Error(tt.msg, "error", errors.New(tt.cause))
+		if !strings.Contains(b.String(), tt.want) {
+			t.Errorf("want %s: %s", tt.want, &b)
+		}
+	}
+}
+
 func TestSchedule(t *testing.T) {
 	at := func(s string) time.Time {
 		v, err := time.Parse("2006-01-02 15:04", s)
