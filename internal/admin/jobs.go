@@ -15,6 +15,9 @@ type Jobs struct {
 	Remover  Remover
 	Config   ConfigFile
 	Messages Messages
+	Cookie   CookieRotator
+	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
+	CheckRestart func(context.Context) []string
 	// CheckCluster runs the checks of package doctor, which is itself a client of this API.
 	CheckCluster func(context.Context) (*pb.CheckClusterResponse, error)
 	// Verify checks the files of this node, until report returns an error.
@@ -27,6 +30,7 @@ func (s *Server) registerJobs(r grpc.ServiceRegistrar) {
 	pb.RegisterStorageServiceServer(r, storageService{s: s})
 	pb.RegisterConfigServiceServer(r, configService{s: s})
 	pb.RegisterMessageServiceServer(r, messageService{s: s})
+	pb.RegisterCookieServiceServer(r, cookieService{s: s})
 	pb.RegisterDoctorServiceServer(r, doctorService{s: s})
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -27,7 +28,19 @@ func (r readinessService) CheckSafeToStop(ctx context.Context, req *pb.CheckSafe
 	if err := checkMaxWait(req.GetMaxWait().AsDuration()); err != nil {
 		return nil, err
 	}
-	return readiness.CheckSafeToStop(ctx, r.fetchCluster, req)
+	var problems []string
+	if jobs := r.s.cfg.Jobs; jobs != nil { // first, because the check of the cluster may use up the caller's time
+		problems = jobs.CheckRestart(ctx)
+	}
+	resp, err := readiness.CheckSafeToStop(ctx, r.fetchCluster, req)
+	if err != nil || len(problems) == 0 {
+		return resp, err
+	}
+	if !resp.GetSafeToStop() {
+		problems = append(problems, resp.GetProblem())
+	}
+	resp.SafeToStop, resp.Problem = false, strings.Join(problems, "; ")
+	return resp, nil
 }
 
 func (r readinessService) fetchCluster(ctx context.Context) (*pb.ShowClusterResponse, error) {

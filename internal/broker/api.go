@@ -35,7 +35,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
-			Verify: b.verifyNode,
+			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart,
 		},
 		Listeners: adapter.Listeners{
 			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),

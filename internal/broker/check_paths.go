@@ -103,7 +103,10 @@ func checkSocketPath(key, path, remedy string) error {
 // CheckMachine returns the reasons why a start by this user on this machine would fail. They need not be
 // mistakes, because a file is often checked by another user or on another machine than it is meant for.
 func CheckMachine(cfg *config.Config) []error {
-	var errs []error
+	return append(checkWritable(cfg), checkOwnAddresses(cfg)...)
+}
+
+func checkWritable(cfg *config.Config) (errs []error) {
 	var reported []string
 	for _, o := range listOutputs(cfg) {
 		if path, _ := o.findExisting(); !isWritable(path) && !slices.Contains(reported, path) {
@@ -111,9 +114,13 @@ func CheckMachine(cfg *config.Config) []error {
 			errs = append(errs, fmt.Errorf("%s = %s: %s is not writable", o.key, cfg.String(o.key), path))
 		}
 	}
+	return errs
+}
+
+func checkOwnAddresses(cfg *config.Config) (errs []error) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
-		return errs
+		return nil
 	}
 	checkAddress := func(key, address string) {
 		a, err := netip.ParseAddrPort(address)

@@ -43,6 +43,8 @@ func (c configFile) compare(file *config.Config) (out []*pb.FileDifference) {
 			d.Needs = "reset --global"
 		} else if live.Origin(key).Kind == config.FromRuntime {
 			d.Needs = "reset"
+		} else if key == config.CookieKey {
+			d.Needs = "cookie rotate"
 		} else if !s.Runtime {
 			d.Needs = "restart"
 		}

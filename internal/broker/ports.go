@@ -2,8 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -11,7 +9,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -60,16 +57,10 @@ func (b *Broker) openClusterPort() error {
 		}
 	}
 
-	secret := b.sys.Secret(b.cfg.String("distributed_cookie"))
-	b.consoleSecret = sync.OnceValue(func() [32]byte {
-		if secret.IsShort() { // it could be guessed from its signatures
-			return sha256.Sum256([]byte(rand.Text()))
-		}
-		return secret.Derive("console")
-	})
+	b.consoleSecret = b.newConsoleSecret()
 	port, err := peer.New(peer.Config{
 		Identity: peer.Identity{Node: b.id.node, Name: b.name, Incarnation: b.id.incarnation, Version: version.String(), Address: b.address},
-		Secret:   secret, TLS: certs,
+		Secret:   b.sys.Secret(b.cfg.String(config.CookieKey)), TLS: certs,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return b.sys.Dial(ctx, "tcp", address)
 		},
@@ -212,6 +203,7 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	b.meta.RegisterGRPC(g)
 	b.cluster.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
+	b.newRotator().RegisterGRPC(g)
 	oldCalls.RegisterGRPC(g)
 	b.holder.RegisterGRPC(g)
 	srv.Register(g)

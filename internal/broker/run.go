@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/base/watch"
+	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 // Run serves until ctx ends or the node has left its cluster, then drains and closes everything. It
@@ -244,6 +246,10 @@ func (b *Broker) rereadFile() {
 	if err != nil {
 		b.log.Error("cannot reload the configuration; the previous configuration remains in use", "error", err)
 		return
+	}
+	if i := slices.Index(restart, config.CookieKey); i >= 0 {
+		restart = slices.Delete(restart, i, i+1)
+		b.log.Warn("distributed_cookie has changed; change it on all nodes, then run: mqadmin cookie rotate")
 	}
 	if len(restart) > 0 {
 		b.log.Warn("some changed settings in the configuration file take effect only after a restart", "settings", strings.Join(restart, ", "))

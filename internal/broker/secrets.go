@@ -43,11 +43,15 @@ func (b *Broker) peerTLS(l config.Listener) (*peer.TLS, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newPeerTLS(s), nil
+}
+
+func newPeerTLS(s *listener.Secrets) *peer.TLS {
 	return &peer.TLS{
 		Certificate: func() (*tls.Certificate, error) { return &s.Config().Certificates[0], nil },
 		CA:          func() *x509.CertPool { return s.Config().ClientCAs },
 		Check:       s.Check,
-	}, nil
+	}
 }
 
 // peerFiles are the certificates of listener.vmqs.* and how they are used.

@@ -150,6 +150,7 @@ func contractCases() []contractCase {
 		{line: "cluster leave node={n3} --cancel", shows: members},
 		{line: "cluster force-leave {n3}", shows: members},
 		{line: "cluster remove node={n4} --yes", scope: oneNode, before: []string{"cluster join {cluster} --socket={socket4}"}, shows: members},
+		{line: "cookie rotate", before: []string{"cookie a-new-cookie-of-some-length"}, shows: "config diff"},
 		{line: "node stop --node={n2}", shows: members},
 		{line: "node stop", shows: "node ping"},
 	}

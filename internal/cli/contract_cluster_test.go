@@ -196,6 +196,12 @@ func (c *contractCluster) prepare(step string) {
 		text, err := os.ReadFile(c.nodes[0].file())
 		c.check(err)
 		c.check(os.WriteFile(c.nodes[0].file(), append(text, rest+"\n"...), 0o600))
+	case "cookie":
+		for _, n := range c.nodes {
+			text, err := os.ReadFile(n.file())
+			c.check(err)
+			c.check(os.WriteFile(n.file(), []byte(strings.Replace(string(text), "= a-cookie-of-some-length", "= "+rest, 1)), 0o600))
+		}
 	case "cache":
 		endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Cache-Control", "max-age=3600")

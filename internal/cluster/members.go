@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -115,9 +116,11 @@ func (c *Cluster) onlineSessions() (list []session.Info) {
 // watchMembers declares members down whose link is down, while this node is the leader or the survivor of two.
 func (c *Cluster) watchMembers() {
 	var upSince map[incarnation]time.Time
+	reported := map[message.NodeID]pb.LinkProblemKind{}
 	for leads := false; cadence.Sleep(c.ctx, 500*time.Millisecond); {
 		members := c.cfg.Meta.Members()
 		upSince = recordUp(upSince, members, time.Now())
+		c.reportFailures(members, reported)
 		led := leads
 		if leads = c.cfg.Meta.Status().Leads; leads && !led {
 			c.cfg.Events.Add(event.Event{Type: event.LeaderChanged, Member: c.cfg.Name})

@@ -41,7 +41,11 @@ func (c *Cluster) Show() *pb.ShowClusterResponse {
 			Role: role, Version: m.Version, Address: address, NodeId: m.ID.String(),
 			Since: timestamp(link.since), Diverged: isDiverged,
 		})
-		c.describeCopy(m.ID, out.GetMembers()[len(out.GetMembers())-1])
+		described := out.GetMembers()[len(out.GetMembers())-1]
+		c.describeCopy(m.ID, described)
+		if !described.GetRunning() {
+			described.LinkProblem = c.explainLink(m)
+		}
 	}
 	return out
 }

@@ -97,7 +97,7 @@ func (k *container) readFiles() {
 // ignoresVariable reports whether VerneMQ's image would ignore the variable for a setting. Applying it
 // could open what the file keeps closed.
 func (k *container) ignoresVariable(key string) bool {
-	return k.hasLocal && !slices.Contains([]string{"nodename", cookieKey, "accept_eula"}, key)
+	return k.hasLocal && !slices.Contains([]string{"nodename", CookieKey, "accept_eula"}, key)
 }
 
 // isFromVariable reports whether a variable or a flag has set key.

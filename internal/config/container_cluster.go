@@ -54,9 +54,9 @@ func (k *container) openClusterPort() {
 			hasOwnPort = hasOwnPort || key != clusterListener || k.isFromVariable(key)
 		}
 	}
-	cookie := k.c.entries[cookieKey]
-	if cookie != nil && cookie.value == publicCookie && !(hasOwnPort && k.isFromVariable(cookieKey)) {
-		delete(k.c.entries, cookieKey)
+	cookie := k.c.entries[CookieKey]
+	if cookie != nil && cookie.value == publicCookie && !(hasOwnPort && k.isFromVariable(CookieKey)) {
+		delete(k.c.entries, CookieKey)
 		cookie = nil
 	}
 	const remedy = "set " + cookieVariable + " to the same 16 or more random characters in all containers; " +
@@ -71,7 +71,7 @@ func (k *container) openClusterPort() {
 		k.report.add(seeds.at, "a cluster needs a secret: %s", remedy)
 	case !hasOwnPort:
 		delete(k.c.entries, clusterListener)
-		k.warn(cookieKey, k.at, "no other container can join this node, because its cluster port is on loopback; for a cluster, "+remedy)
+		k.warn(CookieKey, k.at, "no other container can join this node, because its cluster port is on loopback; for a cluster, "+remedy)
 	}
 }
 

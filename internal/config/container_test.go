@@ -144,7 +144,7 @@ func TestContainerCluster(t *testing.T) {
 		"public cookie in vm.args": {env: []string{node}, files: disk{"/vernemq/etc/vm.args": "-setcookie vmq\n"}, err: cookieVariable},
 		"cookie in vm.args": {
 			env: []string{node}, files: disk{"/vernemq/etc/vm.args": "-name VerneMQ@10.0.0.99\n-setcookie secret\n"},
-			values: map[string]string{cookieKey: "secret", "nodename": "VerneMQ@10.0.0.7", clusterListener: "0.0.0.0:44053"}, warning: "named after its IP address",
+			values: map[string]string{CookieKey: "secret", "nodename": "VerneMQ@10.0.0.7", clusterListener: "0.0.0.0:44053"}, warning: "named after its IP address",
 		},
 		"compose":    {env: []string{node, goodCookie, "DOCKER_VERNEMQ_COMPOSE=1", "DOCKER_VERNEMQ_NODENAME=vmq1"}, values: map[string]string{seedsKey: "vmq0", "nodename": "VerneMQ@vmq1"}},
 		"empty seed": {env: []string{"DOCKER_VERNEMQ_DISCOVERY_NODE="}, values: map[string]string{seedsKey: ""}},

@@ -5,7 +5,8 @@ func clusterSettings() []Setting {
 		{
 			Key: "distributed_cookie", Secret: true,
 			Doc: "The shared secret with which the nodes of a cluster authenticate each other. " +
-				"The secret is required unless the cluster port is on loopback. Use at least 16 random characters.",
+				"The secret is required unless the cluster port is on loopback. Use at least 16 random characters. " +
+				"To apply a new secret without a restart, run mqadmin cookie rotate.",
 		},
 		{
 			Key: "allow_register_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,

@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	cookieKey = "distributed_cookie"
-	seedsKey  = "cluster.seeds"
+	seedsKey = "cluster.seeds"
 	// publicCookie is the cookie that every VerneMQ is shipped with.
 	publicCookie = "vmq"
 )
@@ -125,16 +124,16 @@ func (b *builder) applyVMFlag(f vmFlag) bool {
 
 // applyVMCookie takes the cookie of vm.args, unless everybody knows it or the configuration file has a secret one.
 func (b *builder) applyVMCookie(cookie string, at Origin) {
-	e := b.c.entries[cookieKey]
+	e := b.c.entries[CookieKey]
 	switch {
 	case e != nil && e.value == cookie:
 	case cookie == publicCookie || strings.Contains(cookie, "${"):
-		b.warn(cookieKey, at, "-setcookie has no effect: its value is VerneMQ's public default or an unexpanded variable; "+
+		b.warn(CookieKey, at, "-setcookie has no effect: its value is VerneMQ's public default or an unexpanded variable; "+
 			"for a cluster, set distributed_cookie")
 	case e != nil && e.value != publicCookie:
-		b.warn(cookieKey, at, "-setcookie has no effect, because distributed_cookie in "+e.at.String()+" takes precedence; VerneMQ would use this line")
+		b.warn(CookieKey, at, "-setcookie has no effect, because distributed_cookie in "+e.at.String()+" takes precedence; VerneMQ would use this line")
 	default:
-		b.setVerbatim(cookieKey, cookie, at)
+		b.setVerbatim(CookieKey, cookie, at)
 	}
 }
 

@@ -136,6 +136,75 @@ func (MemberRole) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
+// LinkProblemKind classifies the last failed attempt to connect to a member.
+type LinkProblemKind int32
+
+const (
+	// Not set. The broker never sends this value.
+	LinkProblemKind_LINK_PROBLEM_KIND_UNSPECIFIED LinkProblemKind = 0
+	// The host refuses the connection, so the broker is not running or listens at another address.
+	LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING LinkProblemKind = 1
+	// No broker answers, because of the host, the network or a broker that hangs.
+	LinkProblemKind_LINK_PROBLEM_KIND_NO_ANSWER LinkProblemKind = 2
+	// The broker is running with another cookie.
+	LinkProblemKind_LINK_PROBLEM_KIND_COOKIE LinkProblemKind = 3
+	// One of the two nodes does not accept the certificate of the other.
+	LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE LinkProblemKind = 4
+	// A broker with the member's name is running with a new data directory.
+	LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK LinkProblemKind = 5
+	// A broker is running, and refuses the link for another reason.
+	LinkProblemKind_LINK_PROBLEM_KIND_REFUSED LinkProblemKind = 6
+)
+
+// Enum value maps for LinkProblemKind.
+var (
+	LinkProblemKind_name = map[int32]string{
+		0: "LINK_PROBLEM_KIND_UNSPECIFIED",
+		1: "LINK_PROBLEM_KIND_NOT_LISTENING",
+		2: "LINK_PROBLEM_KIND_NO_ANSWER",
+		3: "LINK_PROBLEM_KIND_COOKIE",
+		4: "LINK_PROBLEM_KIND_CERTIFICATE",
+		5: "LINK_PROBLEM_KIND_NEW_DISK",
+		6: "LINK_PROBLEM_KIND_REFUSED",
+	}
+	LinkProblemKind_value = map[string]int32{
+		"LINK_PROBLEM_KIND_UNSPECIFIED":   0,
+		"LINK_PROBLEM_KIND_NOT_LISTENING": 1,
+		"LINK_PROBLEM_KIND_NO_ANSWER":     2,
+		"LINK_PROBLEM_KIND_COOKIE":        3,
+		"LINK_PROBLEM_KIND_CERTIFICATE":   4,
+		"LINK_PROBLEM_KIND_NEW_DISK":      5,
+		"LINK_PROBLEM_KIND_REFUSED":       6,
+	}
+)
+
+func (x LinkProblemKind) Enum() *LinkProblemKind {
+	p := new(LinkProblemKind)
+	*p = x
+	return p
+}
+
+func (x LinkProblemKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LinkProblemKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_cluster_proto_enumTypes[2].Descriptor()
+}
+
+func (LinkProblemKind) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_cluster_proto_enumTypes[2]
+}
+
+func (x LinkProblemKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LinkProblemKind.Descriptor instead.
+func (LinkProblemKind) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
 // CopyState says whether the queued messages of a node are on a second disk.
 type CopyState int32
 
@@ -177,11 +246,11 @@ func (x CopyState) String() string {
 }
 
 func (CopyState) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[2].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[3].Descriptor()
 }
 
 func (CopyState) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[2]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[3]
 }
 
 func (x CopyState) Number() protoreflect.EnumNumber {
@@ -190,7 +259,7 @@ func (x CopyState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CopyState.Descriptor instead.
 func (CopyState) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 // JoinPhase is a step of a join.
@@ -244,11 +313,11 @@ func (x JoinPhase) String() string {
 }
 
 func (JoinPhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[3].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[4].Descriptor()
 }
 
 func (JoinPhase) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[3]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[4]
 }
 
 func (x JoinPhase) Number() protoreflect.EnumNumber {
@@ -257,7 +326,7 @@ func (x JoinPhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JoinPhase.Descriptor instead.
 func (JoinPhase) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 // Risk is a consequence that the caller must accept explicitly.
@@ -294,11 +363,11 @@ func (x Risk) String() string {
 }
 
 func (Risk) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[4].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[5].Descriptor()
 }
 
 func (Risk) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[4]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[5]
 }
 
 func (x Risk) Number() protoreflect.EnumNumber {
@@ -307,7 +376,7 @@ func (x Risk) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Risk.Descriptor instead.
 func (Risk) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 // LeavePhase is one step in taking a node out of service.
@@ -355,11 +424,11 @@ func (x LeavePhase) String() string {
 }
 
 func (LeavePhase) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[5].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[6].Descriptor()
 }
 
 func (LeavePhase) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[5]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[6]
 }
 
 func (x LeavePhase) Number() protoreflect.EnumNumber {
@@ -368,7 +437,7 @@ func (x LeavePhase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeavePhase.Descriptor instead.
 func (LeavePhase) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 // LeaveOutcome is the state of a node after a LeaveCluster call.
@@ -417,11 +486,11 @@ func (x LeaveOutcome) String() string {
 }
 
 func (LeaveOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_mqadmin_v1_cluster_proto_enumTypes[6].Descriptor()
+	return file_mqadmin_v1_cluster_proto_enumTypes[7].Descriptor()
 }
 
 func (LeaveOutcome) Type() protoreflect.EnumType {
-	return &file_mqadmin_v1_cluster_proto_enumTypes[6]
+	return &file_mqadmin_v1_cluster_proto_enumTypes[7]
 }
 
 func (x LeaveOutcome) Number() protoreflect.EnumNumber {
@@ -430,7 +499,7 @@ func (x LeaveOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeaveOutcome.Descriptor instead.
 func (LeaveOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 // ShowClusterRequest has no arguments.
@@ -703,7 +772,10 @@ type Member struct {
 	Autonomy *Autonomy `protobuf:"bytes,19,opt,name=autonomy,proto3" json:"autonomy,omitempty"`
 	// Whether the node itself reports that it should have a second copy of its messages, but has no
 	// current one.
-	CopyMissing   bool `protobuf:"varint,20,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
+	CopyMissing bool `protobuf:"varint,20,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
+	// Why the node that handles the call has no link to this member. The field is absent if the link is up, or if
+	// the reason is not known.
+	LinkProblem   *LinkProblem `protobuf:"bytes,21,opt,name=link_problem,json=linkProblem,proto3" json:"link_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -878,6 +950,68 @@ func (x *Member) GetCopyMissing() bool {
 	return false
 }
 
+func (x *Member) GetLinkProblem() *LinkProblem {
+	if x != nil {
+		return x.LinkProblem
+	}
+	return nil
+}
+
+// LinkProblem is the reason why the link to a member is down.
+type LinkProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The kind of the problem.
+	Kind LinkProblemKind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.LinkProblemKind" json:"kind,omitempty"`
+	// Human-readable description.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkProblem) Reset() {
+	*x = LinkProblem{}
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkProblem) ProtoMessage() {}
+
+func (x *LinkProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkProblem.ProtoReflect.Descriptor instead.
+func (*LinkProblem) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LinkProblem) GetKind() LinkProblemKind {
+	if x != nil {
+		return x.Kind
+	}
+	return LinkProblemKind_LINK_PROBLEM_KIND_UNSPECIFIED
+}
+
+func (x *LinkProblem) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // JoinClusterRequest identifies the cluster to join.
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -892,7 +1026,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1038,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1051,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *JoinClusterRequest) GetDiscoveryNode() string {
@@ -951,7 +1085,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1097,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1110,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *JoinClusterResponse) GetEvent() isJoinClusterResponse_Event {
@@ -1040,7 +1174,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1186,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1199,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JoinProgress) GetPhase() JoinPhase {
@@ -1112,7 +1246,7 @@ type JoinResult struct {
 
 func (x *JoinResult) Reset() {
 	*x = JoinResult{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1258,7 @@ func (x *JoinResult) String() string {
 func (*JoinResult) ProtoMessage() {}
 
 func (x *JoinResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1271,7 @@ func (x *JoinResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResult.ProtoReflect.Descriptor instead.
 func (*JoinResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JoinResult) GetMembers() []string {
@@ -1188,7 +1322,7 @@ type LeaveClusterRequest struct {
 
 func (x *LeaveClusterRequest) Reset() {
 	*x = LeaveClusterRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1334,7 @@ func (x *LeaveClusterRequest) String() string {
 func (*LeaveClusterRequest) ProtoMessage() {}
 
 func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1347,7 @@ func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeaveClusterRequest) GetNode() string {
@@ -1282,7 +1416,7 @@ type LeaveClusterResponse struct {
 
 func (x *LeaveClusterResponse) Reset() {
 	*x = LeaveClusterResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1428,7 @@ func (x *LeaveClusterResponse) String() string {
 func (*LeaveClusterResponse) ProtoMessage() {}
 
 func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1441,7 @@ func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LeaveClusterResponse) GetEvent() isLeaveClusterResponse_Event {
@@ -1377,7 +1511,7 @@ type LeaveProgress struct {
 
 func (x *LeaveProgress) Reset() {
 	*x = LeaveProgress{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1389,7 +1523,7 @@ func (x *LeaveProgress) String() string {
 func (*LeaveProgress) ProtoMessage() {}
 
 func (x *LeaveProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1402,7 +1536,7 @@ func (x *LeaveProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveProgress.ProtoReflect.Descriptor instead.
 func (*LeaveProgress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeaveProgress) GetPhase() LeavePhase {
@@ -1470,7 +1604,7 @@ type LeaveResult struct {
 
 func (x *LeaveResult) Reset() {
 	*x = LeaveResult{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1616,7 @@ func (x *LeaveResult) String() string {
 func (*LeaveResult) ProtoMessage() {}
 
 func (x *LeaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1629,7 @@ func (x *LeaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResult.ProtoReflect.Descriptor instead.
 func (*LeaveResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LeaveResult) GetOutcome() LeaveOutcome {
@@ -1530,7 +1664,7 @@ type PlanRecoveryRequest struct {
 
 func (x *PlanRecoveryRequest) Reset() {
 	*x = PlanRecoveryRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1676,7 @@ func (x *PlanRecoveryRequest) String() string {
 func (*PlanRecoveryRequest) ProtoMessage() {}
 
 func (x *PlanRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1689,7 @@ func (x *PlanRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*PlanRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PlanRecoveryRequest) GetNode() string {
@@ -1583,7 +1717,7 @@ type PlanRecoveryResponse struct {
 
 func (x *PlanRecoveryResponse) Reset() {
 	*x = PlanRecoveryResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1595,7 +1729,7 @@ func (x *PlanRecoveryResponse) String() string {
 func (*PlanRecoveryResponse) ProtoMessage() {}
 
 func (x *PlanRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1608,7 +1742,7 @@ func (x *PlanRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*PlanRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PlanRecoveryResponse) GetLost() []*LostMember {
@@ -1648,7 +1782,7 @@ type LostMember struct {
 
 func (x *LostMember) Reset() {
 	*x = LostMember{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1794,7 @@ func (x *LostMember) String() string {
 func (*LostMember) ProtoMessage() {}
 
 func (x *LostMember) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1807,7 @@ func (x *LostMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostMember.ProtoReflect.Descriptor instead.
 func (*LostMember) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LostMember) GetNode() string {
@@ -1723,7 +1857,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xf7\x05\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xb3\x06\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1747,13 +1881,17 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"copy_state\x18\x11 \x01(\x0e2\x15.mqadmin.v1.CopyStateR\tcopyState\x12F\n" +
 	"\x11not_ready_reasons\x18\x12 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x13 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
-	"\fcopy_missing\x18\x14 \x01(\bR\vcopyMissingB\n" +
+	"\fcopy_missing\x18\x14 \x01(\bR\vcopyMissing\x12:\n" +
+	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblemB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
 	"\t_sessionsB\t\n" +
 	"\a_queuedB\b\n" +
-	"\x06_ready\"Z\n" +
+	"\x06_ready\"R\n" +
+	"\vLinkProblem\x12/\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1b.mqadmin.v1.LinkProblemKindR\x04kind\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"Z\n" +
 	"\x12JoinClusterRequest\x12%\n" +
 	"\x0ediscovery_node\x18\x01 \x01(\tR\rdiscoveryNode\x12\x1d\n" +
 	"\adry_run\x18\x02 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x88\x01\n" +
@@ -1816,7 +1954,15 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x17MEMBER_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_ROLE_LEADER\x10\x01\x12\x15\n" +
 	"\x11MEMBER_ROLE_VOTER\x10\x02\x12\x19\n" +
-	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*w\n" +
+	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\xfa\x01\n" +
+	"\x0fLinkProblemKind\x12!\n" +
+	"\x1dLINK_PROBLEM_KIND_UNSPECIFIED\x10\x00\x12#\n" +
+	"\x1fLINK_PROBLEM_KIND_NOT_LISTENING\x10\x01\x12\x1f\n" +
+	"\x1bLINK_PROBLEM_KIND_NO_ANSWER\x10\x02\x12\x1c\n" +
+	"\x18LINK_PROBLEM_KIND_COOKIE\x10\x03\x12!\n" +
+	"\x1dLINK_PROBLEM_KIND_CERTIFICATE\x10\x04\x12\x1e\n" +
+	"\x1aLINK_PROBLEM_KIND_NEW_DISK\x10\x05\x12\x1d\n" +
+	"\x19LINK_PROBLEM_KIND_REFUSED\x10\x06*w\n" +
 	"\tCopyState\x12\x1a\n" +
 	"\x16COPY_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12COPY_STATE_CURRENT\x10\x01\x12\x1a\n" +
@@ -1863,73 +2009,77 @@ func file_mqadmin_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_cluster_proto_rawDescData
 }
 
-var file_mqadmin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_mqadmin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_mqadmin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_mqadmin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(PartingKind)(0),              // 0: mqadmin.v1.PartingKind
 	(MemberRole)(0),               // 1: mqadmin.v1.MemberRole
-	(CopyState)(0),                // 2: mqadmin.v1.CopyState
-	(JoinPhase)(0),                // 3: mqadmin.v1.JoinPhase
-	(Risk)(0),                     // 4: mqadmin.v1.Risk
-	(LeavePhase)(0),               // 5: mqadmin.v1.LeavePhase
-	(LeaveOutcome)(0),             // 6: mqadmin.v1.LeaveOutcome
-	(*ShowClusterRequest)(nil),    // 7: mqadmin.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),   // 8: mqadmin.v1.ShowClusterResponse
-	(*PartedNode)(nil),            // 9: mqadmin.v1.PartedNode
-	(*Member)(nil),                // 10: mqadmin.v1.Member
-	(*JoinClusterRequest)(nil),    // 11: mqadmin.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),   // 12: mqadmin.v1.JoinClusterResponse
-	(*JoinProgress)(nil),          // 13: mqadmin.v1.JoinProgress
-	(*JoinResult)(nil),            // 14: mqadmin.v1.JoinResult
-	(*LeaveClusterRequest)(nil),   // 15: mqadmin.v1.LeaveClusterRequest
-	(*LeaveClusterResponse)(nil),  // 16: mqadmin.v1.LeaveClusterResponse
-	(*LeaveProgress)(nil),         // 17: mqadmin.v1.LeaveProgress
-	(*LeaveResult)(nil),           // 18: mqadmin.v1.LeaveResult
-	(*PlanRecoveryRequest)(nil),   // 19: mqadmin.v1.PlanRecoveryRequest
-	(*PlanRecoveryResponse)(nil),  // 20: mqadmin.v1.PlanRecoveryResponse
-	(*LostMember)(nil),            // 21: mqadmin.v1.LostMember
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*NotReadyReason)(nil),        // 23: mqadmin.v1.NotReadyReason
-	(*Autonomy)(nil),              // 24: mqadmin.v1.Autonomy
-	(*Effect)(nil),                // 25: mqadmin.v1.Effect
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
+	(LinkProblemKind)(0),          // 2: mqadmin.v1.LinkProblemKind
+	(CopyState)(0),                // 3: mqadmin.v1.CopyState
+	(JoinPhase)(0),                // 4: mqadmin.v1.JoinPhase
+	(Risk)(0),                     // 5: mqadmin.v1.Risk
+	(LeavePhase)(0),               // 6: mqadmin.v1.LeavePhase
+	(LeaveOutcome)(0),             // 7: mqadmin.v1.LeaveOutcome
+	(*ShowClusterRequest)(nil),    // 8: mqadmin.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),   // 9: mqadmin.v1.ShowClusterResponse
+	(*PartedNode)(nil),            // 10: mqadmin.v1.PartedNode
+	(*Member)(nil),                // 11: mqadmin.v1.Member
+	(*LinkProblem)(nil),           // 12: mqadmin.v1.LinkProblem
+	(*JoinClusterRequest)(nil),    // 13: mqadmin.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),   // 14: mqadmin.v1.JoinClusterResponse
+	(*JoinProgress)(nil),          // 15: mqadmin.v1.JoinProgress
+	(*JoinResult)(nil),            // 16: mqadmin.v1.JoinResult
+	(*LeaveClusterRequest)(nil),   // 17: mqadmin.v1.LeaveClusterRequest
+	(*LeaveClusterResponse)(nil),  // 18: mqadmin.v1.LeaveClusterResponse
+	(*LeaveProgress)(nil),         // 19: mqadmin.v1.LeaveProgress
+	(*LeaveResult)(nil),           // 20: mqadmin.v1.LeaveResult
+	(*PlanRecoveryRequest)(nil),   // 21: mqadmin.v1.PlanRecoveryRequest
+	(*PlanRecoveryResponse)(nil),  // 22: mqadmin.v1.PlanRecoveryResponse
+	(*LostMember)(nil),            // 23: mqadmin.v1.LostMember
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
+	(*NotReadyReason)(nil),        // 25: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),              // 26: mqadmin.v1.Autonomy
+	(*Effect)(nil),                // 27: mqadmin.v1.Effect
+	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
-	10, // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
-	9,  // 1: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
+	11, // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
+	10, // 1: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
 	0,  // 2: mqadmin.v1.PartedNode.kind:type_name -> mqadmin.v1.PartingKind
 	1,  // 3: mqadmin.v1.Member.role:type_name -> mqadmin.v1.MemberRole
-	22, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
-	2,  // 5: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
-	23, // 6: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
-	24, // 7: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
-	13, // 8: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	14, // 9: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	3,  // 10: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	25, // 11: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	26, // 12: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	26, // 13: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	4,  // 14: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	17, // 15: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	18, // 16: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	5,  // 17: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	6,  // 18: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	25, // 19: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	21, // 20: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	22, // 21: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	7,  // 22: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	11, // 23: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	15, // 24: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	19, // 25: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	8,  // 26: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	12, // 27: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	16, // 28: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	20, // 29: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	26, // [26:30] is the sub-list for method output_type
-	22, // [22:26] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	24, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
+	3,  // 5: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
+	25, // 6: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	26, // 7: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
+	12, // 8: mqadmin.v1.Member.link_problem:type_name -> mqadmin.v1.LinkProblem
+	2,  // 9: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
+	15, // 10: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	16, // 11: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	4,  // 12: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	27, // 13: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	28, // 14: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	28, // 15: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 16: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	19, // 17: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	20, // 18: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	6,  // 19: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	7,  // 20: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	27, // 21: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	23, // 22: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	24, // 23: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	8,  // 24: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	13, // 25: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	17, // 26: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	21, // 27: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	9,  // 28: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	14, // 29: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	18, // 30: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	22, // 31: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	28, // [28:32] is the sub-list for method output_type
+	24, // [24:28] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -1941,11 +2091,11 @@ func file_mqadmin_v1_cluster_proto_init() {
 	file_mqadmin_v1_node_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
-	file_mqadmin_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{
+	file_mqadmin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{
 		(*JoinClusterResponse_Progress)(nil),
 		(*JoinClusterResponse_Result)(nil),
 	}
-	file_mqadmin_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{
+	file_mqadmin_v1_cluster_proto_msgTypes[10].OneofWrappers = []any{
 		(*LeaveClusterResponse_Progress)(nil),
 		(*LeaveClusterResponse_Result)(nil),
 	}
@@ -1954,8 +2104,8 @@ func file_mqadmin_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_cluster_proto_rawDesc), len(file_mqadmin_v1_cluster_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   15,
+			NumEnums:      8,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

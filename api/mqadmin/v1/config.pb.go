@@ -221,7 +221,7 @@ type FileDifference struct {
 	// current configuration file.
 	FileValue string `protobuf:"bytes,4,opt,name=file_value,json=fileValue,proto3" json:"file_value,omitempty"`
 	// The action that makes the value in the configuration file take effect:
-	// "reload", "restart", "reset" or "reset --global". A reset is needed if the setting was
+	// "reload", "restart", "cookie rotate", "reset" or "reset --global". A reset is needed if the setting was
 	// changed at run time, and a global reset if it was changed for the whole cluster.
 	Needs         string `protobuf:"bytes,5,opt,name=needs,proto3" json:"needs,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -45,6 +45,7 @@ type ReadinessServiceClient interface {
 	// still catching up with the cluster. It is not safe while a second copy of queued messages is
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
+	// The node must also be able to start again with its present files, and to rejoin the cluster.
 	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//
@@ -105,6 +106,7 @@ type ReadinessServiceServer interface {
 	// still catching up with the cluster. It is not safe while a second copy of queued messages is
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
+	// The node must also be able to start again with its present files, and to rejoin the cluster.
 	// The call does not prevent other nodes from being stopped at
 	// the same time, so check and stop only one node at a time.
 	//

@@ -36,7 +36,7 @@ func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
 			severity: upcoming, Text: m.GetNode() + " has no current second copy of its messages: ", Link: Path + "nodes", Label: "Nodes",
 		}
 		switch state := m.GetCopyState(); {
-		case !m.GetRunning() || m.GetDiverged(): // clusterProblems reports the node itself
+		case !m.GetRunning() || m.GetDiverged() || isHolderUnlinked(view, m): // clusterProblems reports the cause
 			continue
 		case state == pb.CopyState_COPY_STATE_HOLDER_DOWN:
 			p.kind = finding.CopyHolderDown

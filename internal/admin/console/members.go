@@ -63,18 +63,25 @@ func quorumProblem(view *pb.ShowClusterResponse) problem {
 	if readiness.ServesAlone(view) {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
+	action := "Start the nodes that are down. To list them, run:"
+	if slices.ContainsFunc(view.GetMembers(), isRunningUnlinked) && !hasStoppedMember(view) {
+		action = "The other nodes are running. To see why their links are down, run:"
+	}
 	return problem{
 		kind: finding.NoQuorum, Manual: remedy.NodeDown,
 		severity: outage, Text: "The cluster has no quorum: a majority of the nodes is unreachable",
-		Help:    effect + " Users, rules and API keys cannot be added. Start the nodes that are down. To list them, run:",
+		Help:    effect + " Users, rules and API keys cannot be added. " + action,
 		Command: "mqadmin cluster show",
 	}
 }
 
 func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
+	if p, ok := findLinkProblem(m); ok {
+		return p
+	}
 	p := problem{
 		kind: finding.NodeDown, Manual: remedy.NodeDown,
-		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeQueues(m) + "Start the broker on that node.",
+		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeLink(m) + describeQueues(m) + "Start the broker on that node.",
 	}
 	switch {
 	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election

@@ -41,17 +41,20 @@ func (e *examination) checkConfig(ctx context.Context) {
 // checkFile reports the changes in a node's configuration file that are not in effect. A change at run time is intended.
 func (e *examination) checkFile(node string, differences []*pb.FileDifference) {
 	var keys []string
-	needsRestart := false
+	needsRestart, needsRotation := false, false
 	for _, d := range differences {
 		if d.GetNode() == node && !strings.HasPrefix(d.GetNeeds(), "reset") {
 			keys = append(keys, d.GetKey())
 			needsRestart = needsRestart || d.GetNeeds() == "restart"
+			needsRotation = needsRotation || d.GetNeeds() == "cookie rotate"
 		}
 	}
 	var help, command string
 	switch {
 	case keys == nil:
 		return
+	case needsRotation: // first, because a restart with another cookie would split the cluster
+		help, command = "Put the same cookie into the files of all nodes, then run:", "mqadmin cookie rotate"
 	case !needsRestart:
 		help, command = "To apply them, run:", "mqadmin config reload --node "+shellword.Quote(node)
 	case e.result.GetNodes() == 1:

@@ -27,6 +27,12 @@ const (
 	NetsplitSettingsOn  Kind = "netsplit_settings_on"
 )
 
+// Findings about members that are running, and whose link is down.
+const (
+	CookieMismatch  Kind = "cookie_mismatch"
+	LinkCertificate Kind = "link_certificate_refused"
+)
+
 // Findings about the resources and files of a node.
 const (
 	StoreUnwritable       Kind = "store_unwritable"

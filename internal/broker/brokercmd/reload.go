@@ -52,8 +52,11 @@ func (c *command) reload(cmd *cobra.Command) error {
 		return errors.New("reloading the configuration: " + status.Convert(err).Message())
 	}
 	for _, d := range resp.GetPending() {
-		if d.GetNeeds() == "restart" {
+		switch d.GetNeeds() {
+		case "restart":
 			fmt.Fprintf(cmd.ErrOrStderr(), "warning: the broker must be restarted to apply %s\n", d.GetKey())
+		case "cookie rotate":
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: to apply %s, change it on all nodes and run: mqadmin cookie rotate\n", d.GetKey())
 		}
 	}
 	if resp.GetFileError() != "" {

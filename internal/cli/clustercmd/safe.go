@@ -36,6 +36,8 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"holds the current copy of a node that is down. A large copy can take longer than the default time\n" +
 			"limit of --wait. With message_store.without_copy = refuse, a safe stop loses no message, but the\n" +
 			"nodes whose copies this node holds refuse messages until their copies are current again.\n\n" +
+			"The node must also be able to start again and rejoin. The command checks the node's configuration\n" +
+			"file, certificates, password and ACL files, data directory, cookie and name as they are now.\n\n" +
 			"The check takes no lock, so two simultaneous checks can both succeed even if it is not safe to stop\n" +
 			"both nodes. Therefore, stop only one node at a time.",
 		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",

@@ -34,7 +34,7 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  Holder    node that holds the second copy of the node's queued messages (--wide)\n" +
 			"  Copy      state of that copy: current, behind or holder down (--wide)\n\n" +
 			"The command prints a warning for each second copy that is not current. For a node that is down, it\n" +
-			"reports whether the node's queues are available from the copy.\n\n" +
+			"reports why the link is down, and whether the node's queues are available from the copy.\n\n" +
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
@@ -78,6 +78,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		return err
 	}
 	for _, m := range resp.GetMembers() {
+		if line := linkLine(m); line != "" {
+			f.Note("%s", line)
+		}
 		if !m.GetRunning() && m.GetSpooledBytes() > 0 {
 			f.Note("the other nodes are storing %d bytes of messages for node %s until it comes back or is removed", m.GetSpooledBytes(), m.GetNode())
 		}
@@ -100,6 +103,18 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		return command.CheckFailed(why)
 	}
 	return nil
+}
+
+// linkLine says why the link to a member is down, or returns "" if that is not known.
+func linkLine(m *pb.Member) string {
+	if m.GetLinkProblem() == nil {
+		return ""
+	}
+	line := fmt.Sprintf("warning: the link to %s is down: %s", m.GetNode(), m.GetLinkProblem().GetText())
+	if m.GetLinkProblem().GetKind() == pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE {
+		line += "; put the same distributed_cookie into the files of all nodes, then run on a node that you changed: mqadmin cookie rotate"
+	}
+	return line
 }
 
 // partedLine explains why a node is no longer in the cluster, and how to rejoin it.

@@ -19,7 +19,7 @@ var hints = map[string]string{
 	"SELF_JOIN":         `run the command on the node that joins, and give the name of a node that is already in the cluster`,
 	"ALREADY_MEMBER":    `there is nothing to do; to list the nodes, run: {mqadmin} cluster show`,
 	"HAS_MEMBERS":       `first remove this node from its current cluster: {mqadmin} cluster leave node=<this node> -k`,
-	"COOKIE_MISMATCH":   `set the same distributed_cookie in both configuration files, then restart the node that you changed`,
+	"COOKIE_MISMATCH":   `set the same distributed_cookie in the files of all nodes, then run on a node that you changed: {mqadmin} cookie rotate`,
 	"VERSION_MISMATCH":  `upgrade the older node; the versions may be at most one release apart`,
 	"NAME_TAKEN":        `change the nodename setting of one of the two nodes`,
 	"RISK_NOT_ACCEPTED": `to accept the risk, run: {command}`,

@@ -87,9 +87,12 @@ func reloadConfig(ctx context.Context, f *command.Factory, req *pb.ReloadConfigR
 	f.SetChanged(len(resp.GetApplied()) > 0)
 	restarts := 0
 	for _, d := range resp.GetPending() {
-		if d.GetNeeds() == "restart" {
+		switch d.GetNeeds() {
+		case "restart":
 			restarts++
 			f.Note("warning: %s must be restarted to apply %s = %s", d.GetNode(), d.GetKey(), d.GetFileValue())
+		case "cookie rotate":
+			f.Note("warning: to apply %s, change it on all nodes and run: %s cookie rotate", d.GetKey(), f.Name)
 		}
 	}
 	text := command.Tense(f.DryRun, "No setting changed", "No setting would change")

@@ -85,11 +85,12 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	if err := t.HandshakeContext(p.ctx); err != nil {
 		return p.refuseConn(raw, refusalReason(err, true), err, Identity{})
 	}
-	s, err := newHandshake(p.cfg.Secret, t)
+	keys := p.readKeyring()
+	s, err := newHandshake(keys.used, t)
 	if err != nil {
 		return p.refuseConn(raw, "tls", err, Identity{})
 	}
-	h, proof, err := s.readHello(t, labelDialer, nil)
+	s, h, proof, err := keys.readDialer(t, s.exporter)
 	if err != nil {
 		return p.refuseConn(raw, refusalReason(err, false), err, Identity{})
 	}
@@ -102,6 +103,9 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 			st, cause = statusDuplicate, fmt.Errorf("the connecting node has the same id as the member running at %s, so one data "+
 				"directory is a copy of the other", address)
 		}
+	}
+	if st == statusNode && p.cfg.OnMistaken != nil {
+		p.cfg.OnMistaken(h.id)
 	}
 	p.noteGeneration(h.id.Node, Kind(h.kind), st)
 	if st == statusOK {
@@ -119,7 +123,7 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 		return p.refuseConn(raw, refusalLabels[st], cause, h.id)
 	}
 	raw.SetDeadline(time.Time{})
-	c := p.newConn(t, below, Kind(h.kind), own, h, false)
+	c := p.newConn(t, below, s, Kind(h.kind), own, h, false)
 	if c != nil && l != nil && h.id.Cluster == own.Cluster {
 		l.updateAddress(h.id.Address)
 	}

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"crypto/sha256"
 	"net"
 
 	"github.com/mqadmin/mqadmin/internal/netio"
@@ -21,19 +22,22 @@ type conn struct {
 	peerProcess uint64
 	protocol    uint16 // the highest version that both nodes support
 	isDialled   bool   // by this node
+	secret      Secret // that both sides have proven
+	session     SessionID
 }
 
 func (c *conn) peerHello() hello     { return hello{id: c.peer, process: c.peerProcess} }
 func (c *conn) isOutgoingLink() bool { return c.isDialled && c.kind == KindLink }
 
 // newConn registers an authenticated connection. It closes the connection and returns nil if the
-// port was closed, or its identity or members changed, during the handshake.
-func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, kind Kind, own Identity, peer hello, isDialled bool) *conn {
+// port was closed, or its identity, members or cookie changed, during the handshake.
+func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Kind, own Identity, peer hello, isDialled bool) *conn {
 	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer.id, peerProcess: peer.process, isDialled: isDialled}
+	c.secret, c.session = s.secret, sha256.Sum256(s.exporter)
 	c.protocol = min(p.versions.Max, peer.versions.Max)
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
-	isValid := p.ctx.Err() == nil && !p.isStale(c)
+	isValid := p.ctx.Err() == nil && !p.isStale(c) && (isDialled || p.keys.accepts(c.secret))
 	if isValid {
 		p.conns[c] = struct{}{}
 	}

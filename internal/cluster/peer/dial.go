@@ -12,11 +12,22 @@ import (
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
+// proofs are the means by which a dialer authenticates itself and the acceptor.
+type proofs struct {
+	secret Secret
+	tls    *tls.Config
+}
+
 // dialNode connects to a node and runs the handshake. expect is the id that the node must have, 0
 // for any.
 func (p *Port) dialNode(ctx context.Context, kind Kind, address string, expect message.NodeID, anyCluster bool) (*conn, error) {
+	return p.dialWith(ctx, proofs{p.Secret(), p.client}, kind, address, expect, anyCluster)
+}
+
+// dialWith is dialNode with other proofs than those in use.
+func (p *Port) dialWith(ctx context.Context, with proofs, kind Kind, address string, expect message.NodeID, anyCluster bool) (*conn, error) {
 	own := hello{kind: byte(kind), anyCluster: anyCluster, versions: p.versions, target: expect, id: p.Identity(), process: p.start}
-	c, err := p.dialAs(ctx, own, address)
+	c, err := p.dialAs(ctx, with, own, address)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to %s: %w", address, err)
 	}
@@ -37,8 +48,25 @@ func (p *Port) Greet(ctx context.Context, address string) (Identity, error) {
 	return c.peer, nil
 }
 
+// TryCertificates makes a handshake with a member as a process with these certificates would. t is nil for none.
+func (p *Port) TryCertificates(ctx context.Context, node message.NodeID, t *TLS) error {
+	_, client, err := tlsConfigs(t)
+	if err != nil {
+		return err
+	}
+	address, ok := p.Address(node)
+	if !ok {
+		return ErrUnknownNode
+	}
+	c, err := p.dialWith(ctx, proofs{p.Secret(), client}, KindGRPC, address, node, false)
+	if err == nil {
+		c.abort()
+	}
+	return err
+}
+
 // dialAs is dialNode with the record of this node, and errors without the address.
-func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, error) {
+func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address string) (*conn, error) {
 	if p.isIsolated.Load() {
 		return nil, errIsolated
 	}
@@ -51,8 +79,8 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 	}
 	cut := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
 	below := &netio.BelowTLS{Conn: raw}
-	t := tls.Client(below, p.client)
-	peer, err := p.dialHandshake(ctx, t, own)
+	t := tls.Client(below, with.tls)
+	s, peer, err := p.dialHandshake(ctx, t, with.secret, own)
 	if !cut() || err != nil {
 		raw.Close()
 		if ctx.Err() != nil && !errors.As(err, new(*refusedError)) {
@@ -60,7 +88,7 @@ func (p *Port) dialAs(ctx context.Context, own hello, address string) (*conn, er
 		}
 		return nil, err
 	}
-	if c := p.newConn(t, below, Kind(own.kind), own.id, peer, true); c != nil {
+	if c := p.newConn(t, below, s, Kind(own.kind), own.id, peer, true); c != nil {
 		return c, nil
 	}
 	if p.ctx.Err() != nil {
@@ -78,23 +106,23 @@ func isRefused(err error) bool {
 }
 
 // dialHandshake is the dialer's side of the handshake. It returns the record of the acceptor.
-func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello, error) {
+func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, secret Secret, own hello) (handshake, hello, error) {
 	if err := t.HandshakeContext(ctx); err != nil {
-		return hello{}, explainTLSError(err)
+		return handshake{}, hello{}, explainTLSError(err)
 	}
-	s, err := newHandshake(p.cfg.Secret, t)
+	s, err := newHandshake(secret, t)
 	if err != nil {
-		return hello{}, err
+		return handshake{}, hello{}, err
 	}
 	sentAt := time.Now()
 	own.clock = p.readClock()
 	proof, err := s.writeHello(t, labelDialer, nil, own)
 	if err != nil {
-		return hello{}, explainAnswerError(err)
+		return handshake{}, hello{}, explainAnswerError(err)
 	}
 	h, _, err := s.readHello(t, labelAcceptor, proof)
 	if err != nil {
-		return hello{}, explainAnswerError(err)
+		return handshake{}, hello{}, explainAnswerError(err)
 	}
 	st := status(h.kind)
 	if st == statusOK {
@@ -103,13 +131,13 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, own hello) (hello
 	p.noteGeneration(h.id.Node, Kind(own.kind), st)
 	if st == statusOK {
 		p.compareClock(own.id, h, sentAt)
-		return h, nil
+		return s, h, nil
 	}
 	err = describeRefusal(st, own, h)
 	if st == statusDuplicate && !own.anyCluster && p.cfg.OnDuplicate != nil {
 		p.cfg.OnDuplicate(err)
 	}
-	return hello{}, err
+	return handshake{}, hello{}, err
 }
 
 // checkAcceptor repeats, on the dialer, the checks of node, cluster and version after the acceptor
@@ -156,7 +184,7 @@ func explainAnswerError(err error) error {
 			"this cluster, or the connection is being intercepted")
 	case isHangUp(err):
 		return newRefusal(ErrCookie, "the other node closed the connection while the nodes were comparing their distributed_cookie: "+
-			"set the same distributed_cookie on both nodes and restart the node that you changed")
+			"set the same distributed_cookie on both nodes, and run `mqadmin cookie rotate` on the node that you changed")
 	case errors.Is(err, ErrProtocol):
 		return newRefusal(ErrNotPeer, "the service at this address is not a cluster port: "+notPeerHint)
 	}

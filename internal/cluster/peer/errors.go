@@ -57,10 +57,12 @@ var (
 type refusedError struct {
 	reason error // one of the reasons above
 	text   string
+	// acceptor is set for ErrWrongNode.
+	acceptor Identity
 }
 
 func newRefusal(reason error, format string, args ...any) error {
-	return &refusedError{reason, fmt.Sprintf(format, args...)}
+	return &refusedError{reason: reason, text: fmt.Sprintf(format, args...)}
 }
 
 // Error returns the sentence.

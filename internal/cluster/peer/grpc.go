@@ -75,7 +75,13 @@ func (p *Port) findClient(node message.NodeID) (*grpc.ClientConn, error) {
 // DialAddress connects to a node of any cluster, member or not, and returns its identity:
 // discovery before a join. The caller closes the connection.
 func (p *Port) DialAddress(ctx context.Context, address string) (*grpc.ClientConn, Identity, error) {
-	first, err := p.dialNode(ctx, KindGRPC, address, 0, true)
+	return p.DialAddressWith(ctx, address, p.Secret())
+}
+
+// DialAddressWith is DialAddress with any secret.
+func (p *Port) DialAddressWith(ctx context.Context, address string, secret Secret) (*grpc.ClientConn, Identity, error) {
+	with := proofs{secret, p.client}
+	first, err := p.dialWith(ctx, with, KindGRPC, address, 0, true)
 	if err != nil {
 		return nil, Identity{}, err
 	}
@@ -84,7 +90,7 @@ func (p *Port) DialAddress(ctx context.Context, address string) (*grpc.ClientCon
 		if c, ok := <-conns; ok {
 			return c, nil
 		}
-		return asNet(p.dialNode(ctx, KindGRPC, address, first.peer.Node, true))
+		return asNet(p.dialWith(ctx, with, KindGRPC, address, first.peer.Node, true))
 	})
 	if err != nil {
 		first.abort()

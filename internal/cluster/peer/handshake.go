@@ -139,30 +139,43 @@ func (s handshake) writeHello(w io.Writer, label string, former []byte, h hello)
 	return proof, err
 }
 
-// readHello reads one record, checks its proof, and decodes it afterwards. A wrong proof is
-// ErrCookie, a malformed record ErrProtocol.
-func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, []byte, error) {
+// record is a handshake record whose proof is not checked yet.
+type record struct{ preamble, proof, body []byte }
+
+// readRecord reads one record. A malformed one is ErrProtocol.
+func readRecord(r io.Reader) (record, error) {
 	var head [preambleSize + proofSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return hello{}, nil, err
+		return record{}, err
 	}
-	p, proof := head[:preambleSize], head[preambleSize:]
-	if !bytes.Equal(p[:len(magic)], []byte(magic)) {
-		return hello{}, nil, fmt.Errorf("invalid start of handshake: %w", ErrProtocol)
+	rec := record{preamble: head[:preambleSize], proof: head[preambleSize:]}
+	if !bytes.Equal(rec.preamble[:len(magic)], []byte(magic)) {
+		return record{}, fmt.Errorf("invalid start of handshake: %w", ErrProtocol)
 	}
-	n := int(binary.BigEndian.Uint16(p[offBody:]))
+	n := int(binary.BigEndian.Uint16(rec.preamble[offBody:]))
 	if n > maxBody {
-		return hello{}, nil, fmt.Errorf("handshake of %d bytes: %w", n, ErrProtocol)
+		return record{}, fmt.Errorf("handshake of %d bytes: %w", n, ErrProtocol)
 	}
-	body := make([]byte, n)
-	if _, err := io.ReadFull(r, body); err != nil {
+	rec.body = make([]byte, n)
+	_, err := io.ReadFull(r, rec.body)
+	return rec, err
+}
+
+func (s handshake) isProven(rec record, label string, former []byte) bool {
+	return hmac.Equal(rec.proof, s.computeProof(label, former, rec.preamble, rec.body))
+}
+
+// readHello reads one record, checks its proof, and decodes it afterwards. A wrong proof is ErrCookie.
+func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, []byte, error) {
+	rec, err := readRecord(r)
+	if err != nil {
 		return hello{}, nil, err
 	}
-	if !hmac.Equal(proof, s.computeProof(label, former, p, body)) {
+	if !s.isProven(rec, label, former) {
 		return hello{}, nil, ErrCookie
 	}
-	h, err := decodeHello(p, body)
-	return h, proof, err
+	h, err := decodeHello(rec.preamble, rec.body)
+	return h, rec.proof, err
 }
 
 // decodeHello decodes a record with a correct proof. Bytes behind the known fields are ignored:

@@ -41,11 +41,12 @@ type link struct {
 	lastReceived lastData    // from the member
 	readRound    netio.Round // of the goroutine that reads answers
 
-	label           metrics.Label // of the member in metrics
-	otherGeneration atomic.Bool   // in the last handshake; see Port.OtherGeneration
-	protocol        atomic.Uint32 // see Port.ProtocolOf
-	isRefused       atomic.Bool   // see Port.IsRefusing
-	isConnected     atomic.Bool   // changed with mu held; routing reads it for each message
+	label           metrics.Label         // of the member in metrics
+	otherGeneration atomic.Bool           // in the last handshake; see Port.OtherGeneration
+	protocol        atomic.Uint32         // see Port.ProtocolOf
+	isRefused       atomic.Bool           // see Port.IsRefusing
+	lastFailure     atomic.Pointer[error] // see Port.ExplainLink
+	isConnected     atomic.Bool           // changed with mu held; routing reads it for each message
 
 	mu      sync.Mutex
 	member  Member // as in the metadata
@@ -196,6 +197,7 @@ func (l *link) run() {
 		if l.ctx.Err() != nil {
 			return
 		}
+		l.lastFailure.Store(&err)
 		if text := err.Error(); text != lastError && time.Since(created) >= quietStart { // once per cause, not per attempt
 			lastError = text
 			l.p.log.Warn("the link to a node is down", slog.String("node", l.name()), slog.String("error", text))

@@ -7,6 +7,7 @@
 // Each node has one Port (port.go), which learns the other members from SetMembers:
 //
 //	connections    handshake.go, dial.go, accept.go    Run accepts and authenticates them
+//	cookie         secret.go, keyring.go               AcceptSecret, UseSecret and RetireSecrets change it
 //	messages       link.go, inbound.go                 Forward and TrySend on one node, Receiver on the other
 //	calls          grpc.go                             Conn reaches a member, DialAddress any node with the cookie
 //	Raft           stream.go                           StreamLayer
@@ -59,6 +60,9 @@ type Config struct {
 	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such
 	// nodes are accepted then, because one of them may be the leader. Nil stands for false.
 	MayLackMembers func() bool
+	// OnMistaken is called with a dialer that has proven the cookie, and expects another node at this address. It must not block,
+	// and may be nil.
+	OnMistaken func(dialer Identity)
 	// OnDuplicate is called when a member refuses this node with ErrDuplicate. The process has to end. It may be nil.
 	OnDuplicate func(error)
 	Logger      *slog.Logger

@@ -49,6 +49,7 @@ type Port struct {
 
 	mu       sync.Mutex // guards the fields below
 	id       Identity
+	keys     keyring
 	firstSeq uint64                     // for the next link: above all sequences of removed links
 	senders  map[message.NodeID]*sender // the frames received from each node
 	conns    map[*conn]struct{}
@@ -86,7 +87,7 @@ func New(c Config) (*Port, error) {
 			writeSizes: c.Metrics.Histogram("cluster_link_write_bytes", "Size of each write to another node, in bytes. "+
 				"Larger values mean that more messages are sent in one write.", metrics.Sizes()),
 		},
-		start: rand.Uint64(), id: c.Identity, receiverReady: make(chan struct{}),
+		start: rand.Uint64(), id: c.Identity, keys: keyring{used: c.Secret}, receiverReady: make(chan struct{}),
 		senders: map[message.NodeID]*sender{}, conns: map[*conn]struct{}{},
 		clients: map[message.NodeID]*grpc.ClientConn{}, listeners: map[Kind]*streamListener{},
 	}

@@ -33,6 +33,12 @@ func NewSecret(cookie string) Secret {
 // access to the port.
 func (s Secret) IsShort() bool { return s.short }
 
+// Equal reports whether both secrets come from the same cookie.
+func (s Secret) Equal(o Secret) bool {
+	a, b := s.key(), o.key()
+	return hmac.Equal(a[:], b[:])
+}
+
 // Derive returns a key for another purpose. This secret cannot be computed from it.
 func (s Secret) Derive(purpose string) [32]byte {
 	key := s.key()

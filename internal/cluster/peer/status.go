@@ -2,6 +2,7 @@ package peer
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -77,9 +78,9 @@ func describeRefusal(s status, own, peer hello) error {
 		return newRefusal(ErrNotMember, "node %s does not know this node as a member: this node was removed or has not joined yet; "+
 			"run `cluster show` on the other node", name)
 	case statusNode:
-		return newRefusal(ErrWrongNode, "%s (id %s) answers at this address, but id %s was expected: the node at this address has a "+
-			"different data directory; see `cluster show`",
-			name, peer.id.Node, own.target)
+		text := fmt.Sprintf("%s (id %s) answers at this address, but id %s was expected: the node at this address has a "+
+			"different data directory; see `cluster show`", name, peer.id.Node, own.target)
+		return &refusedError{reason: ErrWrongNode, text: text, acceptor: peer.id}
 	case statusSelf:
 		if isOtherProcess(own, peer) {
 			return newRefusal(ErrDuplicate, "node %s at this address has the same id as this node (%s): %s", name, own.id.Node, duplicateAdvice)

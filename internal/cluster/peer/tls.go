@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -11,6 +12,7 @@ import (
 	"fmt"
 	"math/big"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -61,6 +63,19 @@ func tlsConfigs(c *TLS) (server, client *tls.Config, err error) {
 		return c.verifyChain(s.PeerCertificates, x509.ExtKeyUsageServerAuth)
 	}
 	return server, client, nil
+}
+
+// CheckOwn returns why nodes with the same CA would refuse the certificate of this node, in either direction.
+func (c *TLS) CheckOwn() error {
+	own, err := c.Certificate()
+	if err != nil {
+		return err
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(own.Certificate...))
+	if err != nil {
+		return err
+	}
+	return cmp.Or(c.verifyChain(chain, x509.ExtKeyUsageServerAuth), c.verifyChain(chain, x509.ExtKeyUsageClientAuth))
 }
 
 // verifyChain verifies the certificate chain of the other node, without its host name: node ids

@@ -40,6 +40,7 @@ type row struct {
 func listRows() []row {
 	return slices.Concat(
 		listMemberRows(),
+		listLinkRows(),
 		listCheckRows(),
 		listClientRows(),
 		listNetsplitRows(),

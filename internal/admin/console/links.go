@@ -1,0 +1,55 @@
+package console
+
+import (
+	"slices"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+)
+
+// This file describes members whose link is down for a known reason.
+
+// findLinkProblem returns the problem of a member whose broker is running, but cannot be linked. Starting it would not help.
+func findLinkProblem(m *pb.Member) (problem, bool) {
+	p := problem{severity: unavailable}
+	switch link := m.GetLinkProblem(); link.GetKind() {
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE:
+		p.kind, p.Manual, p.Text = finding.CookieMismatch, remedy.Cookie, m.GetNode()+" is running with another cookie"
+		p.Help = "Put the same distributed_cookie into the files of all nodes. Then run this on a node whose file you have changed since its start:"
+		p.Command = "mqadmin cookie rotate"
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE:
+		p.kind, p.Manual, p.Text = finding.LinkCertificate, remedy.LinkCertificates, m.GetNode()+" is running, but a certificate of the cluster port is refused"
+		p.Help = "Give all nodes valid certificates of one CA, or none. Restart a node whose settings you change. The error was: " + link.GetText()
+	default:
+		return p, false
+	}
+	return p, true
+}
+
+func isRunningUnlinked(m *pb.Member) bool {
+	_, ok := findLinkProblem(m)
+	return ok
+}
+
+// isHolderUnlinked reports whether the holder of a member's copy has a problem of findLinkProblem.
+func isHolderUnlinked(view *pb.ShowClusterResponse, m *pb.Member) bool {
+	return slices.ContainsFunc(view.GetMembers(), func(o *pb.Member) bool { return o.GetNode() == m.GetCopyHolder() && isRunningUnlinked(o) })
+}
+
+// hasStoppedMember reports whether starting some member could restore the quorum.
+func hasStoppedMember(view *pb.ShowClusterResponse) bool {
+	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool { return !m.GetRunning() && !isRunningUnlinked(m) })
+}
+
+// describeLink returns a sentence about the link to a member that is down, or "" if nothing is known.
+func describeLink(m *pb.Member) string {
+	switch link := m.GetLinkProblem(); link.GetKind() {
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_UNSPECIFIED:
+		return ""
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_NO_ANSWER:
+		return "It does not answer (" + link.GetText() + "), so check its host and the network. "
+	default:
+		return "The link is down: " + link.GetText() + ". "
+	}
+}

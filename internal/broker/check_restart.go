@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
+
+// trialTimeout limits the trial handshakes of checkRestart.
+const trialTimeout = 3 * time.Second
+
+// checkRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
+func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
+	if b.reread == nil {
+		return nil
+	}
+	report := func(outcome string, errs ...error) {
+		if err := errors.Join(errs...); err != nil {
+			problems = append(problems, outcome+": "+strings.Join(strings.Fields(err.Error()), " "))
+		}
+	}
+	next, err := b.reread()
+	if err == nil {
+		err = errors.Join(CheckConfig(next), errors.Join(checkWritable(next)...), errors.Join(b.checkNewAddresses(next)...))
+	}
+	if err != nil {
+		report("it would not start again", err)
+		return problems
+	}
+	isMissing := func(err error) bool { return errors.Is(err, fs.ErrNotExist) } // many installations have never had a password file
+	report("a plugin would not work after the start", slices.DeleteFunc(CheckPlugins(next), isMissing)...)
+	if others := b.listOtherMembers(); len(others) > 0 {
+		report("it would not rejoin the cluster",
+			b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextName(next, others), b.checkNextPort(ctx, next, others))
+	}
+	return problems
+}
+
+// checkNewAddresses leaves out the addresses that this process has bound without an interface, as the system may allow.
+func (b *Broker) checkNewAddresses(next *config.Config) []error {
+	bound := checkOwnAddresses(b.cfg)
+	return slices.DeleteFunc(checkOwnAddresses(next), func(err error) bool {
+		return slices.ContainsFunc(bound, func(known error) bool { return known.Error() == err.Error() })
+	})
+}
+
+func (b *Broker) checkNextCookie(next *config.Config) error {
+	if next.String(config.CookieKey) == b.live.Config().String(config.CookieKey) {
+		return nil
+	}
+	return fmt.Errorf("its distributed_cookie (%s) is not the cookie in use; restore it, or write it on all nodes and run: mqadmin cookie rotate",
+		next.CookieSource())
+}
+
+// checkNextDirectory fails if the node would start without its id.
+func (b *Broker) checkNextDirectory(next *config.Config) error {
+	dir := next.String("data_dir")
+	id, err := atomicfile.Read(b.sys.Disk.FS(), filepath.Join(dir, metaDir, "node.id"))
+	if err == nil && strings.TrimSpace(string(id)) == b.id.node.String() {
+		return nil
+	}
+	return fmt.Errorf("data_dir = %s does not have the data of this node; to move the data, change the setting after the stop", dir)
+}
+
+func (b *Broker) checkNextName(next *config.Config, others []peer.Member) error {
+	name := next.String("nodename")
+	if name != b.name && slices.ContainsFunc(others, func(m peer.Member) bool { return m.Name == name }) {
+		return fmt.Errorf("nodename = %s is the name of another member; restore %s", name, b.name)
+	}
+	return nil
+}
+
+// checkNextPort fails if the other members could not connect to the next cluster port, or would refuse its certificates. Open links
+// do not show that, because they outlive a certificate.
+func (b *Broker) checkNextPort(ctx context.Context, next *config.Config, others []peer.Member) error {
+	isReachable := func(l config.Listener) bool { return l.Cluster() && !l.Loopback() }
+	if slices.ContainsFunc(b.cfg.Listeners(), isReachable) && !slices.ContainsFunc(next.Listeners(), isReachable) {
+		return errors.New("its cluster port would be on loopback; restore listener.vmq.clustering or listener.vmqs.clustering")
+	}
+	certs, err := readPeerTLS(next)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	for _, m := range others {
+		if !b.port.IsUp(m.ID) {
+			continue
+		}
+		if err := b.port.TryCertificates(ctx, m.ID, certs); err != nil {
+			return fmt.Errorf("a new connection to %s fails: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// readPeerTLS reads and checks the certificates of the cluster port. It returns nil if the port has none.
+func readPeerTLS(cfg *config.Config) (certs *peer.TLS, err error) {
+	for _, l := range cfg.Listeners() {
+		if !l.Cluster() || l.TLS == nil {
+			continue
+		}
+		secrets, err := listener.OpenSecrets("listener."+l.Type+"."+l.Name, peerFiles(l), os.ReadFile)
+		if err != nil {
+			return nil, err
+		}
+		certs = newPeerTLS(secrets)
+		if err := certs.CheckOwn(); err != nil {
+			return nil, fmt.Errorf("%s: %w; renew the certificate", l.TLS.CertFile, err)
+		}
+	}
+	return certs, nil
+}
