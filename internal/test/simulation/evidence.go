@@ -101,10 +101,10 @@ func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	h.Add(id.ClientID, "queued %s on %s", m.Payload, w.n.Name)
+	h.Add(id.ClientID, "queued %s on %s", unpad(m.Payload), w.n.Name)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)})
+	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(unpad(m.Payload))})
 }
 
 func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaiting bool) {
@@ -112,10 +112,10 @@ func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaitin
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	h.Add(id.ClientID, "queued %s on %s %s", m.Payload, w.n.Name, map[bool]string{false: "by a merge", true: "until a merge"}[isWaiting])
+	h.Add(id.ClientID, "queued %s on %s %s", unpad(m.Payload), w.n.Name, map[bool]string{false: "by a merge", true: "until a merge"}[isWaiting])
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	entry := record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(m.Payload)}
+	entry := record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(unpad(m.Payload))}
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
@@ -126,16 +126,16 @@ func (w *witness) recordLoan(to lending.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.Add(to.ClientID, "lent %s from %s to %s", m.Payload, w.n.Name, e.names[to.Node])
-	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(m.Payload)})
+	h.Add(to.ClientID, "lent %s from %s to %s", unpad(m.Payload), w.n.Name, e.names[to.Node])
+	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload))})
 }
 
 func (w *witness) recordRefusal(by lending.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.Add(by.ClientID, "refuses %s on %s", m.Payload, e.names[by.Node])
-	e.Refusals = append(e.Refusals, record.Entry{At: h.Now(), Node: e.names[by.Node], Client: by.ClientID, Payload: string(m.Payload)})
+	h.Add(by.ClientID, "refuses %s on %s", unpad(m.Payload), e.names[by.Node])
+	e.Refusals = append(e.Refusals, record.Entry{At: h.Now(), Node: e.names[by.Node], Client: by.ClientID, Payload: string(unpad(m.Payload))})
 }
 
 // recordLink records the outages that can fall between two samples.
@@ -158,7 +158,7 @@ func (w *witness) recordDrop(x loss.Loss) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	d := record.Drop{At: h.Now(), Node: w.n.Name, Reason: x.Reason.String(), Client: x.Client.ClientID}
 	if x.Message != nil {
-		d.Payload = string(x.Message.Payload)
+		d.Payload = string(unpad(x.Message.Payload))
 	}
 	h.Add(d.Node, "drops %s for %q: %s", d.Payload, d.Client, d.Reason)
 	e.mu.Lock()

@@ -76,7 +76,11 @@ func (cl *Client) Publish(topic, payload string, qos byte, retain bool) *Sending
 
 func (cl *Client) sendPublish(s *Sending, dup bool) {
 	s.attempts = append(s.attempts, record.Attempt{At: cl.c.History.Now(), Node: cl.node.Name, Connection: cl.number - 1})
-	cl.send(cl.conn, s.packet(dup))
+	p := s.packet(dup)
+	if cl.c.o.PadsPayloads && !s.Retain { // workloads read retained messages from the metadata
+		p.Payload = pad(p.Payload)
+	}
+	cl.send(cl.conn, p)
 }
 
 func (s *Sending) packet(dup bool) *packet.Publish {

@@ -123,6 +123,7 @@ func runPlan(t *testing.T, p plan) *record.Run {
 			w := newWorkload(simulation.New(t, simulation.Options{
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
+				PadsPayloads: p.seed%3 == 0,
 			}), p)
 			w.run()
 			r = w.finish()

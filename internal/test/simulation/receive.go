@@ -95,6 +95,7 @@ func (cl *Client) Unreleased() (payloads []string) {
 
 // onPublish handles a PUBLISH of the broker. cl.mu is held, as in all functions below.
 func (cl *Client) onPublish(conn *Conn, p *packet.Publish) {
+	p.Payload = unpad(p.Payload)
 	cl.c.History.Add(cl.ID, "got %s %s qos=%d dup=%v pid=%d #%d on %s", p.Topic, p.Payload, p.QoS, p.Dup, p.PacketID, cl.number, cl.node.Name)
 	in, ready := cl.have[p.PacketID], time.Now()
 	if p.QoS < 2 || in == nil || in.Payload != string(p.Payload) {

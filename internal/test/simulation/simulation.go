@@ -42,6 +42,8 @@ type Options struct {
 	LeaveTimeout time.Duration
 	// ClockErrors are the times by which the wall clocks of the first nodes are ahead from the beginning.
 	ClockErrors []time.Duration
+	// PadsPayloads makes the payloads of Client.Publish large on the wire, except for retained ones.
+	PadsPayloads bool
 	// CollectsEvidence records drops, moves of sessions and outages for the checker.
 	CollectsEvidence bool
 }

@@ -1,0 +1,26 @@
+package simulation
+
+import (
+	"bytes"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// A broker shares a large payload between queues, and leaves it out of frames and pages. With Options.PadsPayloads, the payloads of a
+// workload take those ways, and histories still show their short names.
+
+// pad repeats a name behind a NUL until the payload is large.
+func pad(name []byte) []byte {
+	if len(name) == 0 {
+		return name
+	}
+	return append(append(bytes.Clone(name), 0), bytes.Repeat(name, 1+2*message.LargeSize/len(name))...)
+}
+
+// unpad reverses pad. It returns any other payload unchanged, so that the checker reports one that was damaged.
+func unpad(payload []byte) []byte {
+	if name, _, isPadded := bytes.Cut(payload, []byte{0}); isPadded && bytes.Equal(pad(name), payload) {
+		return name
+	}
+	return payload
+}
