@@ -8,7 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
-	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -50,7 +50,7 @@ func (v groupService) ReplayDeadLetters(ctx context.Context, req *pb.ReplayDeadL
 	local.Topic, local.Mountpoint, local.LocalOnly = g.Filter, g.Mountpoint, true
 	sum, err := changePartitions(ctx, v, g, v.ReplayDeadLetters, pb.GroupServiceClient.ReplayDeadLetters, local)
 	if sum.skipped > 0 {
-		sum.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, groupstats.Plural(int64(sum.skipped), "dead letter"))
+		sum.warn(`skipped %s whose message has expired; expired dead letters stay until "dead-letter delete"`, plural.Count(sum.skipped, "dead letter"))
 	}
 	sum.warnOfLeft("dead letter")
 	return &pb.ReplayDeadLettersResponse{Effect: sum.effect, Failures: sum.failures, Skipped: sum.skipped, Left: sum.left}, err

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -28,14 +29,14 @@ func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declarat
 	}
 	switch {
 	case g.GetMembers() > 0:
-		warn("has members, so it continues as an undeclared group and keeps its %s until the last member leaves", groupstats.Plural(jobs, "job"))
+		warn("has members, so it continues as an undeclared group and keeps its %s until the last member leaves", plural.Count(jobs, "job"))
 		if d.Paused && jobs > 0 {
 			warn(`is paused; without its declaration it resumes, and its members get the backlog of %s; to prevent that, first use "group purge" or "group move"`,
-				groupstats.Plural(jobs, "job"))
+				plural.Count(jobs, "job"))
 		}
 	case jobs+g.GetDeadLetters() > 0:
 		loss.Jobs, loss.DeadLetters = int(jobs), int(g.GetDeadLetters())
-		warn("has no members, so it ends and loses %s and %s", groupstats.Plural(jobs, "job"), groupstats.Plural(g.GetDeadLetters(), "dead letter"))
+		warn("has no members, so it ends and loses %s and %s", plural.Count(jobs, "job"), plural.Count(g.GetDeadLetters(), "dead letter"))
 	}
 	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, figures.GetFailures(), err)...)
 	return loss
@@ -58,7 +59,7 @@ func (v groupService) PreviewChange(ctx context.Context, former, d *groupinfo.De
 	}
 	if loss.Jobs > 0 {
 		loss.Warnings = []string{fmt.Sprintf("with a message expiry of %s, the group %.200q loses %s that arrived earlier than that",
-			d.MessageExpiry, d.Key, groupstats.Plural(int64(loss.Jobs), "job"))}
+			d.MessageExpiry, d.Key, plural.Count(loss.Jobs, "job"))}
 	}
 	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, failures, err)...)
 	return loss

@@ -216,10 +216,10 @@ func (s *Console) disconnectSelected(r *request) error {
 // describeBulk returns the text that confirms disconnectSelected, or nothing if the query is not from there.
 func describeBulk(q url.Values) string {
 	if n, err := strconv.ParseInt(q.Get("disconnected"), 10, 64); err == nil {
-		return "Disconnected " + plural(n, "client") + "."
+		return "Disconnected " + countOf(n, "client") + "."
 	}
 	if n, err := strconv.ParseInt(q.Get("deleted"), 10, 64); err == nil {
-		return "Deleted " + plural(n, "session") + "."
+		return "Deleted " + countOf(n, "session") + "."
 	}
 	return ""
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/mqtt/protocol"
 )
@@ -22,7 +23,7 @@ import (
 // functions are those of the templates.
 var functions = template.FuncMap{
 	"asset": assetURL, "count": count, "size": size, "rate": rate, "name": name, "ago": ago, "moment": moment, "span": span,
-	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": plural, "delay": delay, "share": share, "at": at,
+	"hidden": hiddenField, "clientURL": clientURL, "preview": preview, "plural": countOf, "delay": delay, "share": share, "at": at,
 	"tab": tabOf, "options": optionsOf, "who": targetOf, "inner": innerFilter, "group": groupOf, "protocol": protocol.Name, "role": roleName,
 	"hasTopics": hasTopics, "method": shortMethod, "shell": shellWord, "words": words, "eventText": eventText, "eventState": eventState,
 	"clientQuery": clientQuery, "userURL": userURL, "access": describeAccess, "seconds": formatSeconds, "sentence": sentence, "join": strings.Join,
@@ -50,13 +51,8 @@ func count(n int64) string {
 	return s
 }
 
-// plural writes a number and its noun.
-func plural(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return count(n) + " " + noun + "s"
-}
+// countOf is plural.Count with commas in the number.
+func countOf(n int64, noun string) string { return count(n) + " " + plural.Noun(n, noun) }
 
 // size writes a number of bytes in the largest unit that it has one of.
 func size(n int64) string {
@@ -129,10 +125,10 @@ func formatSeconds(seconds uint32) string {
 		seconds int64
 	}{{"day", 86400}, {"hour", 3600}, {"minute", 60}} {
 		if n%unit.seconds == 0 {
-			return plural(n/unit.seconds, unit.name)
+			return countOf(n/unit.seconds, unit.name)
 		}
 	}
-	return plural(n, "second")
+	return countOf(n, "second")
 }
 
 // ago writes how long a time is over, or how far away it is.

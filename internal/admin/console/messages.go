@@ -34,7 +34,7 @@ type receivedMessage struct {
 
 // Limits describes when a subscription ends.
 func (messagePage) Limits() string {
-	return span(listenTime) + " or " + plural(listenMessages, "message")
+	return span(listenTime) + " or " + countOf(listenMessages, "message")
 }
 
 // messages shows the forms of the test client.

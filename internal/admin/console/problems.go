@@ -70,10 +70,10 @@ func (l problemList) Summary() string {
 		critical = len(l)
 	}
 	if critical > 0 {
-		parts = append(parts, plural(int64(critical), "critical problem"))
+		parts = append(parts, countOf(int64(critical), "critical problem"))
 	}
 	if critical < len(l) {
-		parts = append(parts, plural(int64(len(l)-critical), "warning"))
+		parts = append(parts, countOf(int64(len(l)-critical), "warning"))
 	}
 	return strings.Join(parts, " and ")
 }
@@ -124,7 +124,7 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 		}
 		if q.Waiting >= q.Limit {
 			p.kind, p.severity = finding.QueueFull, losing
-			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), plural(q.Waiting, "message")), "Further messages are dropped. "+advice
+			p.Text, p.Help = fmt.Sprintf("The queue of %s is full: %s waiting", name(q.ID), countOf(q.Waiting, "message")), "Further messages are dropped. "+advice
 		}
 		out = append(out, p)
 	}
@@ -189,7 +189,7 @@ func (s state) problems(node string) []problem {
 	if n := countRecent(s.history, droppedMetric, recentPeriod); n > 0 {
 		out = append(out, problem{
 			kind: finding.MessagesDropped, Manual: remedy.Losses,
-			severity: losing, amount: n, Text: node + " dropped " + plural(n, "message") + " in the last ten minutes because queues were full",
+			severity: losing, amount: n, Text: node + " dropped " + countOf(n, "message") + " in the last ten minutes because queues were full",
 			Help: "Some clients read too slowly or have been offline for too long. Make them read their messages, or raise max_online_messages " +
 				"and max_offline_messages, which apply from their next connection. To list them, run:",
 			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Affected clients",
@@ -198,7 +198,7 @@ func (s state) problems(node string) []problem {
 	if n := countRecent(s.history, refusedMetric, recentPeriod); n >= manyRefusals {
 		out = append(out, problem{
 			kind: finding.ConnectionsRefused, Manual: remedy.Refusals,
-			severity: minor, amount: n, Text: node + " refused " + plural(n, "connection") + " in the last ten minutes",
+			severity: minor, amount: n, Text: node + " refused " + countOf(n, "connection") + " in the last ten minutes",
 			Help:    "Correct the clients or their accounts. To see the reason for each refusal, run:",
 			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
@@ -269,7 +269,7 @@ func (c certificate) problem() (problem, bool) {
 		p.kind = finding.CertificateExpired
 		p.severity, p.Text = faulty, fmt.Sprintf("A certificate has expired: %s in %s", name(c.GetCn()), name(c.GetFile()))
 	case c.IsEnding():
-		p.Text = fmt.Sprintf("A certificate expires in %s: %s in %s", plural(c.DaysLeft(), "day"), name(c.GetCn()), name(c.GetFile()))
+		p.Text = fmt.Sprintf("A certificate expires in %s: %s in %s", countOf(c.DaysLeft(), "day"), name(c.GetCn()), name(c.GetFile()))
 	default:
 		return p, false
 	}

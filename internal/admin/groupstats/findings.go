@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
 )
 
@@ -68,7 +69,7 @@ func judgeHeld(p *pb.GroupPartition) *pb.GroupFinding {
 	f := &pb.GroupFinding{
 		Kind: KindHeld, IsProblem: true, Help: "Start " + holder + ". If it will not return, remove it from the cluster.",
 		Text: fmt.Sprintf("%s holds back %s, which %s may have delivered from the second copy. They wait until that node answers",
-			p.GetNode(), Plural(p.GetHeld(), "job"), holder),
+			p.GetNode(), plural.Count(p.GetHeld(), "job"), holder),
 	}
 	if p.HeldSeconds == nil {
 		f.Text += " or is removed."
@@ -97,7 +98,7 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{
-		Kind: "dead_letters", Text: "The group has " + Plural(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
+		Kind: "dead_letters", Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
 		Help: `List them with "mqadmin dead-letter show". Delete those whose work was done, and replay the others.`,
 	}
 }
@@ -119,7 +120,7 @@ func judgeStalled(g *pb.Group, m *pb.GroupMember) *pb.GroupFinding {
 	f := &pb.GroupFinding{
 		Kind: KindStalled, IsProblem: true, Command: formatCommand("group release name", g, "client-id="+shellword.Quote(m.GetClientId())),
 		Text: fmt.Sprintf("The member %.200q holds %s and has acknowledged nothing for %s.",
-			m.GetClientId(), Plural(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
+			m.GetClientId(), plural.Count(m.GetInFlight(), "job"), FormatSeconds(m.GetSilentSeconds())),
 		Help: `An ack-timeout frees such jobs automatically. Before you restart the worker, take its jobs back with "group release".`,
 	}
 	if !m.GetIsOnline() {
@@ -160,7 +161,7 @@ func judgePublishing(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{
-		Kind: "publishing", Text: "No jobs go to " + Plural(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
+		Kind: "publishing", Text: "No jobs go to " + plural.Count(g.GetPublishingMembers(), "member") + " whose own messages wait for room in a full group or queue.",
 		Help: `Look for the full group with "mqadmin group show", and add workers to it or raise its limit.`,
 	}
 }
@@ -170,7 +171,7 @@ func judgeRetries(g *pb.Group) *pb.GroupFinding {
 		return nil
 	}
 	return &pb.GroupFinding{Kind: "retrying", Text: fmt.Sprintf("The group will retry %s, starting in %s.",
-		Plural(g.GetRetrying(), "failed job"), FormatSeconds(g.GetNextRetrySeconds()))}
+		plural.Count(g.GetRetrying(), "failed job"), FormatSeconds(g.GetNextRetrySeconds()))}
 }
 
 func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
@@ -179,7 +180,7 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 	}
 	f := &pb.GroupFinding{
 		Kind: KindUnconfirmed,
-		Text: Plural(int64(g.GetUnconfirmed()), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted.",
+		Text: plural.Count(g.GetUnconfirmed(), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted.",
 	}
 	if g.LastUnconfirmedSeconds != nil {
 		f.Text += " This last happened " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."

@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -121,7 +122,7 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	}
 	return &pb.GroupFinding{
 		Kind: "no_members", IsProblem: CountBacklog(g) > 0 && !g.GetSettings().GetPaused(),
-		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, Plural(CountBacklog(g), "job")),
+		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, plural.Count(CountBacklog(g), "job")),
 		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
 	}
 }
@@ -156,7 +157,7 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 		return nil
 	case g.GetWaiting() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",
-			Plural(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
+			plural.Count(g.GetWaiting(), "job"), FormatSeconds(g.GetOldestSeconds()))}
 	case g.GetOutRate() > 0 || g.GetInFlight() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: "No job is waiting, and the workers complete " + formatRate(g.GetOutRate()) + "."}
 	case g.GetRetrying() > 0:
@@ -173,20 +174,12 @@ func adviseWorkers(g *pb.Group) string {
 	}
 	const tolerance = 0.2 // of a worker, because the rates are not exact
 	missing := math.Ceil((g.GetInRate()-g.GetOutRate())/(g.GetOutRate()/float64(working)) - tolerance)
-	return "To keep up, the group needs about " + Plural(max(int64(missing), 1), "more worker") + " of this speed."
+	return "To keep up, the group needs about " + plural.Count(max(int64(missing), 1), "more worker") + " of this speed."
 }
 
 // DescribeLastMember returns the warning for a command that deletes jobs by ending the last subscription of a group.
 func DescribeLastMember(jobs uint64) string {
-	return "an undeclared group ends with its last member, and loses " + Plural(int64(jobs), "job") + `; a group from "group add" keeps its jobs`
-}
-
-// Plural returns a number with a regular noun, such as "2 jobs".
-func Plural(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return "an undeclared group ends with its last member, and loses " + plural.Count(jobs, "job") + `; a group from "group add" keeps its jobs`
 }
 
 func formatRate(v float64) string {
@@ -216,7 +209,7 @@ func Summarize(g *pb.Group) string {
 		return ""
 	}
 	if hung := len(g.GetStalledMembers()); hung > 0 && isKeepingUp(g) {
-		return describeState(g) + ", " + Plural(int64(hung), "hung member")
+		return describeState(g) + ", " + plural.Count(hung, "hung member")
 	}
 	return describeState(g)
 }

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
 // describe returns the main numbers of a backup as the object of a sentence.
 func describe(c *pb.BackupContents) string {
-	return fmt.Sprintf("%s, %s, %s and %s", command.Count(c.GetSessions(), "session", "sessions"),
-		command.Count(c.GetMessages(), "queued message", "queued messages"),
-		command.Count(c.GetRetained(), "retained message", "retained messages"), command.Count(c.GetUsers(), "user", "users"))
+	return fmt.Sprintf("%s, %s, %s and %s", plural.Count(c.GetSessions(), "session"),
+		plural.Count(c.GetMessages(), "queued message"),
+		plural.Count(c.GetRetained(), "retained message"), plural.Count(c.GetUsers(), "user"))
 }
 
 // listFigures returns all facts about a backup.
@@ -58,7 +59,7 @@ func warnAboutGaps(f *command.Factory, c *pb.BackupContents) {
 		f.Note("warning: the backup was made without a quorum, so it may lack the latest changes to sessions, users and settings")
 	}
 	if n := c.GetOmittedMessages(); n > 0 {
-		f.Note("warning: the backup lacks %s for shared groups that had no durable member", command.Count(n, "message", "messages"))
+		f.Note("warning: the backup lacks %s for shared groups that had no durable member", plural.Count(n, "message"))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -59,7 +60,7 @@ func wait(ctx context.Context, f *command.Factory, size uint32) error {
 	case !resp.GetHealthy():
 		return command.CheckFailed(resp.GetProblem())
 	}
-	return f.Done("The cluster is healthy and has " + command.Count(resp.GetMembers(), "node", "nodes"))
+	return f.Done("The cluster is healthy and has " + plural.Count(resp.GetMembers(), "node"))
 }
 
 // newFetch returns a function that reads the state of the cluster from the broker.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -29,7 +30,7 @@ func (c Counts) describe(dryRun bool) string {
 		words := strings.Split(key, "_")
 		things, done := strings.Join(words[:len(words)-1], " "), words[len(words)-1]
 		one, many := strings.TrimSuffix(things, "s")+Tense(dryRun, " was ", " would be "), things+Tense(dryRun, " were ", " would be ")
-		clauses = append(clauses, Count(c[key], one, many)+done)
+		clauses = append(clauses, plural.CountAs(c[key], one, many)+done)
 	}
 	return strings.Join(clauses, "; ")
 }

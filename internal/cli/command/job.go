@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -105,7 +106,7 @@ func DescribeAge(age time.Duration) string {
 		name   string
 	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
 		if age%unit.length == 0 {
-			return Count(uint64(age/unit.length), unit.name, unit.name+"s")
+			return plural.Count(uint64(age/unit.length), unit.name)
 		}
 	}
 	return age.String()

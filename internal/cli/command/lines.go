@@ -8,14 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-// Count returns n followed by the singular or plural noun.
-func Count[N ~int | ~uint32 | ~uint64](n N, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
 // Text prints a text of several lines as the result.
 func (f *Factory) Text(lines ...string) error {
 	if f.OutputFormat() != output.Human {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -52,7 +53,7 @@ func NewPub(f *command.Factory) *cobra.Command {
 				return err
 			}
 			f.SetChanged(true)
-			return f.Summary(command.Tense(f.DryRun, "Published", "Would publish")+" 1 message of "+command.Count(resp.GetBytes(), "byte", "bytes"),
+			return f.Summary(command.Tense(f.DryRun, "Published", "Would publish")+" 1 message of "+plural.Count(resp.GetBytes(), "byte"),
 				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun})
 		},
 	}
@@ -125,7 +126,7 @@ func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesReq
 		}
 	}
 	if skipped > 0 {
-		f.Note("warning: at least %s skipped", command.Count(skipped, "message was", "messages were"))
+		f.Note("warning: at least %s skipped", plural.CountAs(skipped, "message was", "messages were"))
 	}
 	if !errors.Is(err, io.EOF) && !errors.Is(ctx.Err(), context.Canceled) { // Ctrl-C is the normal end
 		return err

@@ -15,6 +15,7 @@ import (
 
 	adminclient "github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -241,7 +242,7 @@ func (in *importer) noteWaiting(sessions []*session) {
 		return
 	}
 	in.f.Note("note: %s queued in VerneMQ for %s and cannot be imported; let these clients connect to VerneMQ once more before they move",
-		command.Count(messages, "message is", "messages are"), command.Count(clients, "client", "clients"))
+		plural.CountAs(messages, "message is", "messages are"), plural.Count(clients, "client"))
 	in.f.Note("note: to list these clients, run: vmq-admin session show --client_id --offline_messages --is_online=false")
 	in.f.Note("note: you can connect the two brokers with a bridge while clients move; see docs/getting-started/migrate.md")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -139,9 +140,9 @@ func (o *batchOptions) run(ctx context.Context, f *command.Factory, runF func(co
 }
 
 func question(req *pb.DisconnectSessionsRequest) string {
-	who := command.Count(len(req.GetClientIds()), "client", "clients")
+	who := plural.Count(len(req.GetClientIds()), "client")
 	if req.GetCount() > 0 {
-		who = "up to " + command.Count(req.GetCount(), "client", "clients")
+		who = "up to " + plural.Count(req.GetCount(), "client")
 	}
 	if req.GetCleanup() {
 		return fmt.Sprintf("This will disconnect %s and delete their subscriptions and queued messages. Continue?", who)

@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
@@ -157,20 +158,20 @@ func warnOfDeletedJobs(f *command.Factory, n uint64) {
 func describeClosed(r *pb.CloseSessionsResult) string {
 	var clauses []string
 	if n := r.GetDisconnected(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "disconnected ", "would disconnect ")+command.Count(n, "client", "clients"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "disconnected ", "would disconnect ")+plural.Count(n, "client"))
 	}
 	if n := r.GetDeleted(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+command.Count(n, "session", "sessions")+
-			" with "+command.Count(r.GetDeletedMessages(), "queued message", "queued messages"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+plural.Count(n, "session")+
+			" with "+plural.Count(r.GetDeletedMessages(), "queued message"))
 	}
 	if n := r.GetDeletedJobs(); n > 0 {
-		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+command.Count(n, "job", "jobs"))
+		clauses = append(clauses, command.Tense(r.GetDryRun(), "deleted ", "would delete ")+plural.Count(n, "job"))
 	}
 	if clauses == nil {
 		clauses = append(clauses, command.Tense(r.GetDryRun(), "nothing changed", "nothing would change"))
 	}
 	if n := r.GetSkipped(); n > 0 {
-		clauses = append(clauses, "skipped "+command.Count(n, "session", "sessions")+" whose client connected or disconnected in the meantime")
+		clauses = append(clauses, "skipped "+plural.Count(n, "session")+" whose client connected or disconnected in the meantime")
 	}
 	text := strings.Join(clauses, "; ")
 	return strings.ToUpper(text[:1]) + text[1:]

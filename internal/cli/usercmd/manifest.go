@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -119,7 +120,7 @@ func diff(ctx context.Context, f *command.Factory, o applyOptions) error {
 	}
 	return &command.Failure{
 		Code: command.ExitCheck, Reason: "CHECK_FAILED",
-		Message: "the cluster differs from the file in " + command.Count(len(resp.GetDifferences()), "entry", "entries"),
+		Message: "the cluster differs from the file in " + plural.CountAs(len(resp.GetDifferences()), "entry", "entries"),
 	}
 }
 
@@ -184,6 +185,6 @@ func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, parts
 
 func noteUnlisted(f *command.Factory, resp *pb.ApplyManifestResponse) {
 	if n := resp.GetUnlisted(); n > 0 {
-		f.Note("note: the cluster has %s that the file does not list; add --prune to delete such entries", command.Count(n, "entry", "entries"))
+		f.Note("note: the cluster has %s that the file does not list; add --prune to delete such entries", plural.CountAs(n, "entry", "entries"))
 	}
 }

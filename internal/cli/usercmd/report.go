@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -83,14 +84,14 @@ func summarize(r *pb.ChangeReport) string {
 		var amounts []string
 		for _, c := range listCounts(r) {
 			if n := action.count(c.ChangeCount); n > 0 {
-				amounts = append(amounts, command.Count(n, c.one, c.many))
+				amounts = append(amounts, plural.CountAs(n, c.one, c.many))
 			}
 		}
 		if n := r.GetJobsDeleted(); n > 0 && action.past == "deleted" {
-			amounts = append(amounts, command.Count(n, "job", "jobs"))
+			amounts = append(amounts, plural.Count(n, "job"))
 		}
 		if n := r.GetDeadLettersDeleted(); n > 0 && action.past == "deleted" {
-			amounts = append(amounts, command.Count(n, "dead letter", "dead letters"))
+			amounts = append(amounts, plural.Count(n, "dead letter"))
 		}
 		verb := action.past
 		if r.GetDryRun() {
