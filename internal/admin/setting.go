@@ -52,6 +52,8 @@ type SettingChanged struct {
 	NewConnectionsOnly bool
 	// Warning is the reason why the setting has no effect; "" if it has.
 	Warning string
+	// Caution says how the value may have been misread, or is "".
+	Caution string
 	// IsUnchanged means that the setting had already been set to this value, for the same nodes.
 	IsUnchanged bool
 }
@@ -148,7 +150,7 @@ func changedToProto(changes []SettingChanged) []*pb.SettingChanged {
 	for _, c := range changes {
 		out = append(out, &pb.SettingChanged{
 			Key: c.Key, Value: c.Value, Former: c.Former, Origin: c.Origin, NewConnectionsOnly: c.NewConnectionsOnly, Warning: c.Warning,
-			Unchanged: c.IsUnchanged,
+			Unchanged: c.IsUnchanged, Caution: c.Caution,
 		})
 	}
 	return out

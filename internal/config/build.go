@@ -203,6 +203,9 @@ func (b *builder) applyStatus(e *entry) {
 	if e.bad || e.idle || e.at.Kind == FromDefault {
 		return
 	}
+	if text := DescribeAmbiguity(e.key, e.value); text != "" {
+		b.warn(e.key, e.at, text)
+	}
 	if s.MustExist && e.value != "" {
 		b.mustExist(e)
 	}

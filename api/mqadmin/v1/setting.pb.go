@@ -247,7 +247,9 @@ type SettingChanged struct {
 	// Origin of the current value.
 	Origin string `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
 	// True if the setting had already been set to this value, for the same nodes.
-	Unchanged     bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Unchanged bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// A warning about a value that is easily misread, such as 1m. It is usually empty.
+	Caution       string `protobuf:"bytes,8,opt,name=caution,proto3" json:"caution,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +331,13 @@ func (x *SettingChanged) GetUnchanged() bool {
 		return x.Unchanged
 	}
 	return false
+}
+
+func (x *SettingChanged) GetCaution() string {
+	if x != nil {
+		return x.Caution
+	}
+	return ""
 }
 
 // NodeSettingsChanged reports the changes on one node.
@@ -1055,7 +1064,7 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x04 \x01(\bR\fvalidateOnly\x12\x1e\n" +
 	"\n" +
 	"everywhere\x18\x05 \x01(\bR\n" +
-	"everywhere\"\xd2\x01\n" +
+	"everywhere\"\xec\x01\n" +
 	"\x0eSettingChanged\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
@@ -1063,7 +1072,8 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\x14new_connections_only\x18\x04 \x01(\bR\x12newConnectionsOnly\x12\x18\n" +
 	"\awarning\x18\x05 \x01(\tR\awarning\x12\x16\n" +
 	"\x06origin\x18\x06 \x01(\tR\x06origin\x12\x1c\n" +
-	"\tunchanged\x18\a \x01(\bR\tunchanged\"\x97\x01\n" +
+	"\tunchanged\x18\a \x01(\bR\tunchanged\x12\x18\n" +
+	"\acaution\x18\b \x01(\tR\acaution\"\x97\x01\n" +
 	"\x13NodeSettingsChanged\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x124\n" +
 	"\achanges\x18\x02 \x03(\v2\x1a.mqadmin.v1.SettingChangedR\achanges\x12\x14\n" +

@@ -174,8 +174,10 @@ func listSettingWarnings(nodes []*pb.NodeSettingsChanged) (warnings []string) {
 			warnings = append(warnings, n.GetNode()+" did not apply the change: "+n.GetError())
 		}
 		for _, c := range n.GetChanges() {
-			if c.GetWarning() != "" && !slices.Contains(warnings, c.GetWarning()) {
-				warnings = append(warnings, c.GetWarning())
+			for _, text := range []string{c.GetWarning(), c.GetCaution()} {
+				if text != "" && !slices.Contains(warnings, text) {
+					warnings = append(warnings, text)
+				}
 			}
 		}
 	}

@@ -211,6 +211,9 @@ func (a *applier) planSettings() error {
 		if e.Keep {
 			e.Value = former
 		}
+		if text := config.DescribeAmbiguity(key, e.Value); text != "" {
+			a.report.Warnings = append(a.report.Warnings, text)
+		}
 		if act := chooseAction(exists, former == e.Value); a.count(a.report.GetSettings(), act) {
 			a.command.Settings.Set = append(a.command.Settings.Set, &metapb.Setting{Key: key, Value: e.Value})
 			a.list(act, "setting", key, describeUpdate(act, describeSetting(key, former), describeSetting(key, e.Value)))

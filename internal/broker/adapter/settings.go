@@ -102,6 +102,7 @@ func changes(before, after *config.Config, keys []string) []admin.SettingChanged
 		s, _ := config.Lookup(key)
 		out[i] = admin.SettingChanged{
 			Key: key, Value: after.Show(key), Former: before.Show(key), Origin: after.Origin(key).String(), NewConnectionsOnly: s.Connect,
+			Caution: config.DescribeAmbiguity(key, after.Show(key)),
 		}
 		if s.Status == config.NoEffect || s.Status == config.NotYet {
 			out[i].Warning = s.Reason

@@ -166,6 +166,9 @@ func notes(f *command.Factory, nodes []*pb.NodeSettingsChanged) {
 	noted := map[string]bool{}
 	for _, n := range nodes {
 		for _, c := range n.GetChanges() {
+			if !noted[c.GetKey()] && c.GetCaution() != "" {
+				f.Note("warning: %s", c.GetCaution())
+			}
 			switch {
 			case noted[c.GetKey()]:
 			case c.GetWarning() != "":
