@@ -29,6 +29,8 @@ const (
 	stepTimeout = 3 * time.Second
 	// maxSkew is the largest difference between two clocks that is not reported.
 	maxSkew = time.Second
+	// stepMemory is how long a step of a clock is reported.
+	stepMemory = 15 * time.Minute
 )
 
 // examination is one run of all checks.
@@ -130,8 +132,25 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 		e.add(&pb.Problem{
 			Kind: string(finding.ClockSkew), Manual: remedy.Probes,
 			Check: "clock", Text: fmt.Sprintf("The clock of %s differs from that of %s by %s", node, e.self, skew.Round(100*time.Millisecond)),
-			Help: "Sessions, messages and bans expire at the wrong time. Synchronize the clocks with NTP.",
+			Help: "Bans, API keys and tokens end at different times on the nodes, and an older change can win after a netsplit. " +
+				"Synchronize the clocks with NTP.",
 		})
+	}
+	if age := pong.GetClockStepAge().AsDuration(); pong.GetClockStep() != nil && age < stepMemory {
+		e.add(describeStep(node, pong.GetClockStep().AsDuration(), age))
+	}
+}
+
+func describeStep(node string, by, age time.Duration) *pb.Problem {
+	direction := "forward"
+	if by < 0 {
+		direction = "back"
+	}
+	return &pb.Problem{
+		Kind: string(finding.ClockStepped), Manual: remedy.Probes, Check: "clock",
+		Text: fmt.Sprintf("The clock of %s was set %s by %s, %s ago", node, direction, by.Abs().Round(time.Second), age.Round(time.Second)),
+		Help: "Sessions, messages and delays keep their remaining time, but bans, API keys and tokens follow the new time. " +
+			"If that time is wrong, synchronize the clock with NTP. The finding ends 15 minutes after the last step.",
 	}
 }
 

@@ -62,6 +62,7 @@ const (
 	MessageMissing   Kind = "test_message_missing"
 	ClockUnreadable  Kind = "clock_unreadable"
 	ClockSkew        Kind = "clock_skew"
+	ClockStepped     Kind = "clock_stepped"
 	ConfigUnchecked  Kind = "config_unchecked"
 	ConfigDiffers    Kind = "config_differs"
 	ConfigNotApplied Kind = "config_not_applied"

@@ -42,6 +42,7 @@ func listRows() []row {
 		listMemberRows(),
 		listLinkRows(),
 		listCheckRows(),
+		listClockRows(),
 		listClientRows(),
 		listNetsplitRows(),
 		listGroupRows(),
