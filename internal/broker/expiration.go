@@ -36,12 +36,13 @@ func readLifetime(c *config.Config, key string) time.Duration {
 	return 0
 }
 
-// sweepExpired deletes expired messages that no client reads, until ctx ends. It begins when default_message_expiry is
-// set, and continues after the setting is removed, because messages keep their expiry.
+// sweepExpired deletes expired messages that no client reads, until ctx ends. Its first run reads every backlog, so it begins only
+// when default_message_expiry is set or a message has an expiry.
 func sweepExpired(ctx context.Context, b *Broker) {
 	for sweeps := 0; cadence.Sleep(ctx, sweepInterval); {
+		isNeeded := sweeps > 0 || b.routing.Load().MessageExpiry != 0 || b.queues.HasExpiring() || b.sessions.HasSeenExpiry()
 		// A node that is catching up may have messages that another node has delivered.
-		if sweeps == 0 && b.routing.Load().MessageExpiry == 0 || b.cluster.IsCatchingUp() {
+		if !isNeeded || b.cluster.IsCatchingUp() {
 			continue
 		}
 		sweeps++
@@ -49,6 +50,5 @@ func sweepExpired(ctx context.Context, b *Broker) {
 		if err := errors.Join(b.queues.DropExpired(ctx), b.groups.DropExpired(ctx)); err != nil && ctx.Err() == nil {
 			b.log.Warn("could not delete all expired messages from the queues; retrying", "error", err)
 		}
-
 	}
 }

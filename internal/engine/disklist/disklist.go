@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/engine/expiry"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -99,11 +100,14 @@ type List struct {
 // New returns the list that on describes. onReady is called when further items have become ready or readable.
 func New(store Store, memory *Memory, name message.SessionID, on msgstore.QueueInfo, onReady func(*txn.Tx)) *List {
 	last := max(on.Next, 1) - 1
-	return &List{
+	l := &List{
 		Name: name, store: store, memory: memory, onReady: onReady, written: last,
 		unread: on.Messages, count: on.Messages, stored: on.Messages, bytes: on.Bytes, last: last, durable: last, isOnDisk: on.Next > 0,
-		sweep: sweep{earliest: int64(min(on.Messages, 1))}, // the expiries on disk are not known
 	}
+	if on.Messages > 0 {
+		l.sweep.Search = expiry.Unknown(last)
+	}
+	return l
 }
 
 // Len returns the number of items, including those that are taken and not yet deleted.
@@ -174,7 +178,7 @@ func (l *List) write(tx *txn.Tx, it *Item) {
 	tx.Batch().Enqueue(l.Name, it.Seq, it.Message, it.Entry)
 	tx.OnDurable(func(tx *txn.Tx) {
 		it.isUnsynced, l.durable = false, max(l.durable, it.Seq)
-		l.sweep.addExpiry(it.Message.Expires)
+		l.sweep.Add(it.Seq, it.Message.Expires)
 		l.onReady(tx)
 	})
 }
@@ -292,6 +296,9 @@ func (l *List) Take(it *Item) {
 
 // PutBack returns taken items to their places in the front.
 func (l *List) PutBack(items []*Item) {
+	for _, it := range items { // a pass may have missed them
+		l.sweep.Add(it.Seq, it.Message.Expires)
+	}
 	all := slices.Concat(items, l.Front())
 	slices.SortFunc(all, func(a, b *Item) int { return cmp.Compare(a.Seq, b.Seq) })
 	l.front.Clear()

@@ -72,7 +72,7 @@ func (l *List) Head() (*Item, error) {
 
 // HidesExpiry reports whether the first item may expire although Head does not show it.
 func (l *List) HidesExpiry() bool {
-	mayExpire := l.sweep.earliest != 0 || l.sweep.next != 0
+	mayExpire := l.sweep.MayExpire()
 	return mayExpire && l.front.Len() == 0 && l.head != nil && !l.head.Omitted.IsZero()
 }
 

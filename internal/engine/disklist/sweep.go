@@ -1,54 +1,58 @@
 package disklist
 
 import (
-	"cmp"
-	"time"
-
+	"github.com/mqadmin/mqadmin/internal/engine/expiry"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // sweep is the state of the search for expired items.
 type sweep struct {
-	// earliest is the first expiry among the items that the present pass will not see, or 0 if none expires.
-	earliest  int64
-	notBefore time.Time
-	// next is the sequence number at which the pass continues; 0 between two passes.
-	next uint64
-	// dropped covers the tickets of the items that were dropped just before next.
+	expiry.Search
+	// dropped covers the tickets of the items that were dropped just before the next one of the pass.
 	dropped ticket.Ticket
 }
 
-// restPerItem is the pause between two passes, so that a long list does not keep a core busy.
-const restPerItem = 200 * time.Microsecond
-
-func (s *sweep) addExpiry(at int64) {
-	if at != 0 {
-		s.earliest = min(cmp.Or(s.earliest, at), at)
-	}
-}
+// ExpiresAt returns the time, in Unix milliseconds, from which the list may have an expired item.
+func (l *List) ExpiresAt() int64 { return l.sweep.DueAt() }
 
 // DropExpired deletes the expired items on one page of the list, if drop returns true for them. It reports whether further pages
 // follow. Items that are taken or not durable stay.
 func (l *List) DropExpired(tx *txn.Tx, drop func(*Item) bool) (more bool, err error) {
-	s, now := &l.sweep, tx.Now()
-	if s.next == 0 {
-		if s.earliest == 0 || s.earliest > tx.Millis() || now.Before(s.notBefore) {
-			return false, nil
-		}
-		s.earliest, s.next = 0, 1
+	return l.sweepPage(tx, expiry.Leisurely, new(expiry.Effort), drop)
+}
+
+// MakeRoom is DropExpired for a list that is at a limit. It continues while isFull returns true and effort is left.
+func (l *List) MakeRoom(tx *txn.Tx, effort *expiry.Effort, isFull func() bool, drop func(*Item) bool) (err error) {
+	for more := true; more && err == nil && effort.IsLeft() && isFull(); {
+		more, err = l.sweepPage(tx, expiry.Urgent, effort, drop)
 	}
-	page, err := l.Peek(s.next-1, PageSize)
+	return err
+}
+
+func (l *List) sweepPage(tx *txn.Tx, pace expiry.Pace, effort *expiry.Effort, drop func(*Item) bool) (more bool, err error) {
+	s, now := &l.sweep, tx.Millis()
+	from := s.Next(now, pace)
+	if from == 0 {
+		return false, nil
+	}
+	page, err := l.Peek(from-1, PageSize)
+	if err != nil {
+		return false, err
+	}
+	if len(page) == 0 {
+		s.End(now)
+	}
 	for _, it := range page {
-		if s.next = it.Seq + 1; l.checkExpiry(tx, it, drop) {
+		if effort.Spend(it.size); l.checkExpiry(tx, it, drop) {
+			s.Drop(it.Seq)
 			l.Take(it)
 			l.Delete(tx, it)
+		} else if !s.Keep(it.Seq, it.Message.Expires, now, it.IsStored && it.IsReady()) {
+			break
 		}
 	}
-	if len(page) == 0 && err == nil {
-		s.next, s.notBefore = 0, now.Add(time.Duration(l.count)*restPerItem)
-	}
-	return len(page) > 0, err
+	return s.Next(now, pace) != 0, nil
 }
 
 // checkExpiry reports whether an item has to be deleted. The ticket of the next item that stays also covers the deleted ones, or each
@@ -63,7 +67,7 @@ func (l *List) checkExpiry(tx *txn.Tx, it *Item, drop func(*Item) bool) bool {
 		s.dropped = *t
 		return true
 	}
-	if s.addExpiry(it.Message.Expires); follows {
+	if follows {
 		tx.LazyBatch().SetEntry(l.Name, it.Seq, it.Entry)
 	}
 	return false

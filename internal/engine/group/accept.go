@@ -33,7 +33,9 @@ type Arrival struct {
 // Check returns the reason why a message has to be refused, or nil.
 func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 	p := m.findPartition(a.Key)
-	if p.updateMembers(tx, a.Roster); a.MayRefuse && p.overflow() == groupinfo.Refuse && p.isFullFor(a) {
+	p.updateMembers(tx, a.Roster)
+	isRefused := a.MayRefuse && p.overflow() == groupinfo.Refuse && p.checkFull(tx, a)
+	if isRefused {
 		if !a.WillRetry {
 			p.count(tx).Refused++
 		}
@@ -70,7 +72,7 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 			return true
 		}
 	}
-	if p.makeRoom(a) {
+	if p.makeRoom(tx, a) {
 		it.IsStored = it.IsStored || p.pool.Online == 0 || p.hasBacklog(tx)
 		p.add(tx, classNew, new(it))
 	} else {
@@ -107,8 +109,8 @@ func (p *partition) overflow() groupinfo.Overflow {
 }
 
 // makeRoom reports whether the limits admit one more job. The oldest jobs may not be readable yet, so advance drops them.
-func (p *partition) makeRoom(a *Arrival) bool {
-	if !p.isFullFor(a) {
+func (p *partition) makeRoom(tx *txn.Tx, a *Arrival) bool {
+	if !p.checkFull(tx, a) {
 		return true
 	}
 	overflow := p.overflow()
@@ -138,15 +140,16 @@ func (p *partition) findLimits() (count, bytes int64) {
 	return count, bytes
 }
 
-func (p *partition) isFullFor(a *Arrival) bool {
+// measureFor returns the jobs that count against the limits when a arrives.
+func (p *partition) measureFor(a *Arrival) (count, bytes int64) {
 	load := p.measure((*lane).isLimited)
-	count, bytes := load.count, load.bytes
+	count, bytes = load.count, load.bytes
 	if a.MayOverdraw {
 		if own := p.m.accounts[message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: a.Message.Publisher}][p.key]; own != nil {
 			count, bytes = count-int64(own.Len()), bytes-own.Bytes()
 		}
 	}
-	return p.isFull(count, bytes)
+	return count, bytes
 }
 
 // isFull reports whether some waiting jobs leave no room for another.

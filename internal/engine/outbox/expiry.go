@@ -7,7 +7,9 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/expiry"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -27,7 +29,14 @@ func (m *Manager) DropExpired(ctx context.Context) {
 }
 
 func (b *box) dropExpired(tx *txn.Tx) (more bool) {
-	more, err := b.list.DropExpired(tx, func(it *disklist.Item) bool {
+	more, err := b.list.DropExpired(tx, b.newExpirer(tx))
+	b.m.logRead(err)
+	return more
+}
+
+// newExpirer returns the function that counts an expired entry of the outbox, or keeps it.
+func (b *box) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
+	return func(it *disklist.Item) bool {
 		if it.Entry.Job.Since != 0 {
 			return false
 		}
@@ -36,7 +45,32 @@ func (b *box) dropExpired(tx *txn.Tx) (more bool) {
 		b.schedule(tx)
 		tx.Answer(it.TakeDone())
 		return true
-	})
-	b.m.logRead(err)
-	return more
+	}
+}
+
+// maxSearchPause limits usage.searchAt, in milliseconds, because an outbox can move to another node or become unreachable.
+const maxSearchPause = 1000
+
+// checkFull reports whether the entries for a node leave no room for another, after it has dropped expired ones.
+func (m *Manager) checkFull(tx *txn.Tx, node message.NodeID) bool {
+	isFull := func() bool { return m.isFull(node) }
+	if !isFull() || !m.isRunning {
+		return isFull()
+	}
+	u, now := m.usage[node], tx.Millis()
+	if u.searchAt <= now || u.searchAt > now+maxSearchPause {
+		effort := expiry.NewEffort()
+		u.searchAt = now + maxSearchPause
+		for b := range m.busy {
+			if b.node != node || b.list.ExpiresAt() <= now && b.locate() { // a reachable node drops its own
+				continue
+			}
+			m.logRead(b.list.MakeRoom(tx, &effort, isFull, b.newExpirer(tx)))
+			u.searchAt = min(u.searchAt, b.list.ExpiresAt())
+		}
+	}
+	if u.searchAt <= now {
+		return expiry.Discount(u.bytes) >= m.cfg.MaxBytes
+	}
+	return isFull()
 }

@@ -22,6 +22,8 @@ const entryBytes = 32
 type usage struct {
 	bytes    int64
 	reported int // the share of the limit that was last logged, in percent
+	// searchAt is the time, in Unix milliseconds, from which some of the entries may have expired.
+	searchAt int64
 }
 
 type counters struct {
@@ -65,12 +67,12 @@ func (m *Manager) sumWaiting(isSelected func(message.NodeID) bool) (sum int64) {
 }
 
 // Check returns the reason why a new message for a target has to be refused, or nil.
-func (m *Manager) Check(_ *txn.Tx, t Target) error {
+func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	node, isReachable := m.cfg.Network.Locate(t)
 	if b := m.boxes[t]; isReachable && (b == nil || !b.isStuck() && !b.list.HasUnread()) {
 		return nil
 	}
-	if m.isFull(node) && !m.cfg.Drops() {
+	if !m.cfg.Drops() && m.checkFull(tx, node) {
 		m.refused.Inc()
 		return ErrFull
 	}
@@ -99,6 +101,9 @@ func (b *box) countNew(tx *txn.Tx, it *disklist.Item, sharers int) {
 	if b.addBytes(int64(it.Message.Size()/sharers + entryBytes)); b.list.HasUnread() {
 		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
 		b.m.logUsage(b.node)
+	}
+	if u := b.m.usage[b.node]; it.Message.Expires != 0 {
+		u.searchAt = min(u.searchAt, it.Message.Expires)
 	}
 	b.schedule(tx)
 }

@@ -117,7 +117,8 @@ func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0
 func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	b := m.openBox(t)
 	isFlowing := b.locate() && !b.isStuck()
-	if (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0 && m.isFull(b.node) && m.cfg.Drops() {
+	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0 && m.cfg.Drops()
+	if mayDrop && m.checkFull(tx, b.node) {
 		m.dropped.Inc()
 		m.recordLoss(loss.SpoolFull, t, it.Message)
 		tx.Reply(it.Done)

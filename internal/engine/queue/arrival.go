@@ -38,6 +38,7 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 	e.msg, e.size, e.qos, e.retain, e.ready = d.Message, int32(d.Message.Size()), qos, d.Retain, true
 	if tx == nil || !q.stored || qos == 0 {
 		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
+		q.noteExpiry(e)
 		in.placeEntry(e)
 		return e, nil
 	}
@@ -69,7 +70,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 	case q.isExcluded(d): // not a loss: the subscription excludes the topic
 		q.m.withheld.Inc()
 		return false, nil
-	case d.Message.Expires != 0 && d.Message.Expired(q.m.clock().Millis()):
+	case d.Message.IsImmediate && q.att == nil, d.Message.Expires != 0 && d.Message.Expired(q.m.clock().Millis()):
 		q.reportDrop(loss.Expired, d.Message)
 		return false, nil
 	}
@@ -97,7 +98,8 @@ func (in *arrival) admitMessage() (bool, error) {
 		q.m.droppedMemory.Inc()
 		return false, nil
 	}
-	if in.qos > 0 && q.isRefusing() && (q.stored || !q.isOverBudget()) {
+	mayExceed := in.dropExpired()
+	if in.qos > 0 && (mayExceed || q.isRefusing() && (q.stored || !q.isOverBudget())) {
 		in.admitBeyondLimits()
 		return true, nil
 	}

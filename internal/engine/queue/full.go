@@ -58,7 +58,12 @@ func (in *arrival) admitBeyondLimits() {
 func (q *Queue) checkFull() bool {
 	q.lock()
 	defer q.mu.Unlock()
-	isFull := !q.closed && !q.isBeingDrained() && q.isRefusing() && (&arrival{q: q}).isAtLimit(0)
+	if q.closed || q.isBeingDrained() || !q.isRefusing() {
+		return false
+	}
+	in := arrival{q: q, qos: 1}
+	mayExceed := in.dropExpired()
+	isFull := !mayExceed && in.isAtLimit(0)
 	if isFull {
 		q.requestEviction()
 	}

@@ -65,8 +65,13 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 // was offline: a fifo queue keeps the oldest, a lifo queue the newest. q.mu is held.
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
-	over := b.len() - b.blocked.len() - q.opts.MaxOnline
-	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || over <= 0 || q.isRefusing() {
+	countOver := func() int { return b.len() - b.blocked.len() - q.opts.MaxOnline }
+	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || q.isRefusing() {
+		return
+	}
+	isUnfinished := q.dropExpiredWhile(func() bool { return countOver() > 0 })
+	over := countOver()
+	if over <= 0 || isUnfinished { // the rest of the surplus may have expired too
 		return
 	}
 	if !q.stored {

@@ -112,7 +112,8 @@ type Manager struct {
 
 	defaultExpiry atomic.Uint32 // see SetDefaultExpiry; 0 before its first call
 
-	isStopping atomic.Bool // see StopSending
+	isStopping  atomic.Bool // see StopSending
+	hasExpiring atomic.Bool
 
 	windows         *budget.Pool // nil without a budget
 	maxBacklogBytes atomic.Int64 // limits the waiting messages in the memory of each queue while memory is short; otherwise 0

@@ -68,6 +68,7 @@ type Queue struct {
 	ledger    ledger
 	move      move
 	expiries  expiryIndex
+	expiring  *expiring // nil while no message has an expiry
 	eviction  *eviction // nil unless the queue has been full while offline
 
 	// The session.

@@ -40,6 +40,9 @@ func (q *Queue) putRecord(b *msgstore.Batch) {
 	}
 	r.Dropped, r.HasLost = q.drops.total(), q.drops.hasLost.Load()
 	q.drops.saved, q.drops.isLossSaved = r.Dropped, r.HasLost
+	if q.expiring != nil {
+		r.HasExpiring, q.expiring.isUnsaved = true, false
+	}
 	b.PutSession(r)
 }
 
@@ -58,6 +61,9 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
 	q.drops.isLossSaved = r.HasLost || r.Dropped > 0 // older versions store only the count
 	q.drops.hasLost.Store(q.drops.isLossSaved)
+	if r.HasExpiring {
+		q.assumeExpiries(0)
+	}
 	q.subs.inGroups, q.jobs.isUnread = r.InGroups, r.InGroups
 	return q
 }

@@ -81,3 +81,38 @@ func TestDropExpiredKeepsMessagesInFlightAndMakesRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestExpiredMessagesMakeRoomAtOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		o              Options
+		disk, restarts bool
+	}{
+		"memory":         {Options{MaxOffline: 11}, false, false},
+		"disk":           {Options{MaxOffline: 11}, true, false},
+		"lifo":           {Options{MaxOffline: 11, LIFO: true}, true, false},
+		"after a start":  {Options{MaxOffline: 11}, true, true},
+		"at the connect": {Options{MaxOffline: -1}, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, c.disk)
+				defer func() { r.stop() }()
+				c.o.MaxOnline, c.o.MaxInflight = 11, 1
+				r.open(c.o, false)
+				r.deliverExpiring(1, time.Hour)
+				r.deliverExpiring(10, time.Second)
+				if c.restarts {
+					r.restart()
+					r.open(c.o, false)
+				}
+				time.Sleep(time.Second)
+				r.deliverExpiring(10, time.Hour)
+				a, k := r.attach(c.o)
+				want := append(numberRange(1, 1), numberRange(12, 21)...)
+				if d := cmp.Diff(want, slices.Sorted(slices.Values(r.drain(a, k, 11)))); d != "" {
+					t.Fatal(d)
+				}
+			})
+		})
+	}
+}

@@ -42,6 +42,7 @@ func (q *Queue) addStored(e *entry) {
 	w := writeOf(e, true)
 	q.writes.add(w)
 	q.expiries.add(e.seq, e.msg)
+	q.noteExpiry(e)
 	q.jobs.addStored(e.seq, &w.Entry)
 	if e.isJob() {
 		q.listAsBorrower()
@@ -75,7 +76,8 @@ func (q *Queue) save(tx *txn.Tx) {
 	if q.closed || !q.stored {
 		return
 	}
-	if q.drops.isWorthSaving() {
+	hasFirstExpiry := q.expiring != nil && q.expiring.isUnsaved && q.writes.pending > 0
+	if q.drops.isWorthSaving() || hasFirstExpiry {
 		q.putRecord(tx.Batch())
 	}
 	if n := q.writes.pending; n > 0 {

@@ -166,6 +166,8 @@ type Manager struct {
 	conns        map[*conn]struct{}
 	slots        map[message.SessionID]*slot // client ids with a connection, a CONNECT or an administrative change
 	shuttingDown atomic.Bool                 // changes are guarded by mu: no connection is added afterwards
+
+	hasSeenExpiry atomic.Bool
 }
 
 // New returns a Manager without connections.
@@ -320,7 +322,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 	}
 	msg := *w.Message
 	if w.HasExpiry {
-		msg.Expires = m.expiryTime(w.Expiry)
+		m.setExpiry(&msg, w.Expiry)
 	}
 	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, IsRepeat: isRepeated, IsFinal: true}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) {
@@ -344,11 +346,6 @@ func (m *Manager) publishFor(id message.SessionID, msg *message.Message, o Publi
 		}
 		done(r.Err)
 	})
-}
-
-// expiryTime returns the time, in Unix milliseconds, at which a message expiry interval ends.
-func (m *Manager) expiryTime(seconds uint32) int64 {
-	return m.cfg.Clock.Now().Add(time.Duration(seconds) * time.Second).UnixMilli()
 }
 
 // Shutdown refuses new connections, ends all others with reason, and waits for their end or for the

@@ -285,7 +285,8 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		if expires := m.AnnouncedExpiry(p.Retain); expires != 0 {
 			p.Expiry, p.HasExpiry = uint32(max(expires-now+999, 1000)/1000), true
 		}
-		if m.Expired(now) && c.listener.Internal != nil {
+		// A bridge takes 0 for a message that has expired.
+		if isInternal := c.listener.Internal != nil; isInternal && m.Expired(now) || !isInternal && m.IsImmediate {
 			p.Expiry, p.HasExpiry = 0, true
 		}
 	}

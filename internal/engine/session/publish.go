@@ -136,7 +136,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	if h.HasExpiry {
-		m.Expires = c.m.expiryTime(h.Expiry)
+		c.m.setExpiry(m, h.Expiry)
 	}
 	if slot != nil {
 		slot.size = m.Size()

@@ -134,7 +134,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, s *Settings
 		Publisher: h.Client.ID.ClientID, Properties: h.Properties,
 	}
 	if h.HasExpiry {
-		msg.Expires = m.expiryTime(h.Expiry)
+		m.setExpiry(msg, h.Expiry)
 	}
 	if err := m.checkMemory(msg); err != nil {
 		return err

@@ -21,6 +21,8 @@ type Message struct {
 	// Retain is the flag of the PUBLISH; a delivery clears it unless the
 	// subscription has retain-as-published.
 	Retain bool
+	// IsImmediate says that the publisher set an expiry interval of 0, so the message does not wait for a client that is offline.
+	IsImmediate bool
 	// RetainedLonger is the number of seconds by which the retained copy outlasts Expires, or NeverExpires. It is 0
 	// unless Expires is the broker's lifetime for queued messages.
 	RetainedLonger uint32
@@ -28,7 +30,7 @@ type Message struct {
 	// of the broker itself.
 	Publisher string
 	// Expires is the moment after which the message must not be delivered,
-	// in Unix milliseconds; 0 means never.
+	// in Unix milliseconds of the steady clock; 0 means never.
 	Expires int64
 	// Properties are nil when the publisher set none.
 	Properties *Properties
@@ -93,6 +95,7 @@ const (
 	flagProperties = 0x10
 	// flagRetainedLonger announces a field behind the payload. Older versions ignore both.
 	flagRetainedLonger = 0x20
+	flagImmediate      = 0x40 // older versions ignore it
 )
 
 // Bits of the flags byte of encoded Properties.
@@ -117,6 +120,9 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	}
 	if m.RetainedLonger != 0 {
 		flags |= flagRetainedLonger
+	}
+	if m.IsImmediate {
+		flags |= flagImmediate
 	}
 	b = append(b, formatMessage, flags)
 	b = m.ID.AppendBinary(b)
@@ -205,7 +211,7 @@ func (d *Decoder) decode(b []byte) (*Message, error) {
 	}
 	flags := b[1]
 	m := d.memory.New()
-	m.QoS, m.Retain = flags&flagQoS, flags&flagRetain != 0
+	m.QoS, m.Retain, m.IsImmediate = flags&flagQoS, flags&flagRetain != 0, flags&flagImmediate != 0
 	r := reader{b: b[2:]}
 	m.ID = r.id()
 	if flags&flagExpires != 0 {

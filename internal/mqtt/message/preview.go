@@ -15,7 +15,7 @@ func DecodePreview(b []byte, maxPayload int) (m *Message, payloadSize int, err e
 		return nil, 0, fmt.Errorf("decoding message: %w", ErrFormat)
 	}
 	flags, r := b[1], reader{b: b[2:]}
-	m = &Message{QoS: flags & flagQoS, Retain: flags&flagRetain != 0, ID: r.id()}
+	m = &Message{QoS: flags & flagQoS, Retain: flags&flagRetain != 0, IsImmediate: flags&flagImmediate != 0, ID: r.id()}
 	if flags&flagExpires != 0 {
 		m.Expires = int64(r.uvarint())
 	}

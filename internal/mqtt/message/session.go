@@ -104,6 +104,8 @@ type SessionRecord struct {
 	Dropped uint64
 	// HasLost: a QoS 1 or 2 message was dropped for any reason.
 	HasLost bool
+	// HasExpiring: the queue may have messages with an expiry.
+	HasExpiring bool
 	// InGroups: the session may have subscriptions of shared groups.
 	InGroups bool
 	// Subscriptions are in the record only in data of the first release. The message store has a
@@ -120,6 +122,7 @@ const (
 	sessionDefaultExpiry = 0x04 // older versions ignore it
 	sessionResetPending  = 0x08 // older versions ignore it
 	sessionHasLost       = 0x10 // older versions ignore it
+	sessionHasExpiring   = 0x20 // older versions ignore it
 )
 
 // AppendBinary appends the record.
@@ -139,6 +142,9 @@ func (s *SessionRecord) AppendBinary(b []byte) []byte {
 	}
 	if s.HasLost {
 		flags |= sessionHasLost
+	}
+	if s.HasExpiring {
+		flags |= sessionHasExpiring
 	}
 	b = append(b, formatSession, flags)
 	b = appendString(b, s.ID.Mountpoint)
@@ -169,6 +175,7 @@ func DecodeSessionRecord(b []byte) (*SessionRecord, error) {
 	s := &SessionRecord{
 		UpperHalf: flags&sessionUpperHalf != 0, InGroups: flags&sessionInGroups != 0, HasLost: flags&sessionHasLost != 0,
 		HasDefaultExpiry: flags&sessionDefaultExpiry != 0, ResetPending: flags&sessionResetPending != 0,
+		HasExpiring: flags&sessionHasExpiring != 0,
 	}
 	r := reader{b: b[2:]}
 	s.ID = SessionID{Mountpoint: r.string(), ClientID: r.string()}
