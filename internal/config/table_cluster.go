@@ -13,15 +13,15 @@ func clusterSettings() []Setting {
 			Doc: "Accept new connections while this node cannot reach a majority of the cluster.",
 		},
 		{
-			Key: "allow_publish_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Key: "allow_publish_during_netsplit", Type: TypeFlag, Default: off, Runtime: true,
 			Doc: "Accept published messages while this node cannot reach a majority of the cluster.",
 		},
 		{
-			Key: "allow_subscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Key: "allow_subscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true,
 			Doc: "Accept new subscriptions while this node cannot reach a majority of the cluster.",
 		},
 		{
-			Key: "allow_unsubscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Key: "allow_unsubscribe_during_netsplit", Type: TypeFlag, Default: off, Runtime: true,
 			Doc: "Accept requests to unsubscribe while this node cannot reach a majority of the cluster.",
 		},
 		{

@@ -170,9 +170,7 @@ func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
 	}
 	own := *s
 	setIfPresent(&own.AllowRegister, m.AllowRegister)
-	setIfPresent(&own.AllowPublish, m.AllowPublish)
-	setIfPresent(&own.AllowSubscribe, m.AllowSubscribe)
-	setIfPresent(&own.AllowUnsubscribe, m.AllowUnsubscribe)
+	own.ownRights = netsplitRights{publish: m.AllowPublish, subscribe: m.AllowSubscribe, unsubscribe: m.AllowUnsubscribe}
 	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
 	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)
 	setIfPresent(&own.MaxInflight, m.MaxInflightMessages)
@@ -235,7 +233,7 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 			Mountpoint: p.Mountpoint, Topic: p.Topic, Payload: slices.Clone(p.Payload), QoS: p.QoS, Retain: p.Retain,
 			Publisher: c.client.ID.ClientID, Properties: p.Properties,
 		},
-		Delay: delay, Expiry: p.Expiry, HasExpiry: p.HasExpiry, AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy,
+		Delay: delay, Expiry: p.Expiry, HasExpiry: p.HasExpiry, AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy,
 		Author: c.newWillAuthor(p.Topic),
 	}
 	return hook.Allow()

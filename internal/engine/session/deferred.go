@@ -71,7 +71,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.publishHold.Load().appliesTo(c.settings) || !c.hasIdentifiersFor(p)
+		return d != nil || c.m.isHeldBy(c.m.publishHold.Load(), c.settings) || !c.hasIdentifiersFor(p)
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
@@ -200,7 +200,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			return changes, false
 		}
 		if p, ok := p.(*packet.Publish); ok {
-			if c.m.publishHold.Load().appliesTo(c.settings) {
+			if c.m.isHeldBy(c.m.publishHold.Load(), c.settings) {
 				return nil, false
 			}
 			if p.QoS == 2 {
@@ -246,12 +246,14 @@ func (m *Manager) HoldPublishes(on, all bool) {
 	}
 }
 
-// appliesTo reports whether the PUBLISHes of a client with these settings are delayed. h may be nil.
-func (h *publishHold) appliesTo(s *Settings) bool { return h != nil && (h.all || !s.AllowPublish) }
+// isHeldBy reports whether the PUBLISHes of a client with these settings are delayed. h may be nil.
+func (m *Manager) isHeldBy(h *publishHold, s *Settings) bool {
+	return h != nil && (h.all || !m.mayPublishAlone(s))
+}
 
 // awaitPublishHold returns when a client with these settings may publish, or ctx has ended.
 func (m *Manager) awaitPublishHold(ctx context.Context, s *Settings) {
-	for h := m.publishHold.Load(); h.appliesTo(s); h = m.publishHold.Load() {
+	for h := m.publishHold.Load(); m.isHeldBy(h, s); h = m.publishHold.Load() {
 		select {
 		case <-h.ended:
 		case <-ctx.Done():

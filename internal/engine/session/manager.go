@@ -76,6 +76,8 @@ type Settings struct {
 
 	// Operations without a quorum: allow_…_during_netsplit.
 	AllowRegister, AllowPublish, AllowSubscribe, AllowUnsubscribe bool
+	// ownRights override the last three for one client.
+	ownRights netsplitRights
 
 	// Log.
 	LogConnections     bool // log.clients.connections

@@ -133,7 +133,7 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 // routeMessage routes an authorized message, the current one of the batch.
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
-	o := PublishOptions{AllowNetsplit: c.settings.AllowPublish, SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
+	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Waker: c.round.Waker()}
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	if h.HasExpiry {
 		c.m.setExpiry(m, h.Expiry)

@@ -25,7 +25,7 @@ func (c *conn) expandStoredQueues() {
 				"client", c.client.ID.String(), "filter", old.Filter)
 			continue
 		}
-		s := c.subject(c.settings.AllowSubscribe)
+		s := c.subject(c.maySubscribeAlone())
 		_, err := c.m.addSubscriptions(c.ctx, s, append([]message.Subscription{d.subscription}, d.further...))
 		if err == nil {
 			_, err = c.m.unsubscribe(c.ctx, s, old.Filter)

@@ -140,7 +140,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, s *Settings
 		return err
 	}
 	done := make(chan error, 1)
-	o := PublishOptions{AllowNetsplit: s.AllowPublish, SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0}
+	o := PublishOptions{AllowNetsplit: m.mayPublishAlone(s), SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0}
 	m.publishFor(h.Client.ID, msg, o, func(err error) { done <- err })
 	m.cfg.Chain.OnPublish(h)
 	select {

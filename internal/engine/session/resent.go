@@ -29,7 +29,7 @@ func (c *conn) hasIdentifiersFor(p packet.Packet) bool {
 	case *packet.Ack:
 		isResent = p.Kind == packet.TypePubrel
 	}
-	return !isResent || !c.expectsInbound(c.settings.AllowPublish)
+	return !isResent || !c.expectsInbound(c.mayPublishAlone())
 }
 
 // awaitIdentifiers returns when hasIdentifiersFor lets all packets pass, or the connection has ended. Only the deferring goroutine calls it.
@@ -37,7 +37,7 @@ func (c *conn) awaitIdentifiers(d *deferredPackets) {
 	d.lacksIdentifiers = false
 	ctx, cancel := context.WithTimeout(c.ctx, maxIdentifierWait)
 	defer cancel()
-	if !cadence.Await(ctx, identifierPoll, func() bool { return !c.expectsInbound(c.settings.AllowPublish) }) {
+	if !cadence.Await(ctx, identifierPoll, func() bool { return !c.expectsInbound(c.mayPublishAlone()) }) {
 		d.lock()
 		defer d.unlock()
 		c.fail(packet.ServerBusy, "the client's previous node has not handed over its unfinished QoS 2 messages; connect again")

@@ -113,7 +113,7 @@ func (c *conn) enterSubscriptions(filters []requestedFilter) (granted []message.
 	if len(granted) == 0 {
 		return nil
 	}
-	results, err := c.m.cfg.Router.Subscribe(c.ctx, c.subject(c.settings.AllowSubscribe), granted)
+	results, err := c.m.cfg.Router.Subscribe(c.ctx, c.subject(c.maySubscribeAlone()), granted)
 	var refused error
 	for i := range filters {
 		f := &filters[i]

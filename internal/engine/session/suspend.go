@@ -112,7 +112,7 @@ func (c *conn) removeSubscriptions(filters []string) (existed []bool, _ error) {
 			return nil, err
 		}
 	}
-	return c.m.cfg.Router.Unsubscribe(c.ctx, c.subject(c.settings.AllowUnsubscribe), filters)
+	return c.m.cfg.Router.Unsubscribe(c.ctx, c.subject(c.mayUnsubscribeAlone()), filters)
 }
 
 // recheckSubscriptions is checkSubscriptions for a connected client.

@@ -97,7 +97,7 @@ func (c *conn) authorizeAfterAuth() hook.Result {
 
 // removeRefusedSubscriptions is reauthorizeSubscriptions with the rights of c. The session is locked.
 func (c *conn) removeRefusedSubscriptions(replace bool) (hasRemoved bool, _ hook.Result) {
-	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.settings.AllowUnsubscribe), c.listener.Chain, c.client, replace)
+	removed, _, err := c.m.reauthorizeSubscriptions(c.ctx, c.subject(c.mayUnsubscribeAlone()), c.listener.Chain, c.client, replace)
 	if err != nil {
 		return false, deny(packet.ServerUnavailable, "the subscriptions of the session could not be reauthorized: %v", err)
 	}
