@@ -37,10 +37,10 @@ func (v logService) SetLogLevel(ctx context.Context, req *pb.SetLogLevelRequest)
 
 // Certificates are the configured ones of this node.
 type Certificates interface {
-	// List reads every configured file now.
+	// List returns the certificates in use, and the reasons why the files could not be reloaded now.
 	List(ctx context.Context) ([]*pb.Certificate, []*pb.FileFailure, error)
 	// Reload makes every listener read its files again.
-	// It returns the number of files. A dry run reports only the files that cannot be read or parsed.
+	// It returns the number of files.
 	Reload(ctx context.Context, dryRun bool) (int, []*pb.FileFailure, error)
 }
 

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +17,7 @@ const (
 )
 
 // measureCertificates registers the metric for the certificates that "tls show" lists.
-func (b *Broker) measureCertificates(ctx context.Context) {
+func (b *Broker) measureCertificates() {
 	var mu sync.Mutex // guards the variables below
 	var files []string
 	var certificates []*pb.Certificate
@@ -29,7 +28,7 @@ func (b *Broker) measureCertificates(ctx context.Context) {
 		defer mu.Unlock()
 		if current := slices.Sorted(slices.Values(b.secretFiles())); !slices.Equal(current, files) || time.Since(readAt) > certificateInterval {
 			files, readAt = current, time.Now()
-			certificates, _, _ = adapter.Certificates{Files: b.secretFiles}.List(ctx) // listener_tls_error reports unreadable files
+			certificates = adapter.Certificates{Secrets: b.listSecrets}.ListInUse()
 		}
 		left := maxValidity
 		for _, c := range certificates {

@@ -99,3 +99,12 @@ func (b *Broker) secretFiles() []string {
 	}
 	return out
 }
+
+// listSecrets returns the certificates of all ports with TLS.
+func (b *Broker) listSecrets() []*listener.Secrets {
+	all := b.listeners.Secrets()
+	for _, s := range b.secrets {
+		all = append(all, s.Secrets)
+	}
+	return all
+}

@@ -64,6 +64,38 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 	}
 }
 
+// A renewal that forgets the key leaves the former certificate in use. The list must show that one, and the failure.
+func TestCertificatesInUseAreListed(t *testing.T) {
+	a, dir := newAuthority(t), t.TempDir()
+	cert, key, _ := a.keyPair(dir, "former")
+	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key)
+	defer b.close()
+	if _, err := b.adminTLS(); err != nil {
+		t.Fatal(err)
+	}
+	expect := func(when, name string, failures int) {
+		t.Helper()
+		list, failed, err := b.adminConfig(nil).Certificates.List(t.Context())
+		if err != nil || len(list) != 1 || list[0].GetSan()[0] != name || len(failed) != failures {
+			t.Errorf("%s: certificates %v, failures %v, %v", when, list, failed, err)
+		}
+	}
+	newCert, newKey, _ := a.keyPair(t.TempDir(), "renewed")
+	for _, step := range []struct {
+		from, to, inUse string
+		failures        int
+	}{{newCert, cert, "former", 1}, {newKey, key, "renewed", 0}, {key, key + ".moved", "renewed", 1}} {
+		if err := os.Rename(step.from, step.to); err != nil {
+			t.Fatal(err)
+		}
+		if step.failures > 0 {
+			expect("before a reload of "+step.to, step.inUse, step.failures)
+		}
+		_ = b.reloadSecrets()
+		expect("after a reload of "+step.to, step.inUse, step.failures)
+	}
+}
+
 // listener.vmqs.*.crlfile: a node with a revoked certificate is refused as soon as the list has it.
 func TestRevokedNodesAreRefused(t *testing.T) {
 	a, dir := newAuthority(t), t.TempDir()

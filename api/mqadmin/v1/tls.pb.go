@@ -210,7 +210,7 @@ type ShowCertificatesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The certificates, ordered by file and then by their position in the file.
 	Certificates []*Certificate `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"`
-	// Files that cannot be read.
+	// Files that cannot be loaded. The certificates that were loaded from them earlier stay in use.
 	Failures []*FileFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The current time on the broker.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`

@@ -29,8 +29,8 @@ const (
 //
 // TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceClient interface {
-	// ShowCertificates reads every configured certificate file and returns its
-	// certificates.
+	// ShowCertificates returns the certificates that are in use. It also checks whether the files
+	// could be loaded as they are now.
 	//
 	// This call can fail only with the general errors that apply to every call.
 	ShowCertificates(ctx context.Context, in *ShowCertificatesRequest, opts ...grpc.CallOption) (*ShowCertificatesResponse, error)
@@ -76,8 +76,8 @@ func (c *tLSServiceClient) ReloadCertificates(ctx context.Context, in *ReloadCer
 //
 // TLSService shows and reloads the configured certificates of the node that handles the call.
 type TLSServiceServer interface {
-	// ShowCertificates reads every configured certificate file and returns its
-	// certificates.
+	// ShowCertificates returns the certificates that are in use. It also checks whether the files
+	// could be loaded as they are now.
 	//
 	// This call can fail only with the general errors that apply to every call.
 	ShowCertificates(context.Context, *ShowCertificatesRequest) (*ShowCertificatesResponse, error)

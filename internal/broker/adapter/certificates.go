@@ -1,6 +1,8 @@
 package adapter
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -12,40 +14,74 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // Certificates implements admin.Certificates.
 type Certificates struct {
-	// Files returns the configured ones, keys and revocation lists included. ReloadFiles reads them
-	// again.
-	Files       func() []string
+	// Secrets returns those of all ports with TLS. ReloadFiles reloads them.
+	Secrets     func() []*listener.Secrets
 	ReloadFiles func() error
 }
 
-// List implements admin.Certificates. Keys and revocation lists hold none.
+// List implements admin.Certificates.
 func (a Certificates) List(context.Context) ([]*pb.Certificate, []*pb.FileFailure, error) {
-	var out []*pb.Certificate
-	var failures []*pb.FileFailure
-	files := a.Files()
-	slices.Sort(files)
-	for _, file := range slices.Compact(files) {
-		list, err := certificatesOf(file)
-		if err != nil {
-			failures = append(failures, &pb.FileFailure{File: file, Message: err.Error()})
-		}
-		out = append(out, list...)
-	}
-	return out, failures, nil
+	return a.ListInUse(), a.findFailures(), nil
 }
 
-func certificatesOf(file string) ([]*pb.Certificate, error) {
+// ListInUse returns the loaded certificates, ordered by file. A file appears twice if only some of its ports could reload it.
+func (a Certificates) ListInUse() (out []*pb.Certificate) {
+	var files []listener.CertificateFile
+	for _, s := range a.Secrets() {
+		files = append(files, s.InUse()...)
+	}
+	compare := func(x, y listener.CertificateFile) int {
+		return cmp.Or(strings.Compare(x.Path, y.Path), bytes.Compare(x.Content, y.Content))
+	}
+	slices.SortFunc(files, compare)
+	for _, f := range slices.CompactFunc(files, func(x, y listener.CertificateFile) bool { return compare(x, y) == 0 }) {
+		list, _ := parseCertificates(f.Path, f.Content) // the port has accepted this content
+		out = append(out, list...)
+	}
+	return out
+}
+
+// findFailures returns what prevents a reload: each file that is unusable in itself, and each other port whose files do not fit together.
+func (a Certificates) findFailures() (out []*pb.FileFailure) {
+	broken := map[string]bool{}
+	for _, file := range a.listFiles() {
+		if err := checkFile(file); err != nil {
+			broken[file] = true
+			out = append(out, &pb.FileFailure{File: file, Message: err.Error()})
+		}
+	}
+	for _, s := range a.Secrets() {
+		if !slices.ContainsFunc(s.Files(), func(file string) bool { return broken[file] }) {
+			out = append(out, splitFailures(s.TryReload())...)
+		}
+	}
+	return out
+}
+
+func (a Certificates) listFiles() (files []string) {
+	for _, s := range a.Secrets() {
+		files = append(files, s.Files()...)
+	}
+	slices.Sort(files)
+	return slices.Compact(files)
+}
+
+func checkFile(file string) error {
 	data, err := os.ReadFile(file)
 	if err != nil {
-		if cause := errors.Unwrap(err); cause != nil {
-			err = cause // the rest repeats the path
-		}
-		return nil, err
+		return cmp.Or(errors.Unwrap(err), err) // the rest repeats the path
 	}
+	_, err = parseCertificates(file, data)
+	return err
+}
+
+// parseCertificates returns none for a key or a revocation list.
+func parseCertificates(file string, data []byte) ([]*pb.Certificate, error) {
 	blocks, err := textfile.Blocks(data)
 	if err != nil {
 		return nil, err
@@ -79,20 +115,21 @@ func otherNames(c *x509.Certificate) []string {
 }
 
 // Reload implements admin.Certificates.
-func (a Certificates) Reload(ctx context.Context, dryRun bool) (int, []*pb.FileFailure, error) {
-	files := len(slices.Compact(slices.Sorted(slices.Values(a.Files()))))
+func (a Certificates) Reload(_ context.Context, dryRun bool) (int, []*pb.FileFailure, error) {
 	if dryRun {
-		_, failures, err := a.List(ctx)
-		return files, failures, err
+		return len(a.listFiles()), a.findFailures(), nil
 	}
-	err := a.ReloadFiles()
+	return len(a.listFiles()), splitFailures(a.ReloadFiles()), nil
+}
+
+// splitFailures converts the errors of ports, which begin with the name of a setting.
+func splitFailures(err error) (out []*pb.FileFailure) {
 	if err == nil {
-		return files, nil, nil
+		return nil
 	}
-	var out []*pb.FileFailure
 	for line := range strings.Lines(err.Error()) {
 		name, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ": ")
 		out = append(out, &pb.FileFailure{File: name, Message: text})
 	}
-	return files, out, nil
+	return out
 }

@@ -40,9 +40,10 @@ func failed(list []*pb.FileFailure) error {
 
 func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "show",
-		Short:   "List the configured certificates",
-		Long:    "Lists the certificates in all configured certificate files. The command reads the files from disk each time it runs.",
+		Use:   "show",
+		Short: "List the certificates in use",
+		Long: "Lists the certificates that the node has loaded. If their files cannot be loaded as they are now, the\n" +
+			"command also reports the reason and exits with code 3.",
 		Example: "  mqadmin tls show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -90,7 +91,9 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 		Long: "Prints \"All fine\" if every certificate is valid now and will stay valid for the period given with\n" +
 			"--validity. If any certificate fails this check, the command lists it and exits with code 8. For\n" +
 			"each listed certificate, the output shows two times in seconds: how long until the certificate\n" +
-			"expires, and how long until it becomes valid.",
+			"expires, and how long until it becomes valid.\n\n" +
+			"The command checks the certificates in use. If they pass, but their files cannot be loaded as they\n" +
+			"are now, it exits with code 3, because the broker could not start again.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -139,7 +142,11 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 	if err := t.Close(); err != nil {
 		return err
 	}
-	return command.CheckFailed("certificates expire soon, have expired, or are not valid yet")
+	problem := "certificates expire soon, have expired, or are not valid yet"
+	if err := failed(resp.GetFailures()); err != nil {
+		problem += "; the files cannot be loaded: " + err.Error()
+	}
+	return command.CheckFailed(problem)
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }

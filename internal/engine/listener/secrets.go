@@ -6,8 +6,7 @@ import (
 	"log/slog"
 )
 
-// Secrets are certificate files for something that is no listener of a
-// Manager: they are loaded, checked and read again in the same way.
+// Secrets are the certificate files of a listener, or of another port that loads, checks and reloads them in the same way.
 type Secrets struct{ s *secrets }
 
 // OpenSecrets loads the files for the first time. name begins the errors, as
@@ -41,3 +40,28 @@ func (s *Secrets) Files() []string { return s.s.files() }
 
 // Failed reports that the files cannot be used as they are now.
 func (s *Secrets) Failed() bool { return s.s.failed.Load() }
+
+// CertificateFile is a certificate or CA file with the content that was loaded from it.
+type CertificateFile struct {
+	Path    string
+	Content []byte
+}
+
+// InUse returns the files of the last loaded configuration, which are read-only.
+func (s *Secrets) InUse() []CertificateFile { return *s.s.inUse.Load() }
+
+// TryReload returns the error that Reload would return now. It changes nothing.
+func (s *Secrets) TryReload() error {
+	_, _, err := s.s.parse()
+	return err
+}
+
+// Secrets returns the certificates of all listeners that have some.
+func (m *Manager) Secrets() (all []*Secrets) {
+	for _, e := range m.entries() {
+		if e.secrets != nil {
+			all = append(all, &Secrets{e.secrets})
+		}
+	}
+	return all
+}

@@ -47,6 +47,8 @@ type secrets struct {
 	cfg  TLS
 	read func(string) ([]byte, error)
 	good atomic.Pointer[tls.Config]
+	// inUse has the files with certificates from which good was made.
+	inUse atomic.Pointer[[]CertificateFile]
 	// failed: the files cannot be used at present.
 	failed atomic.Bool
 
@@ -96,14 +98,36 @@ func (s *secrets) files() []string {
 
 // load reads the files; on an error the former configuration stays.
 func (s *secrets) load() error {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, CurvePreferences: s.cfg.Curves}
-	for _, step := range []func(*tls.Config) error{s.versions, s.ciphers, s.certificate, s.clients} {
-		if err := step(c); err != nil {
-			return err
-		}
+	c, files, err := s.parse()
+	if err != nil {
+		return err
 	}
+	s.inUse.Store(&files)
 	s.good.Store(c)
 	return nil
+}
+
+// parse makes a configuration from the files as they are now. It reads each file once, and also returns those with certificates.
+func (s *secrets) parse() (*tls.Config, []CertificateFile, error) {
+	contents := map[string][]byte{}
+	attempt := &secrets{name: s.name, cfg: s.cfg, read: func(path string) (content []byte, err error) {
+		if content = contents[path]; content == nil {
+			content, err = s.read(path)
+			contents[path] = content
+		}
+		return content, err
+	}}
+	c := &tls.Config{MinVersion: tls.VersionTLS12, CurvePreferences: s.cfg.Curves}
+	for _, step := range []func(*tls.Config) error{attempt.versions, attempt.ciphers, attempt.certificate, attempt.clients} {
+		if err := step(c); err != nil {
+			return nil, nil, err
+		}
+	}
+	files := []CertificateFile{{s.cfg.CertFile, contents[s.cfg.CertFile]}}
+	if s.cfg.CAFile != "" {
+		files = append(files, CertificateFile{s.cfg.CAFile, contents[s.cfg.CAFile]})
+	}
+	return c, files, nil
 }
 
 // fail names the option that an error is about.
