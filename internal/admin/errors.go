@@ -56,6 +56,7 @@ var reasonCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_LOGIN_LIMITED:     codes.Unauthenticated,
 	pb.ErrorReason_ERROR_REASON_API_KEY_UNKNOWN:   codes.NotFound,
 	pb.ErrorReason_ERROR_REASON_API_KEY_EXISTS:    codes.AlreadyExists,
+	pb.ErrorReason_ERROR_REASON_CONSOLE_OFF:       codes.FailedPrecondition,
 	pb.ErrorReason_ERROR_REASON_AUDIT_OFF:         codes.FailedPrecondition,
 	pb.ErrorReason_ERROR_REASON_NO_QUORUM:         codes.Unavailable,
 	pb.ErrorReason_ERROR_REASON_NO_LEADER:         codes.Unavailable,

@@ -59,6 +59,7 @@ type Config struct {
 	Bridges      Bridges
 	Logs         Logs
 	Certificates Certificates
+	Console      Console
 	Traces       Traces
 	Webhooks     Webhooks
 	Diagnosis    Diagnosis
@@ -282,6 +283,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	}
 	if s.cfg.Certificates != nil {
 		pb.RegisterTLSServiceServer(r, tlsService{s: s})
+	}
+	if s.cfg.Console != nil {
+		pb.RegisterConsoleServiceServer(r, consoleService{s: s})
 	}
 	if s.cfg.Traces != nil {
 		pb.RegisterTraceServiceServer(r, traceService{s: s})

@@ -9,12 +9,13 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// openAccess opens the API keys and the audit log.
+// openAccess opens the API keys, the login links and the audit log.
 func (b *Broker) openAccess() error {
 	maxAge := time.Duration(0)
 	if days := b.cfg.String("max_apikey_expiry_days"); days != "undefined" {
@@ -24,6 +25,7 @@ func (b *Broker) openAccess() error {
 		Store: keyStore{b}, MinLength: b.cfg.Int("min_apikey_length"), MaxAge: maxAge, MaxKeys: b.cfg.Int("max_api_keys"),
 		MaxFailures: b.cfg.Int("admin.max_failed_logins"), MaxAddresses: b.cfg.Int("admin.max_failed_addresses"), Registry: b.metrics,
 	})
+	b.links = console.NewLinks(b.cfg.Duration("console.link_lifetime"), b.cfg.Int("console.max_links"), b.metrics)
 	file, on := b.cfg.AuditFile()
 	if !on {
 		return nil

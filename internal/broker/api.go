@@ -47,6 +47,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Bridges:      adapter.Bridges{Name: b.name, Find: b.bridgeSet},
 		Logs:         adapter.Logs{Log: b.log, Settings: settings},
 		Certificates: adapter.Certificates{Secrets: b.listSecrets, ReloadFiles: b.reloadSecrets},
+		Console:      consoleLinks{b},
 		Diagnosis:    adapter.Diagnosis{Started: b.started, OpenFiles: b.sys.OpenFiles, Settings: b.live, Meta: b.meta, Log: b.log},
 		Identify:     identify, Logger: b.log.With("part", "audit"), Registry: b.metrics,
 		PeerTimeout:   func() time.Duration { return b.live.Config().Duration("cluster_ready_rpc_timeout") },

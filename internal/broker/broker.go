@@ -88,6 +88,7 @@ type Broker struct {
 	// groupMonitor has the rates and metrics of shared groups.
 	groupMonitor *groupstats.Monitor
 	charts       *console.Recorder
+	links        *console.Links
 	events       *event.Log
 	banned       *banned
 	users        *clusterUsers

@@ -30,7 +30,7 @@ func (b *Broker) newHTTPHandler(c *listener.Config) (http.Handler, error) {
 		b.charts.Enable()
 	}
 	pages := console.New(console.Config{
-		Keys: b.keys, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"), Recorder: b.charts,
+		Keys: b.keys, Links: b.links, IsOpen: isOpen, Secret: b.consoleSecret, MaxAge: b.cfg.Duration("console.login_lifetime"), Recorder: b.charts,
 		Connect: b.connectIdentity, OnRefused: func(r admin.Refusal) { b.httpAdmin.AuditRefusal(r) }, Logger: b.log.With("part", "console"),
 	})
 	return web.Handler(web.Config{

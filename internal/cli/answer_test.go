@@ -137,7 +137,7 @@ func TestOnlyEndlessCommandsStopOverHTTP(t *testing.T) {
 func TestEveryCommandIsDecidedForHTTP(t *testing.T) {
 	local := []string{"completion", "context", "help", "migrate", "node profile", "node report", "node upgrade", "version"}
 	local = append(local, "user add", "user passwd", "user import", "export", "diff", "apply") // they use files or standard streams
-	local = append(local, "doctor", "pub", "sub")                                              // they are in the REST API instead
+	local = append(local, "console", "doctor", "pub", "sub")                                   // they are in the REST API instead
 	local = append(local, "backup", "restore")                                                 // they use files
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {

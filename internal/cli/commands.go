@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/consolecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/cookiecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/doctorcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/eventscmd"
@@ -58,7 +59,7 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
 		groupcmd.New(f), groupcmd.NewDeadLetter(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
 	add("Access", append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))...)
-	add("Diagnosis", doctorcmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f))
+	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f))
 	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
 	add(programSection, profilecmd.New(f), newVersion(f))
 	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), usercmd.NewManifestVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)

@@ -81,6 +81,7 @@ func contractCases() []contractCase {
 		{line: "ban add user=guest", shows: "ban show"},
 		{line: "ban show"},
 		{line: "ban delete user=guest", shows: "ban show"},
+		{line: "console", kind: repeats},
 		{line: "api-key create scope=metrics", kind: repeats, shows: "api-key show"},
 		{line: "api-key add key=0123456789abcdefghijklmnopqrstuv", shows: "api-key show"},
 		{line: "api-key show"},

@@ -63,7 +63,7 @@ func startContractCluster(t *testing.T) *contractCluster {
 		admin, err := clustertest.FreeAddress()
 		c.check(err)
 		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
-			"listener.http.default.http_modules = [rest_api]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
+			"listener.http.default.http_modules = [rest_api,console]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
 			"admin.listener = "+admin, "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+ca.File, "netsplit_grace = 500ms")
 		n.start(t)
 		t.Cleanup(func() { n.end(t) })

@@ -94,11 +94,14 @@ var (
 // as long as a file names no other.
 var builtin = []struct{ key, address string }{
 	{"listener.tcp.default", "127.0.0.1:1883"},
-	{"listener.http.default", "127.0.0.1:8888"},
+	{httpListener, "127.0.0.1:8888"},
 	{clusterListener, "127.0.0.1:44053"},
 }
 
-const clusterListener = "listener.vmq.clustering"
+const (
+	clusterListener = "listener.vmq.clustering"
+	httpListener    = "listener.http.default"
+)
 
 // Listeners returns every configured listener, sorted by type and name.
 func (c *Config) Listeners() []Listener { return slices.Clone(c.listeners) }
@@ -130,6 +133,7 @@ func (b *builder) defaultListeners() {
 	if c.hasFile {
 		return
 	}
+	b.addDefaultConsole()
 	for key, e := range c.entries {
 		l, ok := c.listener(key, e)
 		if ok && l.MQTT() && !l.Loopback() {
@@ -139,6 +143,18 @@ func (b *builder) defaultListeners() {
 	c.local = true
 	b.setDefault("allow_anonymous", on)
 	b.setDefault("plugins.vmq_acl", off)
+}
+
+// addDefaultConsole serves the console on the HTTP listener of a broker without a file, if only this machine reaches it. An
+// operator who has chosen the modules or the console's authentication gets no console that they have not listed.
+func (b *builder) addDefaultConsole() {
+	l, ok := b.c.listener(httpListener, b.c.entries[httpListener])
+	isChosen := slices.ContainsFunc([]string{"http_modules", "http_module.console.auth.mode"}, func(key string) bool {
+		return b.c.entries[key] != nil || b.c.entries[httpListener+"."+key] != nil
+	})
+	if ok && l.Loopback() && !isChosen && b.container == nil {
+		b.setDefault(httpListener+".http_modules", strings.Join(slices.Concat(b.c.List("http_modules"), []string{"console"}), ","))
+	}
 }
 
 // setDefault sets the value of key unless the user has set it.

@@ -148,7 +148,8 @@ func httpSettings() []Setting {
 		{
 			Key: "http_modules", Type: TypeList, Default: "[vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api]",
 			Doc: "The modules that HTTP listeners serve, unless a listener has its own list. " +
-				"The modules vmq_http_pub, rest_api and console are served only if they are listed.",
+				"The modules vmq_http_pub, rest_api and console are served only if they are listed. " +
+				"Without a configuration file, listener.http.default also serves the console if it is on loopback.",
 		},
 		{
 			Key: "http_module.$name.auth.mode", Type: TypeEnum, Words: []string{"noauth", "apikey"}, Default: "noauth",
@@ -189,6 +190,14 @@ func httpSettings() []Setting {
 		{
 			Key: "console.login_lifetime", Type: TypeDuration, Unit: Seconds, Default: "43200",
 			Doc: "How long a login to the web console is valid. A login also ends when its API key is deleted or expires.",
+		},
+		{
+			Key: "console.link_lifetime", Type: TypeDuration, Unit: Seconds, Default: "300",
+			Doc: "How long an unused login link from `mqadmin console` is valid.",
+		},
+		{
+			Key: "console.max_links", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000",
+			Doc: "The maximum number of login links on a node that are unused, or whose login has not ended. 0 turns the links off.",
 		},
 		{
 			Key: "min_apikey_length", Type: TypeInt, Min: 0, Max: 1024, Default: "16",

@@ -136,6 +136,8 @@ const (
 	ErrorReason_ERROR_REASON_TRACE_RUNNING ErrorReason = 76
 	// There is no such logger. Metadata: logger. Status: NOT_FOUND.
 	ErrorReason_ERROR_REASON_LOGGER_UNKNOWN ErrorReason = 77
+	// No running listener of the node serves the web console. Status: FAILED_PRECONDITION.
+	ErrorReason_ERROR_REASON_CONSOLE_OFF ErrorReason = 79
 	// The call needs a plugin that is disabled. Metadata: plugin. Status: FAILED_PRECONDITION.
 	ErrorReason_ERROR_REASON_PLUGIN_OFF ErrorReason = 80
 	// The endpoint is already registered for the hook. Metadata: hook. Status: ALREADY_EXISTS.
@@ -219,6 +221,7 @@ var (
 		75:  "ERROR_REASON_PLUGIN_UNKNOWN",
 		76:  "ERROR_REASON_TRACE_RUNNING",
 		77:  "ERROR_REASON_LOGGER_UNKNOWN",
+		79:  "ERROR_REASON_CONSOLE_OFF",
 		80:  "ERROR_REASON_PLUGIN_OFF",
 		81:  "ERROR_REASON_WEBHOOK_EXISTS",
 		82:  "ERROR_REASON_WEBHOOK_UNKNOWN",
@@ -280,6 +283,7 @@ var (
 		"ERROR_REASON_PLUGIN_UNKNOWN":        75,
 		"ERROR_REASON_TRACE_RUNNING":         76,
 		"ERROR_REASON_LOGGER_UNKNOWN":        77,
+		"ERROR_REASON_CONSOLE_OFF":           79,
 		"ERROR_REASON_PLUGIN_OFF":            80,
 		"ERROR_REASON_WEBHOOK_EXISTS":        81,
 		"ERROR_REASON_WEBHOOK_UNKNOWN":       82,
@@ -331,7 +335,7 @@ var File_mqadmin_v1_error_reason_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\n" +
 	"\x1dmqadmin/v1/error_reason.proto\x12\n" +
-	"mqadmin.v1*\xfc\x0e\n" +
+	"mqadmin.v1*\x9a\x0f\n" +
 	"\vErrorReason\x12\x1c\n" +
 	"\x18ERROR_REASON_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ERROR_REASON_INTERNAL\x10\x01\x12!\n" +
@@ -376,7 +380,8 @@ const file_mqadmin_v1_error_reason_proto_rawDesc = "" +
 	"\x1cERROR_REASON_LISTENER_FAILED\x10J\x12\x1f\n" +
 	"\x1bERROR_REASON_PLUGIN_UNKNOWN\x10K\x12\x1e\n" +
 	"\x1aERROR_REASON_TRACE_RUNNING\x10L\x12\x1f\n" +
-	"\x1bERROR_REASON_LOGGER_UNKNOWN\x10M\x12\x1b\n" +
+	"\x1bERROR_REASON_LOGGER_UNKNOWN\x10M\x12\x1c\n" +
+	"\x18ERROR_REASON_CONSOLE_OFF\x10O\x12\x1b\n" +
 	"\x17ERROR_REASON_PLUGIN_OFF\x10P\x12\x1f\n" +
 	"\x1bERROR_REASON_WEBHOOK_EXISTS\x10Q\x12 \n" +
 	"\x1cERROR_REASON_WEBHOOK_UNKNOWN\x10R\x12\x1e\n" +

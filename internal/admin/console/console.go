@@ -44,6 +44,8 @@ type Keys interface {
 type Config struct {
 	// Keys open the console.
 	Keys Keys
+	// Links has the login links of this node; optional.
+	Links *Links
 	// IsOpen: no login is needed, and every user is an administrator.
 	IsOpen bool
 	// Secret signs logins. They hold on all members that have the same one.
@@ -69,10 +71,14 @@ type Console struct {
 
 // New returns a Console.
 func New(c Config) *Console {
+	if c.Links == nil {
+		c.Links = &Links{}
+	}
 	s := &Console{Config: c, mux: http.NewServeMux()}
 	s.mux.Handle("GET "+assetPath, http.HandlerFunc(serveAsset))
 	s.mux.HandleFunc("GET "+Path+"login", s.showLogin)
 	s.mux.HandleFunc("POST "+Path+"login", s.login)
+	s.mux.HandleFunc("GET "+linkPath, s.followLink)
 	for pattern, page := range map[string]func(*request) error{
 		"GET {$}": s.overview, "GET nodes": s.nodes, "GET losses": s.losses, "GET events": s.events, "GET audit": s.audit, "POST logout": s.logout,
 		"GET clients": s.clients, "POST clients/disconnect": s.disconnectSelected,

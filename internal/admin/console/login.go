@@ -21,7 +21,7 @@ import (
 // cookieName is the cookie of a login.
 const cookieName = "mqadmin_console"
 
-// identify returns the identity of a request: that of the API key of the login, or else of a client
+// identify returns the identity of a request: that of the API key or the link of the login, or else of a client
 // certificate with a role.
 func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
 	if s.IsOpen {
@@ -29,6 +29,9 @@ func (s *Console) identify(r *http.Request) (admin.Identity, bool) {
 	}
 	if login, ok := s.loginOf(r); ok {
 		return admin.KeyIdentity(login.Key), true
+	}
+	if id, ok := s.identifyByLink(r); ok {
+		return id, true
 	}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		id := admin.CertificateIdentity(r.TLS.PeerCertificates[0])
@@ -161,6 +164,7 @@ func (s *Console) setCookie(w http.ResponseWriter, r *http.Request, value string
 // that, as the user may be leaving a shared computer.
 func (s *Console) logout(r *request) error {
 	s.setCookie(r.w, r.Request, "", -1)
+	s.endLinkLogin(r.Request)
 	if login, ok := s.loginOf(r.Request); ok {
 		ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
 		defer cancel()

@@ -217,6 +217,7 @@ func (h *handler) consoleRoutes() (map[string]http.Handler, error) {
 	}
 	return map[string]http.Handler{
 		"GET " + strings.TrimSuffix(console.Path, "/"): h.Console, "GET " + console.Path: h.Console, "POST " + console.Path: h.Console,
+		"GET /{$}": http.RedirectHandler(console.Path, http.StatusSeeOther),
 	}, nil
 }
 

@@ -115,8 +115,13 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 	err := b.Run(ctx, func(text string) {
 		fmt.Fprintln(cmd.OutOrStdout(), text)
 		log.Info(text, "version", version.String())
+		notes := b.DescribeConsole()
+		for _, line := range notes {
+			fmt.Fprintln(cmd.OutOrStdout(), line)
+			log.Info(line)
+		}
 		daemon.ReportReady(ctx)
-		if err := notify.Ready(text); err != nil {
+		if err := notify.Ready(text, notes...); err != nil {
 			log.Warn("cannot notify the parent process or service manager that the broker is ready", "error", err)
 		}
 	})

@@ -119,8 +119,8 @@ func describeCreation(dir setup.Dir, r setup.Result) string {
 		admin = "mqadmin --socket " + shellword.Quote(dir.Path(string(first), "run", "admin.sock"))
 	}
 	return describeStart(dir, r) +
-		formatStep("Then, on one host, add a user, and create a key for the console:",
-			admin+" user add name=alice", admin+" acl add user=alice 'topic=#' access=readwrite", admin+" api-key create")
+		formatStep("Then, on one host, add a user and log in to the console:",
+			admin+" user add name=alice", admin+" acl add user=alice 'topic=#' access=readwrite", admin+" console")
 }
 
 func describeAddition(dir setup.Dir, r setup.Result) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,12 +43,12 @@ func NewNotifier() *Notifier {
 // Detached reports whether Start waits for this process.
 func (n *Notifier) Detached() bool { return n.handshake != nil }
 
-// Ready reports that the process serves; message is shown by `start`. A
+// Ready reports that the process serves; `start` shows message and the further lines of notes. A
 // detached process has its standard output redirected first. Only the first
 // call of Ready or Failed counts for Start.
-func (n *Notifier) Ready(message string) error {
+func (n *Notifier) Ready(message string, notes ...string) error {
 	var err error
-	n.once.Do(func() { err = n.handshake.ready(message) })
+	n.once.Do(func() { err = n.handshake.ready(strings.Join(append([]string{message}, notes...), "\n")) })
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.phase != stopping {

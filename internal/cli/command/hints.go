@@ -32,6 +32,7 @@ var hints = map[string]string{
 	"LOGIN_LIMITED":     `check the API key in --token-file or MQADMIN_TOKEN, then try again in a minute`,
 	"API_KEY_UNKNOWN":   `to list the keys of all scopes, run: {mqadmin} api-key show`,
 	"API_KEY_EXISTS":    `to change the key's role, delete the key first: {mqadmin} api-key delete`,
+	"CONSOLE_OFF":       `add a listener with http_modules = [console] to the configuration file, and restart the node`,
 	"AUDIT_OFF":         `enable the audit log in the configuration file: {setting} = on`,
 	"ROLE_TOO_LOW": "use an API key with the role {required_role}, or a certificate that has this role as its organizational unit " +
 		"(OU), or connect to the socket as root or as the broker's user",

@@ -26,6 +26,8 @@ func TestSystemFirstClusterAndItsJobs(t *testing.T) {
 	r.checkLength(t, firstClusterPage, readTutorial(t, firstClusterPage), 10)
 	r.follow(t, firstClusterPage)
 	trust := r.readTrust(t)
+	checkLoginLink(t, strings.TrimSpace(r.printed), trust)
+
 	load := startJobLoad(t, trust, r.hosts)
 	before := r.readSerials(t, trust)
 	r.doJob(t, load, "docs/guides/operate.md", "renew the certificates", 2)
@@ -39,6 +41,9 @@ func TestSystemFirstClusterAndItsJobs(t *testing.T) {
 		if settings := h.ok(t, "mqadmin config show | grep _during_netsplit"); strings.Count(settings, " off ") != 4 {
 			t.Errorf("%s may serve without a majority:\n%s", h.Name, settings)
 		}
+	}
+	if res := r.hosts[0].Admin(t.Context(), "console", "--node", r.hosts[1].Name); res.Code == 0 {
+		t.Error("a node has made a login link for a caller that it did not identify")
 	}
 	load.finish(t)
 }

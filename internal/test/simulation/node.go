@@ -89,6 +89,7 @@ func (n *Node) config() (*config.Config, error) {
 		"allow_anonymous": "on", "listener.tcp.default": n.address(), "listener.vmq.clustering": n.port(),
 		"listener.http.default": fmt.Sprintf("127.0.0.1:%d", 8880+n.number),
 		"shutdown_timeout":      "2s", "leveldb.maximum_memory": "8MB", "metadata.snapshot_min_bytes": "64KB",
+		"http_modules":    "vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api", // the console would record charts
 		"systree_enabled": "off",
 		"log.audit":       "off", // it would be a file of this system
 	}

@@ -1,0 +1,63 @@
+package broker
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/listener"
+)
+
+// consoleLinks implements admin.Console.
+type consoleLinks struct{ b *Broker }
+
+// CreateLink implements admin.Console.
+func (c consoleLinks) CreateLink(id admin.Identity, dryRun bool) (string, time.Time, error) {
+	origin := findConsole(c.b.listeners.List(), c.b.name)
+	if origin == "" {
+		return "", time.Time{}, apierror.New(pb.ErrorReason_ERROR_REASON_CONSOLE_OFF, c.b.name+" does not serve the web console on a TCP port")
+	}
+	target, expires, err := c.b.links.Create(id, dryRun)
+	if err != nil || dryRun {
+		return "", expires, err
+	}
+	return origin + target, expires, nil
+}
+
+// DescribeConsole returns the lines that tell an operator where the web console is, if this node serves it.
+func (b *Broker) DescribeConsole() []string {
+	origin := findConsole(b.listeners.List(), b.name)
+	if origin == "" {
+		return nil
+	}
+	return []string{"web console: " + origin + console.Path + " (to log in, run: mqadmin console)"}
+}
+
+// findConsole returns the scheme, host and port of a listener that serves the console, preferably with TLS, or "" if there is none.
+func findConsole(listeners []listener.Status, nodeName string) string {
+	var plain string
+	for _, l := range listeners {
+		if l.State != listener.Running || l.Port == 0 || !slices.Contains(l.Config.Modules, web.ModuleConsole) {
+			continue
+		}
+		host := l.Address
+		if isWildcard(host) {
+			_, named, _ := strings.Cut(nodeName, "@")
+			host = cmp.Or(strings.Trim(named, "[]"), "127.0.0.1")
+		}
+		origin := string(l.Config.Type) + "://" + net.JoinHostPort(host, strconv.Itoa(l.Port))
+		if l.Config.Type == listener.HTTPS {
+			return origin
+		}
+		plain = cmp.Or(plain, origin)
+	}
+	return plain
+}

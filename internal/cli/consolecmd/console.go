@@ -1,0 +1,45 @@
+// Package consolecmd implements the command that logs a browser in to the web console.
+package consolecmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
+	"github.com/mqadmin/mqadmin/internal/cli/kv"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
+)
+
+// New returns the command "console".
+func New(f *command.Factory) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Print a link that logs you in to the web console",
+		Long: "Prints a link that logs one browser in to the web console, with your name and role. Treat it like\n" +
+			"a password. It works once, and expires after console.link_lifetime, which is five minutes by default.\n\n" +
+			"The link and the login are valid only on the node that mqadmin is connected to, until that node\n" +
+			"stops. If you reach the node under another name or through a tunnel, change the host in the link.",
+		Example: "  mqadmin console",
+		Args:    kv.NoWords,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return printLink(cmd.Context(), f) },
+	}
+	command.MarkChanging(cmd)
+	command.MarkOneNode(cmd)
+	return cmd
+}
+
+func printLink(ctx context.Context, f *command.Factory) error {
+	resp, err := command.Ask(ctx, f, pb.NewConsoleServiceClient, pb.ConsoleServiceClient.CreateConsoleLink, &pb.CreateConsoleLinkRequest{})
+	if err != nil || f.DryRun {
+		return f.PrintEffect("", resp.GetEffect(), err)
+	}
+	f.SetChanged(true)
+	f.Note("note: the link works once, until %s", resp.GetExpiresAt().AsTime().Format(time.RFC3339))
+	if f.OutputFormat() == output.CSV { // which omits messages
+		return f.Summary("", command.Figure{Name: "url", Value: resp.GetUrl()})
+	}
+	return f.Done(resp.GetUrl())
+}
