@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -108,6 +109,9 @@ func parseRuleLine(line, user string) (ACLLine, error) {
 		keyword, rest = cutWord(rest)
 	}
 	switch isRule := keyword == "topic" || keyword == "pattern"; {
+	case !isRule && strings.ContainsFunc(keyword, isUnprintable):
+		r, _ := utf8.DecodeRuneInString(keyword[strings.IndexFunc(keyword, isUnprintable):])
+		return ACLLine{}, fmt.Errorf("the line has the invisible character %U; separate the words with ordinary spaces", r)
 	case !isRule && hasDenyPrefix:
 		return ACLLine{}, errors.New("expected topic or pattern after deny, as in: deny topic write FILTER")
 	case !isRule:
@@ -131,6 +135,8 @@ func parseRuleLine(line, user string) (ACLLine, error) {
 	l.Doubts = l.findSyntaxDoubts(user, rest)
 	return l, nil
 }
+
+func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }
 
 // ensureTree returns the tree for the lines of a user or, for "", of all clients. It creates the tree if necessary.
 func (r *rules) ensureTree(a access, user string) *node {

@@ -95,3 +95,11 @@ func TestOneWayDenyDoubts(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorNamesInvisibleSeparator(t *testing.T) {
+	for _, text := range []string{"topic\u00a0a", "deny topic\u00a0read a"} {
+		if _, err := ParseACL("acl", []byte(text)); err == nil || !strings.Contains(err.Error(), "U+00A0") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
