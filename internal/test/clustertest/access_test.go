@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -212,4 +213,38 @@ func recordDeliveries(t *testing.T, rootAddr, addr, filter string, enough int) (
 	})
 	slices.Sort(got)
 	return got
+}
+
+// The node knows the user of an offline session only from the metadata, after a restart as after a move.
+func TestDeniedMessagesLeaveRoomAfterRestartAndMove(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it restarts a node")
+	}
+	t.Parallel()
+	nodes := startCluster(t, 2, "max_offline_messages = 4")
+	a, b := nodes[0], nodes[1]
+	ann, eve := connect(t, durableUser(b, "ann", "ann")), connect(t, who{Addr: a.MQTT, ID: "eve", User: "eve", Version: 5})
+	publish := func(levels ...string) {
+		for _, level := range levels {
+			eve.publish(t, "plant/"+level, level, 2, false)
+		}
+	}
+	ann.subscribe(t, "plant/#", 2)
+	ann.close()
+	awaitSession(t, b, ann.ID, offline(b, 0))
+	publish("secret", "secret", "secret", "secret")
+	awaitSession(t, b, ann.ID, offline(b, 4))
+	runAdminLine(t, a, "acl add user=ann topic=plant/secret access=deny-read")
+
+	if err := b.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	start(t, b)
+	awaitMembers(t, a, b)
+	runAdminLine(t, a, "cluster show --wait-ready --timeout 2m")
+	publish("secret", "1", "secret", "2")
+	runAdminLine(t, a, "cluster leave -k --yes --timeout 2m", "node="+b.Name)
+	publish("secret", "3", "secret", "4")
+	awaitSession(t, a, ann.ID, offline(a, 4))
+	connect(t, durableUser(a, "ann", "ann")).expect(t, "1", "2", "3", "4")
 }
