@@ -22,7 +22,8 @@ func New(f *command.Factory) *cobra.Command {
 		Long: "Lists the problems that the web console shows, such as nodes that are down, full disks and expiring\n" +
 			"certificates. The command also sends a test message between every pair of nodes. A difference of\n" +
 			"more than one second between the clocks of two nodes is reported as a problem. The command also\n" +
-			"reports settings that differ between nodes, or that differ from a node's configuration file.\n\n" +
+			"reports settings that differ between nodes, or that differ from a node's configuration file, and\n" +
+			"ACL rules that probably do not have the intended effect.\n\n" +
 			"The command exits with code 8 if it finds a problem. With --nagios, the command behaves like a\n" +
 			"Nagios plugin. The Nagios exit codes are 0 (OK), 1 (warning), 2 (critical, which includes a broker\n" +
 			"that does not respond) and 3 (wrong arguments or missing permissions).",
