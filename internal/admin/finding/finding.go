@@ -69,11 +69,11 @@ const (
 	RuleDoubtful     Kind = "rule_doubtful"
 )
 
-// The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned.
+// The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned, and the routes are loaded
+// before a node answers any call.
 const (
 	NotReadySeeking            Kind = "not_ready.seeking"
 	NotReadyStarting           Kind = "not_ready.starting"
-	NotReadyRoutesLoading      Kind = "not_ready.routes_loading"
 	NotReadyListenerStopped    Kind = "not_ready.listener_stopped"
 	NotReadyMemoryExhausted    Kind = "not_ready.memory_exhausted"
 	NotReadyUsersStale         Kind = "not_ready.users_stale"

@@ -35,6 +35,8 @@ type row struct {
 	prepare func(*site)
 	// run creates the condition in a simulated cluster, calls find, and follows the advice.
 	run func(*site)
+	// runReal replaces run in a row that needs a broker with real files.
+	runReal func(*host)
 }
 
 func listRows() []row {
@@ -46,6 +48,10 @@ func listRows() []row {
 		listClientRows(),
 		listNetsplitRows(),
 		listGroupRows(),
+		listReadinessRows(),
+		listResourceRows(),
+		listNetworkRows(),
+		listFileRows(),
 	)
 }
 
@@ -56,7 +62,11 @@ func TestAdvice(t *testing.T) {
 	for _, r := range listRows() {
 		t.Run(strings.TrimSpace(string(r.kind)+" "+r.way), func(t *testing.T) {
 			t.Parallel()
-			runOnSite(t, r)
+			if r.runReal != nil {
+				runOnHost(t, r)
+			} else {
+				runOnSite(t, r)
+			}
 		})
 	}
 }

@@ -266,6 +266,13 @@ func (a advice) do(words string, action func()) {
 	action()
 }
 
+// doAtOnce is do for a condition that the row itself keeps bringing about, so that a second look would prove nothing.
+func (a advice) doAtOnce(words string, action func()) {
+	a.o.t.Helper()
+	a.wait(words)
+	action()
+}
+
 // wait follows a finding that needs no action, and that says so with these words.
 func (a advice) wait(words string) {
 	a.o.t.Helper()

@@ -38,6 +38,19 @@ func TestDoctorLeavesNoTraces(t *testing.T) {
 	})
 }
 
+func TestOneRefusedLoginIsNoFinding(t *testing.T) {
+	inSite(t, row{nodes: 1}, func(s *site) {
+		s.expectJobsDone()
+		s.run("mqadmin ban add client-id=device")
+		if _, err := s.newClient("device").Connect(s.n1); err == nil {
+			s.fail("the client was accepted")
+		}
+		time.Sleep(time.Minute) // doctor reads the history of the metric
+		s.expectOutput("mqadmin events type=client_refused", "device")
+		s.run("mqadmin doctor")
+	})
+}
+
 func TestEmptyGroupNeedsNoWorker(t *testing.T) {
 	inSite(t, row{nodes: 1}, func(s *site) {
 		s.expectJobsDone()

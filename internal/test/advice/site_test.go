@@ -32,6 +32,8 @@ type site struct {
 	remaining []finding.Kind
 	// isRemarkLeft is set if group inspect goes on to report the row's kind, although it is no longer a problem.
 	isRemarkLeft bool
+	// heap is the memory of n1 in rows that measure it.
+	heap heap
 }
 
 // setNetsplit returns the four netsplit settings with one value.
@@ -107,7 +109,16 @@ func (s *site) workOn(n *simulation.Node) { s.dial = n.DialAdmin }
 
 func (s *site) start(n *simulation.Node) {
 	s.t.Helper()
-	s.check(n.Start())
+	s.check(startAsProgram(n))
+}
+
+// startAsProgram starts again as long as the broker asks for it, as it does for each step of a repair.
+func startAsProgram(n *simulation.Node) error {
+	err := n.Start()
+	for i := 0; i < 5 && errors.Is(err, broker.ErrReopen); i++ {
+		err = n.Start()
+	}
+	return err
 }
 
 func (s *site) restart(n *simulation.Node) {

@@ -164,21 +164,21 @@ func (n *Node) startOnce() error {
 	if n.AdjustSystem != nil {
 		n.AdjustSystem(system)
 	}
-	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system, Reread: n.config})
+	var p *process // nil while the broker opens; Run reports its first wait when the admin API is open
+	b, err := n.open(broker.Options{Config: cfg, Logger: log, System: system, Reread: n.config, Waiting: func(string) { n.listening.Store(p) }})
 	n.defects.suspended.Store(false)
 	if err != nil {
 		n.c.Net.kill(n.host, false)
 		return errors.Join(err, log.Close())
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
+	p = &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
 	n.c.countLosses(n.host, b.Parts().Losses)
 	if n.c.o.CollectsEvidence {
 		w.attach(ctx, b.Parts())
 	}
 	serving := make(chan struct{})
 	serves := func(text string) { // one that waits for its cluster says so first
-		n.listening.Store(p)
 		if strings.HasPrefix(text, "broker serves") {
 			close(serving)
 		}

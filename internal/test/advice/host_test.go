@@ -1,0 +1,197 @@
+package advice
+
+import (
+	"cmp"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/broker"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+const (
+	day = 24 * time.Hour
+	// hostJobs is the number of jobs that wait on a host.
+	hostJobs = 3
+)
+
+// host is a broker on real sockets and disks, which watches its files. It has a TLS listener with the files broker.crt and
+// broker.key, the user ann with the password "secret" in the file passwd, the file acl, and the group billing with waiting jobs.
+type host struct {
+	*operator
+	dir, address string
+	// certificate is the content of broker.crt.
+	certificate *x509.Certificate
+}
+
+func runOnHost(t *testing.T, r row) {
+	h := startHost(t, r.settings)
+	h.kind = r.kind
+	r.runReal(h)
+	h.expectGone()
+	h.expectQuiet(finding.GroupNoMembers, finding.DiskNearlyFull) // it is the disk of the machine that runs the test
+	g, err := h.inspectGroup()
+	if h.check(err); g.GetWaiting() != hostJobs {
+		h.fail("%d of %d jobs are left", g.GetWaiting(), hostJobs)
+	}
+	h.await("a client logs in with the new files", func() error { return h.logIn("secret") })
+}
+
+func startHost(t *testing.T, settings map[string]string) *host {
+	dir, err := os.MkdirTemp("", "advice") //nolint:usetesting // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	h := &host{dir: dir, operator: &operator{
+		t: t, socket: filepath.Join(dir, "run", "admin.sock"), pause: 100 * time.Millisecond, limit: 2 * time.Minute,
+		onPause: func() {}, describe: func() string { return "" },
+	}}
+	h.address, err = clustertest.FreeAddress()
+	h.check(err)
+	hash, err := authfile.HashPassword([]byte("secret"))
+	h.check(err)
+	h.writeFile("passwd", "ann:"+hash+"\n")
+	h.writeFile("acl", "topic #\n")
+	h.renewCertificate(365 * day)
+	h.writeFile("broker.conf", fmt.Sprintf(`data_dir = %[1]s/data
+run_dir = %[1]s/run
+log_dir = %[1]s/log
+listener.tcp.default = 127.0.0.1:0
+listener.vmq.clustering = 127.0.0.1:0
+listener.http.default = 127.0.0.1:0
+listener.ssl.default = %[2]s
+listener.ssl.default.certfile = %[1]s/broker.crt
+listener.ssl.default.keyfile = %[1]s/broker.key
+vmq_passwd.password_file = %[1]s/passwd
+vmq_acl.acl_file = %[1]s/acl
+`, dir, h.address))
+	h.startBroker(config.Options{Flags: settings})
+	h.run("mqadmin group add name=billing topic=jobs/#")
+	for range hostJobs {
+		h.run("mqadmin pub topic=jobs/a message=job --qos 2")
+	}
+	return h
+}
+
+func (h *host) startBroker(o config.Options) {
+	read := func() (*config.Config, error) { return config.Load(filepath.Join(h.dir, "broker.conf"), o) }
+	cfg, err := read()
+	h.check(err)
+	log, err := logging.New(logging.Options{Console: "off"})
+	h.check(err)
+	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: read})
+	h.check(err)
+	serving, ended := context.WithCancelCause(context.Background())
+	done := make(chan error, 1)
+	go func() {
+		err := b.Run(h.t.Context(), func(string) { ended(nil) })
+		ended(err)
+		done <- cmp.Or(err, log.Close())
+	}()
+	h.t.Cleanup(func() {
+		if err := <-done; err != nil {
+			h.t.Error(err)
+		}
+	})
+	<-serving.Done()
+}
+
+// writeFile replaces a file in one step.
+func (h *host) writeFile(name, content string) {
+	h.t.Helper()
+	path := filepath.Join(h.dir, name)
+	h.check(os.WriteFile(path+".new", []byte(content), 0o600))
+	h.check(os.Rename(path+".new", path))
+}
+
+// writeCertificate replaces broker.crt, and returns the content for broker.key.
+func (h *host) writeCertificate(validFor time.Duration) string {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	h.check(err)
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "broker"}, DNSNames: []string{"localhost"}, NotBefore: time.Now().Add(-10 * day), NotAfter: time.Now().Add(validFor),
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	h.check(err)
+	h.certificate, err = x509.ParseCertificate(der)
+	h.check(err)
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	h.check(err)
+	h.writeFile("broker.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+}
+
+func (h *host) renewCertificate(validFor time.Duration) {
+	h.writeFile("broker.key", h.writeCertificate(validFor))
+}
+
+// logIn connects as ann, and trusts only the present certificate.
+func (h *host) logIn(password string) error {
+	roots := x509.NewCertPool()
+	roots.AddCert(h.certificate)
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: h.limit}, Config: &tls.Config{RootCAs: roots, ServerName: "localhost"}}
+	conn, err := dialer.DialContext(h.t.Context(), "tcp", h.address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	connect := &packet.Connect{
+		Version: packet.V311, ClientID: "device", CleanStart: true, Username: "ann", HasUsername: true, Password: []byte(password), HasPassword: true,
+	}
+	if _, err := conn.Write(packet.Append(nil, packet.V311, connect)); err != nil {
+		return err
+	}
+	var connack [4]byte
+	if _, err := io.ReadFull(conn, connack[:]); err != nil {
+		return err
+	}
+	if code := connack[3]; code != 0 {
+		return fmt.Errorf("refused with code %d", code)
+	}
+	return nil
+}
+
+func listFileRows() []row {
+	renewAfter := func(cause func(*host)) func(*host) {
+		return func(h *host) {
+			cause(h)
+			h.find().do("Replace the file; the broker reloads it automatically", func() { h.renewCertificate(365 * day) })
+		}
+	}
+	return []row{
+		{kind: finding.CertificateExpiring, runReal: renewAfter(func(h *host) { h.renewCertificate(2 * day) })},
+		{kind: finding.CertificateExpired, runReal: renewAfter(func(h *host) { h.renewCertificate(-2 * day) })},
+		{kind: finding.CertificateUnreadable, runReal: renewAfter(func(h *host) { h.check(os.Remove(filepath.Join(h.dir, "broker.crt"))) })},
+		{kind: finding.CertificateNotLoaded, runReal: func(h *host) {
+			forgottenKey := h.writeCertificate(365 * day)
+			a := h.find()
+			a.look("broker.key")
+			a.do("Correct the files", func() { h.writeFile("broker.key", forgottenKey) })
+		}},
+		{kind: finding.AuthFileInvalid, runReal: func(h *host) {
+			h.writeFile("acl", "topic #\ntopik jobs/#\n")
+			a := h.find()
+			a.look("acl:2")
+			a.do("correct the file", func() { h.writeFile("acl", "topic #\ntopic jobs/#\n") })
+		}},
+	}
+}
