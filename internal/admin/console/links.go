@@ -12,19 +12,23 @@ import (
 
 // findLinkProblem returns the problem of a member whose broker is running, but cannot be linked. Starting it would not help.
 func findLinkProblem(m *pb.Member) (problem, bool) {
-	p := problem{severity: unavailable}
 	switch link := m.GetLinkProblem(); link.GetKind() {
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE:
-		p.kind, p.Manual, p.Text = finding.CookieMismatch, remedy.Cookie, m.GetNode()+" is running with another cookie"
-		p.Help = "Put the same distributed_cookie into the files of all nodes. Then run this on a node whose file you have changed since its start:"
-		p.Command = "mqadmin cookie rotate"
+		return problem{
+			kind: finding.CookieMismatch, Manual: remedy.Cookie, severity: unavailable, Text: m.GetNode() + " is running with another cookie",
+			Help:    "Put the same distributed_cookie into the files of all nodes. Then run this on a node whose file you have changed since its start:",
+			Command: "mqadmin cookie rotate",
+		}, true
 	case pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE:
-		p.kind, p.Manual, p.Text = finding.LinkCertificate, remedy.LinkCertificates, m.GetNode()+" is running, but a certificate of the cluster port is refused"
-		p.Help = "Give all nodes valid certificates of one CA, or none. Restart a node whose settings you change. The error was: " + link.GetText()
+		return problem{
+			kind: finding.LinkCertificate, Manual: remedy.LinkCertificates, severity: unavailable,
+			Text: m.GetNode() + " is running, but a certificate of the cluster port is refused",
+			Help: "Give all nodes valid certificates of one CA, or none. Restart a node whose settings you change. The error was: " + link.GetText(),
+		}, true
 	default:
-		return p, false
+		var none problem
+		return none, false
 	}
-	return p, true
 }
 
 func isRunningUnlinked(m *pb.Member) bool {

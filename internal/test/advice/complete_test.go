@@ -90,6 +90,23 @@ func listKinds(t *testing.T) (kinds []finding.Kind) {
 	return slices.Sorted(slices.Values(kinds))
 }
 
+func TestEveryKindHasARow(t *testing.T) {
+	kinds, rows := listKinds(t), listRows()
+	for i, kind := range kinds {
+		if !slices.ContainsFunc(rows, func(r row) bool { return r.kind == kind }) {
+			t.Errorf("no row follows the advice of %s", kind)
+		}
+		if i > 0 && kind == kinds[i-1] {
+			t.Errorf("two findings are named %s", kind)
+		}
+	}
+	for _, r := range rows {
+		if !slices.Contains(kinds, r.kind) {
+			t.Errorf("%s has a row, but is not in package finding", r.kind)
+		}
+	}
+}
+
 func TestEveryProblemHasAKind(t *testing.T) {
 	count := 0
 	for _, l := range readSource(t, "admin/console", "admin/doctor").listLiterals() {

@@ -28,6 +28,7 @@ func listMemberRows() []row {
 			s.n3.Kill()
 			time.Sleep(10 * time.Second) // during an election, there is no command
 			s.find().runCommand()
+			s.remaining = []finding.Kind{finding.PairWithoutFailover}
 		}},
 		{kind: finding.NodeRemoved, way: "seen on that node", run: func(s *site) {
 			s.returnAfterRecovery()
