@@ -13,6 +13,7 @@ type Jobs struct {
 	Sessions SessionCloser
 	Cordon   Cordon
 	Remover  Remover
+	Replacer Replacer
 	Config   ConfigFile
 	Messages Messages
 	Cookie   CookieRotator

@@ -34,7 +34,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
-			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
+			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Replacer: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart,
 		},
 		Listeners: adapter.Listeners{

@@ -379,8 +379,9 @@ func (b *Broker) openEngine() (err error) {
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Announcer: b.presence, Clock: b.clock,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
-		StoresWillAuthors: b.meta.KeepsWillAuthors,
-		CheckReservation:  b.newReservationCheck(),
+		ExplainUnavailable: b.explainUnavailable,
+		StoresWillAuthors:  b.meta.KeepsWillAuthors,
+		CheckReservation:   b.newReservationCheck(),
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.groupMonitor = b.newGroupMonitor()
@@ -391,6 +392,7 @@ func (b *Broker) openEngine() (err error) {
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, Records: b.store, Router: b.router,
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
 		StandIns: b.mixed.WrapStandIns(b.standIns), NewTransferClient: b.mixed.NewTransferClient, StoreID: uint64(b.store.Lineage().Store),
+		CountCopy:     b.standIns.CountCopy,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
 		EnqueueTimeout: b.enqueueTimeout, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),

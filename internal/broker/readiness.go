@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
+	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
@@ -20,7 +21,11 @@ func (b *Broker) clientChecks() readiness.Checks {
 	return readiness.Checks{
 		{
 			Code: "seeking", Text: "Cluster is not found yet", Help: "Check that the other nodes are running and reachable.",
-			Fails: b.cluster.IsSeeking,
+			Fails: func() bool { return b.cluster.IsSeeking() && !b.cluster.HasNewDisk() },
+		},
+		{
+			Code: readiness.NewDisk, Text: b.describeNewDisk(), Help: "If the previous disk is only not mounted, stop the broker and mount it instead.",
+			Fails: b.cluster.HasNewDisk,
 		},
 		{
 			Code: "starting", Text: "The node is still starting", Help: "Wait until it has opened its MQTT listeners.",
@@ -105,6 +110,18 @@ func (b *Broker) storeChecks() readiness.Checks {
 			Fails: func() bool { return !b.replica.AcceptsMessages() },
 		},
 	}
+}
+
+func (b *Broker) describeNewDisk() string {
+	return "The node has started without its data; if its disk is lost, run: " + cluster.ReplaceCommand(b.name)
+}
+
+// explainUnavailable is session.Config.ExplainUnavailable. A node with a new disk has no users, so it would call every login wrong.
+func (b *Broker) explainUnavailable() string {
+	if b.cluster.HasNewDisk() {
+		return b.describeNewDisk()
+	}
+	return ""
 }
 
 func (b *Broker) hasStoppedListener() bool {

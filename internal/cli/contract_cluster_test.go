@@ -196,6 +196,15 @@ func (c *contractCluster) prepare(step string) {
 		text, err := os.ReadFile(c.nodes[0].file())
 		c.check(err)
 		c.check(os.WriteFile(c.nodes[0].file(), append(text, rest+"\n"...), 0o600))
+	case "wipe": // n4 restarts at the same cluster address without its data
+		n := c.nodes[3]
+		address := strings.TrimSpace(run(c.t, n, "cluster", "show", "--jq", ".members[-1].address"))
+		n.end(c.t)
+		text, err := os.ReadFile(n.file())
+		c.check(err)
+		c.check(os.WriteFile(n.file(), append(text, "listener.vmq.clustering = "+address+"\n"...), 0o600))
+		c.check(os.RemoveAll(filepath.Join(n.dir, "data")))
+		n.start(c.t)
 	case "cookie":
 		for _, n := range c.nodes {
 			text, err := os.ReadFile(n.file())

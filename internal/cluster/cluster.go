@@ -117,6 +117,8 @@ type Config struct {
 	Replicas               Replicas
 	StandIns               StandIns
 	Stalls                 *stall.Detector
+	// CountCopy is standin.Service.CountCopy.
+	CountCopy func(message.NodeID) (*clusterpb.CountCopyResponse, error)
 	// NewTransferClient returns the client for a member. If it is nil, the generated client is used.
 	NewTransferClient func(message.NodeID, grpc.ClientConnInterface) clusterpb.TransferServiceClient
 	// RegistersAlone returns allow_register_during_netsplit.
@@ -189,6 +191,7 @@ type Cluster struct {
 	membershipMu sync.Mutex  // held during a join or leave
 	seeking      atomic.Bool // this node searches for a cluster
 	cordoned     atomic.Bool // see IsCordoned
+	newDisk      newDisk
 	links        links
 	lease        lease
 	quorumSince  monotonic.Atomic // 0 without a quorum

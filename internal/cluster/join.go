@@ -72,6 +72,7 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 		return nil, err
 	}
 	// This node is a member now; the join can no longer be undone.
+	c.newDisk.claim.Store(nil)
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), c.cfg.JoinTimeout)
 	defer cancel()
 	progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
@@ -158,6 +159,7 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 			"only a standalone node can run `cluster join`, so leave the current cluster first: mqadmin cluster leave node=%s -k",
 			c.cfg.Name, memberNames(members, c.cfg.Self), c.cfg.Name))
 	}
+	c.noteClaim(other)
 	err = c.checkMembers(ctx, other)
 	if c.seeking.Load() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {
 		// An unreachable member with the name of this node is this node before it lost its disk.

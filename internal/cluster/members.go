@@ -34,6 +34,9 @@ func (c *Cluster) refreshMembers() {
 		out[i] = peer.Member{ID: m.ID, Name: m.Name, Address: m.Address}
 		c.receiver.AddMember(m.Name)
 	}
+	if len(members) > 1 { // also if another node has joined this one
+		c.newDisk.claim.Store(nil)
+	}
 	c.cfg.Port.SetMembers(out)
 	id := c.cfg.Port.Identity() // may have a later generation than the metadata, see applyStanding
 	if cluster != 0 && (id.Cluster != cluster || id.Generation.Number < gen.Number) && !c.cfg.Meta.Status().Joining {

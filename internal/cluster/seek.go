@@ -160,6 +160,9 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	if m == nil {
 		return nil
 	}
+	if !c.isRunning(m.ID) && !c.hasMajority(c.cfg.Meta.Status().Voters, c.cfg.Port.IsUp) { // only an operator may force a recovery
+		return newDiskError(m.Name)
+	}
 	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was running a moment ago; "+
 			"if that member runs on another machine, give this node a different nodename", m.Name))

@@ -31,6 +31,7 @@ func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	s := &service{c: c}
 	clusterpb.RegisterClusterServiceServer(r, s)
 	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
+	clusterpb.RegisterReplacementServiceServer(r, replacementService{c: c})
 	clusterpb.RegisterTransferServiceServer(r, c.TransferServer())
 }
 
@@ -114,6 +115,9 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	defer cancel()
 	cadence.Await(linking, electionPoll, func() bool { return c.cfg.Meta.Status().Quorum })
 	if !c.awaitLeader(waiting) {
+		if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil && !c.isRunning(old.ID) {
+			return newDiskError(old.Name) // the missing majority may be waiting for this very node
+		}
 		return errNoLeader
 	}
 	if err := c.checkSessionsRead(); err != nil {
@@ -133,9 +137,7 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename on the "+
 				"joining node and restart that node", old.Name))
 		}
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("the cluster already has a member named %s that is not running. "+
-			"The joining node has the same name but different data, either because its disk was wiped or because it is another "+
-			"machine. To remove the old member, run this on a running member: mqadmin cluster leave node=%s", old.Name, old.Name))
+		return newDiskError(old.Name)
 	}
 	conn, err := c.dialMember(ctx, m)
 	if err == nil {

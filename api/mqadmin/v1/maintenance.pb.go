@@ -22,6 +22,67 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// ReplaceLoss says which acknowledged messages are lost with a disk.
+type ReplaceLoss int32
+
+const (
+	// The node had already been removed, so the call only joins it.
+	ReplaceLoss_REPLACE_LOSS_UNSPECIFIED ReplaceLoss = 0
+	// The copy has every message that the node acknowledged.
+	ReplaceLoss_REPLACE_LOSS_NONE ReplaceLoss = 1
+	// The copy was current. It lacks only the messages, if any, that the node accepted while it was cut off.
+	ReplaceLoss_REPLACE_LOSS_IF_CUT_OFF ReplaceLoss = 2
+	// The copy was behind, so it may lack any message, and may have some that were already delivered.
+	ReplaceLoss_REPLACE_LOSS_COPY_BEHIND ReplaceLoss = 3
+	// There is no copy, so all messages and jobs on the disk are lost.
+	ReplaceLoss_REPLACE_LOSS_ALL ReplaceLoss = 4
+)
+
+// Enum value maps for ReplaceLoss.
+var (
+	ReplaceLoss_name = map[int32]string{
+		0: "REPLACE_LOSS_UNSPECIFIED",
+		1: "REPLACE_LOSS_NONE",
+		2: "REPLACE_LOSS_IF_CUT_OFF",
+		3: "REPLACE_LOSS_COPY_BEHIND",
+		4: "REPLACE_LOSS_ALL",
+	}
+	ReplaceLoss_value = map[string]int32{
+		"REPLACE_LOSS_UNSPECIFIED": 0,
+		"REPLACE_LOSS_NONE":        1,
+		"REPLACE_LOSS_IF_CUT_OFF":  2,
+		"REPLACE_LOSS_COPY_BEHIND": 3,
+		"REPLACE_LOSS_ALL":         4,
+	}
+)
+
+func (x ReplaceLoss) Enum() *ReplaceLoss {
+	p := new(ReplaceLoss)
+	*p = x
+	return p
+}
+
+func (x ReplaceLoss) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ReplaceLoss) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_maintenance_proto_enumTypes[0].Descriptor()
+}
+
+func (ReplaceLoss) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_maintenance_proto_enumTypes[0]
+}
+
+func (x ReplaceLoss) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ReplaceLoss.Descriptor instead.
+func (ReplaceLoss) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{0}
+}
+
 // CordonNodeRequest contains the options of a CordonNode call.
 type CordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -768,6 +829,321 @@ func (x *RemoveResult) GetDryRun() bool {
 	return false
 }
 
+// ReplaceNodeRequest names the node that has a new disk.
+type ReplaceNodeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// If true, the call reports what would be recovered, but changes nothing.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceNodeRequest) Reset() {
+	*x = ReplaceNodeRequest{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceNodeRequest) ProtoMessage() {}
+
+func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
+func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReplaceNodeRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReplaceNodeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// ReplaceNodeResponse carries either a progress report or the final result.
+type ReplaceNodeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The content of the message.
+	//
+	// Types that are valid to be assigned to Event:
+	//
+	//	*ReplaceNodeResponse_Step
+	//	*ReplaceNodeResponse_Result
+	Event         isReplaceNodeResponse_Event `protobuf_oneof:"event"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceNodeResponse) Reset() {
+	*x = ReplaceNodeResponse{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceNodeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceNodeResponse) ProtoMessage() {}
+
+func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
+func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReplaceNodeResponse) GetEvent() isReplaceNodeResponse_Event {
+	if x != nil {
+		return x.Event
+	}
+	return nil
+}
+
+func (x *ReplaceNodeResponse) GetStep() string {
+	if x != nil {
+		if x, ok := x.Event.(*ReplaceNodeResponse_Step); ok {
+			return x.Step
+		}
+	}
+	return ""
+}
+
+func (x *ReplaceNodeResponse) GetResult() *ReplaceResult {
+	if x != nil {
+		if x, ok := x.Event.(*ReplaceNodeResponse_Result); ok {
+			return x.Result
+		}
+	}
+	return nil
+}
+
+type isReplaceNodeResponse_Event interface {
+	isReplaceNodeResponse_Event()
+}
+
+type ReplaceNodeResponse_Step struct {
+	// Human-readable description of the step that begins.
+	Step string `protobuf:"bytes,1,opt,name=step,proto3,oneof"`
+}
+
+type ReplaceNodeResponse_Result struct {
+	// The result, which ends the stream.
+	Result *ReplaceResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
+}
+
+func (*ReplaceNodeResponse_Step) isReplaceNodeResponse_Event() {}
+
+func (*ReplaceNodeResponse_Result) isReplaceNodeResponse_Event() {}
+
+// ReplaceResult describes what is recovered from the previous disk of a node, and what is lost.
+type ReplaceResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// False if the node is already a running member.
+	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The call was a dry run.
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Number of durable sessions that may have had messages on the previous disk. They keep their subscriptions.
+	DurableSessions uint64 `protobuf:"varint,4,opt,name=durable_sessions,json=durableSessions,proto3" json:"durable_sessions,omitempty"`
+	// Name of the node that holds the second copy. The field is empty if there is none.
+	CopyHolder string `protobuf:"bytes,5,opt,name=copy_holder,json=copyHolder,proto3" json:"copy_holder,omitempty"`
+	// Which messages the second copy lacks.
+	Loss ReplaceLoss `protobuf:"varint,6,opt,name=loss,proto3,enum=mqadmin.v1.ReplaceLoss" json:"loss,omitempty"`
+	// The part of the second copy that other nodes had not taken over yet. The field is absent if it could not be counted.
+	Recovered *CopyContents `protobuf:"bytes,7,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// True if the holder is still passing on messages from the copy. It continues in the background.
+	Recovering    bool `protobuf:"varint,8,opt,name=recovering,proto3" json:"recovering,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceResult) Reset() {
+	*x = ReplaceResult{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceResult) ProtoMessage() {}
+
+func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
+func (*ReplaceResult) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ReplaceResult) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReplaceResult) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *ReplaceResult) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *ReplaceResult) GetDurableSessions() uint64 {
+	if x != nil {
+		return x.DurableSessions
+	}
+	return 0
+}
+
+func (x *ReplaceResult) GetCopyHolder() string {
+	if x != nil {
+		return x.CopyHolder
+	}
+	return ""
+}
+
+func (x *ReplaceResult) GetLoss() ReplaceLoss {
+	if x != nil {
+		return x.Loss
+	}
+	return ReplaceLoss_REPLACE_LOSS_UNSPECIFIED
+}
+
+func (x *ReplaceResult) GetRecovered() *CopyContents {
+	if x != nil {
+		return x.Recovered
+	}
+	return nil
+}
+
+func (x *ReplaceResult) GetRecovering() bool {
+	if x != nil {
+		return x.Recovering
+	}
+	return false
+}
+
+// CopyContents counts the messages in a second copy.
+type CopyContents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Messages in the queues of durable sessions, including the jobs that workers hold.
+	Messages uint64 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	// Jobs that wait in shared groups.
+	Jobs uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// Dead letters of shared groups.
+	DeadLetters   uint64 `protobuf:"varint,3,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyContents) Reset() {
+	*x = CopyContents{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyContents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyContents) ProtoMessage() {}
+
+func (x *CopyContents) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyContents.ProtoReflect.Descriptor instead.
+func (*CopyContents) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CopyContents) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *CopyContents) GetJobs() uint64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *CopyContents) GetDeadLetters() uint64 {
+	if x != nil {
+		return x.DeadLetters
+	}
+	return 0
+}
+
 // RebalanceClusterRequest has the options of a rebalance.
 type RebalanceClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -790,7 +1166,7 @@ type RebalanceClusterRequest struct {
 
 func (x *RebalanceClusterRequest) Reset() {
 	*x = RebalanceClusterRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +1178,7 @@ func (x *RebalanceClusterRequest) String() string {
 func (*RebalanceClusterRequest) ProtoMessage() {}
 
 func (x *RebalanceClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +1191,7 @@ func (x *RebalanceClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceClusterRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RebalanceClusterRequest) GetRate() uint32 {
@@ -866,7 +1242,7 @@ type NodeAddress struct {
 
 func (x *NodeAddress) Reset() {
 	*x = NodeAddress{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1254,7 @@ func (x *NodeAddress) String() string {
 func (*NodeAddress) ProtoMessage() {}
 
 func (x *NodeAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1267,7 @@ func (x *NodeAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddress.ProtoReflect.Descriptor instead.
 func (*NodeAddress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeAddress) GetNode() string {
@@ -923,7 +1299,7 @@ type RebalanceStep struct {
 
 func (x *RebalanceStep) Reset() {
 	*x = RebalanceStep{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1311,7 @@ func (x *RebalanceStep) String() string {
 func (*RebalanceStep) ProtoMessage() {}
 
 func (x *RebalanceStep) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1324,7 @@ func (x *RebalanceStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStep.ProtoReflect.Descriptor instead.
 func (*RebalanceStep) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RebalanceStep) GetCount() uint64 {
@@ -988,7 +1364,7 @@ type RebalanceClusterResponse struct {
 
 func (x *RebalanceClusterResponse) Reset() {
 	*x = RebalanceClusterResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1376,7 @@ func (x *RebalanceClusterResponse) String() string {
 func (*RebalanceClusterResponse) ProtoMessage() {}
 
 func (x *RebalanceClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1389,7 @@ func (x *RebalanceClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceClusterResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RebalanceClusterResponse) GetEvent() isRebalanceClusterResponse_Event {
@@ -1080,7 +1456,7 @@ type RebalanceResult struct {
 
 func (x *RebalanceResult) Reset() {
 	*x = RebalanceResult{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1468,7 @@ func (x *RebalanceResult) String() string {
 func (*RebalanceResult) ProtoMessage() {}
 
 func (x *RebalanceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1481,7 @@ func (x *RebalanceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResult.ProtoReflect.Descriptor instead.
 func (*RebalanceResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RebalanceResult) GetNodes() []*NodeBalance {
@@ -1154,7 +1530,7 @@ type NodeBalance struct {
 
 func (x *NodeBalance) Reset() {
 	*x = NodeBalance{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1166,7 +1542,7 @@ func (x *NodeBalance) String() string {
 func (*NodeBalance) ProtoMessage() {}
 
 func (x *NodeBalance) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1179,7 +1555,7 @@ func (x *NodeBalance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBalance.ProtoReflect.Descriptor instead.
 func (*NodeBalance) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeBalance) GetNode() string {
@@ -1266,7 +1642,30 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x0fqueued_messages\x18\x06 \x01(\x04H\x00R\x0equeuedMessages\x88\x01\x01\x12\x18\n" +
 	"\amembers\x18\a \x03(\tR\amembers\x12\x17\n" +
 	"\adry_run\x18\b \x01(\bR\x06dryRunB\x12\n" +
-	"\x10_queued_messages\"\xd9\x01\n" +
+	"\x10_queued_messages\"A\n" +
+	"\x12ReplaceNodeRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"i\n" +
+	"\x13ReplaceNodeResponse\x12\x14\n" +
+	"\x04step\x18\x01 \x01(\tH\x00R\x04step\x123\n" +
+	"\x06result\x18\x02 \x01(\v2\x19.mqadmin.v1.ReplaceResultH\x00R\x06resultB\a\n" +
+	"\x05event\"\xa7\x02\n" +
+	"\rReplaceResult\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12)\n" +
+	"\x10durable_sessions\x18\x04 \x01(\x04R\x0fdurableSessions\x12\x1f\n" +
+	"\vcopy_holder\x18\x05 \x01(\tR\n" +
+	"copyHolder\x12+\n" +
+	"\x04loss\x18\x06 \x01(\x0e2\x17.mqadmin.v1.ReplaceLossR\x04loss\x126\n" +
+	"\trecovered\x18\a \x01(\v2\x18.mqadmin.v1.CopyContentsR\trecovered\x12\x1e\n" +
+	"\n" +
+	"recovering\x18\b \x01(\bR\n" +
+	"recovering\"a\n" +
+	"\fCopyContents\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12!\n" +
+	"\fdead_letters\x18\x03 \x01(\x04R\vdeadLetters\"\xd9\x01\n" +
 	"\x17RebalanceClusterRequest\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\rR\x04rate\x12+\n" +
 	"\x11tolerance_percent\x18\x02 \x01(\rR\x10tolerancePercent\x125\n" +
@@ -1293,14 +1692,21 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x04R\x06before\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\"\n" +
-	"\fdisconnected\x18\x04 \x01(\x04R\fdisconnected2\xc2\x04\n" +
+	"\fdisconnected\x18\x04 \x01(\x04R\fdisconnected*\x93\x01\n" +
+	"\vReplaceLoss\x12\x1c\n" +
+	"\x18REPLACE_LOSS_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11REPLACE_LOSS_NONE\x10\x01\x12\x1b\n" +
+	"\x17REPLACE_LOSS_IF_CUT_OFF\x10\x02\x12\x1c\n" +
+	"\x18REPLACE_LOSS_COPY_BEHIND\x10\x03\x12\x14\n" +
+	"\x10REPLACE_LOSS_ALL\x10\x042\xb3\x05\n" +
 	"\x12MaintenanceService\x12f\n" +
 	"\n" +
 	"CordonNode\x12\x1d.mqadmin.v1.CordonNodeRequest\x1a\x1e.mqadmin.v1.CordonNodeResponse\"\x19\xc8\xc1\x18\x03\xd2\xc1\x18\x11POST /node/cordon\x12n\n" +
 	"\fUncordonNode\x12\x1f.mqadmin.v1.UncordonNodeRequest\x1a .mqadmin.v1.UncordonNodeResponse\"\x1b\xc8\xc1\x18\x03\xd2\xc1\x18\x13POST /node/uncordon\x12d\n" +
 	"\tDrainNode\x12\x1c.mqadmin.v1.DrainNodeRequest\x1a\x1d.mqadmin.v1.DrainNodeResponse\"\x18\xc8\xc1\x18\x03\xd2\xc1\x18\x10POST /node/drain0\x01\x12k\n" +
 	"\n" +
-	"RemoveNode\x12\x1d.mqadmin.v1.RemoveNodeRequest\x1a\x1e.mqadmin.v1.RemoveNodeResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /cluster/remove0\x01\x12\x80\x01\n" +
+	"RemoveNode\x12\x1d.mqadmin.v1.RemoveNodeRequest\x1a\x1e.mqadmin.v1.RemoveNodeResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /cluster/remove0\x01\x12o\n" +
+	"\vReplaceNode\x12\x1e.mqadmin.v1.ReplaceNodeRequest\x1a\x1f.mqadmin.v1.ReplaceNodeResponse\"\x1d\xc8\xc1\x18\x03\xd2\xc1\x18\x15POST /cluster/replace0\x01\x12\x80\x01\n" +
 	"\x10RebalanceCluster\x12#.mqadmin.v1.RebalanceClusterRequest\x1a$.mqadmin.v1.RebalanceClusterResponse\"\x1f\xc8\xc1\x18\x02\xd2\xc1\x18\x17POST /cluster/rebalance0\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
@@ -1315,54 +1721,65 @@ func file_mqadmin_v1_maintenance_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_maintenance_proto_rawDescData
 }
 
-var file_mqadmin_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_mqadmin_v1_maintenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_mqadmin_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_mqadmin_v1_maintenance_proto_goTypes = []any{
-	(*CordonNodeRequest)(nil),        // 0: mqadmin.v1.CordonNodeRequest
-	(*CordonNodeResponse)(nil),       // 1: mqadmin.v1.CordonNodeResponse
-	(*UncordonNodeRequest)(nil),      // 2: mqadmin.v1.UncordonNodeRequest
-	(*UncordonNodeResponse)(nil),     // 3: mqadmin.v1.UncordonNodeResponse
-	(*DrainNodeRequest)(nil),         // 4: mqadmin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),        // 5: mqadmin.v1.DrainNodeResponse
-	(*DrainResult)(nil),              // 6: mqadmin.v1.DrainResult
-	(*RemoveNodeRequest)(nil),        // 7: mqadmin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 8: mqadmin.v1.RemoveNodeResponse
-	(*RemoveResult)(nil),             // 9: mqadmin.v1.RemoveResult
-	(*RebalanceClusterRequest)(nil),  // 10: mqadmin.v1.RebalanceClusterRequest
-	(*NodeAddress)(nil),              // 11: mqadmin.v1.NodeAddress
-	(*RebalanceStep)(nil),            // 12: mqadmin.v1.RebalanceStep
-	(*RebalanceClusterResponse)(nil), // 13: mqadmin.v1.RebalanceClusterResponse
-	(*RebalanceResult)(nil),          // 14: mqadmin.v1.RebalanceResult
-	(*NodeBalance)(nil),              // 15: mqadmin.v1.NodeBalance
-	(*JobProgress)(nil),              // 16: mqadmin.v1.JobProgress
-	(*LeaveProgress)(nil),            // 17: mqadmin.v1.LeaveProgress
-	(*durationpb.Duration)(nil),      // 18: google.protobuf.Duration
+	(ReplaceLoss)(0),                 // 0: mqadmin.v1.ReplaceLoss
+	(*CordonNodeRequest)(nil),        // 1: mqadmin.v1.CordonNodeRequest
+	(*CordonNodeResponse)(nil),       // 2: mqadmin.v1.CordonNodeResponse
+	(*UncordonNodeRequest)(nil),      // 3: mqadmin.v1.UncordonNodeRequest
+	(*UncordonNodeResponse)(nil),     // 4: mqadmin.v1.UncordonNodeResponse
+	(*DrainNodeRequest)(nil),         // 5: mqadmin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),        // 6: mqadmin.v1.DrainNodeResponse
+	(*DrainResult)(nil),              // 7: mqadmin.v1.DrainResult
+	(*RemoveNodeRequest)(nil),        // 8: mqadmin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 9: mqadmin.v1.RemoveNodeResponse
+	(*RemoveResult)(nil),             // 10: mqadmin.v1.RemoveResult
+	(*ReplaceNodeRequest)(nil),       // 11: mqadmin.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),      // 12: mqadmin.v1.ReplaceNodeResponse
+	(*ReplaceResult)(nil),            // 13: mqadmin.v1.ReplaceResult
+	(*CopyContents)(nil),             // 14: mqadmin.v1.CopyContents
+	(*RebalanceClusterRequest)(nil),  // 15: mqadmin.v1.RebalanceClusterRequest
+	(*NodeAddress)(nil),              // 16: mqadmin.v1.NodeAddress
+	(*RebalanceStep)(nil),            // 17: mqadmin.v1.RebalanceStep
+	(*RebalanceClusterResponse)(nil), // 18: mqadmin.v1.RebalanceClusterResponse
+	(*RebalanceResult)(nil),          // 19: mqadmin.v1.RebalanceResult
+	(*NodeBalance)(nil),              // 20: mqadmin.v1.NodeBalance
+	(*JobProgress)(nil),              // 21: mqadmin.v1.JobProgress
+	(*LeaveProgress)(nil),            // 22: mqadmin.v1.LeaveProgress
+	(*durationpb.Duration)(nil),      // 23: google.protobuf.Duration
 }
 var file_mqadmin_v1_maintenance_proto_depIdxs = []int32{
-	16, // 0: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
-	6,  // 1: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
-	17, // 2: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	9,  // 3: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
-	11, // 4: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
-	12, // 5: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
-	18, // 6: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
-	16, // 7: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
-	14, // 8: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
-	15, // 9: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
-	0,  // 10: mqadmin.v1.MaintenanceService.CordonNode:input_type -> mqadmin.v1.CordonNodeRequest
-	2,  // 11: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
-	4,  // 12: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
-	7,  // 13: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
-	10, // 14: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
-	1,  // 15: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
-	3,  // 16: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
-	5,  // 17: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
-	8,  // 18: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
-	13, // 19: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
-	15, // [15:20] is the sub-list for method output_type
-	10, // [10:15] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	21, // 0: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
+	7,  // 1: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
+	22, // 2: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	10, // 3: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
+	13, // 4: mqadmin.v1.ReplaceNodeResponse.result:type_name -> mqadmin.v1.ReplaceResult
+	0,  // 5: mqadmin.v1.ReplaceResult.loss:type_name -> mqadmin.v1.ReplaceLoss
+	14, // 6: mqadmin.v1.ReplaceResult.recovered:type_name -> mqadmin.v1.CopyContents
+	16, // 7: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
+	17, // 8: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
+	23, // 9: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
+	21, // 10: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
+	19, // 11: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
+	20, // 12: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
+	1,  // 13: mqadmin.v1.MaintenanceService.CordonNode:input_type -> mqadmin.v1.CordonNodeRequest
+	3,  // 14: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
+	5,  // 15: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
+	8,  // 16: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
+	11, // 17: mqadmin.v1.MaintenanceService.ReplaceNode:input_type -> mqadmin.v1.ReplaceNodeRequest
+	15, // 18: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
+	2,  // 19: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
+	4,  // 20: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
+	6,  // 21: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
+	9,  // 22: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
+	12, // 23: mqadmin.v1.MaintenanceService.ReplaceNode:output_type -> mqadmin.v1.ReplaceNodeResponse
+	18, // 24: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
+	19, // [19:25] is the sub-list for method output_type
+	13, // [13:19] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_maintenance_proto_init() }
@@ -1382,7 +1799,11 @@ func file_mqadmin_v1_maintenance_proto_init() {
 		(*RemoveNodeResponse_Result)(nil),
 	}
 	file_mqadmin_v1_maintenance_proto_msgTypes[9].OneofWrappers = []any{}
-	file_mqadmin_v1_maintenance_proto_msgTypes[13].OneofWrappers = []any{
+	file_mqadmin_v1_maintenance_proto_msgTypes[11].OneofWrappers = []any{
+		(*ReplaceNodeResponse_Step)(nil),
+		(*ReplaceNodeResponse_Result)(nil),
+	}
+	file_mqadmin_v1_maintenance_proto_msgTypes[17].OneofWrappers = []any{
 		(*RebalanceClusterResponse_Progress)(nil),
 		(*RebalanceClusterResponse_Result)(nil),
 	}
@@ -1391,13 +1812,14 @@ func file_mqadmin_v1_maintenance_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_maintenance_proto_rawDesc), len(file_mqadmin_v1_maintenance_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   16,
+			NumEnums:      1,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_mqadmin_v1_maintenance_proto_goTypes,
 		DependencyIndexes: file_mqadmin_v1_maintenance_proto_depIdxs,
+		EnumInfos:         file_mqadmin_v1_maintenance_proto_enumTypes,
 		MessageInfos:      file_mqadmin_v1_maintenance_proto_msgTypes,
 	}.Build()
 	File_mqadmin_v1_maintenance_proto = out.File

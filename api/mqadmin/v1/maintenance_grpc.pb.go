@@ -23,6 +23,7 @@ const (
 	MaintenanceService_UncordonNode_FullMethodName     = "/mqadmin.v1.MaintenanceService/UncordonNode"
 	MaintenanceService_DrainNode_FullMethodName        = "/mqadmin.v1.MaintenanceService/DrainNode"
 	MaintenanceService_RemoveNode_FullMethodName       = "/mqadmin.v1.MaintenanceService/RemoveNode"
+	MaintenanceService_ReplaceNode_FullMethodName      = "/mqadmin.v1.MaintenanceService/ReplaceNode"
 	MaintenanceService_RebalanceCluster_FullMethodName = "/mqadmin.v1.MaintenanceService/RebalanceCluster"
 )
 
@@ -73,6 +74,19 @@ type MaintenanceServiceClient interface {
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveNodeResponse], error)
+	// ReplaceNode brings back a member that is running with a new, empty data directory. It removes the member's
+	// previous identity, recovers its sessions, messages and jobs from their second copy, and joins the node again. In a
+	// cluster of two, the removal is a forced recovery. Any member, or the new node itself, can handle the call. If the call
+	// fails after the removal, repeat it on the new node. The last message of the stream contains the result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason HAS_MEMBERS or VERSION_MISMATCH
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
+	ReplaceNode(ctx context.Context, in *ReplaceNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceNodeResponse], error)
 	// RebalanceCluster disconnects some clients from the nodes that have too
 	// many, so that these clients reconnect to other nodes. The call moves each
 	// client at most once, and ignores nodes that are down, cordoned or not
@@ -152,9 +166,28 @@ func (c *maintenanceServiceClient) RemoveNode(ctx context.Context, in *RemoveNod
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MaintenanceService_RemoveNodeClient = grpc.ServerStreamingClient[RemoveNodeResponse]
 
+func (c *maintenanceServiceClient) ReplaceNode(ctx context.Context, in *ReplaceNodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReplaceNodeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &MaintenanceService_ServiceDesc.Streams[2], MaintenanceService_ReplaceNode_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReplaceNodeRequest, ReplaceNodeResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MaintenanceService_ReplaceNodeClient = grpc.ServerStreamingClient[ReplaceNodeResponse]
+
 func (c *maintenanceServiceClient) RebalanceCluster(ctx context.Context, in *RebalanceClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RebalanceClusterResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &MaintenanceService_ServiceDesc.Streams[2], MaintenanceService_RebalanceCluster_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &MaintenanceService_ServiceDesc.Streams[3], MaintenanceService_RebalanceCluster_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -218,6 +251,19 @@ type MaintenanceServiceServer interface {
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	//   - UNAVAILABLE, with the error reason NO_QUORUM
 	RemoveNode(*RemoveNodeRequest, grpc.ServerStreamingServer[RemoveNodeResponse]) error
+	// ReplaceNode brings back a member that is running with a new, empty data directory. It removes the member's
+	// previous identity, recovers its sessions, messages and jobs from their second copy, and joins the node again. In a
+	// cluster of two, the removal is a forced recovery. Any member, or the new node itself, can handle the call. If the call
+	// fails after the removal, repeat it on the new node. The last message of the stream contains the result.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT
+	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
+	//   - FAILED_PRECONDITION, with the error reason HAS_MEMBERS or VERSION_MISMATCH
+	//   - ABORTED, with the error reason OPERATION_RUNNING
+	//   - UNAVAILABLE, with the error reason NO_QUORUM or NODE_DOWN
+	ReplaceNode(*ReplaceNodeRequest, grpc.ServerStreamingServer[ReplaceNodeResponse]) error
 	// RebalanceCluster disconnects some clients from the nodes that have too
 	// many, so that these clients reconnect to other nodes. The call moves each
 	// client at most once, and ignores nodes that are down, cordoned or not
@@ -250,6 +296,9 @@ func (UnimplementedMaintenanceServiceServer) DrainNode(*DrainNodeRequest, grpc.S
 }
 func (UnimplementedMaintenanceServiceServer) RemoveNode(*RemoveNodeRequest, grpc.ServerStreamingServer[RemoveNodeResponse]) error {
 	return status.Error(codes.Unimplemented, "method RemoveNode not implemented")
+}
+func (UnimplementedMaintenanceServiceServer) ReplaceNode(*ReplaceNodeRequest, grpc.ServerStreamingServer[ReplaceNodeResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReplaceNode not implemented")
 }
 func (UnimplementedMaintenanceServiceServer) RebalanceCluster(*RebalanceClusterRequest, grpc.ServerStreamingServer[RebalanceClusterResponse]) error {
 	return status.Error(codes.Unimplemented, "method RebalanceCluster not implemented")
@@ -333,6 +382,17 @@ func _MaintenanceService_RemoveNode_Handler(srv interface{}, stream grpc.ServerS
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type MaintenanceService_RemoveNodeServer = grpc.ServerStreamingServer[RemoveNodeResponse]
 
+func _MaintenanceService_ReplaceNode_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReplaceNodeRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(MaintenanceServiceServer).ReplaceNode(m, &grpc.GenericServerStream[ReplaceNodeRequest, ReplaceNodeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type MaintenanceService_ReplaceNodeServer = grpc.ServerStreamingServer[ReplaceNodeResponse]
+
 func _MaintenanceService_RebalanceCluster_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(RebalanceClusterRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -369,6 +429,11 @@ var MaintenanceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "RemoveNode",
 			Handler:       _MaintenanceService_RemoveNode_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReplaceNode",
+			Handler:       _MaintenanceService_ReplaceNode_Handler,
 			ServerStreams: true,
 		},
 		{

@@ -25,9 +25,22 @@ func findLinkProblem(m *pb.Member) (problem, bool) {
 			Text: m.GetNode() + " is running, but a certificate of the cluster port is refused",
 			Help: "Give all nodes valid certificates of one CA, or none. Restart a node whose settings you change. The error was: " + link.GetText(),
 		}, true
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK:
+		p := newDiskProblem(m, finding.NewDisk)
+		p.Help = describeQueues(m) + p.Help
+		return p, true
 	default:
 		var none problem
 		return none, false
+	}
+}
+
+// newDiskProblem describes a node with a new disk, as its cluster or the node itself sees it.
+func newDiskProblem(m *pb.Member, kind finding.Kind) problem {
+	return problem{
+		kind: kind, Manual: remedy.NewDisk, severity: unavailable, Text: m.GetNode() + " has started without its data",
+		Help:    "If its disk is only not mounted, stop its broker and mount the disk. If the disk is lost, bring the node back with:",
+		Command: "mqadmin cluster replace node=" + shellWord(m.GetNode()),
 	}
 }
 

@@ -43,6 +43,8 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		switch {
 		case !m.GetRunning():
 			out = append(out, downProblem(view, m))
+		case readiness.HasReason(m, readiness.NewDisk):
+			out = append(out, newDiskProblem(m, finding.NotReadyNewDisk))
 		case m.GetDiverged():
 			out = append(out, problem{
 				kind: finding.NodeDiverged, Manual: remedy.Diverged,
@@ -81,7 +83,7 @@ func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	}
 	p := problem{
 		kind: finding.NodeDown, Manual: remedy.NodeDown,
-		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeLink(m) + describeQueues(m) + "Start the broker on that node.",
+		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeLink(m) + describeQueues(m) + "Start the broker on that node, even if it has a new disk.",
 	}
 	switch {
 	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election

@@ -31,6 +31,7 @@ const (
 const (
 	CookieMismatch  Kind = "cookie_mismatch"
 	LinkCertificate Kind = "link_certificate_refused"
+	NewDisk         Kind = "new_disk"
 )
 
 // Findings about the resources and files of a node.
@@ -73,6 +74,7 @@ const (
 // before a node answers any call.
 const (
 	NotReadySeeking            Kind = "not_ready.seeking"
+	NotReadyNewDisk            Kind = "not_ready.new_disk"
 	NotReadyStarting           Kind = "not_ready.starting"
 	NotReadyListenerStopped    Kind = "not_ready.listener_stopped"
 	NotReadyMemoryExhausted    Kind = "not_ready.memory_exhausted"

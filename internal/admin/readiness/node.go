@@ -11,6 +11,7 @@ import (
 const (
 	Cordoned        = "cordoned"
 	ListenerStopped = "listener_stopped"
+	NewDisk         = "new_disk"
 	MetadataBehind  = "metadata_behind"
 )
 

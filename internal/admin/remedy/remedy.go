@@ -8,6 +8,7 @@ const (
 	Diverged         = "docs/guides/recovery.md#if-both-sides-were-recovered"
 	Cookie           = "docs/guides/clustering.md#the-cookie"
 	LinkCertificates = "docs/guides/tls.md#certificates-between-nodes"
+	NewDisk          = "docs/guides/recovery.md#replace-a-lost-disk"
 	CopyMissing      = "docs/guides/recovery.md#a-second-copy-is-not-current"
 	TwoNodes         = "docs/guides/two-nodes.md#set-up"
 	NotReady         = "docs/guides/load-balancers.md#why-a-node-is-not-ready"

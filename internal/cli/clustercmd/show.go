@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -111,10 +112,14 @@ func linkLine(m *pb.Member) string {
 		return ""
 	}
 	line := fmt.Sprintf("warning: the link to %s is down: %s", m.GetNode(), m.GetLinkProblem().GetText())
-	if m.GetLinkProblem().GetKind() == pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE {
-		line += "; put the same distributed_cookie into the files of all nodes, then run on a node that you changed: mqadmin cookie rotate"
+	switch m.GetLinkProblem().GetKind() {
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE:
+		return line + "; put the same distributed_cookie into the files of all nodes, then run on a node that you changed: mqadmin cookie rotate"
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK:
+		return line + "; if its disk is lost, run: mqadmin cluster replace node=" + shellword.Quote(m.GetNode())
+	default:
+		return line
 	}
-	return line
 }
 
 // partedLine explains why a node is no longer in the cluster, and how to rejoin it.

@@ -36,6 +36,9 @@ func (c *conn) onConnect(p *packet.Connect) bool {
 	case !c.pauseFrequentClient():
 		return false
 	}
+	if res := c.m.checkAvailable(); !res.Allowed() {
+		return c.refuse(res)
+	}
 	if res := c.checkBan(); !res.Allowed() { // before any plugin is asked
 		return c.refuse(res)
 	}

@@ -30,6 +30,16 @@ func checkReservedID(id message.SessionID) hook.Result {
 	return hook.Allow()
 }
 
+// checkAvailable denies every client while this node cannot judge logins.
+func (m *Manager) checkAvailable() hook.Result {
+	if m.cfg.ExplainUnavailable != nil {
+		if cause := m.cfg.ExplainUnavailable(); cause != "" {
+			return hook.Deny(packet.ServerUnavailable, "").Because(cause)
+		}
+	}
+	return hook.Allow()
+}
+
 // checkBan denies a banned client.
 func (m *Manager) checkBan(id message.SessionID, user string, address netip.Addr) hook.Result {
 	if m.cfg.Banned != nil {

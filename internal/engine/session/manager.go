@@ -103,6 +103,8 @@ type Config struct {
 	// Banned returns the reason of a ban, for the log, or "" if the client is not banned. The address is invalid for
 	// clients on a unix socket. A nil Banned bans no client.
 	Banned func(id message.SessionID, user string, address netip.Addr) string
+	// ExplainUnavailable returns why this node refuses all clients before their login, or "". It may be nil.
+	ExplainUnavailable func() string
 	// Events records connects, disconnects and refusals; may be nil.
 	Events *event.Log
 	// Announcer publishes connects and disconnects; may be nil.

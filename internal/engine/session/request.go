@@ -76,6 +76,7 @@ func (m *Manager) admitRequestClient(ctx context.Context, r Request, s *Settings
 	c := &r.Register.Client
 	checkBan := func() hook.Result { return m.checkBan(c.ID, c.Username, c.Connection.Peer.Addr()) }
 	for _, step := range []func() hook.Result{
+		m.checkAvailable,
 		func() hook.Result { return s.checkClientIDSize(c.ID.ClientID) },
 		checkBan,
 		func() hook.Result { return r.LoginChain.AuthOnRegister(ctx, r.Register, s.AllowAnonymous) },

@@ -1,13 +1,17 @@
 package advice
 
 import (
+	"errors"
 	"maps"
+	"strings"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
 const newCookie = "a-new-cookie-of-some-length"
@@ -16,6 +20,21 @@ const newCookie = "a-new-cookie-of-some-length"
 func useRealCookies(s *site) {
 	for _, n := range s.cluster.Nodes {
 		n.AdjustSystem = func(sys *broker.System) { sys.Secret = peer.NewSecret }
+	}
+}
+
+func (s *site) loseDisk(n *simulation.Node) {
+	n.Kill()
+	time.Sleep(10 * time.Second)
+	n.Wipe()
+	s.start(n)
+}
+
+// expectAnswer runs a command as a script would. A command that needs a confirmation then only prints its plan.
+func (s *site) expectAnswer(line, want string) {
+	s.t.Helper()
+	if r := s.try(line); !strings.Contains(r.stdout+r.stderr, want) {
+		s.fail("%s does not print %q: %+v", line, want, r)
 	}
 }
 
@@ -37,6 +56,59 @@ func listLinkRows() []row {
 			a.do("Put the same cookie into the files of all nodes", func() {
 				s.n1.Settings[config.CookieKey], s.n3.Settings[config.CookieKey] = newCookie, newCookie
 			})
+			a.runCommand()
+		}},
+		{kind: finding.NewDisk, run: func(s *site) {
+			offline := s.connect(s.newClient("offline"), s.n2)
+			s.check(offline.Subscribe("jobs/#", 1))
+			offline.Disconnect()
+			s.publishJobs(s.n2, 3)
+			s.loseDisk(s.n2)
+			a := s.find()
+			if _, err := s.newClient("early").Connect(s.n2); err == nil {
+				s.fail("the empty node has accepted a client")
+			}
+			s.expectAnswer(a.command, "recover 1 durable session, 3 queued messages, 8 jobs and 0 dead letters")
+			a.runCommand()
+			s.expectAnswer(a.command, "Nothing changed")
+		}},
+		{kind: finding.NewDisk, way: "after the jobs are done", run: func(s *site) {
+			s.loseDisk(s.n2)
+			s.expectJobsDone()
+			a := s.find()
+			s.expectAnswer(a.command, " 0 jobs")
+			a.runCommand()
+		}},
+		{kind: finding.NewDisk, way: "seeds", run: func(s *site) {
+			s.n2.PowerOff()
+			s.n2.Wipe()
+			s.n2.HasSeeds = true
+			started := make(chan error, 1)
+			go func() { started <- s.n2.Start() }()
+			s.find().runCommand()
+			s.check(<-started)
+		}},
+		{kind: finding.NewDisk, way: "another node is down", nodes: 3, run: func(s *site) {
+			s.n2.Kill()
+			s.loseDisk(s.n3)
+			a := s.find()
+			s.expectAnswer(a.command, "first start "+s.n2.FullName())
+			s.start(s.n2)
+			s.await("n2 is linked", func() error {
+				if !s.n1.Parts().Meta.Status().Quorum {
+					return errors.New("no quorum")
+				}
+				return nil
+			})
+			a.runCommand()
+		}},
+		{kind: finding.NotReadyNewDisk, run: func(s *site) {
+			s.loseDisk(s.n2)
+			s.workOn(s.n2)
+			a := s.find()
+			if err := s.n2.Join(s.n1); err == nil || !strings.Contains(err.Error(), a.command) {
+				s.fail("the join does not name the command: %v", err)
+			}
 			a.runCommand()
 		}},
 		{kind: finding.LinkCertificate, run: func(s *site) {

@@ -1,0 +1,56 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// countPage is the number of entries that CountInReplica reads at once.
+const countPage = 256
+
+// CountInReplica returns the numbers of jobs and dead letters in the replica of another node that this node has not taken.
+func (m *Manager) CountInReplica(store *msgstore.Store) (jobs, deadLetters int, err error) {
+	lanes, err := readStore(store, func(message.SessionID, *fields.Reader) {})
+	if err != nil {
+		return 0, 0, err
+	}
+	for name, on := range lanes {
+		taken, err := m.countTaken(store, name)
+		if err != nil {
+			return 0, 0, err
+		}
+		if class(name.ClientID[len(prefixLane)]) == classDead {
+			deadLetters += on.Messages - taken
+		} else {
+			jobs += on.Messages - taken
+		}
+	}
+	return jobs, deadLetters, nil
+}
+
+// countTaken reads the lane, because the spans of taken jobs also cover jobs that its node had deleted itself.
+func (m *Manager) countTaken(store *msgstore.Store, lane message.SessionID) (count int, err error) {
+	var seqs ticket.Spans
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		if t := m.taken[lane]; t != nil {
+			seqs = slices.Clone(t.seqs)
+		}
+	})
+	for from := uint64(0); len(seqs) > 0 && from <= uint64(seqs.Latest()); {
+		page, err := store.ListQueue(lane, from, countPage)
+		if len(page) == 0 {
+			return count, err
+		}
+		for _, job := range page {
+			if from = job.Seq + 1; seqs.Has(ticket.Time(job.Seq)) {
+				count++
+			}
+		}
+	}
+	return count, nil
+}
