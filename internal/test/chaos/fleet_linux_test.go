@@ -118,9 +118,15 @@ func (f *fleet) publish(ctx context.Context, n *clustertest.Node) {
 	}
 }
 
-// drain connects further consumers to a node, and waits until they have all their messages. They acknowledge nothing before all of them
-// are connected, so that the node has all their windows open at once. They stay connected until stop.
+// drain connects further consumers to a node, and waits until all that are connected have their messages.
 func (f *fleet) drain(ctx context.Context, n *clustertest.Node, count int) {
+	f.connect(n, count)
+	f.awaitMessages(ctx)
+}
+
+// connect returns when further consumers are connected to a node. They acknowledge nothing before, so that the node has all their windows
+// open at once. They stay connected until stop.
+func (f *fleet) connect(n *clustertest.Node, count int) {
 	var connecting sync.WaitGroup
 	connecting.Add(count)
 	f.missing.Add(int64(count * f.shape.perConsumer()))
@@ -137,12 +143,16 @@ func (f *fleet) drain(ctx context.Context, n *clustertest.Node, count int) {
 		})
 	}
 	f.offline = f.offline[count:]
+	connecting.Wait()
+}
+
+func (f *fleet) awaitMessages(ctx context.Context) {
 	for missing, progressAt := f.missing.Load(), time.Now(); missing > 0; time.Sleep(20 * time.Millisecond) {
 		if now := f.missing.Load(); now < missing {
 			missing, progressAt = now, time.Now()
 		}
 		if time.Since(progressAt) > 2*patience || ctx.Err() != nil {
-			f.t.Fatalf("the consumers on %s still lack %d messages; their last error: %v", n.Name, missing, f.findLastError())
+			f.t.Fatalf("the consumers still lack %d messages; their last error: %v", missing, f.findLastError())
 		}
 	}
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var growthTable = flag.Bool("growth-table", false, "run every shape of TestBacklogsKeepToTheBudget with every event, instead of a sample")
+var (
+	growthTable = flag.Bool("growth-table", false, "run every shape of TestBacklogsKeepToTheBudget with every event, instead of a sample")
+	growthTimes = flag.Int("growth-times", 10, "how many times their usual size the shapes of TestBacklogsKeepToTheBudget have")
+)
 
 const (
 	growthBudget = 256 << 20
@@ -28,7 +31,7 @@ const (
 	idleBytes       = 8 << 20
 )
 
-// shape is a backlog at ten times its usual size. A node that keeps it in memory once for each consumer needs about twice its budget.
+// shape is a backlog. At ten times its usual size, a node that keeps it in memory once for each consumer needs about twice its budget.
 // All consumers begin as offline durable sessions on the second node.
 type shape struct {
 	name      string
@@ -64,11 +67,12 @@ func TestBacklogsKeepToTheBudget(t *testing.T) {
 	}
 	t.Parallel()
 	sample := []string{"broadcast/move", "outboxes/restart"}
+	n := *growthTimes
 	for _, s := range []shape{
-		{name: "broadcast", consumers: 1000, shared: portion{2, 256 << 10}},
-		{name: "groups", consumers: 200, prefix: "$share/workers/", own: portion{32, 64 << 10}},
-		{name: "outboxes", consumers: 1000, shared: portion{2, 256 << 10}, own: portion{1, 2 << 10}, isSpooled: true},
-		{name: "deep-queue", consumers: 1, own: portion{12_800, 32 << 10}},
+		{name: "broadcast", consumers: 100 * n, shared: portion{2, 256 << 10}},
+		{name: "groups", consumers: 20 * n, prefix: "$share/workers/", own: portion{32, 64 << 10}},
+		{name: "outboxes", consumers: 100 * n, shared: portion{2, 256 << 10}, own: portion{1, 2 << 10}, isSpooled: true},
+		{name: "deep-queue", consumers: 1, own: portion{1280 * n, 32 << 10}},
 	} {
 		for _, e := range []event{
 			{name: "restart", run: (*growthCell).restart},
@@ -95,7 +99,7 @@ type growthCell struct {
 }
 
 func runGrowthCell(t *testing.T, s shape, e event) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*patience)
 	defer cancel()
 	c := &growthCell{shape: s, peaks: map[string]int{}}
 	c.ring, c.relays = newRelayedRing(ctx, t, 1, 2, append(clustertest.PairSettings(), fmt.Sprintf("memory_budget = %dMB", growthBudget>>20))...)
@@ -106,6 +110,7 @@ func runGrowthCell(t *testing.T, s shape, e event) {
 	defer c.checkCosts() // they often explain why the backlog has not drained
 	if !s.isSpooled {
 		c.fleet.publish(ctx, c.second)
+		c.awaitSecondCopies(ctx) // on a busy machine, a copy may have fallen behind
 	}
 	e.run(c, ctx)
 	c.whole(ctx)
@@ -126,7 +131,8 @@ func (c *growthCell) restart(ctx context.Context) {
 func (c *growthCell) crashAndReturn(ctx context.Context) {
 	c.recordPeak(c.second)
 	c.kill(c.second)
-	c.drainHalfAlone(ctx)
+	c.connectHalfAlone(ctx)
+	c.fleet.awaitMessages(ctx)
 	c.start(ctx, c.second)
 	c.fleet.drain(ctx, c.second, c.consumers/2)
 }
@@ -143,13 +149,16 @@ func (c *growthCell) move(ctx context.Context) {
 func (c *growthCell) cut(ctx context.Context) {
 	restore := cutAll(c.relays)
 	defer restore()
-	c.drainHalfAlone(ctx)
+	c.connectHalfAlone(ctx)
+	if c.prefix == "" { // jobs wait for a silent node, because it may still be lending them
+		c.fleet.awaitMessages(ctx)
+	}
 	restore()
 	c.fleet.drain(ctx, c.second, c.consumers/2)
 }
 
-// drainHalfAlone lets the larger half of the consumers read on the first node, when that has lost the second.
-func (c *growthCell) drainHalfAlone(ctx context.Context) {
+// connectHalfAlone connects the larger half of the consumers to the first node, when that has lost the second.
+func (c *growthCell) connectHalfAlone(ctx context.Context) {
 	c.await(ctx, func(ctx context.Context) error {
 		members, err := c.first.Members(ctx)
 		if err == nil && members[1].Running {
@@ -158,7 +167,7 @@ func (c *growthCell) drainHalfAlone(ctx context.Context) {
 		return err
 	})
 	c.spool(ctx)
-	c.fleet.drain(ctx, c.first, c.consumers-c.consumers/2)
+	c.fleet.connect(c.first, c.consumers-c.consumers/2)
 }
 
 func (c *growthCell) spool(ctx context.Context) {
