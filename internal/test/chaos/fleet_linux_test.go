@@ -151,7 +151,8 @@ func (f *fleet) awaitMessages(ctx context.Context) {
 		if now := f.missing.Load(); now < missing {
 			missing, progressAt = now, time.Now()
 		}
-		if time.Since(progressAt) > 2*patience || ctx.Err() != nil {
+		// A queue that moves delivers QoS 2 only when all of it has arrived, which takes minutes on a busy machine.
+		if time.Since(progressAt) > 8*patience || ctx.Err() != nil {
 			f.t.Fatalf("the consumers still lack %d messages; their last error: %v", missing, f.findLastError())
 		}
 	}
