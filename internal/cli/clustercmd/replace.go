@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -80,10 +81,10 @@ func describeReplacement(r *pb.ReplaceResult) string {
 		return command.Tense(isPlan, "Joined ", "Would join ") + r.GetNode() + ", whose previous disk was already given up"
 	}
 	text := fmt.Sprintf(command.Tense(isPlan, "Replaced %s, and recovered %s", "Would replace %s, and recover %s"),
-		r.GetNode(), command.Count(r.GetDurableSessions(), "durable session", "durable sessions"))
+		r.GetNode(), plural.Count(r.GetDurableSessions(), "durable session"))
 	if c := r.GetRecovered(); c != nil {
-		text += fmt.Sprintf(", %s, %s and %s", command.Count(c.GetMessages(), "queued message", "queued messages"),
-			command.Count(c.GetJobs(), "job", "jobs"), command.Count(c.GetDeadLetters(), "dead letter", "dead letters"))
+		text += fmt.Sprintf(", %s, %s and %s", plural.Count(c.GetMessages(), "queued message"),
+			plural.Count(c.GetJobs(), "job"), plural.Count(c.GetDeadLetters(), "dead letter"))
 	} else if r.GetCopyHolder() != "" {
 		text += " and an unknown number of messages and jobs"
 	}
