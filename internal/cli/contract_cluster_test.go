@@ -198,7 +198,7 @@ func (c *contractCluster) prepare(step string) {
 		c.check(os.WriteFile(c.nodes[0].file(), append(text, rest+"\n"...), 0o600))
 	case "wipe": // n4 restarts at the same cluster address without its data
 		n := c.nodes[3]
-		address := strings.TrimSpace(run(c.t, n, "cluster", "show", "--jq", ".members[-1].address"))
+		address := strings.TrimSpace(c.execute("cluster show --jq .members[-1].address --socket={socket4}", "").stdout)
 		n.end(c.t)
 		text, err := os.ReadFile(n.file())
 		c.check(err)
