@@ -36,9 +36,13 @@ func (s *sample) ShowCluster(context.Context, *pb.ShowClusterRequest) (*pb.ShowC
 		return &pb.Member{Node: name, Running: true, Ready: new(true), Role: role, Version: "1.0.0", Sessions: &sessions, Queued: &queued, Since: minutesAgo(26 * 24 * 60)}
 	}
 	return &pb.ShowClusterResponse{Node: host123, Leader: host123, HasQuorum: true, Members: []*pb.Member{
-		member(host123, pb.MemberRole_MEMBER_ROLE_LEADER, 372, 33), member(host124, pb.MemberRole_MEMBER_ROLE_VOTER, 361, 8),
+		member(host123, pb.MemberRole_MEMBER_ROLE_LEADER, 372, 35), member(host124, pb.MemberRole_MEMBER_ROLE_VOTER, 361, 8),
 		{Node: host125, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Since: minutesAgo(8.5)},
 	}}, nil
+}
+
+func (s *sample) ShowBridges(context.Context, *pb.ShowBridgesRequest) (*pb.ShowBridgesResponse, error) {
+	return &pb.ShowBridgesResponse{}, nil
 }
 
 // makeHistory makes up the hour of a node that ended some minutes ago, the same each time.
