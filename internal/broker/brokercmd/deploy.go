@@ -24,6 +24,7 @@ const defaultClusterWait = time.Minute
 type deployOptions struct {
 	dir, user, local string
 	wait             time.Duration
+	cookie           bool
 }
 
 func (c *command) deployCommand() *cobra.Command {
@@ -38,6 +39,7 @@ func (c *command) deployCommand() *cobra.Command {
 			"until the nodes have found each other. A host that already has its configuration\n" +
 			"gets only the certificate and its key, without a restart. The command refuses a\n" +
 			"host with any other configuration that accepts connections from the network.\n\n" +
+			"With --cookie, a configured host gets only the cookie, for \"mqadmin cookie rotate\".\n" +
 			"Replaced files are moved to /etc/mqadmin/previous-DATE.",
 		Example: "  " + c.name + " deploy --dir cluster\n  " + c.name + " deploy --local cluster/10.0.0.1",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -58,6 +60,7 @@ func (c *command) deployCommand() *cobra.Command {
 	f.StringVar(&o.dir, "dir", "", "`directory` that \"broker init\" has written")
 	f.StringVar(&o.user, "user", "", "`name` with which ssh logs in")
 	f.StringVar(&o.local, "local", "", "install this `folder` on this machine")
+	f.BoolVar(&o.cookie, "cookie", false, "install the cookie instead of the certificate")
 	f.DurationVar(&o.wait, "wait", 0, "time for the cluster to form: 1m, or 0 with --local")
 	return cmd
 }
@@ -124,6 +127,9 @@ func (o deployOptions) sendBundle(ctx context.Context, h setup.Host, bundle setu
 		args = []string{"-l", o.user}
 	}
 	remote := "broker deploy --local - --wait " + o.wait.String()
+	if o.cookie {
+		remote += " --cookie"
+	}
 	if o.user != "root" {
 		remote = "sudo " + remote
 	}

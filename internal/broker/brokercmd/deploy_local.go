@@ -65,6 +65,10 @@ func (c *command) deployLocally(cmd *cobra.Command, o deployOptions) error {
 	if err != nil {
 		return err
 	}
+	_, noCookie := os.Stat(filepath.Join(d.dir, setup.CookieFile))
+	if o.cookie && noCookie != nil {
+		return fmt.Errorf("there is no cookie to replace: %w", noCookie)
+	}
 	if _, err := os.Stat(target.config); errors.Is(err, fs.ErrNotExist) {
 		return d.installNode(o.wait)
 	}
@@ -72,8 +76,9 @@ func (c *command) deployLocally(cmd *cobra.Command, o deployOptions) error {
 	if err != nil {
 		return fmt.Errorf("the installed configuration is invalid; correct it, or move it away: %w", err)
 	}
-	_, noCookie := os.Stat(filepath.Join(d.dir, setup.CookieFile))
 	switch isSameNode := noCookie == nil && former.String("nodename") == next.String("nodename"); {
+	case isSameNode && o.cookie:
+		return d.installFiles(d.bundle.Cookie(), "the cookie")
 	case isSameNode:
 		return d.installCertificate(former)
 	case acceptsOtherMachines(former):
@@ -258,7 +263,8 @@ func (d deployment) awaitSeeds(cfg *config.Config, limit time.Duration) error {
 		}
 		if !cadence.Sleep(ctx, memberPollInterval) {
 			return fmt.Errorf("after %s, the cluster has %d of %d nodes; the broker keeps running, and %s names the reason if it is still waiting; "+
-				"check that all hosts are deployed and that port 44053 is open between them; brokers that already had data need \"mqadmin cluster join\"",
+				"check that all hosts are deployed with one cookie, and that port 44053 is open between them; "+
+				"brokers that already had data need \"mqadmin cluster join\"",
 				limit, found, want, cfg.String("log.console.file"))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,12 +26,13 @@ type initOptions struct {
 	names          []string
 	days           int
 	add, renew     bool
+	newCookie      bool
 }
 
 func (c *command) initCommand() *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use:   "init [--add | --renew] HOST... --dir DIR",
+		Use:   "init [--add | --renew | --new-cookie] HOST... --dir DIR",
 		Short: "Write the configuration and certificates of a secure cluster",
 		Long: "Write one folder for each host, with a configuration file, the cluster's cookie,\n" +
 			"and a certificate for MQTT clients, the admin API and the web console. A HOST is\n" +
@@ -41,12 +43,16 @@ func (c *command) initCommand() *cobra.Command {
 			"instead, give --cert and --key. In their paths, " + setup.HostPlaceholder + " stands for the host.\n\n" +
 			"Keep DIR, because --add and --renew need it. The command never overwrites a\n" +
 			"file: --renew moves the former certificates to DIR/previous-DATE. Without a\n" +
-			"HOST, it renews those of all hosts.",
+			"HOST, it renews those of all hosts. --new-cookie takes no HOST, and keeps the\n" +
+			"former cookie in the same way.",
 		Example: "  " + c.name + " init 10.0.0.1 10.0.0.2 --dir cluster\n" +
 			"  " + c.name + " init mq1 mq2 --dir cluster --cert '{host}.crt' --key '{host}.key'\n" +
 			"  " + c.name + " init --add 10.0.0.3 --dir cluster\n" +
 			"  " + c.name + " init --renew --dir cluster",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.newCookie {
+				return o.changeCookie(cmd, args)
+			}
 			hosts, certificates, err := o.parse(args, cmd.Flags().Changed("days"))
 			if err != nil {
 				return &usageError{err}
@@ -58,6 +64,7 @@ func (c *command) initCommand() *cobra.Command {
 	f.StringVar(&o.dir, "dir", "", "`directory` for the files of the cluster")
 	f.BoolVar(&o.add, "add", false, "add hosts to the cluster in the directory")
 	f.BoolVar(&o.renew, "renew", false, "give the hosts new keys and certificates")
+	f.BoolVar(&o.newCookie, "new-cookie", false, "give all hosts a new cookie")
 	f.StringSliceVar(&o.names, "name", nil, "another `name` that clients connect to")
 	f.IntVar(&o.days, "days", defaultCertificateDays, "lifetime of new certificates")
 	f.StringVar(&o.cert, "cert", "", "`file` with an existing certificate and its chain")
@@ -113,23 +120,48 @@ func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.C
 	return err
 }
 
-func describeCreation(dir setup.Dir, r setup.Result) string {
-	admin := "sudo mqadmin"
-	if first := r.Hosts[0]; first.IsLoopback() {
-		admin = "mqadmin --socket " + shellword.Quote(dir.Path(string(first), "run", "admin.sock"))
+func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
+	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key"}, cmd.Flags().Changed)
+	if len(args) > 0 || hasOtherFlag || o.dir == "" {
+		return &usageError{errors.New("--new-cookie applies to all hosts, and takes only --dir: init --new-cookie --dir cluster")}
 	}
+	dir := setup.Dir(o.dir)
+	r, err := dir.ChangeCookie()
+	if err != nil {
+		return err
+	}
+	commands := []string{formatAdmin(dir, r.Hosts[0]) + " cookie rotate"}
+	if !r.Hosts[0].IsLoopback() {
+		commands = slices.Insert(commands, 0, "broker deploy --cookie --dir "+shellword.Quote(o.dir))
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote a new cookie for %s.\nThe former one is in %s.\n%s", setup.JoinHosts(r.Hosts, ", "), r.Archive,
+		formatStep("Next, switch the nodes to it, with mqadmin on any one host. Restart no node\nuntil that is done:", commands...))
+	return err
+}
+
+// formatAdmin returns the command that reaches the broker on its host.
+func formatAdmin(dir setup.Dir, h setup.Host) string {
+	if h.IsLoopback() {
+		return "mqadmin --socket " + shellword.Quote(dir.Path(string(h), "run", "admin.sock"))
+	}
+	return "sudo mqadmin"
+}
+
+func describeCreation(dir setup.Dir, r setup.Result) string {
+	admin := formatAdmin(dir, r.Hosts[0])
 	return describeStart(dir, r) +
 		formatStep("Then, on one host, add a user and log in to the console:",
 			admin+" user add name=alice", admin+" acl add user=alice 'topic=#' access=readwrite", admin+" console")
 }
 
 func describeAddition(dir setup.Dir, r setup.Result) string {
-	text := describeStart(dir, r)
+	text := "If the cluster's cookie was changed without --new-cookie, copy the current one\ninto all folders first.\n" + describeStart(dir, r)
+	admin := formatAdmin(dir, r.Hosts[0])
 	switch formerSize := len(r.Cluster) - len(r.Hosts); {
 	case len(r.Cluster) == setup.PairSize:
-		text += formatStep("Then, on one host, let each node serve clients while the other is down:", formatNetsplitCommand("on"))
+		text += formatStep("Then, on one host, let each node serve clients while the other is down:", formatNetsplitCommand(admin, "on"))
 	case formerSize == setup.PairSize:
-		text += formatStep("Then, on one host, let only a majority of the nodes serve clients:", formatNetsplitCommand("off"))
+		text += formatStep("Then, on one host, let only a majority of the nodes serve clients:", formatNetsplitCommand(admin, "off"))
 	}
 	return text
 }
@@ -163,8 +195,8 @@ func formatDeployCommand(dir setup.Dir, hosts []setup.Host) string {
 }
 
 // formatNetsplitCommand returns a command whose effect outlasts restarts, and overrides the files of all nodes.
-func formatNetsplitCommand(value string) string {
-	command := "sudo mqadmin set --all"
+func formatNetsplitCommand(admin, value string) string {
+	command := admin + " set --all"
 	for _, key := range setup.NetsplitSettings() {
 		command += " \\\n    " + key + "=" + value
 	}

@@ -69,6 +69,9 @@ func (b Bundle) check() error {
 // KeyPair returns the part of the bundle that a renewal changes.
 func (b Bundle) KeyPair() Bundle { return Bundle{CertFile: b[CertFile], KeyFile: b[KeyFile]} }
 
+// Cookie returns the part of the bundle that a new cookie changes.
+func (b Bundle) Cookie() Bundle { return Bundle{CookieFile: b[CookieFile]} }
+
 // ListChanged returns the names of the files that dir lacks, or has with other contents.
 func (b Bundle) ListChanged(dir string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b)), func(name string) bool {

@@ -36,7 +36,7 @@ type Result struct {
 	Hosts, Cluster []Host
 	// Expires is the earliest end of the new certificates.
 	Expires time.Time
-	// Archive is the folder with the certificates that a renewal has replaced.
+	// Archive is the folder with the certificates or cookies that were replaced.
 	Archive string
 }
 
@@ -108,8 +108,7 @@ func (d Dir) Create(hosts []Host, certificates Certificates) (Result, error) {
 		return Result{}, err
 	}
 	r := Result{Hosts: hosts, Cluster: hosts}
-	cookie := []byte(rand.Text() + rand.Text() + "\n")
-	d.writeFolders(&c, &r, cookie, func(h Host) (keyPair, error) { return certificates.obtain(ca, h, nil) })
+	d.writeFolders(&c, &r, generateCookie(), func(h Host) (keyPair, error) { return certificates.obtain(ca, h, nil) })
 	return r, c.finish()
 }
 
@@ -167,6 +166,23 @@ func (d Dir) Renew(hosts []Host, certificates Certificates) (Result, error) {
 	}
 	return r, c.finish()
 }
+
+// ChangeCookie gives all hosts a new cookie. It moves the former one to an archive.
+func (d Dir) ChangeCookie() (Result, error) {
+	hosts, err := d.SelectHosts(nil)
+	if err != nil {
+		return Result{}, err
+	}
+	var c change
+	r, cookie := Result{Hosts: hosts, Archive: chooseArchive(string(d))}, generateCookie()
+	for _, h := range hosts {
+		c.moveFile(d.Path(string(h), CookieFile), filepath.Join(r.Archive, string(h), CookieFile))
+		c.createFile(d.Path(string(h), CookieFile), cookie, secretMode)
+	}
+	return r, c.finish()
+}
+
+func generateCookie() []byte { return []byte(rand.Text() + rand.Text() + "\n") }
 
 func (d Dir) writeFolders(c *change, r *Result, cookie []byte, obtain func(Host) (keyPair, error)) {
 	c.fail(checkReachable(r.Cluster))

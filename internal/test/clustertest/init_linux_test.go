@@ -29,6 +29,11 @@ func TestSystemFirstClusterAndItsJobs(t *testing.T) {
 	checkLoginLink(t, strings.TrimSpace(r.printed), trust)
 
 	load := startJobLoad(t, trust, r.hosts)
+	formerCookie := r.hosts[1].ok(t, "cksum /etc/mqadmin/cookie")
+	r.doJob(t, load, "docs/guides/operate.md", "change the cookie", 2) // the later jobs need the new one to be in use
+	if r.hosts[1].ok(t, "cksum /etc/mqadmin/cookie") == formerCookie {
+		t.Error("the cookie has not changed")
+	}
 	before := r.readSerials(t, trust)
 	r.doJob(t, load, "docs/guides/operate.md", "renew the certificates", 2)
 	for address, serial := range r.readSerials(t, trust) {
@@ -36,6 +41,13 @@ func TestSystemFirstClusterAndItsJobs(t *testing.T) {
 			t.Errorf("%s still serves its former certificate", address)
 		}
 	}
+	r.hosts[0].ok(t, "mqadmin group pause name=billing") // so that jobs are waiting on the disk that is lost
+	load.awaitAcknowledged(t, 1)
+	r.hosts[1].kill9(t)
+	r.hosts[1].ok(t, "rm -r /var/lib/mqadmin/*")
+	r.runJob(t, "docs/guides/recovery.md", "replace a disk")
+	r.hosts[0].ok(t, "mqadmin group resume name=billing")
+	load.awaitProgress(t, 2)
 	r.doJob(t, load, "docs/guides/operate.md", "add a node", 3)
 	for _, h := range r.hosts {
 		if settings := h.ok(t, "mqadmin config show | grep _during_netsplit"); strings.Count(settings, " off ") != 4 {
@@ -98,6 +110,13 @@ func (r *reader) checkLength(t *testing.T, what string, blocks []block, limit in
 // doJob runs the commands that a guide gives for a job. The cluster must then be healthy, and process jobs.
 func (r *reader) doJob(t *testing.T, load *jobLoad, page, name string, members int) {
 	t.Helper()
+	r.runJob(t, page, name)
+	load.awaitProgress(t, members)
+	r.awaitHealth(t, members)
+}
+
+func (r *reader) runJob(t *testing.T, page, name string) {
+	t.Helper()
 	var blocks []block
 	for _, b := range readBlocks(t, page) {
 		if b.verb == "job" && b.where[0] == name {
@@ -110,8 +129,6 @@ func (r *reader) doJob(t *testing.T, load *jobLoad, page, name string, members i
 			r.followBlock(t, h, b)
 		}
 	}
-	load.awaitProgress(t, members)
-	r.awaitHealth(t, members)
 }
 
 // awaitHealth waits until doctor finds nothing in a cluster of that size.

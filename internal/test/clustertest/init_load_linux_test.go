@@ -11,6 +11,9 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 )
 
+// further is the number of jobs that shows progress.
+const further = 20
+
 // jobLoad sends QoS 2 jobs through the tutorial's group. Each node has a producer and a worker, with durable sessions, which
 // move to another node when theirs is down.
 type jobLoad struct {
@@ -37,7 +40,6 @@ func startJobLoad(t *testing.T, trust *tls.Config, hosts []*host) *jobLoad {
 // awaitProgress starts the clients of new nodes, and waits until further jobs of every producer are done.
 func (l *jobLoad) awaitProgress(t *testing.T, nodes int) {
 	t.Helper()
-	const further = 20
 	for i := len(l.acknowledged); i < nodes; i++ {
 		l.startClients(t, i)
 	}
@@ -54,6 +56,23 @@ func (l *jobLoad) awaitProgress(t *testing.T, nodes int) {
 			return nil
 		})
 	}
+}
+
+// awaitAcknowledged waits until further jobs of a producer are acknowledged.
+func (l *jobLoad) awaitAcknowledged(t *testing.T, producer int) {
+	t.Helper()
+	count := func() int {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return len(l.acknowledged[producer])
+	}
+	want := count() + further
+	await(t, func() error {
+		if n := count(); n < want {
+			return fmt.Errorf("%d of %d jobs are acknowledged", n, want)
+		}
+		return nil
+	})
 }
 
 func formatJob(producer, number int) string { return fmt.Sprint(producer, "-", number) }

@@ -219,6 +219,9 @@ func (r *reader) run(t *testing.T, h *host, b block, command string) {
 	if password := b.options["password"]; password != "" { // the test has no terminal for the prompt
 		command = "echo " + password + " | " + command + " --password-stdin"
 	}
+	if strings.Contains(command, "cluster replace") { // nor for the confirmation
+		command += " --yes"
+	}
 	r.printed = h.ok(t, h.atHome(command))
 	if want := b.options["prints"]; !strings.Contains(r.printed, want) {
 		t.Errorf("%s does not print %q", command, want)
