@@ -32,7 +32,10 @@ func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
 	}
 	next, err := b.reread()
 	if err == nil {
-		err = errors.Join(CheckConfig(next), errors.Join(checkWritable(next)...), errors.Join(b.checkNewAddresses(next)...))
+		err = CheckConfig(next)
+	}
+	if err == nil && b.sys.Watch { // otherwise the directories and addresses are not those of this machine
+		err = errors.Join(append(checkWritable(next), b.checkNewAddresses(next)...)...)
 	}
 	if err != nil {
 		report("it would not start again", err)
