@@ -39,13 +39,14 @@ func (c configFile) compare(file *config.Config) (out []*pb.FileDifference) {
 			continue
 		}
 		d := &pb.FileDifference{Key: key, Node: c.b.name, Value: live.Show(key), FileValue: file.Show(key), Needs: "reload"}
-		if s, _ := config.Lookup(key); live.Origin(key).Everywhere {
+		switch s, _ := config.Lookup(key); {
+		case live.Origin(key).Everywhere:
 			d.Needs = "reset --global"
-		} else if live.Origin(key).Kind == config.FromRuntime {
+		case live.Origin(key).Kind == config.FromRuntime:
 			d.Needs = "reset"
-		} else if key == config.CookieKey {
+		case key == config.CookieKey:
 			d.Needs = "cookie rotate"
-		} else if !s.Runtime {
+		case !s.Runtime:
 			d.Needs = "restart"
 		}
 		out = append(out, d)

@@ -196,9 +196,9 @@ func formatDeployCommand(dir setup.Dir, hosts []setup.Host) string {
 
 // formatNetsplitCommand returns a command whose effect outlasts restarts, and overrides the files of all nodes.
 func formatNetsplitCommand(admin, value string) string {
-	command := admin + " set --all"
+	lines := []string{admin + " set --all"}
 	for _, key := range setup.NetsplitSettings() {
-		command += " \\\n    " + key + "=" + value
+		lines = append(lines, key+"="+value)
 	}
-	return command
+	return strings.Join(lines, " \\\n    ")
 }

@@ -20,14 +20,14 @@ const codeIndent = "    "
 // Format returns a document in lines of at most room columns, followed by the commands that open its links. Only
 // code can be wider, because a break would change its meaning.
 func Format(d *manual.Document, program string, room int) string {
-	text := formatter{d}.formatBlocks(d.Blocks, "\n\n", room) + "\n"
+	lines := []string{formatter{d}.formatBlocks(d.Blocks, "\n\n", room)}
 	if links := d.ListLinks(); len(links) > 0 {
-		text += "\nSee also:\n"
+		lines = append(lines, "", "See also:")
 		for _, link := range links {
-			text += output.WrapCommand("  ", link.Command(program), room) + "\n"
+			lines = append(lines, output.WrapCommand("  ", link.Command(program), room))
 		}
 	}
-	return text
+	return strings.Join(lines, "\n") + "\n"
 }
 
 type formatter struct{ *manual.Document }

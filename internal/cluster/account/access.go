@@ -38,8 +38,9 @@ func Combine(allowed, denied Access) Access {
 		return DenyRead | allowed&Write
 	case Write:
 		return DenyWrite | allowed&Read
+	default:
+		return allowed
 	}
-	return allowed
 }
 
 // Allowed returns the subset of ReadWrite that a grants.

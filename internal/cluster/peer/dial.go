@@ -120,7 +120,7 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, secret Secret, ow
 	if err != nil {
 		return handshake{}, hello{}, explainAnswerError(err)
 	}
-	h, _, err := s.readHello(t, labelAcceptor, proof)
+	h, err := s.readHello(t, labelAcceptor, proof)
 	if err != nil {
 		return handshake{}, hello{}, explainAnswerError(err)
 	}

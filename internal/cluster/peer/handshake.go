@@ -166,16 +166,15 @@ func (s handshake) isProven(rec record, label string, former []byte) bool {
 }
 
 // readHello reads one record, checks its proof, and decodes it afterwards. A wrong proof is ErrCookie.
-func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, []byte, error) {
+func (s handshake) readHello(r io.Reader, label string, former []byte) (hello, error) {
 	rec, err := readRecord(r)
 	if err != nil {
-		return hello{}, nil, err
+		return hello{}, err
 	}
 	if !s.isProven(rec, label, former) {
-		return hello{}, nil, ErrCookie
+		return hello{}, ErrCookie
 	}
-	h, err := decodeHello(rec.preamble, rec.body)
-	return h, rec.proof, err
+	return decodeHello(rec.preamble, rec.body)
 }
 
 // decodeHello decodes a record with a correct proof. Bytes behind the known fields are ignored:

@@ -355,7 +355,7 @@ func FuzzHandshake(f *testing.F) {
 	f.Add(b.Bytes())
 	f.Add([]byte(magic))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		h, _, err := s.readHello(bytes.NewReader(b), labelDialer, nil)
+		h, err := s.readHello(bytes.NewReader(b), labelDialer, nil)
 		if err == nil && h.id.Node != 1 {
 			t.Errorf("accepted %+v", h)
 		}
