@@ -146,9 +146,9 @@ func (c *Cluster) discover(ctx context.Context, name, address string) (conn *grp
 // checkJoin makes all checks of a join, on both sides, before anything is changed.
 func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote peer.Identity) (*clusterpb.DescribeResponse, error) {
 	client := clusterpb.NewClusterServiceClient(conn)
-	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
+	other, err := describeCluster(ctx, client, remote)
 	if err != nil {
-		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
+		return nil, err
 	}
 	members := c.cfg.Meta.Members()
 	if err := c.checkGeneration(ctx, client, remote, other); err != nil {
@@ -168,7 +168,23 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 		}
 		return c.checkJoin(ctx, conn, remote)
 	}
+	if err != nil {
+		return nil, err
+	}
+	// The members may have waited for a leader, which a forced recovery has provided. The cluster refuses a node of the former generation.
+	now, err := describeCluster(ctx, client, remote)
+	if err == nil && now.GetGenerationId() != other.GetGenerationId() {
+		return c.checkJoin(ctx, conn, remote)
+	}
 	return other, err
+}
+
+func describeCluster(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity) (*clusterpb.DescribeResponse, error) {
+	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
+	}
+	return other, nil
 }
 
 // checkMembers checks that this node and each running member can connect to each other at their

@@ -79,15 +79,7 @@ func listLinkRows() []row {
 			s.expectAnswer(a.command, " 0 jobs")
 			a.runCommand()
 		}},
-		{kind: finding.NewDisk, way: "seeds", run: func(s *site) {
-			s.n2.PowerOff()
-			s.n2.Wipe()
-			s.n2.HasSeeds = true
-			started := make(chan error, 1)
-			go func() { started <- s.n2.Start() }()
-			s.find().runCommand()
-			s.check(<-started)
-		}},
+		{kind: finding.NewDisk, way: "seeds", run: (*site).replaceSeekingNode},
 		{kind: finding.NewDisk, way: "another node is down", nodes: 3, run: func(s *site) {
 			s.n2.Kill()
 			s.loseDisk(s.n3)
@@ -123,5 +115,21 @@ func listLinkRows() []row {
 				s.restart(s.n2)
 			})
 		}},
+	}
+}
+
+// replaceSeekingNode replaces a node that keeps asking to join. Such a request waits for a leader, which the recovery provides.
+func (s *site) replaceSeekingNode() {
+	s.n2.PowerOff()
+	s.n2.Wipe()
+	s.n2.HasSeeds = true
+	started := make(chan error, 1)
+	go func() { started <- s.n2.Start() }()
+	a := s.find()
+	began := time.Now()
+	a.runCommand()
+	s.check(<-started)
+	if took := time.Since(began); took > 20*time.Second {
+		s.fail("the replacement took %v", took)
 	}
 }
