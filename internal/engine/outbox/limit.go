@@ -72,7 +72,7 @@ func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	if b := m.boxes[t]; isReachable && (b == nil || !b.isStuck() && !b.list.HasUnread()) {
 		return nil
 	}
-	if !m.cfg.Drops() && m.checkFull(tx, node) {
+	if m.checkFull(tx, node) && !m.cfg.Drops() {
 		m.refused.Inc()
 		return ErrFull
 	}

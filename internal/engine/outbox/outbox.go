@@ -47,7 +47,7 @@ type Config struct {
 	IsEmptyingReplica func(message.NodeID) bool
 	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
 	MaxBytes int64
-	// Drops reports whether messages beyond the limit are dropped instead of refused.
+	// Drops reports whether messages beyond the limit are dropped instead of refused. It may be nil if MaxBytes is 0.
 	Drops   func() bool
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
@@ -117,8 +117,8 @@ func (m *Manager) HasUnsentForClean() bool { return m.waitingForClean.Load() > 0
 func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	b := m.openBox(t)
 	isFlowing := b.locate() && !b.isStuck()
-	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0 && m.cfg.Drops()
-	if mayDrop && m.checkFull(tx, b.node) {
+	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0
+	if mayDrop && m.checkFull(tx, b.node) && m.cfg.Drops() {
 		m.dropped.Inc()
 		m.recordLoss(loss.SpoolFull, t, it.Message)
 		tx.Reply(it.Done)
