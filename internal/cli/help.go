@@ -14,9 +14,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
+// flagNames returns the flags that the help of a command shows.
 func flagNames(cmd *cobra.Command) []string {
 	var names []string
-	visit := func(f *pflag.Flag) { names = append(names, f.Name) }
+	visit := func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	}
 	cmd.LocalFlags().VisitAll(visit)
 	cmd.InheritedFlags().VisitAll(visit)
 	return names
