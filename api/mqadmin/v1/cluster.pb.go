@@ -751,8 +751,8 @@ type Member struct {
 	// Number of online and offline sessions on the node. The field is absent if
 	// the value is unknown.
 	Sessions *int64 `protobuf:"varint,12,opt,name=sessions,proto3,oneof" json:"sessions,omitempty"`
-	// Number of messages in the node's queues. The field is absent if the value
-	// is unknown.
+	// Number of messages that wait on the node, including the jobs of shared
+	// groups. The field is absent if the value is unknown.
 	Queued *int64 `protobuf:"varint,13,opt,name=queued,proto3,oneof" json:"queued,omitempty"`
 	// Whether a client can connect to the node and publish. The field is absent
 	// if the value is unknown.

@@ -217,7 +217,7 @@ type GetNodeStatusResponse struct {
 	Ready bool `protobuf:"varint,15,opt,name=ready,proto3" json:"ready,omitempty"`
 	// When the process started.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// Messages that wait in queues.
+	// Messages that wait in queues, including the jobs of shared groups.
 	NumQueued int64 `protobuf:"varint,19,opt,name=num_queued,json=numQueued,proto3" json:"num_queued,omitempty"`
 	// Raft log index of the last metadata change that the node has applied.
 	Applied uint64 `protobuf:"varint,20,opt,name=applied,proto3" json:"applied,omitempty"`
