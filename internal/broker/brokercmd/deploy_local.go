@@ -27,6 +27,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/broker/setup"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
 
@@ -243,7 +244,7 @@ func (d deployment) findServiceGroup() (int, error) {
 	return strconv.Atoi(g.Gid)
 }
 
-// awaitSeeds waits until the cluster has as many voting members as this node has seeds.
+// awaitSeeds waits until the cluster has as many full members as this node has seeds.
 func (d deployment) awaitSeeds(cfg *config.Config, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(d.cmd.Context(), limit)
 	defer cancel()
@@ -255,7 +256,7 @@ func (d deployment) awaitSeeds(cfg *config.Config, limit time.Duration) error {
 	want, found := len(textfile.SplitList(cfg.String("cluster.seeds"))), 0
 	for {
 		if resp, err := pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{}); err == nil {
-			found = countVoters(resp)
+			found = countFullMembers(resp)
 		}
 		if found >= want {
 			d.report("the cluster has formed; running nodes: %d", found)
@@ -270,13 +271,22 @@ func (d deployment) awaitSeeds(cfg *config.Config, limit time.Duration) error {
 	}
 }
 
-func countVoters(cluster *pb.ShowClusterResponse) (n int) {
+// countFullMembers returns the number of running members. Those without a vote count only when no further member can get one.
+func countFullMembers(cluster *pb.ShowClusterResponse) int {
+	running, voting := 0, 0
 	for _, m := range cluster.GetMembers() {
-		if m.GetRunning() && m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
-			n++
+		if !m.GetRunning() {
+			continue
+		}
+		running++
+		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
+			voting++
 		}
 	}
-	return n
+	if voting >= meta.MaxVoters {
+		return running
+	}
+	return voting
 }
 
 func (d deployment) report(format string, args ...any) {
