@@ -33,6 +33,7 @@ func listReadinessRows() []row {
 			s.isolate(s.n2) // the node waits a few seconds for a majority
 			awaitStart := s.startInBackground(s.n2)
 			s.workOn(s.n2)
+			time.Sleep(500 * time.Millisecond) // the state lasts from one whole second to the next, at which find would poll
 			s.find().wait("Wait until it has opened its MQTT listeners")
 			awaitStart()
 			s.expectGone()
