@@ -133,7 +133,8 @@ type Broker struct {
 	keys             *apikey.Keyring
 	// consoleSecret signs logins to the console; members with a good cookie have the same one.
 	consoleSecret func() [32]byte
-	audit         *audit.Log // nil: none is kept
+	lastSecret    atomic.Pointer[derivedSecret] // see deriveSecret
+	audit         *audit.Log                    // nil: none is kept
 	settings      settingsBox
 	routing       atomic.Pointer[router.Settings]
 	onlineOnly    topicFilters

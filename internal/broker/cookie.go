@@ -29,8 +29,24 @@ func (b *Broker) readCookie() (cookie.Configured, error) {
 		return cookie.Configured{}, err
 	}
 	return cookie.Configured{
-		Secret: b.sys.Secret(next.String(config.CookieKey)), Source: next.CookieSource(), Adopt: func() { b.live.AdoptCookie(next) },
+		Secret: b.deriveSecret(next.String(config.CookieKey)), Source: next.CookieSource(), Adopt: func() { b.live.AdoptCookie(next) },
 	}, nil
+}
+
+// derivedSecret is a cookie with its secret.
+type derivedSecret struct {
+	cookie string
+	secret peer.Secret
+}
+
+// deriveSecret remembers its last result, because the derivation is slow on purpose, and each step of a rotation reads the cookie.
+func (b *Broker) deriveSecret(text string) peer.Secret {
+	last := b.lastSecret.Load()
+	if last == nil || last.cookie != text {
+		last = &derivedSecret{text, b.sys.Secret(text)}
+		b.lastSecret.Store(last)
+	}
+	return last.secret
 }
 
 // newConsoleSecret returns Broker.consoleSecret. It follows the cookie, so that nobody can sign a login with a previous one.

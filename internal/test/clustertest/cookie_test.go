@@ -65,8 +65,9 @@ func TestCookieAndRestarts(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 2, append(listPairSettings(), "log.console = both")...)
 	n1, n2 := nodes[0], nodes[1]
-	const safeToStop = "node safe-to-stop"
-	expectJob(t, n1, "cookie rotate", 0, "The cookie is unchanged")
+	// A rotation derives a secret from the cookie, which takes long on a busy machine.
+	const safeToStop, rotate = "node safe-to-stop", "cookie rotate --timeout 2m"
+	expectJob(t, n1, rotate, 0, "The cookie is unchanged")
 
 	for _, mistake := range []struct{ from, to, want string }{
 		{firstCookie, secondCookie, "is not the cookie in use"},
@@ -80,13 +81,13 @@ func TestCookieAndRestarts(t *testing.T) {
 	}
 
 	editConfig(t, n1, firstCookie, "short")
-	expectJob(t, n1, "cookie rotate", 1, "n2@127.0.0.1: its distributed_cookie")
+	expectJob(t, n1, rotate, 1, "n2@127.0.0.1: its distributed_cookie")
 	editConfig(t, n2, firstCookie, "short")
-	expectJob(t, n1, "cookie rotate", 2, "is too short")
+	expectJob(t, n1, rotate, 2, "is too short")
 	editConfig(t, n1, "= short", "= "+secondCookie)
 	editConfig(t, n2, "= short", "= "+secondCookie)
-	expectJob(t, n1, "cookie rotate --dry-run", 0, "2 cookies")
-	expectJob(t, n1, "cookie rotate", 0, "All nodes use the new cookie")
+	expectJob(t, n1, rotate+" --dry-run", 0, "2 cookies")
+	expectJob(t, n1, rotate, 0, "All nodes use the new cookie")
 	expectJob(t, n2, "config diff", 0, "")
 
 	stranger := newNode(t, "n3")
@@ -114,7 +115,7 @@ func TestCookieAndRestarts(t *testing.T) {
 	editConfig(t, n2, secondCookie, thirdCookie)
 	n2.Kill()
 	awaitNote(t, n1, "no program listens at "+n2.Cluster)
-	expectJob(t, n1, "cookie rotate", 5, "cannot be reached")
+	expectJob(t, n1, rotate, 5, "cannot be reached")
 	await(t, func() error {
 		if !strings.Contains(readLogs(t, n1), `level=error msg="a node has failed`) {
 			return fmt.Errorf("%s has logged no error", n1.Name)
@@ -125,7 +126,7 @@ func TestCookieAndRestarts(t *testing.T) {
 	for _, n := range nodes {
 		awaitNote(t, n, "its broker is running with another cookie")
 	}
-	expectJob(t, n2, "cookie rotate", 1, "run the command there")
-	expectJob(t, n1, "cookie rotate", 0, "All nodes use the new cookie")
+	expectJob(t, n2, rotate, 1, "run the command there")
+	expectJob(t, n1, rotate, 0, "All nodes use the new cookie")
 	awaitMembers(t, nodes...)
 }
