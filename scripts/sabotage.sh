@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Checks that the simulation notices a broker that is broken on purpose: sabotage.sh [NAME...]
 # Each patch is compiled in with -overlay, so the source tree does not change. Its line "Expect:" names the findings that count,
-# and its line "Workload:" the test, if that is not TestPairWorkload.
+# and its line "Workload:" the test, if that is not TestPairWorkload. Seeds run in small batches, until one catches the patch.
+# The histories of failed seeds are kept if HISTORY names a directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=50 status=0
+go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=50 batch=5 status=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -18,8 +19,13 @@ for name; do
 	printf '{"Replace": {"%s": "%s"}}' "$source" "$work/$name.go" >"$work/overlay.json"
 	$go test -c -vet=off -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
 	workload=$(sed -n 's/^Workload: //p' "$file")
-	"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -pair-seeds $seeds -clock-seeds 10 -history "$work" >"$work/log" 2>&1 || true
-	if verdict=$(grep -Eo -m1 "seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" "$work/log"); then
+	expected="seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" verdict=
+	for ((first = 1; first <= seeds && ${#verdict} == 0; first += batch)); do
+		"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -first-seed $first -pair-seeds $batch -clock-seeds $batch -seeds $batch \
+			-history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
+		verdict=$(grep -Eo -m1 "$expected" "$work/log") || true
+	done
+	if [ -n "$verdict" ]; then
 		echo "sabotage: $name was caught by $verdict"
 	else
 		tail -n 20 "$work/log" >&2
