@@ -40,7 +40,7 @@ func (s *Store) applyEntry(n *node, l *raft.Log) error {
 		return err
 	}
 	s.applyMu.Lock()
-	defer s.applyMu.Unlock()
+	defer s.finishChange()
 	defer s.counters.latency.apply.Since(time.Now())
 	done, events, awaited, err := s.applyCommands(n, l, commands)
 	if err != nil {
@@ -101,7 +101,7 @@ func isAwaited(c *metapb.Command, r state.Result) bool {
 // onSnapshotRestored replaces the committed state by that of a snapshot.
 func (s *Store) onSnapshotRestored(n *node, st *state.State) {
 	s.applyMu.Lock()
-	defer s.applyMu.Unlock()
+	defer s.finishChange()
 	s.clock.observe(st.LastStamp())
 	s.mu.Lock()
 	n.state, s.viewDelta = st, nil
@@ -222,7 +222,7 @@ func (s *Store) journalPending() {
 		return
 	}
 	s.applyMu.Lock()
-	defer s.applyMu.Unlock()
+	defer s.finishChange()
 	commands := make([]*metapb.Command, 0, len(ops))
 	for _, o := range ops {
 		if o.outlastsProcess() {

@@ -20,6 +20,7 @@ func (s *Store) GiveUp() error {
 		return fmt.Errorf("could not record that a forced recovery removed this node from the cluster: %w", err)
 	}
 	s.givenUp.Store(true)
+	s.changes.Wake()
 	return nil
 }
 
@@ -37,5 +38,6 @@ func (s *Store) clearGivenUp() error {
 	}
 	s.isRejoining.Store(s.HasGivenUpView()) // first, so that HasGivenUpView stays true
 	s.givenUp.Store(false)
+	s.changes.Wake()
 	return nil
 }

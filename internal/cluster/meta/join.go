@@ -111,7 +111,7 @@ func (s *Store) prepareJoin() error {
 	s.applyMu.Lock()
 	s.keepView()
 	s.setMode(joining)
-	s.applyMu.Unlock()
+	s.finishChange()
 	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
 	if err != nil {
 		return errors.Join(fmt.Errorf("could not save this node's current metadata before the join: %w", err), s.abortJoin())

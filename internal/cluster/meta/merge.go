@@ -102,6 +102,7 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 	s.mu.Lock()
 	s.preJoinState = nil
 	s.mu.Unlock()
+	s.changes.Wake()
 	return out, s.removeFile(joinFile)
 }
 

@@ -35,6 +35,7 @@ func (m mode) isJoining() bool { return m == joining || m == admitted }
 
 // setMode changes the mode, and counts netsplits.
 func (s *Store) setMode(m mode) {
+	defer s.changes.Wake()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m == isolated {

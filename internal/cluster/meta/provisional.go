@@ -39,7 +39,7 @@ func (s *Store) serveProvisional(revived []*op) error {
 	st.TakeEvents()
 	s.clock.observe(st.LastStamp())
 	s.applyMu.Lock()
-	defer s.applyMu.Unlock()
+	defer s.finishChange()
 	s.mu.Lock()
 	s.localState = st
 	if len(revived) == 0 && s.node.state.Index() == from {

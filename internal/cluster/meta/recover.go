@@ -68,7 +68,7 @@ func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error
 	s.endLeaderSession()
 	s.applyMu.Lock()
 	s.keepView()
-	s.applyMu.Unlock()
+	s.finishChange()
 	entries, err := s.newGenerationEntries(old, g, gone)
 	if err != nil {
 		return err

@@ -77,6 +77,7 @@ func (s *Store) run() {
 func (s *Store) wakeForLeader(o *raft.Observation) bool {
 	if change, ok := o.Data.(raft.LeaderObservation); ok && change.LeaderID != "" {
 		latch.Signal(s.proposer.wakeLoop)
+		s.changes.Wake()
 	}
 	return false
 }
@@ -233,7 +234,7 @@ func (s *Store) endLeaderSession() {
 func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 	return s.runOnLoop(ctx, func() error {
 		s.applyMu.Lock()
-		defer s.applyMu.Unlock()
+		defer s.finishChange()
 		s.mu.Lock()
 		s.currentFrom = index
 		s.mu.Unlock()
@@ -258,7 +259,7 @@ func (s *Store) confirmLeader(ctx context.Context, index uint64) error {
 // localState.
 func (s *Store) enterNetsplit() {
 	s.applyMu.Lock()
-	defer s.applyMu.Unlock()
+	defer s.finishChange()
 	s.keepView()
 	s.mu.Lock()
 	s.localState.SetLocal()

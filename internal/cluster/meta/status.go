@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -149,6 +150,15 @@ func (s *Store) readStatus() Status {
 		st.Cluster, st.Generation = s.activeState().Cluster()
 	}
 	return st
+}
+
+// Changes is woken when the view or the Status may have changed. In a busy cluster that happens with every command.
+func (s *Store) Changes() *latch.Changes { return &s.changes }
+
+// finishChange releases applyMu.
+func (s *Store) finishChange() {
+	s.applyMu.Unlock()
+	s.changes.Wake()
 }
 
 // Status returns the state of the store.

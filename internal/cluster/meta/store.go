@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -41,6 +42,7 @@ type Store struct {
 	// taken before mu.
 	applyMu sync.Mutex
 	journal *journal // commands answered without a quorum
+	changes latch.Changes
 
 	// mu guards the fields up to preJoinState, and all states.
 	mu        sync.RWMutex

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -161,7 +160,7 @@ func (p *Port) WhileUp(ctx context.Context, node message.NodeID) (context.Contex
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
-		cadence.Await(ctx, minBackoff, func() bool { return !p.IsUp(node) })
+		p.changes.Await(ctx, func() bool { return !p.IsUp(node) })
 	}()
 	return ctx, cancel
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -52,7 +53,9 @@ func (p *Port) serveLink(c *conn) {
 	in.frames.lastReceived = &in.lastReceived
 	defer in.finished.Close()
 	err := in.answerHello()
+	context.AfterFunc(c.ctx, p.changes.Wake)
 	if err == nil {
+		p.changes.Wake()
 		w := newLinkWriter(c, in.encodeAnswers)
 		c.below.Start(&in.round, &w.Writer)
 		in.sender.writer.Store(w)

@@ -177,6 +177,7 @@ func (l *link) run() {
 		began := time.Now()
 		c, answers, err := l.connect()
 		l.isRefused.Store(isRefused(err))
+		l.p.changes.Wake()
 		if err != nil && lost {
 			// Calls fail at once, and not at the timeout of TCP.
 			l.p.closeConns(func(c *conn) bool { return c.kind == KindGRPC && c.peer.Node == l.node })
@@ -259,6 +260,7 @@ func (l *link) exchangeFrames(c *conn, answers *frameReader) error {
 	l.writer.Store(nil)
 	l.readRound.Flush()
 	l.markDown()
+	l.p.changes.Wake()
 	select {
 	case <-l.retryNow: // signalled during the connection
 	default:

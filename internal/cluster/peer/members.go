@@ -15,6 +15,7 @@ import (
 // ErrClosed.
 func (p *Port) SetMembers(members []Member) {
 	p.updateLinks(members)
+	p.changes.Wake()
 	p.closeConns(func(c *conn) bool { return c.kind != KindGRPC && p.link(c.peer.Node) == nil })
 }
 

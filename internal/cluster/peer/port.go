@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -39,6 +40,7 @@ type Port struct {
 	sendsNothing atomic.Bool // see StopSending
 
 	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
+	changes       latch.Changes
 	receiver      Receiver
 	payloads      knownPayloads
 	receiverReady chan struct{} // closed when receiver is set
@@ -152,6 +154,10 @@ func (p *Port) SetReceiver(r Receiver) {
 	p.receiver = r
 	close(p.receiverReady)
 }
+
+// Changes is woken when a link goes up or down in either direction, when the members change, and after each failed attempt to
+// connect. So it is woken every few seconds for as long as a member is unreachable.
+func (p *Port) Changes() *latch.Changes { return &p.changes }
 
 // IsUp reports whether the link to the node is connected.
 func (p *Port) IsUp(node message.NodeID) bool {

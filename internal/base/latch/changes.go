@@ -1,0 +1,42 @@
+package latch
+
+import (
+	"context"
+	"sync"
+)
+
+// Changes tells goroutines that some state has changed, so that they need not poll it. It is a Broadcast with a lock of its
+// own. The zero value is ready to use.
+type Changes struct {
+	mu      sync.Mutex
+	waiters Broadcast
+}
+
+// Next returns a channel that the next Wake closes. Call it before reading the state, or a change in between is missed.
+func (c *Changes) Next() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waiters.Next()
+}
+
+// Wake follows a change. It does not block.
+func (c *Changes) Wake() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiters.Wake()
+}
+
+// Await checks a condition after each change. It returns true once the condition holds, and false if ctx ends first.
+func (c *Changes) Await(ctx context.Context, holds func() bool) bool {
+	for {
+		changed := c.Next()
+		if holds() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
