@@ -775,7 +775,12 @@ type Member struct {
 	CopyMissing bool `protobuf:"varint,20,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
 	// Why the node that handles the call has no link to this member. The field is absent if the link is up, or if
 	// the reason is not known.
-	LinkProblem   *LinkProblem `protobuf:"bytes,21,opt,name=link_problem,json=linkProblem,proto3" json:"link_problem,omitempty"`
+	LinkProblem *LinkProblem `protobuf:"bytes,21,opt,name=link_problem,json=linkProblem,proto3" json:"link_problem,omitempty"`
+	// Whether the node is down and its second copy is not in use, because the node may have continued without the
+	// holder, for example while both were restarting. Only the holder reports this.
+	CopyUnconfirmed bool `protobuf:"varint,22,opt,name=copy_unconfirmed,json=copyUnconfirmed,proto3" json:"copy_unconfirmed,omitempty"`
+	// When the holder begins to use an unconfirmed copy. The field is absent if it waits for the node's return or removal.
+	CopyUsableAt  *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=copy_usable_at,json=copyUsableAt,proto3" json:"copy_usable_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -953,6 +958,20 @@ func (x *Member) GetCopyMissing() bool {
 func (x *Member) GetLinkProblem() *LinkProblem {
 	if x != nil {
 		return x.LinkProblem
+	}
+	return nil
+}
+
+func (x *Member) GetCopyUnconfirmed() bool {
+	if x != nil {
+		return x.CopyUnconfirmed
+	}
+	return false
+}
+
+func (x *Member) GetCopyUsableAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CopyUsableAt
 	}
 	return nil
 }
@@ -1857,7 +1876,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xb3\x06\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xa0\a\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1882,7 +1901,9 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x11not_ready_reasons\x18\x12 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x13 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
 	"\fcopy_missing\x18\x14 \x01(\bR\vcopyMissing\x12:\n" +
-	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblemB\n" +
+	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblem\x12)\n" +
+	"\x10copy_unconfirmed\x18\x16 \x01(\bR\x0fcopyUnconfirmed\x12@\n" +
+	"\x0ecopy_usable_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\fcopyUsableAtB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -2052,34 +2073,35 @@ var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	25, // 6: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
 	26, // 7: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
 	12, // 8: mqadmin.v1.Member.link_problem:type_name -> mqadmin.v1.LinkProblem
-	2,  // 9: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
-	15, // 10: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	16, // 11: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	4,  // 12: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	27, // 13: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	28, // 14: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	28, // 15: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	5,  // 16: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	19, // 17: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	20, // 18: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	6,  // 19: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	7,  // 20: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	27, // 21: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	23, // 22: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	24, // 23: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	8,  // 24: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	13, // 25: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	17, // 26: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	21, // 27: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	9,  // 28: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	14, // 29: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	18, // 30: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	22, // 31: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	28, // [28:32] is the sub-list for method output_type
-	24, // [24:28] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	24, // 9: mqadmin.v1.Member.copy_usable_at:type_name -> google.protobuf.Timestamp
+	2,  // 10: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
+	15, // 11: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	16, // 12: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	4,  // 13: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	27, // 14: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	28, // 15: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	28, // 16: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 17: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	19, // 18: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	20, // 19: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	6,  // 20: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	7,  // 21: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	27, // 22: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	23, // 23: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	24, // 24: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	8,  // 25: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	13, // 26: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	17, // 27: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	21, // 28: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	9,  // 29: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	14, // 30: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	18, // 31: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	22, // 32: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	29, // [29:33] is the sub-list for method output_type
+	25, // [25:29] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }

@@ -96,7 +96,9 @@ func (*AnnounceStopResponse) Descriptor() ([]byte, []int) {
 }
 
 type DescribeJournalRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The answer that the caller has. The call waits until quorum, merged or served_alone differs from it. Older versions answer at once.
+	Previous      *DescribeJournalResponse `protobuf:"bytes,1,opt,name=previous,proto3" json:"previous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +131,13 @@ func (x *DescribeJournalRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DescribeJournalRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJournalRequest) Descriptor() ([]byte, []int) {
 	return file_restart_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DescribeJournalRequest) GetPrevious() *DescribeJournalResponse {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
 }
 
 type DescribeJournalResponse struct {
@@ -208,8 +217,9 @@ const file_restart_proto_rawDesc = "" +
 	"\n" +
 	"\rrestart.proto\x12\x12mqadmin.cluster.v1\"\x15\n" +
 	"\x13AnnounceStopRequest\"\x16\n" +
-	"\x14AnnounceStopResponse\"\x18\n" +
-	"\x16DescribeJournalRequest\"\x86\x01\n" +
+	"\x14AnnounceStopResponse\"a\n" +
+	"\x16DescribeJournalRequest\x12G\n" +
+	"\bprevious\x18\x01 \x01(\v2+.mqadmin.cluster.v1.DescribeJournalResponseR\bprevious\"\x86\x01\n" +
 	"\x17DescribeJournalResponse\x12\x16\n" +
 	"\x06quorum\x18\x01 \x01(\bR\x06quorum\x12\x16\n" +
 	"\x06merged\x18\x02 \x01(\bR\x06merged\x12\x18\n" +
@@ -239,15 +249,16 @@ var file_restart_proto_goTypes = []any{
 	(*DescribeJournalResponse)(nil), // 3: mqadmin.cluster.v1.DescribeJournalResponse
 }
 var file_restart_proto_depIdxs = []int32{
-	0, // 0: mqadmin.cluster.v1.RestartService.AnnounceStop:input_type -> mqadmin.cluster.v1.AnnounceStopRequest
-	2, // 1: mqadmin.cluster.v1.RestartService.DescribeJournal:input_type -> mqadmin.cluster.v1.DescribeJournalRequest
-	1, // 2: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
-	3, // 3: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	3, // 0: mqadmin.cluster.v1.DescribeJournalRequest.previous:type_name -> mqadmin.cluster.v1.DescribeJournalResponse
+	0, // 1: mqadmin.cluster.v1.RestartService.AnnounceStop:input_type -> mqadmin.cluster.v1.AnnounceStopRequest
+	2, // 2: mqadmin.cluster.v1.RestartService.DescribeJournal:input_type -> mqadmin.cluster.v1.DescribeJournalRequest
+	1, // 3: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
+	3, // 4: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
+	3, // [3:5] is the sub-list for method output_type
+	1, // [1:3] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_restart_proto_init() }
