@@ -351,7 +351,7 @@ func (b *Broker) openQueues() (err error) {
 		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return b.groups.FindDeclaration(job) },
 		OnlineOnlyTopic: b.onlineOnly.match,
 		OfflineRules:    session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
-		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.PublishWill(id, w, done) },
+		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.Wills.Publish(id, w, done) },
 	})
 	return err
 }
@@ -378,7 +378,7 @@ func (b *Broker) openEngine() (err error) {
 		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Announcer: b.presence, Clock: b.clock,
-		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.WithdrawWill(id, w) },
+		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Withdraw(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable,
 		StoresWillAuthors:  b.meta.KeepsWillAuthors,
@@ -398,7 +398,7 @@ func (b *Broker) openEngine() (err error) {
 		EnqueueTimeout: b.enqueueTimeout, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
 		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
-		PublishWill: b.sessions.PublishWill, DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,
+		DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,
 		OnLeft: func() { b.leave.Do(func() { close(b.left) }) },
 		Stop:   func() { b.stop.Do(func() { close(b.stopped) }) },
 		Clock:  b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),

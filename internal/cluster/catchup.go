@@ -82,7 +82,7 @@ func (c *Cluster) lockCatchUp() *catchUp {
 
 // onContactChanged is called when a link goes up or down, and when a member that was declared down returns.
 func (c *Cluster) onContactChanged(node message.NodeID) {
-	hasMajority := c.hasMajority(c.cfg.Meta.Status().Voters, c.cfg.Port.IsUp)
+	hasMajority := c.node.ReachesMajority()
 	u := c.lockCatchUp()
 	defer u.mu.Unlock()
 	if delete(u.merged, node); hasMajority {
@@ -242,7 +242,7 @@ func (c *Cluster) askMembers() (isDone bool) {
 		}
 	case st.NetsplitSince.IsZero(): // a leader may still be found
 		mustWait = true
-	case c.hasMajority(st.Voters, c.cfg.Port.IsUp): // one is about to be elected
+	case c.node.HasMajority(st.Voters, c.cfg.Port.IsUp): // one is about to be elected
 		mustWait = isRecent || isSecond
 	}
 
@@ -307,7 +307,7 @@ func (c *Cluster) awaitTasks() {
 	defer c.catchUp.awaitsTasks.Store(false)
 	c.cfg.Meta.AwaitObserved()
 	done := make(chan struct{})
-	c.addTask(func() { close(done) })
+	c.node.AddTask(func() { close(done) })
 	select {
 	case <-done:
 	case <-c.ctx.Done():
@@ -315,7 +315,7 @@ func (c *Cluster) awaitTasks() {
 }
 
 func (s restartService) DescribeJournal(ctx context.Context, _ *clusterpb.DescribeJournalRequest) (*clusterpb.DescribeJournalResponse, error) {
-	if _, err := s.service.member(ctx); err != nil {
+	if _, err := s.service.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
 	c := s.service.c

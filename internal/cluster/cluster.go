@@ -7,7 +7,6 @@
 //	sessions     register.go, expire.go     a client connects, disconnects, or its session expires
 //	             observer.go                updates connections and queues when the metadata changes
 //	                                        or this node starts
-//	             wills.go, orphans.go       which node publishes a will
 //	members      join.go, leave.go, seek.go
 //	             members.go                 links, and members that are down
 //	             locate.go                  members with new addresses
@@ -33,14 +32,15 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
-	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/wills"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -63,6 +63,7 @@ const (
 
 // Sessions closes and inspects the connections of this node. Implemented by session.Manager.
 type Sessions interface {
+	wills.Sessions
 	Disconnect(id message.SessionID, o session.DisconnectOptions) bool
 	// SetEpoch sets the epoch of a connected session that was registered again.
 	SetEpoch(id message.SessionID, e message.Epoch)
@@ -150,8 +151,6 @@ type Config struct {
 	Events *event.Log
 	// RemoveExpired deletes expired bans from the metadata. The leader calls it.
 	RemoveExpired func(ctx context.Context, now time.Time) error
-	// PublishWill routes a will; see session.Manager.PublishWill.
-	PublishWill func(id message.SessionID, w queue.Will, done func(error))
 	// OnLeft is called after this node has left the cluster: its process has to end.
 	OnLeft func()
 	// Stop ends the process of this node, which keeps its metadata.
@@ -164,24 +163,21 @@ type Config struct {
 
 // Cluster is the part of one node in the cluster. Its methods may be called from any goroutine.
 type Cluster struct {
-	cfg     Config
-	log     *slog.Logger
-	started time.Time
-	ctx     context.Context // ends with Run
-	stop    context.CancelFunc
-	wg      goroutineSet // all goroutines
-	tasks   serial.Tasks // see addTask
+	// Wills publishes the wills of this node's clients, and those of failed nodes.
+	Wills *wills.Publisher
+
+	cfg  Config
+	node *local.Node
+	log  *slog.Logger
+	ctx  context.Context // ends with Run
 
 	// Sessions.
 	receiver       *handover.Receiver // fetches the queues of sessions that move here
 	sender         *handover.Sender   // hands over those of sessions that have moved
 	ending         handover.EndingSessions
 	replaced       replacedConnections
-	begunWills     sync.Map            // its keys are tokens; see awaitWill
-	holdsWills     atomic.Bool         // see FinishWills
 	unrecordedEnds atomic.Int64        // connections whose end is being recorded in the metadata
 	reconciling    *semaphore.Weighted // held by reconcile
-	takeovers      sync.Map            // tokens of wills, to whether their sessions were resumed; see onWillTakenOver
 	willReconcile  atomic.Bool         // see reconcileLater
 	// hasUnreadSessions: the last reconcile could not read or register all sessions on the disk.
 	hasUnreadSessions atomic.Bool
@@ -212,7 +208,7 @@ type Cluster struct {
 // New returns a Cluster; Run starts it.
 func New(cfg Config) *Cluster {
 	c := &Cluster{
-		cfg: cfg, log: cfg.Logger, started: time.Now(), reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
+		cfg: cfg, log: cfg.Logger, reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
 		links:     links{states: map[message.NodeID]linkState{}, settling: map[message.NodeID]bool{}},
 		separated: separatedState{nodes: map[message.NodeID]separatedNode{}, dueAt: map[message.NodeID]time.Time{}, answeredAt: map[message.NodeID]time.Time{}},
 	}
@@ -220,7 +216,11 @@ func New(cfg Config) *Cluster {
 	c.isSealUnchecked.Store(cfg.WasSealed && len(cfg.Meta.Members()) > 1)
 	c.catchUp.merged, c.catchUp.woken = map[message.NodeID]bool{}, make(chan struct{}, 1)
 	c.catchUp.fallBehind()
-	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.node = local.New(local.Config{
+		Self: cfg.Self, Name: cfg.Name, Address: cfg.Address, Version: cfg.Version, Meta: cfg.Meta, Port: cfg.Port, Log: cfg.Logger,
+	})
+	c.ctx = c.node.Context()
+	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: failoverParts{c}, Losses: cfg.Losses, Clock: cfg.Clock})
 	c.initHandover()
 	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	c.jobsHeld = make(chan struct{}, 1)
@@ -233,11 +233,11 @@ func New(cfg Config) *Cluster {
 func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.Queues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
-		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.nameOf, FormerTickets: c.cfg.Groups.FormerTickets,
+		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.node.NameOf, FormerTickets: c.cfg.Groups.FormerTickets,
 		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
 		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
 		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, MayHaveSources: c.holdsOldMessages, IsProvisional: func() bool { return c.cfg.Meta.Status().Provisional },
-		Go: c.wg.Go, Schedule: c.addTask, MemoryBytes: c.cfg.TransferBytes,
+		Go: c.node.Go, Schedule: c.node.AddTask, MemoryBytes: c.cfg.TransferBytes,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)
@@ -251,34 +251,23 @@ func (c *Cluster) Run(ctx context.Context) error {
 			c.cfg.Meta.OnLinkChange(m.ID, false) // until OnLink reports the link
 		}
 	}
-	c.tasks.Start(c.wg.Go)
-	c.wg.Go(c.announceStart)
-	c.wg.Go(c.watchMembers)
-	c.wg.Go(c.watchLease)
-	c.wg.Go(c.watchJournals)
-	c.wg.Go(c.removeExpired)
-	c.wg.Go(c.publishOrphans)
-	c.wg.Go(c.watchSeparated)
-	c.wg.Go(c.locateMembers)
-	c.wg.Go(c.releaseJobs)
-	c.wg.Go(c.adoptSessions)
+	c.node.Start()
+	c.node.Go(c.announceStart)
+	c.node.Go(c.watchMembers)
+	c.node.Go(c.watchLease)
+	c.node.Go(c.watchJournals)
+	c.node.Go(c.removeExpired)
+	c.node.Go(c.Wills.PublishOrphans)
+	c.node.Go(c.watchSeparated)
+	c.node.Go(c.locateMembers)
+	c.node.Go(c.releaseJobs)
+	c.node.Go(c.adoptSessions)
 	if c.cfg.WasSealed {
-		c.wg.Go(c.releaseOldMessages)
+		c.node.Go(c.releaseOldMessages)
 	}
 	<-ctx.Done()
-	c.stop()
-	c.wg.Close()
+	c.node.Close()
 	return nil
-}
-
-// addTask runs fn behind all earlier tasks, and not if the cluster stops before. Changes of the metadata
-// cause work that must not delay the next change.
-func (c *Cluster) addTask(fn func()) {
-	c.tasks.Add(func() {
-		if c.ctx.Err() == nil {
-			fn()
-		}
-	})
 }
 
 // announceStart records the new incarnation of this node, so that all nodes drop the clean
@@ -295,7 +284,7 @@ func (c *Cluster) announceStart() {
 	c.cfg.Router.AnnounceAgain()
 	c.reconcile()
 	close(c.reconciled)
-	c.wg.Go(c.takeOverUnowned)
+	c.node.Go(c.takeOverUnowned)
 	c.finishJoin(false)
 }
 

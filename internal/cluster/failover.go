@@ -66,7 +66,7 @@ func (c *Cluster) countAtRisk(node message.NodeID) int {
 	if r, _ := c.cfg.Meta.Replica(node); r.IsExact() && c.hasReplica(node) && !c.cfg.Port.IsUp(node) && node != c.cfg.Self {
 		return 0
 	}
-	return c.countDurableOn(node)
+	return c.node.CountDurableOn(node)
 }
 
 // describeCopy adds the state of a member's replica to its description.
@@ -75,7 +75,7 @@ func (c *Cluster) describeCopy(node message.NodeID, to *pb.Member) {
 	if !ok {
 		return
 	}
-	switch to.CopyHolder = c.nameOf(r.Holder); {
+	switch to.CopyHolder = c.node.NameOf(r.Holder); {
 	case r.Holder != c.cfg.Self && !c.cfg.Port.IsUp(r.Holder):
 		to.CopyState = pb.CopyState_COPY_STATE_HOLDER_DOWN
 	case r.Behind:

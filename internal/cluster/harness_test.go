@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -35,6 +36,9 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// Unreachable is an address that refuses the connections of all nodes, without any use of the network.
+const Unreachable = "127.0.0.1:1"
 
 // node is a Cluster over real metadata and a real cluster port on loopback;
 // connections and routing are fakes.
@@ -83,9 +87,10 @@ func (f *fakeSessions) Each(fn func(session.Info) bool) {
 		}
 	}
 }
-func (f *fakeSessions) CloseAll(context.Context, packet.Reason, string) error { return nil }
-func (f *fakeSessions) HoldPublishes(bool, bool)                              {}
-func (f *fakeSessions) Connections() int                                      { return int(f.stay.Load()) }
+func (f *fakeSessions) CloseAll(context.Context, packet.Reason, string) error           { return nil }
+func (f *fakeSessions) PublishWill(_ message.SessionID, _ queue.Will, done func(error)) { done(nil) }
+func (f *fakeSessions) HoldPublishes(bool, bool)                                        {}
+func (f *fakeSessions) Connections() int                                                { return int(f.stay.Load()) }
 
 // storedQueues are real queues in a store in memory. They implement Records.
 type storedQueues struct {
@@ -252,7 +257,12 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 	n.port, err = peer.New(peer.Config{
 		Identity: peer.Identity{Node: id, Name: name, Incarnation: 1, Version: "test", Address: address},
 		Secret:   peer.NewSecret(cookie),
-		Dial:     func(ctx context.Context, a string) (net.Conn, error) { return d.DialContext(ctx, "tcp", a) },
+		Dial: func(ctx context.Context, a string) (net.Conn, error) {
+			if a == Unreachable {
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+			}
+			return d.DialContext(ctx, "tcp", a)
+		},
 		OnLink: func(node message.NodeID, up bool) {
 			if c := obs.get(); c != nil {
 				c.OnLink(node, up)

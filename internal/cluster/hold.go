@@ -10,7 +10,7 @@ func (c *Cluster) DescribeHold() (holder string, until time.Time) {
 		holder = m.Name
 	}
 	if r.MayGoAlone && c.holdsOldMessages() {
-		until = c.started.Add(c.cfg.ReassignAfter())
+		until = c.node.Started.Add(c.cfg.ReassignAfter())
 	}
 	return holder, until
 }

@@ -76,7 +76,7 @@ func (c *Cluster) protectJobs(e state.MemberChanged) {
 		c.keepJobs()
 	}
 	if isSelf && !e.New.Up {
-		c.addTask(c.HoldJobs)
+		c.node.AddTask(c.HoldJobs)
 	}
 }
 
@@ -274,5 +274,5 @@ func (c *Cluster) passOnEverything(ctx context.Context) error {
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf(
 		"node %s still has undelivered messages for %s; start the destination node or remove it from the cluster, and repeat the command",
-		c.cfg.Name, c.nameOf(node)))
+		c.cfg.Name, c.node.NameOf(node)))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -77,7 +78,7 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	defer cancel()
 	progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
 	if err := c.mergeFormerState(ctx); err != nil {
-		c.wg.Go(func() { c.finishJoin(returns) })
+		c.node.Go(func() { c.finishJoin(returns) })
 		return nil, fmt.Errorf("this node has joined the cluster, but could not merge its existing sessions; the merge is retried in the background: %w", err)
 	}
 	c.holdForMerge(false)
@@ -164,7 +165,7 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 	if c.seeking.Load() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {
 		// An unreachable member with the name of this node is this node before it lost its disk.
 		if _, err := client.Forget(ctx, &clusterpb.ForgetRequest{}); err != nil {
-			return nil, fromStatus(remote.Name, err)
+			return nil, local.FromStatus(remote.Name, err)
 		}
 		return c.checkJoin(ctx, conn, remote)
 	}
@@ -182,7 +183,7 @@ func (c *Cluster) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote p
 func describeCluster(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity) (*clusterpb.DescribeResponse, error) {
 	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, fromStatus(remote.Name, err))
+		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, local.FromStatus(remote.Name, err))
 	}
 	return other, nil
 }
@@ -202,7 +203,7 @@ func (c *Cluster) checkMembers(ctx context.Context, other *clusterpb.DescribeRes
 			}
 			defer conn.Close()
 			_, err = clusterpb.NewClusterServiceClient(conn).Admit(ctx, &clusterpb.AdmitRequest{Member: c.selfMember(), ValidateOnly: true})
-			return fromStatus(m.GetName(), err)
+			return local.FromStatus(m.GetName(), err)
 		})
 	}
 	return g.Wait()
@@ -249,7 +250,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 	undo := context.WithoutCancel(ctx)
 	if err := c.cfg.Meta.PrepareJoin(ctx); err != nil {
 		if !errors.Is(err, meta.ErrJoining) && c.cfg.Meta.Status().Joining {
-			c.wg.Go(c.retryAbort)
+			c.node.Go(c.retryAbort)
 		}
 		return fmt.Errorf("could not save this node's current metadata before the join: %w", err)
 	}
@@ -269,7 +270,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 		}
 		c.cfg.Port.SetIdentity(before)
 		if e := c.cfg.Meta.AbortJoin(undo); e != nil {
-			c.wg.Go(c.retryAbort)
+			c.node.Go(c.retryAbort)
 			err = errors.Join(err, fmt.Errorf("could not restore this node's previous metadata: %w", e))
 		}
 		c.refreshMembers()
@@ -283,7 +284,7 @@ func (c *Cluster) becomeMember(ctx context.Context, conn *grpc.ClientConn, other
 
 	resp, err := client.Admit(ctx, &clusterpb.AdmitRequest{Member: c.selfMember()})
 	if err != nil {
-		return fromStatus(other.GetSelf().GetName(), err)
+		return local.FromStatus(other.GetSelf().GetName(), err)
 	}
 	admitted = true
 	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("the cluster has admitted this node; receiving the cluster's metadata up to index %d",

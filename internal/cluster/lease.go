@@ -83,16 +83,5 @@ func (c *Cluster) updateStale(already bool) bool {
 	}
 	isReached := func(id message.NodeID) bool { return !c.cfg.Port.IsSilent(id) }
 	mayLeadUnseen := func(id message.NodeID) bool { return id != c.cfg.Self && !isReached(id) && !c.cfg.Port.IsRefusing(id) }
-	return already || c.lease.behind.Load() || !c.hasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
-}
-
-// hasMajority reports whether this node and the voters for which reached is true are a majority.
-func (c *Cluster) hasMajority(voters []message.NodeID, reached func(message.NodeID) bool) bool {
-	n := 0
-	for _, id := range voters {
-		if id == c.cfg.Self || reached(id) {
-			n++
-		}
-	}
-	return 2*n > len(voters)
+	return already || c.lease.behind.Load() || !c.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

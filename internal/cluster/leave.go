@@ -20,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -68,7 +69,7 @@ func memberNames(members []*state.Member, but message.NodeID) string {
 }
 
 func (c *Cluster) leaveRemote(ctx context.Context, target *state.Member, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) error {
-	stream, err := c.clientOf(target.ID).Leave(ctx, &clusterpb.LeaveRequest{
+	stream, err := c.node.ClientOf(target.ID).Leave(ctx, &clusterpb.LeaveRequest{
 		KillSessions: r.GetKillSessions(), IntervalMs: milliseconds(r.GetSummaryInterval()), TimeoutMs: milliseconds(r.GetTimeout()),
 	})
 	if err != nil {
@@ -100,7 +101,7 @@ func relayProgress(node string, stream grpc.ServerStreamingClient[clusterpb.Leav
 			return nil
 		}
 		if err != nil {
-			return fromStatus(node, err)
+			return local.FromStatus(node, err)
 		}
 		progress(p)
 	}
@@ -189,7 +190,7 @@ func (c *Cluster) changeMembers(ctx context.Context, change func() error) error 
 			return err
 		}
 		if !c.awaitLeader(ctx) || !cadence.Sleep(ctx, electionPoll) {
-			return errNoLeader
+			return local.ErrNoLeader
 		}
 	}
 }
@@ -202,7 +203,7 @@ func (c *Cluster) awaitLeader(ctx context.Context) bool {
 		if st.Quorum {
 			return true
 		}
-		if !c.hasMajority(st.Voters, c.cfg.Port.IsUp) || !cadence.Sleep(ctx, electionPoll) {
+		if !c.node.HasMajority(st.Voters, c.cfg.Port.IsUp) || !cadence.Sleep(ctx, electionPoll) {
 			return false
 		}
 	}
@@ -222,7 +223,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	}
 	if r.GetKillSessions() {
 		if !c.cfg.Meta.Status().Quorum {
-			return errNoLeader
+			return local.ErrNoLeader
 		}
 		if err := c.checkRemoval(ctx, c.cfg.Self, false); err != nil {
 			return err
@@ -249,14 +250,18 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	if err := c.closeConnections(ctx, interval, timeout, progress); err != nil {
 		return err
 	}
-	own := findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Owner == c.cfg.Self && s.Durable })
+	own := c.node.FindSessions(func(s *state.Session) bool { return s.Owner == c.cfg.Self && s.Durable })
 	if err := c.reassignSessions(ctx, own, queueMoves, interval, progress); err != nil {
 		return err
 	}
 	finishing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c.FinishWills(finishing)
-	defer func() { c.holdsWills.Store(err == nil) }()
+	defer func() {
+		if err != nil {
+			c.Wills.Resume()
+		}
+	}()
 	if err := c.awaitEmpty(ctx, timeout); err != nil {
 		return err
 	}
@@ -270,7 +275,7 @@ func (c *Cluster) leaveSelf(ctx context.Context, r *pb.LeaveClusterRequest, prog
 	if err == nil {
 		err = c.changeMembers(waiting, func() error { return c.cfg.Meta.RemoveMember(ctx, c.cfg.Self) })
 	} else {
-		err = errNoLeader
+		err = local.ErrNoLeader
 	}
 	if err != nil {
 		resume()
@@ -341,11 +346,11 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 	if !c.cfg.Port.IsUp(target.ID) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, target.Name+" cannot be reached; it will accept connections as soon as it is started")
 	}
-	_, err := c.clientOf(target.ID).Resume(ctx, &clusterpb.ResumeRequest{})
+	_, err := c.node.ClientOf(target.ID).Resume(ctx, &clusterpb.ResumeRequest{})
 	if status.Code(err) == codes.Unimplemented {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, target.Name+" runs an older version, which must be restarted to accept connections again: broker restart")
 	}
-	return fromStatus(target.Name, err)
+	return local.FromStatus(target.Name, err)
 }
 
 // resumeService accepts connections again, after a cancelled or failed leave.

@@ -54,7 +54,7 @@ func (c *Cluster) reportFailures(members []*state.Member, reported map[message.N
 		isUnplanned := !since.IsZero() && !c.isStopping(m.ID)
 		isMisconfigured := kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE || kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE ||
 			kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK
-		isLasting := time.Since(cmp.Or(since, c.started)) >= c.cfg.DownAfter
+		isLasting := time.Since(cmp.Or(since, c.node.Started)) >= c.cfg.DownAfter
 		if (isUnplanned || isMisconfigured) && isLasting && reported[m.ID] != kind && !c.isStopping(c.cfg.Self) {
 			reported[m.ID] = kind
 			c.log.Error("a node has failed or cannot be reached; run: mqadmin doctor", "node", m.Name, "cause", problem.GetText())

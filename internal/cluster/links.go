@@ -43,7 +43,7 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 		c.HoldJobs()
 	}
 	if !c.deferReport(node) {
-		c.reportLink(c.nameOf(node), up)
+		c.reportLink(c.node.NameOf(node), up)
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *Cluster) deferReport(node message.NodeID) bool {
 	}
 	c.links.mu.Unlock()
 	if isJoining && !wasSettling {
-		c.wg.Go(func() { c.reportAfterJoin(node) })
+		c.node.Go(func() { c.reportAfterJoin(node) })
 	}
 	return isJoining || wasSettling
 }

@@ -75,7 +75,7 @@ func (c *Cluster) DescribeMember(node string) (id string, durable int, err error
 	members := c.cfg.Meta.Members()
 	m, err := findMember(members, node)
 	if err == nil {
-		return m.ID.String(), c.countDurableOn(m.ID), nil
+		return m.ID.String(), c.node.CountDurableOn(m.ID), nil
 	}
 	bare, _, _ := ParseNode(node)
 	if slices.ContainsFunc(members, func(m *state.Member) bool { return m.Name == node || m.Name == bare }) {

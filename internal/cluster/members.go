@@ -19,13 +19,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
-func (c *Cluster) nameOf(node message.NodeID) string {
-	if m, ok := c.cfg.Meta.Member(node); ok {
-		return m.Name
-	}
-	return node.String()
-}
-
 // refreshMembers sets members and identity of the cluster port from the metadata.
 func (c *Cluster) refreshMembers() {
 	cluster, gen, members := c.cfg.Meta.Membership()

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
 
@@ -61,7 +62,7 @@ func (c *Cluster) OnMistaken(dialer peer.Identity) {
 	if isKnown || !c.isAlone() || c.newDisk.isChecking.Swap(true) {
 		return
 	}
-	c.wg.Go(func() {
+	c.node.Go(func() {
 		defer c.newDisk.isChecking.Store(false)
 		c.askForClaim(dialer.Address)
 		cadence.Sleep(c.ctx, time.Second) // the dialer may expect a node with another name, and never stop
@@ -92,21 +93,21 @@ func (c *Cluster) noteClaim(other *clusterpb.DescribeResponse) {
 		return
 	}
 	found := &claim{address: other.GetSelf().GetAddress()}
-	found.refusesClients = time.Since(c.started) < earlyClaimTime || c.cfg.Meta.View().SessionCount() == 0
+	found.refusesClients = time.Since(c.node.Started) < earlyClaimTime || c.cfg.Meta.View().SessionCount() == 0
 	c.newDisk.claim.Store(found)
 	c.log.Warn("this node is a member of a cluster, but has started without its data; if its disk is lost, run: "+ReplaceCommand(c.cfg.Name),
 		"member", other.GetSelf().GetName(), "refuses_clients", found.refusesClients)
 	if found.refusesClients {
-		c.wg.Go(func() { _ = c.cfg.Sessions.CloseAll(c.ctx, useAnotherServer, "") }) // fails only when this node stops
+		c.node.Go(func() { _ = c.cfg.Sessions.CloseAll(c.ctx, useAnotherServer, "") }) // fails only when this node stops
 	}
 }
 
 // Rejoin joins the cluster of the caller, which has removed this node's previous id.
 func (s replacementService) Rejoin(ctx context.Context, req *clusterpb.RejoinRequest) (*clusterpb.RejoinResponse, error) {
-	c, member := s.c, caller(ctx)
+	c, member := s.c, local.Caller(ctx)
 	if req.GetValidateOnly() {
 		if members := c.cfg.Meta.Members(); len(members) > 1 && c.cfg.Port.Identity().Cluster != member.Cluster {
-			return nil, toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS,
+			return nil, local.ToStatus(apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS,
 				fmt.Sprintf("%s is in another cluster, with %s", c.cfg.Name, memberNames(members, c.cfg.Self))))
 		}
 		return &clusterpb.RejoinResponse{}, nil
@@ -120,7 +121,7 @@ func (s replacementService) Rejoin(ctx context.Context, req *clusterpb.RejoinReq
 			return &clusterpb.RejoinResponse{}, nil
 		}
 		if reason != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING || !cadence.Sleep(ctx, electionPoll) {
-			return nil, toStatus(err)
+			return nil, local.ToStatus(err)
 		}
 	}
 }

@@ -25,12 +25,12 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 			c.recordReplaced(index, e)
 			c.onSessionChanged(e)
 		case state.WillTakenOver:
-			c.onWillTakenOver(e)
+			c.Wills.OnTakenOver(e)
 		case state.MemberChanged:
 			c.protectJobs(e)
-			c.addTask(func() { c.onMemberChanged(e) })
+			c.node.AddTask(func() { c.onMemberChanged(e) })
 		case state.ViewConfirmed:
-			c.addTask(c.syncWithView)
+			c.node.AddTask(c.syncWithView)
 		}
 	}
 }
@@ -40,7 +40,7 @@ func (c *Cluster) Reset(_ uint64, v *state.View) {
 	if _, g := v.Cluster(); c.generation.Swap(g.Number) < g.Number { // a forced recovery ends the clean sessions of other nodes
 		c.keepJobs()
 	}
-	c.addTask(c.syncWithView)
+	c.node.AddTask(c.syncWithView)
 }
 
 // syncWithView updates members, connections and queues after the view was replaced or confirmed.
@@ -54,6 +54,7 @@ func (c *Cluster) syncWithView() {
 // operation checks the quorum itself.
 func (c *Cluster) Quorum(ok bool) {
 	c.onQuorumChanged(ok)
+	c.Wills.OnQuorumChanged(ok)
 	if ok {
 		c.quorumSince.CompareAndSwap(0, monotonic.Now())
 		c.isSealUnchecked.Store(false)
@@ -63,7 +64,7 @@ func (c *Cluster) Quorum(ok bool) {
 		}
 		c.log.Info("the cluster has a leader with a majority")
 	} else {
-		c.addTask(c.cfg.Outboxes.DoubtEntries)
+		c.node.AddTask(c.cfg.Outboxes.DoubtEntries)
 		c.quorumSince.Store(0)
 		c.lease.behind.Store(true)
 		c.log.Warn("this node cannot reach a leader that a majority of the nodes supports; " +
@@ -76,22 +77,22 @@ func (c *Cluster) Quorum(ok bool) {
 func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 	switch {
 	case e.New == nil:
-		c.addTask(func() { c.deleteSession(e.Old) })
+		c.node.AddTask(func() { c.deleteSession(e.Old) })
 	case e.New.Owner == c.cfg.Self && e.New.Durable && (e.Old == nil || e.Old.Owner != c.cfg.Self || !e.Old.Durable):
 		c.receiver.Expect(e.New.ID) // a registration can be committed after its client has given up
 	case e.Old == nil:
 	case e.New.Owner == c.cfg.Self && e.Old.Owner == c.cfg.Self && len(e.New.Sources) > len(e.Old.Sources):
 		// A node with messages of the session is reachable again or has joined.
-		c.addTask(func() { c.receiver.Restart(e.New) })
+		c.node.AddTask(func() { c.receiver.Restart(e.New) })
 	case e.Old.Owner == c.cfg.Self && e.New.Owner != c.cfg.Self:
 		isSuperseded := func(epoch message.Epoch) bool {
 			now, ok := c.cfg.Meta.Session(e.New.ID)
 			return !ok || now.Owner != c.cfg.Self || !now.HasEpoch(epoch)
 		}
 		c.cfg.Sessions.Disconnect(e.New.ID, session.DisconnectOptions{Reason: takenOver, Only: isSuperseded})
-		c.addTask(func() { c.deleteMovedQueue(e.New) })
+		c.node.AddTask(func() { c.deleteMovedQueue(e.New) })
 	case e.New.Owner != c.cfg.Self && e.Old.HasSource(c.cfg.Self) && e.New.CleanStartStamp > e.Old.CleanStartStamp:
-		c.addTask(func() { c.deleteMovedQueue(e.New) })
+		c.node.AddTask(func() { c.deleteMovedQueue(e.New) })
 	}
 }
 
@@ -166,7 +167,7 @@ func (c *Cluster) reconcileLater() {
 	if c.willReconcile.Swap(true) {
 		return
 	}
-	c.wg.Go(func() {
+	c.node.Go(func() {
 		if cadence.Sleep(c.ctx, reconcileRetry) {
 			c.willReconcile.Store(false)
 			c.reconcile()

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -81,26 +82,10 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 // gone. This node may apply the removal of a member later than the leader.
 func (c *Cluster) unownedSessions(gone ...message.NodeID) []*state.Session {
 	v := c.cfg.Meta.View()
-	return findSessions(v, func(s *state.Session) bool {
+	return c.node.FindSessions(func(s *state.Session) bool {
 		_, member := v.Member(s.Owner)
 		return s.Durable && (!member || slices.Contains(gone, s.Owner))
 	})
-}
-
-// countDurableOn returns the number of durable sessions that may have messages on a node.
-func (c *Cluster) countDurableOn(node message.NodeID) int {
-	return len(findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Durable && (s.Owner == node || s.HasSource(node)) }))
-}
-
-// findSessions returns the sessions for which is returns true.
-func findSessions(v *state.View, is func(*state.Session) bool) (found []*state.Session) {
-	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if is(s) {
-			found = append(found, s)
-		}
-		return true
-	})
-	return found
 }
 
 // takeOverUnowned reassigns, on the leader, the sessions of removed members. They remain when the
@@ -146,17 +131,17 @@ func (c *Cluster) moveTo(ctx context.Context, node message.NodeID, id message.Se
 	if node == c.cfg.Self {
 		return c.takeOver(ctx, id)
 	}
-	resp, err := c.clientOf(node).Adopt(ctx, &clusterpb.AdoptRequest{
+	resp, err := c.node.ClientOf(node).Adopt(ctx, &clusterpb.AdoptRequest{
 		Session: &clusterpb.SessionID{Mountpoint: id.Mountpoint, ClientId: id.ClientID}, Applied: c.cfg.Meta.Applied(),
 	})
-	return int64(resp.GetMessages()), fromStatus(c.nameOf(node), err)
+	return int64(resp.GetMessages()), local.FromStatus(c.node.NameOf(node), err)
 }
 
 // awaitEmpty waits until other members have fetched all messages on this node, those of sessions
 // that moved before the leave and those for shared groups. Nobody could fetch them after the
 // leave.
 func (c *Cluster) awaitEmpty(ctx context.Context, limit time.Duration) error {
-	held := findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Owner != c.cfg.Self && s.HasSource(c.cfg.Self) })
+	held := c.node.FindSessions(func(s *state.Session) bool { return s.Owner != c.cfg.Self && s.HasSource(c.cfg.Self) })
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)() // the process may be stopped meanwhile
@@ -180,21 +165,21 @@ func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
 	_, _ = c.moveTo(ctx, s.Owner, s.ID) // the transfer on the owner may be waiting for a retry
 	if !cadence.Await(ctx, electionPoll, isFetched) {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s has not fetched the messages of "+
-			"session %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.nameOf(s.Owner), s.ID))
+			"session %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.node.NameOf(s.Owner), s.ID))
 	}
 	return nil
 }
 
 // Adopt takes over an offline session for a node that leaves or was removed.
 func (s *service) Adopt(ctx context.Context, req *clusterpb.AdoptRequest) (*clusterpb.AdoptResponse, error) {
-	if _, err := s.member(ctx); err != nil {
+	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
 	if err := s.c.cfg.Meta.WaitApplied(ctx, req.GetApplied()); err != nil { // the session could still count as connected here
-		return nil, toStatus(err)
+		return nil, local.ToStatus(err)
 	}
 	n, err := s.c.takeOver(ctx, message.SessionID{Mountpoint: req.GetSession().GetMountpoint(), ClientID: req.GetSession().GetClientId()})
-	return &clusterpb.AdoptResponse{Messages: uint64(n)}, toStatus(err)
+	return &clusterpb.AdoptResponse{Messages: uint64(n)}, local.ToStatus(err)
 }
 
 // takeOver registers a session on this node without a connection, fetches its queue and returns the

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -42,7 +43,7 @@ func (c *Cluster) PlanRecovery(ctx context.Context, name string) (*pb.PlanRecove
 		p.Members = append(p.Members, m.Name)
 	}
 	for _, m := range gone {
-		l := &pb.LostMember{Node: m.Name, Sessions: int64(c.countDurableOn(m.ID))}
+		l := &pb.LostMember{Node: m.Name, Sessions: int64(c.node.CountDurableOn(m.ID))}
 		if link := c.linkTo(m.ID); !link.up {
 			l.LastContact = timestamp(link.since)
 		}
@@ -72,7 +73,7 @@ func (c *Cluster) findLost(ctx context.Context, name string) (gone, remaining []
 		return nil, nil, notNeeded("%s is running and reachable, so there is no need to force its removal; to remove it: mqadmin cluster leave node=%s -k", target.Name, target.Name)
 	}
 	st := c.cfg.Meta.Status()
-	majority := c.hasMajority(st.Voters, func(id message.NodeID) bool { return up[id] })
+	majority := c.node.HasMajority(st.Voters, func(id message.NodeID) bool { return up[id] })
 	for end := time.Now().Add(noticeTimeout); st.Quorum && !majority && time.Now().Before(end) && ctx.Err() == nil; st = c.cfg.Meta.Status() {
 		cadence.Sleep(ctx, electionPoll/10)
 	}
@@ -146,11 +147,11 @@ func (c *Cluster) startRecovery(ctx context.Context, r *pb.LeaveClusterRequest, 
 		return c.recoverHere(ctx, r.GetNode(), r.GetSummaryInterval().AsDuration(), progress)
 	}
 	_, before := c.cfg.Meta.View().Cluster()
-	stream, err := c.clientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
+	stream, err := c.node.ClientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: r.GetNode(), IntervalMs: milliseconds(r.GetSummaryInterval())})
 	if err != nil {
-		return fmt.Errorf("could not ask node %s to recover the cluster: %w", c.nameOf(first), err)
+		return fmt.Errorf("could not ask node %s to recover the cluster: %w", c.node.NameOf(first), err)
 	}
-	err = relayProgress(c.nameOf(first), stream, progress)
+	err = relayProgress(c.node.NameOf(first), stream, progress)
 	if apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE && c.awaitRecovery(ctx, before) {
 		return nil
 	}
@@ -180,12 +181,12 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 		if m.ID == c.cfg.Self {
 			continue
 		}
-		r, err := c.askStanding(ctx, c.clientOf(m.ID))
+		r, err := c.askStanding(ctx, c.node.ClientOf(m.ID))
 		if status.Code(err) == codes.Unimplemented {
 			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot recover a cluster without a majority; upgrade it first")
 		}
 		if err != nil {
-			return 0, fmt.Errorf("could not get the position of the metadata log from node %s: %w", m.Name, fromStatus(m.Name, err))
+			return 0, fmt.Errorf("could not get the position of the metadata log from node %s: %w", m.Name, local.FromStatus(m.Name, err))
 		}
 		// The standing refers to the generation with which this node has connected, which may be an earlier one.
 		if _, own := c.cfg.Meta.View().Cluster(); own != (message.Generation{Number: r.GetGeneration(), Random: r.GetGenerationId()}) {
@@ -202,15 +203,15 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 
 // Recover runs a recovery on this node for a member with older metadata.
 func (s *service) Recover(req *clusterpb.RecoverRequest, stream grpc.ServerStreamingServer[clusterpb.LeaveResponse]) error {
-	if _, err := s.member(stream.Context()); err != nil {
+	if _, err := s.c.node.CheckCaller(stream.Context()); err != nil {
 		return err
 	}
 	if !s.c.membershipMu.TryLock() {
-		return toStatus(s.c.changeRunningError())
+		return local.ToStatus(s.c.changeRunningError())
 	}
 	defer s.c.membershipMu.Unlock()
 	interval := time.Duration(req.GetIntervalMs()) * time.Millisecond
-	return toStatus(s.c.recoverHere(stream.Context(), req.GetNode(), interval, sendProgress(stream)))
+	return local.ToStatus(s.c.recoverHere(stream.Context(), req.GetNode(), interval, sendProgress(stream)))
 }
 
 // recoverHere begins a new generation without the unreachable members and distributes their

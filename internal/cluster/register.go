@@ -39,10 +39,10 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if r.Imported {
 		user = message.ImportUser()
 	}
-	hadWill := c.hasWillElsewhere(r.ID)
+	hadWill := c.Wills.IsElsewhere(r.ID)
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
 		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
-		Will: c.replicateWill(r.Will), IfSameUser: r.IfSameUser, IsAnnounced: r.IsAnnounced,
+		Will: c.Wills.Replicate(r.Will), IfSameUser: r.IfSameUser, IsAnnounced: r.IsAnnounced,
 	}, meta.Options{WithoutQuorum: r.AllowNetsplit})
 	if err != nil {
 		return session.Registration{}, sessionError(err)
@@ -71,7 +71,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		if reg.Present && !r.CleanStart {
 			end.Expiry = r.Expiry
 		}
-		c.WithdrawWill(r.ID, r.Will)
+		c.Wills.Withdraw(r.ID, r.Will)
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 
 // confirmReset records in the background that a client has received session present = 0.
 func (c *Cluster) confirmReset(id message.SessionID, q *queue.Queue, epoch message.Epoch) {
-	c.wg.Go(func() {
+	c.node.Go(func() {
 		if c.cfg.Meta.ConfirmReset(c.ctx, id, epoch) == nil { // after an error the next CONNACK repeats the reset
 			q.ConfirmReset(epoch)
 		}
@@ -152,7 +152,7 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 		onRecorded, kept = c.ending.Begin(e.ID, e.Epoch), false
 	}
 	c.unrecordedEnds.Add(1)
-	c.wg.Go(func() {
+	c.node.Go(func() {
 		stack.Grow()
 		defer c.unrecordedEnds.Add(-1)
 		if e.Announced != nil {
@@ -172,9 +172,16 @@ func (c *Cluster) OnConnectionEnded(_ context.Context, e session.ConnectionEnd) 
 	})
 }
 
-// AwaitRecordedEnds waits until all ended connections are recorded in the metadata, or ctx ends.
+// AwaitRecordedEnds waits until all ended connections and published wills are recorded in the metadata, or ctx ends.
 func (c *Cluster) AwaitRecordedEnds(ctx context.Context) {
-	cadence.Await(ctx, 10*time.Millisecond, func() bool { return c.unrecordedEnds.Load() == 0 })
+	cadence.Await(ctx, 10*time.Millisecond, func() bool { return c.unrecordedEnds.Load() == 0 && c.Wills.IsIdle() })
+}
+
+// FinishWills is AwaitRecordedEnds for a node that stops or leaves. The node publishes no will afterwards.
+func (c *Cluster) FinishWills(ctx context.Context) {
+	c.AwaitRecordedEnds(ctx)
+	c.Wills.Suspend()
+	c.AwaitRecordedEnds(ctx) // a publication may have begun just before Suspend
 }
 
 // isSessionGone reports whether err means that the session was deleted or has a later
@@ -197,7 +204,7 @@ func (c *Cluster) HasMoved(id message.SessionID) bool {
 
 // OnSessionExpired deletes a durable session whose expiry has passed on this node.
 func (c *Cluster) OnSessionExpired(id message.SessionID, epoch message.Epoch) {
-	c.wg.Go(func() {
+	c.node.Go(func() {
 		_, err := c.cfg.Meta.DeleteSession(c.ctx, id, epoch)
 		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {
 			c.log.Warn("an expired session could not be removed from the cluster", "client", id.String(), "error", err)
@@ -208,7 +215,7 @@ func (c *Cluster) OnSessionExpired(id message.SessionID, epoch message.Epoch) {
 // Owner returns the name of the node that owns a session, "" without one.
 func (c *Cluster) Owner(id message.SessionID) string {
 	if s, ok := c.cfg.Meta.Session(id); ok {
-		return c.nameOf(s.Owner)
+		return c.node.NameOf(s.Owner)
 	}
 	return ""
 }
@@ -241,10 +248,10 @@ func (c *Cluster) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest
 
 // disconnectOn closes the connection of a session on another member, through its admin API.
 func (c *Cluster) disconnectOn(ctx context.Context, owner message.NodeID, id message.SessionID) (*pb.DisconnectSessionResponse, error) {
-	if name := c.nameOf(owner); !c.cfg.Port.IsUp(owner) {
+	if name := c.node.NameOf(owner); !c.cfg.Port.IsUp(owner) {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
 			fmt.Sprintf("node %s, which owns the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
 	}
-	return pb.NewSessionServiceClient(memberConn{c.cfg.Port, owner}).DisconnectSession(ctx,
+	return pb.NewSessionServiceClient(c.node.ConnTo(owner)).DisconnectSession(ctx,
 		&pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true})
 }

@@ -43,10 +43,6 @@ func (c *Cluster) checkRemoval(ctx context.Context, node message.NodeID, accepts
 	}
 }
 
-func (c *Cluster) isRunning(node message.NodeID) bool {
-	return node == c.cfg.Self || c.cfg.Port.IsUp(node)
-}
-
 // checkRemainingVoters fails unless a majority of the other voters is running.
 func (c *Cluster) checkRemainingVoters(node message.NodeID) error {
 	voters, running := 0, 0
@@ -54,7 +50,7 @@ func (c *Cluster) checkRemainingVoters(node message.NodeID) error {
 		if id == node {
 			continue
 		}
-		if voters++; c.isRunning(id) {
+		if voters++; c.node.IsRunning(id) {
 			running++
 		}
 	}
@@ -62,24 +58,24 @@ func (c *Cluster) checkRemainingVoters(node message.NodeID) error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf("if %s were removed, only %d of %d voters would be running, "+
-		"which is not a majority; first start or remove the nodes that are down", c.nameOf(node), running, voters))
+		"which is not a majority; first start or remove the nodes that are down", c.node.NameOf(node), running, voters))
 }
 
 // checkHeldCopies fails if a member holds the replica of a node that is not running, and so cannot make another one.
 func (c *Cluster) checkHeldCopies(holder message.NodeID) error {
 	replicas := c.cfg.Meta.Replicas()
 	i := slices.IndexFunc(replicas, func(r state.Replica) bool {
-		return (r.Holder == holder || r.FormerHolder == holder) && !c.isRunning(r.Node)
+		return (r.Holder == holder || r.FormerHolder == holder) && !c.node.IsRunning(r.Node)
 	})
 	if i < 0 {
 		return nil
 	}
-	name := c.nameOf(holder)
+	name := c.node.NameOf(holder)
 	owner, isMember := c.cfg.Meta.Member(replicas[i].Node)
 	switch {
-	case !c.isRunning(holder):
+	case !c.node.IsRunning(holder):
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s holds the second copy of the queues of %s, and both are down; "+
-			"start one of them, or accept the loss: mqadmin cluster remove node=%s", name, c.nameOf(replicas[i].Node), name))
+			"start one of them, or accept the loss: mqadmin cluster remove node=%s", name, c.node.NameOf(replicas[i].Node), name))
 	case isMember:
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, fmt.Sprintf("%s has the only available copy of the queues of %s, which is down; "+
 			"first start that node, or remove it: mqadmin cluster remove node=%s", name, owner.Name, owner.Name))

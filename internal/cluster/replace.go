@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -49,7 +50,7 @@ func (c *Cluster) Replace(ctx context.Context, node string, dryRun bool, report 
 	case target.ID == c.cfg.Self && c.isAlone():
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("no cluster has asked for %s yet; "+
 			"check that the other nodes are running and have the same cookie, or run the command on one of them", target.Name))
-	case c.isRunning(target.ID):
+	case c.node.IsRunning(target.ID):
 		return &pb.ReplaceResult{Node: target.Name, DryRun: dryRun}, nil
 	}
 	address, _ := c.cfg.Port.Address(target.ID)
@@ -85,10 +86,10 @@ func (c *Cluster) replaceMember(ctx context.Context, r replacement) (*pb.Replace
 	defer stop()
 	if _, err := clusterpb.NewReplacementServiceClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{}); err != nil {
 		return nil, fmt.Errorf("the previous disk of %s is given up, but the node could not join; run the command again on that node: %w",
-			r.name, fromStatus(r.name, err))
+			r.name, local.FromStatus(r.name, err))
 	}
 	cadence.Await(ctx, electionPoll, func() bool { // so that a script finds the node running
-		return slices.ContainsFunc(c.cfg.Meta.Members(), func(m *state.Member) bool { return m.Name == r.name && c.isRunning(m.ID) })
+		return slices.ContainsFunc(c.cfg.Meta.Members(), func(m *state.Member) bool { return m.Name == r.name && c.node.IsRunning(m.ID) })
 	})
 	if r.former != nil {
 		r.report("Waiting until the second copy is passed on")
@@ -128,29 +129,29 @@ func explainReplaceError(node string, err error) error {
 	if status.Code(err) == codes.Unimplemented && apierror.FromStatus(status.Convert(err)) == nil {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, node+" runs a version without cluster replace; upgrade it first")
 	}
-	return fromStatus(node, err)
+	return local.FromStatus(node, err)
 }
 
 // planReplacement describes the second copy of a member in result, and returns the risks that its removal must accept.
 func (c *Cluster) planReplacement(ctx context.Context, former *state.Member, result *pb.ReplaceResult) (risks []pb.Risk, err error) {
-	if !c.hasMajority(c.cfg.Meta.Status().Voters, c.cfg.Port.IsUp) {
+	if !c.node.ReachesMajority() {
 		// A forced recovery would also give up the other members that are down, although their disks may be intact.
-		others := slices.DeleteFunc(slices.Clone(c.cfg.Meta.Members()), func(m *state.Member) bool { return m.ID == former.ID || c.isRunning(m.ID) })
+		others := slices.DeleteFunc(slices.Clone(c.cfg.Meta.Members()), func(m *state.Member) bool { return m.ID == former.ID || c.node.IsRunning(m.ID) })
 		if len(others) > 0 {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf("the cluster has no majority; first start %s. "+
 				"If that is impossible, run: mqadmin cluster leave node=%s --accept-risk=quorum-loss", memberNames(others, 0), former.Name))
 		}
 		risks = []pb.Risk{pb.Risk_RISK_QUORUM_LOSS}
 	}
-	result.DurableSessions = uint64(c.countDurableOn(former.ID))
+	result.DurableSessions = uint64(c.node.CountDurableOn(former.ID))
 	record, hasCopy := c.cfg.Meta.Replica(former.ID)
 	switch {
 	case !hasCopy:
 		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_ALL
 		return risks, nil
-	case !c.isRunning(record.Holder):
+	case !c.node.IsRunning(record.Holder):
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s, which holds the second copy of %s, is down; start it first. "+
-			"If it is lost too, run: mqadmin cluster remove node=%[2]s", c.nameOf(record.Holder), former.Name))
+			"If it is lost too, run: mqadmin cluster remove node=%[2]s", c.node.NameOf(record.Holder), former.Name))
 	case record.Behind:
 		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_COPY_BEHIND
 	case record.IsExact():
@@ -158,7 +159,7 @@ func (c *Cluster) planReplacement(ctx context.Context, former *state.Member, res
 	default:
 		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_IF_CUT_OFF
 	}
-	result.CopyHolder, result.Recovered = c.nameOf(record.Holder), c.countCopy(ctx, record)
+	result.CopyHolder, result.Recovered = c.node.NameOf(record.Holder), c.countCopy(ctx, record)
 	return risks, nil
 }
 
@@ -169,11 +170,11 @@ func (c *Cluster) countCopy(ctx context.Context, record state.Replica) *pb.CopyC
 	if record.Holder == c.cfg.Self {
 		counts, err = c.cfg.CountCopy(record.Node)
 	} else {
-		client := clusterpb.NewReplacementServiceClient(memberConn{c.cfg.Port, record.Holder})
+		client := clusterpb.NewReplacementServiceClient(c.node.ConnTo(record.Holder))
 		counts, err = client.CountCopy(ctx, &clusterpb.CountCopyRequest{Node: uint64(record.Node)})
 	}
 	if err != nil {
-		c.log.Warn("could not count the messages in a second copy", "node", c.nameOf(record.Node), "error", err)
+		c.log.Warn("could not count the messages in a second copy", "node", c.node.NameOf(record.Node), "error", err)
 		return nil
 	}
 	return &pb.CopyContents{Messages: counts.GetMessages(), Jobs: counts.GetJobs(), DeadLetters: counts.GetDeadLetters()}
@@ -237,7 +238,7 @@ type replacementService struct {
 
 // Replace replaces the member with the caller's name by the caller.
 func (s replacementService) Replace(req *clusterpb.ReplaceRequest, stream grpc.ServerStreamingServer[clusterpb.ReplaceResponse]) error {
-	node := caller(stream.Context())
+	node := local.Caller(stream.Context())
 	send := func(event *pb.ReplaceNodeResponse) error {
 		encoded, err := proto.Marshal(event)
 		if err != nil {
@@ -247,19 +248,19 @@ func (s replacementService) Replace(req *clusterpb.ReplaceRequest, stream grpc.S
 	}
 	r := replacement{name: node.Name, address: node.Address, former: s.c.findSameName(node.Name, node.Node), dryRun: req.GetDryRun()}
 	r.report = func(step string) { _ = send(&pb.ReplaceNodeResponse{Event: &pb.ReplaceNodeResponse_Step{Step: step}}) }
-	if r.former != nil && s.c.isRunning(r.former.ID) {
-		return toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, "another node named "+node.Name+" is running in the cluster"))
+	if r.former != nil && s.c.node.IsRunning(r.former.ID) {
+		return local.ToStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, "another node named "+node.Name+" is running in the cluster"))
 	}
 	result, err := s.c.replaceMember(stream.Context(), r)
 	if err != nil {
-		return toStatus(err)
+		return local.ToStatus(err)
 	}
 	return send(&pb.ReplaceNodeResponse{Event: &pb.ReplaceNodeResponse_Result{Result: result}})
 }
 
 // CountCopy counts the messages in a replica that this node holds.
 func (s replacementService) CountCopy(ctx context.Context, req *clusterpb.CountCopyRequest) (*clusterpb.CountCopyResponse, error) {
-	if _, err := (&service{c: s.c}).member(ctx); err != nil {
+	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
 	return s.c.cfg.CountCopy(message.NodeID(req.GetNode()))

@@ -30,7 +30,7 @@ func (c *Cluster) recordReplaced(index uint64, e state.SessionChanged) {
 	defer r.mu.Unlock()
 	if r.at == nil {
 		r.at = map[message.SessionID]uint64{}
-		c.addTask(func() { c.wg.Go(c.forgetReplaced) })
+		c.node.AddTask(func() { c.node.Go(c.forgetReplaced) })
 	}
 	r.at[e.New.ID], r.latest = index, max(r.latest, index)
 }

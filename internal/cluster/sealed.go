@@ -20,13 +20,13 @@ func (c *Cluster) releaseOldMessages() {
 		c.log.Warn("this node holds its stored jobs and QoS 2 messages back, because other nodes may have delivered them since its stop; "+
 			"start those nodes, or lower message_store.reassign_after", "at_most", c.cfg.ReassignAfter())
 	})
-	for c.AwaitCaughtUp(c.ctx) == nil && c.holdsOldMessages() && time.Since(c.started) < c.cfg.ReassignAfter() {
+	for c.AwaitCaughtUp(c.ctx) == nil && c.holdsOldMessages() && time.Since(c.node.Started) < c.cfg.ReassignAfter() {
 		if logHold(); !cadence.Sleep(c.ctx, idleCatchUpPoll) {
 			return
 		}
 	}
 	c.isSealUnchecked.Store(false)
 	if c.AwaitCaughtUp(c.ctx) == nil {
-		c.addTask(c.receiver.EndDoubts)
+		c.node.AddTask(c.receiver.EndDoubts)
 	}
 }

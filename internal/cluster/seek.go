@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -148,7 +149,7 @@ func (c *Cluster) askSeed(ctx context.Context, address string) seedAnswer {
 	defer conn.Close()
 	is, err := clusterpb.NewClusterServiceClient(conn).Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
-		return seedAnswer{address: address, err: fromStatus(remote.Name, err)}
+		return seedAnswer{address: address, err: local.FromStatus(remote.Name, err)}
 	}
 	return seedAnswer{address: address, node: remote.Node, name: remote.Name, seeking: is.GetSeeking()}
 }
@@ -160,7 +161,7 @@ func (c *Cluster) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	if m == nil {
 		return nil
 	}
-	if !c.isRunning(m.ID) && !c.hasMajority(c.cfg.Meta.Status().Voters, c.cfg.Port.IsUp) { // only an operator may force a recovery
+	if !c.node.IsRunning(m.ID) && !c.node.ReachesMajority() { // only an operator may force a recovery
 		return newDiskError(m.Name)
 	}
 	if m.ID == c.cfg.Self || m.Up || c.cfg.Port.IsUp(m.ID) {

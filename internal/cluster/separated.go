@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -137,7 +138,7 @@ func (c *Cluster) watchSeparated() {
 		for _, m := range candidates {
 			if now := time.Now(); m.ID != c.cfg.Self && c.separated.isDue(m.ID, now) {
 				c.separated.planQuery(m.ID, now.Add(separatedAgain))
-				c.wg.Go(func() { c.queryStanding(m) })
+				c.node.Go(func() { c.queryStanding(m) })
 			}
 		}
 	}
@@ -255,9 +256,9 @@ func (c *Cluster) refuseClients() {
 // Recognize returns the standing of a node of another generation. If the node was given up, this
 // cluster begins to fetch the messages for its sessions from it.
 func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest) (*clusterpb.RecognizeResponse, error) {
-	remote, c := caller(ctx), s.c
+	remote, c := local.Caller(ctx), s.c
 	if c.separated.recovering.Load() { // the metadata log is about to change
-		return nil, toStatus(c.changeRunningError())
+		return nil, local.ToStatus(c.changeRunningError())
 	}
 	v := c.cfg.Meta.View()
 	cluster, own := v.Cluster()
@@ -269,7 +270,7 @@ func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest
 	_, member := c.cfg.Meta.Member(remote.Node)
 	switch {
 	case remote.Cluster != cluster:
-		return nil, toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, remote.Name+" belongs to another cluster"))
+		return nil, local.ToStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, remote.Name+" belongs to another cluster"))
 	case remote.Generation == own:
 		resp.Standing = clusterpb.Standing_STANDING_SAME
 	case !v.HasFormerGeneration(remote.Generation):
@@ -282,7 +283,7 @@ func (s *service) Recognize(ctx context.Context, req *clusterpb.RecognizeRequest
 			c.log.Info("a node that was removed by a forced recovery has returned; fetching the messages that it still holds for sessions on this node",
 				"node", remote.Name)
 			c.cfg.Port.AllowCalls(peer.Member{ID: remote.Node, Name: remote.Name, Address: remote.Address})
-			c.addTask(func() { c.receiver.FetchFrom(remote.Node) })
+			c.node.AddTask(func() { c.receiver.FetchFrom(remote.Node) })
 		}
 	}
 	return resp, nil
@@ -305,7 +306,7 @@ func (c *Cluster) checkGeneration(ctx context.Context, client clusterpb.ClusterS
 	}
 	r, err := c.askStanding(ctx, client)
 	if err != nil {
-		return fmt.Errorf("could not ask node %s whether this node is a member of its cluster: %w", remote.Name, fromStatus(remote.Name, err))
+		return fmt.Errorf("could not ask node %s whether this node is a member of its cluster: %w", remote.Name, local.FromStatus(remote.Name, err))
 	}
 	c.applyStanding(remote, r)
 	return nil

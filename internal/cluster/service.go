@@ -14,9 +14,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -33,23 +33,6 @@ func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
 	clusterpb.RegisterReplacementServiceServer(r, replacementService{c: c})
 	clusterpb.RegisterTransferServiceServer(r, c.TransferServer())
-}
-
-// caller returns the identity of the calling node. There is always one: the cluster port refuses
-// connections that have not proven the cookie.
-func caller(ctx context.Context) peer.Identity {
-	remote, _ := peer.CallerFrom(ctx)
-	return remote
-}
-
-// member returns the identity of the calling node if it is a member now. It may have been admitted
-// after it connected.
-func (s *service) member(ctx context.Context) (peer.Identity, error) {
-	remote := caller(ctx)
-	if _, ok := s.c.cfg.Meta.Member(remote.Node); !ok {
-		return remote, status.Errorf(codes.PermissionDenied, "%s is not a member of this cluster", remote.Name)
-	}
-	return remote, nil
 }
 
 func (s *service) Describe(context.Context, *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
@@ -74,12 +57,12 @@ func (c *Cluster) describeMembers() (list []*clusterpb.Member) {
 const dialBackTimeout = 5 * time.Second
 
 func (s *service) Admit(ctx context.Context, req *clusterpb.AdmitRequest) (*clusterpb.AdmitResponse, error) {
-	remote, m := caller(ctx), req.GetMember()
+	remote, m := local.Caller(ctx), req.GetMember()
 	if message.NodeID(m.GetId()) != remote.Node {
 		return nil, status.Error(codes.PermissionDenied, "a join request must come from the node that wants to join")
 	}
 	if req.GetValidateOnly() {
-		return &clusterpb.AdmitResponse{}, toStatus(s.c.checkAdmission(ctx, m))
+		return &clusterpb.AdmitResponse{}, local.ToStatus(s.c.checkAdmission(ctx, m))
 	}
 	waiting, stop := context.WithTimeout(ctx, admitWait)
 	defer stop()
@@ -91,7 +74,7 @@ func (s *service) Admit(ctx context.Context, req *clusterpb.AdmitRequest) (*clus
 		})
 		return err
 	}); err != nil {
-		return nil, toStatus(err)
+		return nil, local.ToStatus(err)
 	}
 	st := s.c.cfg.Meta.Status()
 	return &clusterpb.AdmitResponse{
@@ -115,10 +98,10 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 	defer cancel()
 	cadence.Await(linking, electionPoll, func() bool { return c.cfg.Meta.Status().Quorum })
 	if !c.awaitLeader(waiting) {
-		if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil && !c.isRunning(old.ID) {
+		if old := c.findSameName(m.GetName(), message.NodeID(m.GetId())); old != nil && !c.node.IsRunning(old.ID) {
 			return newDiskError(old.Name) // the missing majority may be waiting for this very node
 		}
-		return errNoLeader
+		return local.ErrNoLeader
 	}
 	if err := c.checkSessionsRead(); err != nil {
 		return err
@@ -147,26 +130,26 @@ func (c *Cluster) checkAdmission(ctx context.Context, m *clusterpb.Member) error
 }
 
 func (s *service) Forget(ctx context.Context, _ *clusterpb.ForgetRequest) (*clusterpb.ForgetResponse, error) {
-	return &clusterpb.ForgetResponse{}, toStatus(s.c.removeFormerSelf(ctx, caller(ctx)))
+	return &clusterpb.ForgetResponse{}, local.ToStatus(s.c.removeFormerSelf(ctx, local.Caller(ctx)))
 }
 
 func (s *service) Withdraw(ctx context.Context, _ *clusterpb.WithdrawRequest) (*clusterpb.WithdrawResponse, error) {
-	return &clusterpb.WithdrawResponse{}, toStatus(s.c.cfg.Meta.RemoveMember(ctx, caller(ctx).Node))
+	return &clusterpb.WithdrawResponse{}, local.ToStatus(s.c.cfg.Meta.RemoveMember(ctx, local.Caller(ctx).Node))
 }
 
 func (s *service) Resume(ctx context.Context, _ *clusterpb.ResumeRequest) (*clusterpb.ResumeResponse, error) {
-	if _, err := s.member(ctx); err != nil {
+	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
-	return &clusterpb.ResumeResponse{}, toStatus(s.c.cancelLeave(ctx, &state.Member{ID: s.c.cfg.Self}))
+	return &clusterpb.ResumeResponse{}, local.ToStatus(s.c.cancelLeave(ctx, &state.Member{ID: s.c.cfg.Self}))
 }
 
 func (s *service) Leave(req *clusterpb.LeaveRequest, stream grpc.ServerStreamingServer[clusterpb.LeaveResponse]) error {
-	if _, err := s.member(stream.Context()); err != nil {
+	if _, err := s.c.node.CheckCaller(stream.Context()); err != nil {
 		return err
 	}
 	// The leave continues if the caller disconnects; the log reports its end.
-	return toStatus(s.c.leaveSelf(context.WithoutCancel(stream.Context()), &pb.LeaveClusterRequest{
+	return local.ToStatus(s.c.leaveSelf(context.WithoutCancel(stream.Context()), &pb.LeaveClusterRequest{
 		KillSessions:    req.GetKillSessions(),
 		SummaryInterval: durationpb.New(time.Duration(req.GetIntervalMs()) * time.Millisecond),
 		Timeout:         durationpb.New(time.Duration(req.GetTimeoutMs()) * time.Millisecond),
@@ -190,33 +173,4 @@ func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
 // sendProgress returns a function that sends the progress of a leave to another node.
 func sendProgress(stream grpc.ServerStream) func(*pb.LeaveProgress) {
 	return func(p *pb.LeaveProgress) { _ = stream.SendMsg(p) } // a LeaveResponse has the same fields
-}
-
-// clientOf returns the client for calls to another member.
-func (c *Cluster) clientOf(node message.NodeID) clusterpb.ClusterServiceClient {
-	return clusterpb.NewClusterServiceClient(memberConn{c.cfg.Port, node})
-}
-
-// memberConn makes calls on the connection to a member. A call to a node that is no member fails.
-type memberConn struct {
-	port *peer.Port
-	node message.NodeID
-}
-
-// Invoke implements grpc.ClientConnInterface.
-func (m memberConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	conn, err := m.port.Conn(ctx, m.node)
-	if err != nil {
-		return err
-	}
-	return conn.Invoke(ctx, method, args, reply, opts...)
-}
-
-// NewStream implements grpc.ClientConnInterface.
-func (m memberConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	conn, err := m.port.Conn(ctx, m.node)
-	if err != nil {
-		return nil, err
-	}
-	return conn.NewStream(ctx, desc, method, opts...)
 }

@@ -60,7 +60,7 @@ type restartService struct {
 }
 
 func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceStopRequest) (*clusterpb.AnnounceStopResponse, error) {
-	remote, err := s.service.member(ctx)
+	remote, err := s.service.c.node.CheckCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -72,5 +72,5 @@ func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceS
 }
 
 func (c *Cluster) restartClientOf(node message.NodeID) clusterpb.RestartServiceClient {
-	return clusterpb.NewRestartServiceClient(memberConn{c.cfg.Port, node})
+	return clusterpb.NewRestartServiceClient(c.node.ConnTo(node))
 }

@@ -73,7 +73,7 @@ func (c *Cluster) adoptFrom(m *state.Member, o *outage) {
 			c.moveFromDown(m, wanted)
 		}
 	case leads && time.Since(o.since) >= c.cfg.ReassignAfter():
-		o.hasMovedAll = c.moveFromDown(m, findSessions(c.cfg.Meta.View(), func(s *state.Session) bool { return s.Owner == m.ID && s.Durable }))
+		o.hasMovedAll = c.moveFromDown(m, c.node.FindSessions(func(s *state.Session) bool { return s.Owner == m.ID && s.Durable }))
 	case leads:
 		// A node that may go on alone may only be cut off, and still serve the clients that were connected.
 		replica, _ := c.cfg.Meta.Replica(m.ID)
@@ -86,7 +86,7 @@ func (c *Cluster) adoptFrom(m *state.Member, o *outage) {
 func (c *Cluster) listGroupMembers(m *state.Member, o *outage) []*state.Session {
 	if !o.isListed {
 		v := c.cfg.Meta.View()
-		o.isListed, o.members = true, findSessions(v, func(s *state.Session) bool {
+		o.isListed, o.members = true, c.node.FindSessions(func(s *state.Session) bool {
 			return s.Owner == m.ID && s.Durable && slices.ContainsFunc(v.Subscriptions(s.ID), isShared)
 		})
 	}

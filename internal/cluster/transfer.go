@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -19,20 +20,19 @@ import (
 // transferService answers the members that collect queued messages.
 type transferService struct {
 	clusterpb.UnsafeTransferServiceServer
-	service *service
-	c       *Cluster
+	c *Cluster
 }
 
 // TransferServer returns the service that hands the queues of this node over.
 func (c *Cluster) TransferServer() clusterpb.TransferServiceServer {
-	return transferService{service: &service{c: c}, c: c}
+	return transferService{c: c}
 }
 
 func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServiceClient {
 	if c.cfg.NewTransferClient != nil {
-		return c.cfg.NewTransferClient(node, memberConn{c.cfg.Port, node})
+		return c.cfg.NewTransferClient(node, c.node.ConnTo(node))
 	}
-	return clusterpb.NewTransferServiceClient(memberConn{c.cfg.Port, node})
+	return clusterpb.NewTransferServiceClient(c.node.ConnTo(node))
 }
 
 // checkClaim returns a test that is true for as long as the caller may have the queue of a session.
@@ -42,16 +42,16 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", c.cfg.Name)
 	}
 	if err := c.cfg.Replicas.AwaitChecked(ctx); err != nil {
-		return nil, toStatus(err)
+		return nil, local.ToStatus(err)
 	}
 	if c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
-		remote, own := caller(ctx), c.cfg.Port.Identity()
+		remote, own := local.Caller(ctx), c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
 			return nil, status.Errorf(codes.PermissionDenied, "node %s may not fetch messages, because it is not a member of the recovered cluster", remote.Name)
 		}
 		return c.cfg.Meta.IsGivenUp, nil
 	}
-	remote, err := s.service.member(ctx)
+	remote, err := s.c.node.CheckCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (c *Cluster) awaitJournal(ctx context.Context, owner message.NodeID, claim 
 
 func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
 	if req.GetReplicaOf() != 0 {
-		remote, err := s.service.member(ctx)
+		remote, err := s.c.node.CheckCaller(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func withholdIfEnding(ctx context.Context, err error) error {
 func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequest) (*clusterpb.DeleteQueueResponse, error) {
 	isTheirs, err := s.checkClaim(ctx, req.GetClaim())
 	if err == nil {
-		err = s.c.awaitWill(ctx, handover.SessionOf(req.GetClaim()))
+		err = s.c.Wills.AwaitPublished(ctx, handover.SessionOf(req.GetClaim()))
 	}
 	if err != nil {
 		return nil, err
@@ -116,17 +116,17 @@ func (s transferService) FlushOutbox(ctx context.Context, req *clusterpb.FlushOu
 	if _, err := s.checkClaim(ctx, req.GetClaim()); err != nil {
 		return nil, err
 	}
-	cfg, id, owner := &s.c.cfg, handover.SessionOf(req.GetClaim()), caller(ctx).Node
+	cfg, id, owner := &s.c.cfg, handover.SessionOf(req.GetClaim()), local.Caller(ctx).Node
 	cadence.Await(ctx, stopPoll, func() bool { return cfg.Port.IsUp(owner) }) // the link in this direction may come up later
 	cfg.StandIns.FlushOutbox(ctx, id)
 	if err := cfg.Outboxes.Flush(ctx, id); err != nil {
-		return nil, toStatus(err)
+		return nil, local.ToStatus(err)
 	}
 	return &clusterpb.FlushOutboxResponse{HasBacklog: cfg.Outboxes.HasBacklog(owner), Clock: uint64(cfg.Txns.Observe(0))}, nil
 }
 
 func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportTakenRequest) (*clusterpb.ReportTakenResponse, error) {
-	remote, err := s.service.member(ctx)
+	remote, err := s.c.node.CheckCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,11 +134,11 @@ func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportT
 	if err == nil {
 		lanes, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, lanes)
 	}
-	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, toStatus(err)
+	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, local.ToStatus(err)
 }
 
 func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.AnnounceClosingRequest) (*clusterpb.AnnounceClosingResponse, error) {
-	if _, err := s.service.member(ctx); err != nil {
+	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
 	s.c.keepJobs()

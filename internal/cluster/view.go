@@ -25,7 +25,7 @@ func (c *Cluster) Show() *pb.ShowClusterResponse {
 		link, role := c.linkTo(m.ID), pb.MemberRole_MEMBER_ROLE_NON_VOTER
 		name, address := m.Name, m.Address
 		if m.ID == c.cfg.Self { // without a quorum the metadata may have a former name and address
-			link, name, address = linkState{up: true, since: c.started}, c.cfg.Name, c.cfg.Address
+			link, name, address = linkState{up: true, since: c.node.Started}, c.cfg.Name, c.cfg.Address
 		} else if known, ok := c.cfg.Port.Address(m.ID); ok {
 			address = known
 		}

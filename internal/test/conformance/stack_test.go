@@ -185,7 +185,7 @@ func (s *stack) openEngine() {
 		Store: s.store, Metrics: s.registry, Logger: log,
 		OnExpired:   func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
 		Txns:        txns,
-		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.PublishWill(id, w, done) },
+		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.Wills.Publish(id, w, done) },
 	})
 	s.must(err)
 	s.router = router.New(router.Config{
@@ -197,7 +197,7 @@ func (s *stack) openEngine() {
 		Settings: func() group.Settings { return group.Settings{} }, Metrics: s.registry, Logger: log,
 	})
 	s.sessions = session.New(session.Config{
-		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.WithdrawWill(id, w) },
+		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.Wills.Withdraw(id, w) },
 		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
 		NextIDs: nextIDs,
 		OnPanic: func(v any, stack []byte) { s.t.Errorf("a connection panicked: %v\n%s", v, stack) },
@@ -205,7 +205,7 @@ func (s *stack) openEngine() {
 	})
 	s.cluster = cluster.New(cluster.Config{
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
-		PublishWill: s.sessions.PublishWill, Records: s.store, Router: s.router, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		Records: s.store, Router: s.router, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
 		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
 		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },

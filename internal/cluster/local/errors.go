@@ -1,4 +1,4 @@
-package cluster
+package local
 
 import (
 	"cmp"
@@ -13,9 +13,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
 
-// errNoLeader is the refusal of a change of the membership. Nodes without google.rpc.ErrorInfo send the
+// ErrNoLeader is the refusal of a change of the membership. Nodes without google.rpc.ErrorInfo send the
 // same text.
-var errNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
+var ErrNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
 
 // formerCodes exists for nodes of the first release, which are members during a rolling upgrade. They neither
 // send nor read google.rpc.ErrorInfo, so the status code alone carries the reason. They know no other reasons.
@@ -29,10 +29,10 @@ var formerCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING: codes.ResourceExhausted,
 }
 
-// toStatus converts an error for the calling node.
-func toStatus(err error) error {
+// ToStatus converts an error for the calling node.
+func ToStatus(err error) error {
 	if errors.Is(err, meta.ErrNoQuorum) {
-		err = errNoLeader
+		err = ErrNoLeader
 	}
 	if e, ok := errors.AsType[*apierror.Error](err); ok {
 		return e.ToStatus(cmp.Or(formerCodes[e.Reason], codes.Unknown), err.Error())
@@ -40,13 +40,13 @@ func toStatus(err error) error {
 	return err
 }
 
-// fromStatus converts the error of a call to the node with the given name.
-func fromStatus(node string, err error) error {
+// FromStatus converts the error of a call to the node with the given name.
+func FromStatus(node string, err error) error {
 	st := status.Convert(err)
 	if e := apierror.FromStatus(st); e != nil {
 		return e
 	}
-	if st.Code() == codes.Unavailable && st.Message() != errNoLeader.Message { // from gRPC, not from the node
+	if st.Code() == codes.Unavailable && st.Message() != ErrNoLeader.Message { // from gRPC, not from the node
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s does not answer: %s", node, st.Message()))
 	}
 	for reason, code := range formerCodes {

@@ -1,0 +1,141 @@
+package wills
+
+import (
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+// This file publishes the wills whose node has failed, or whose offline session has moved.
+
+// orphan is an orphaned will that the leader has decoded.
+type orphan struct {
+	will    queue.Will
+	foundAt time.Time
+	retryAt time.Time // after a failure
+	// isPublished: only the deletion of the copy is left to do.
+	isPublished bool
+}
+
+// maxOrphansAtOnce is the number of orphaned wills that the leader publishes at the same time.
+const maxOrphansAtOnce = 256
+
+// PublishOrphans publishes the wills of failed nodes while this node is the leader, or the survivor of two. It returns
+// when the node stops.
+func (p *Publisher) PublishOrphans() {
+	ctx := p.node.Context()
+	var known map[uint64]*orphan // by token
+	for cadence.Sleep(ctx, checkInterval) {
+		copies := p.node.Meta.OrphanedWills()
+		if len(copies) == 0 || !p.inheritsOrphans() {
+			known = nil
+			continue
+		}
+		// A node that was declared down may be running. Until it knows that or has lost its lease, it publishes its wills itself.
+		isNew := func(w *state.Will) bool { return known[w.GetToken()] == nil }
+		if slices.ContainsFunc(copies, isNew) {
+			if err := p.node.Meta.WaitVisible(ctx, p.node.Meta.Applied()); err != nil {
+				return
+			}
+		}
+		known = p.publishDue(copies, known)
+	}
+}
+
+func (p *Publisher) inheritsOrphans() bool {
+	if p.cfg.Failover.IsSurvivor() {
+		return true
+	}
+	return p.node.Meta.Status().Leads && p.cfg.Failover.KnowsAllRegistrations()
+}
+
+// publishDue is one round of PublishOrphans. It returns the orphans that the next round knows.
+func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan) map[uint64]*orphan {
+	var g errgroup.Group
+	g.SetLimit(maxOrphansAtOnce)
+	next := make(map[uint64]*orphan, len(copies))
+	for _, stored := range copies {
+		id := message.SessionID{Mountpoint: stored.GetMountpoint(), ClientID: stored.GetClient()}
+		o := known[stored.GetToken()]
+		if o == nil {
+			w, err := queue.DecodeWill(stored.GetData())
+			if err != nil {
+				p.node.Log.Error("a will message is unreadable and is lost", "client", id.String(), "error", err)
+				p.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id})
+				p.Withdraw(id, &queue.Will{Token: stored.GetToken()})
+				continue
+			}
+			w.Token = stored.GetToken()
+			o = &orphan{will: w, foundAt: time.Now()}
+		}
+		next[stored.GetToken()] = o
+		if p.isDue(id, o) && !p.isHandingOver(message.NodeID(stored.GetNode()), id) {
+			g.Go(func() error { p.publishOrphan(id, o); return nil })
+		}
+	}
+	_ = g.Wait() // no function of the group fails
+	return next
+}
+
+// minOwnWait is how long a leader measures the delay of a will by its own clock alone, because that of the node which ended the
+// connection may be wrong. Without this limit, each new leader would begin a long delay again.
+const minOwnWait = time.Minute
+
+// isDue reports whether the delay of an orphaned will has passed, or its session has ended.
+func (p *Publisher) isDue(id message.SessionID, o *orphan) bool {
+	now := time.Now()
+	s, ok := p.node.Meta.Session(id)
+	if !ok || o.will.Delay <= 0 {
+		return now.After(o.retryAt)
+	}
+	delay := min(o.will.Delay, time.Duration(s.Expiry)*time.Second)
+	offline := now.Sub(o.foundAt)
+	if offline >= minOwnWait {
+		offline = max(offline, p.cfg.Clock.Now().Sub(time.UnixMilli(s.OfflineSince)))
+	}
+	return now.After(o.retryAt) && !s.IsConnected() && offline >= delay
+}
+
+// isHandingOver reports whether a running node still has the queue of a session that has moved; see AwaitPublished.
+func (p *Publisher) isHandingOver(node message.NodeID, id message.SessionID) bool {
+	s, ok := p.node.Meta.Session(id)
+	return ok && s.Owner != node && s.AwaitsNode(node) && p.node.IsRunning(node)
+}
+
+// orphanRetry is the pause after the publication of an orphaned will has failed.
+const orphanRetry = 5 * time.Second
+
+// publishOrphan publishes an orphaned will and then deletes it, unless its client has connected meanwhile.
+func (p *Publisher) publishOrphan(id message.SessionID, o *orphan) {
+	stored := p.findCopy(id, &o.will)
+	// A member of two that is only cut off publishes its wills itself.
+	isInherited := o.will.AllowNetsplit && p.cfg.Failover.IsSurvivor() && !p.cfg.Failover.HoldsOldMessages() && p.cfg.Failover.HasEnded(message.NodeID(stored.GetNode()))
+	mayPublish := isInherited || p.node.Meta.Status().Leads
+	if stored == nil || !mayPublish {
+		return
+	}
+	if !p.beginPublication() {
+		return
+	}
+	defer p.unfinished.Add(-1)
+	if !o.isPublished {
+		published := make(chan error, 1)
+		p.cfg.Sessions.PublishWill(id, o.will, func(err error) { published <- err })
+		select {
+		case err := <-published:
+			o.isPublished = p.isFinal(id, &o.will, err)
+		case <-p.node.Context().Done():
+			return
+		}
+	}
+	if !o.isPublished || p.node.Meta.DropWill(p.node.Context(), id, o.will.Token) != nil {
+		o.retryAt = time.Now().Add(orphanRetry)
+	}
+}

@@ -1,0 +1,105 @@
+package wills
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+)
+
+const (
+	// checkInterval is the time between two looks at a will that cannot be published yet, and at the orphaned wills.
+	checkInterval = 250 * time.Millisecond
+	// maxRetryPause bounds the pause after a failed publication, which doubles each time.
+	maxRetryPause = time.Minute
+	// publicationPoll is the time between two looks at a publication that is running.
+	publicationPoll = 10 * time.Millisecond
+)
+
+// Publish publishes a will of this node that is due, unless the leader does or the client is back. It waits for
+// a quorum, and repeats a publication that fails. done gets an error only if this node stops before.
+func (p *Publisher) Publish(id message.SessionID, w queue.Will, done func(error)) {
+	p.tryPublish(id, &w, 0, done)
+}
+
+// tryPublish makes one attempt. waited is the pause before it, 0 for the first.
+func (p *Publisher) tryPublish(id message.SessionID, w *queue.Will, waited time.Duration, done func(error)) {
+	p.begun.Store(w.Token, nil) // before the verdict, which a move of the session may outdate
+	retry := func(pause time.Duration) {
+		p.begun.Delete(w.Token)
+		stop := context.AfterFunc(p.node.Context(), func() { done(p.node.Context().Err()) })
+		time.AfterFunc(pause, func() {
+			if stop() {
+				p.tryPublish(id, w, pause, done)
+			}
+		})
+	}
+	next := p.judgeWill(id, w, waited > 0)
+	if next == publishNever {
+		p.begun.Delete(w.Token)
+		done(nil)
+		return
+	}
+	lacksQuorum := !w.AllowNetsplit && !p.hasQuorum.Load()
+	if next == publishLater || lacksQuorum {
+		retry(checkInterval)
+		return
+	}
+	if !p.beginPublication() {
+		retry(checkInterval)
+		return
+	}
+	p.cfg.Sessions.PublishWill(id, *w, func(err error) {
+		defer p.unfinished.Add(-1)
+		if !p.isFinal(id, w, err) {
+			retry(backoff.Next(waited, time.Second, maxRetryPause))
+			return
+		}
+		p.Withdraw(id, w)
+		done(nil)
+	})
+}
+
+// beginPublication counts a publication in unfinished, unless the publisher is suspended.
+func (p *Publisher) beginPublication() bool {
+	p.unfinished.Add(1) // first, so that a caller of Suspend and then IsIdle cannot miss this publication
+	if p.isSuspended.Load() {
+		p.unfinished.Add(-1)
+		return false
+	}
+	return true
+}
+
+// isFinal reports whether a publication that ended with err needs no further attempt.
+func (p *Publisher) isFinal(id message.SessionID, w *queue.Will, err error) bool {
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, peer.ErrTooLarge):
+		p.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id, Topic: w.Message.Topic})
+		p.node.Log.Error("a will message is too large to be sent between nodes; raise incoming_clustering_buffer_size",
+			"client", id.String(), "topic", w.Message.Topic)
+		return true
+	}
+	if p.node.Context().Err() == nil {
+		p.node.Log.Warn("could not publish a will message; trying again", "client", id.String(), "topic", w.Message.Topic, "error", err)
+	}
+	return false
+}
+
+// AwaitPublished waits while this node is publishing the will of a session that has moved. The leader has inherited that will, and leaves it
+// alone for as long as this node is a source of the session.
+func (p *Publisher) AwaitPublished(ctx context.Context, id message.SessionID) error {
+	cadence.Await(ctx, publicationPoll, func() bool {
+		stored, ok := p.node.Meta.Will(id)
+		_, hasBegun := p.begun.Load(stored.GetToken())
+		return !ok || !hasBegun
+	})
+	return ctx.Err()
+}
