@@ -328,13 +328,13 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Budget:     b.budget,
-		Defaults:   func() queue.Options { return b.settings.load().Options },
-		MayExpire:  func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
-		HasMoved:   func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
-		HasForked:  func(id message.SessionID) bool { return b.cluster.HasForked(id) },
-		IsSettled:  func(id message.SessionID, exceptSources bool) bool { return b.cluster.IsSettledHere(id, exceptSources) },
-		WasFetched: func(job ticket.ID) bool { return b.cluster.WasFetched(job) },
+		Budget:        b.budget,
+		Defaults:      func() queue.Options { return b.settings.load().Options },
+		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
+		HasMoved:      func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
+		HadSplitBrain: func(id message.SessionID) bool { return b.cluster.HadSplitBrain(id) },
+		IsSettled:     func(id message.SessionID, exceptSources bool) bool { return b.cluster.IsSettledHere(id, exceptSources) },
+		WasFetched:    func(job ticket.ID) bool { return b.cluster.WasFetched(job) },
 		OnExpired: func(id message.SessionID, epoch message.Epoch) {
 			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
 			b.cluster.OnSessionExpired(id, epoch)

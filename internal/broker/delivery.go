@@ -40,7 +40,7 @@ func (b *Broker) openDelivery() (err error) {
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
 		AreAllUpgraded:   b.meta.SupportsRetries,
-		OnLent:           b.sys.OnLent,
+		OnDispatched:     b.sys.OnDispatched,
 		OnRefused:        b.sys.OnRefused,
 		ListNodes:        func() []message.NodeID { return b.cluster.ListPartitionNodes() },
 		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
@@ -59,7 +59,7 @@ func (b *Broker) dropsWhenSpoolIsFull() bool {
 	return b.live.Config().Enum("cluster_spool_full") == "drop"
 }
 
-// runDelivery sends the outboxes and lends the jobs until ctx ends. It first waits for a batch, because the store may still have to
+// runDelivery sends the outboxes and dispatches the jobs until ctx ends. It first waits for a batch, because the store may still have to
 // drop the last writes of the previous process.
 func (b *Broker) runDelivery(ctx context.Context) {
 	if !cadence.Await(ctx, 100*time.Millisecond, func() bool { return b.txns.Flush(ctx) == nil }) {
@@ -77,6 +77,6 @@ type lateCluster struct{ b *Broker }
 
 func (l lateCluster) HasCurrentView() bool { return l.b.cluster.HasCurrentView() }
 
-func (l lateCluster) IsStarting() bool                   { return l.b.cluster.IsStarting() }
-func (l lateCluster) KnowsAllMembers() bool              { return l.b.cluster.KnowsAllMembers() }
-func (l lateCluster) CanLendTo(node message.NodeID) bool { return l.b.cluster.CanLendTo(node) }
+func (l lateCluster) IsStarting() bool                       { return l.b.cluster.IsStarting() }
+func (l lateCluster) KnowsAllMembers() bool                  { return l.b.cluster.KnowsAllMembers() }
+func (l lateCluster) CanDispatchTo(node message.NodeID) bool { return l.b.cluster.CanDispatchTo(node) }

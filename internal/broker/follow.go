@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
@@ -44,7 +44,7 @@ func (f *topicFilters) match(name string) bool {
 // routerSettings are those that apply to each message.
 func routerSettings(c *config.Config) *router.Settings {
 	return &router.Settings{
-		Policy: lending.Policy(c.Enum("shared_subscription_policy")), UpgradeQoS: c.Flag("upgrade_outgoing_qos"),
+		Policy: dispatch.Policy(c.Enum("shared_subscription_policy")), UpgradeQoS: c.Flag("upgrade_outgoing_qos"),
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
 		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
 		QueuesRefuse: c.Enum("queue_overflow") == "refuse",

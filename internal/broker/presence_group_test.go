@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -22,7 +22,7 @@ func (c *client) readDeviceEvent() string {
 }
 
 func TestByTopicGivesPresenceOfClientToOneWorker(t *testing.T) {
-	if lending.HashTopic("$SYS/brokers/a@x/clients/c/connected") != lending.HashTopic("$SYS/brokers/b@y/clients/c/disconnected") {
+	if dispatch.HashTopic("$SYS/brokers/a@x/clients/c/connected") != dispatch.HashTopic("$SYS/brokers/b@y/clients/c/disconnected") {
 		t.Error("the events of two nodes have different hashes")
 	}
 	b := serveRuledBroker(t, "presence_events = on", "shared_subscription_policy = by_topic")
@@ -34,7 +34,7 @@ func TestByTopicGivesPresenceOfClientToOneWorker(t *testing.T) {
 	used := map[*client]bool{}
 	for i := range 12 {
 		id, worker := fmt.Sprint("device", i), first
-		if lending.Weight(lending.Hash("second"), lending.Hash(id)) > lending.Weight(lending.Hash("first"), lending.Hash(id)) {
+		if dispatch.Weight(dispatch.Hash("second"), dispatch.Hash(id)) > dispatch.Weight(dispatch.Hash("first"), dispatch.Hash(id)) {
 			worker = second
 		}
 		used[worker] = true

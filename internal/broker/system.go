@@ -22,7 +22,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -73,8 +73,8 @@ type System struct {
 	Observers []meta.Observer
 	// OnMerged is queue.Config.OnMerged.
 	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
-	// OnLent and OnRefused are as in group.Config.
-	OnLent, OnRefused func(lending.Member, *message.Message)
+	// OnDispatched and OnRefused are as in group.Config.
+	OnDispatched, OnRefused func(dispatch.Member, *message.Message)
 	// OnLink is as in peer.Config; it may be nil.
 	OnLink func(node message.NodeID, up bool)
 	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.

@@ -13,7 +13,7 @@
 //	             reassign.go                sessions of a node that leaves
 //	             failover.go                sessions and messages of a node that is down and has a replica
 //	             takeover.go                when its sessions move
-//	             jobs.go                    which node lends the jobs of shared groups
+//	             jobs.go                    which node dispatches the jobs of shared groups
 //	restarts     stop.go, catchup.go        a planned stop, and the return of a node
 //	recovery     recover.go, separated.go   a cluster without a majority, and the return of the lost nodes
 //	netsplits    lease.go                   PUBLISHes wait while this node may be missing subscriptions
@@ -224,7 +224,7 @@ func New(cfg Config) *Cluster {
 	c.initHandover()
 	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	c.jobsHeld = make(chan struct{}, 1)
-	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountLoans() > 0 || c.hasGroupMembers() { // other nodes may still offer jobs for them
+	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountDispatched() > 0 || c.hasGroupMembers() { // other nodes may still offer jobs for them
 		c.keepJobs()
 	}
 	return c

@@ -46,7 +46,7 @@ func (c *Cluster) hasReplica(node message.NodeID) bool {
 }
 
 // HasForked reports whether a session was fetched from a replica of this node's store that may have been outdated.
-func (c *Cluster) HasForked(id message.SessionID) bool {
+func (c *Cluster) HadSplitBrain(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	if !ok {
 		return true // this node was given up

@@ -44,7 +44,7 @@ func (c *Cluster) KnowsAllMembers() bool {
 func (c *Cluster) keepJobs() { c.membersLostAt.Store(monotonic.Now()) }
 
 // CanLendTo implements router.Cluster.
-func (c *Cluster) CanLendTo(node message.NodeID) bool {
+func (c *Cluster) CanDispatchTo(node message.NodeID) bool {
 	return c.cfg.Port.IsUp(node) && !c.isStopping(node)
 }
 
@@ -125,7 +125,7 @@ func (c *Cluster) hasGroupMembers() bool {
 // HoldJobs stops lending the stored jobs until the holder of this node's replica has reported which of them it has lent.
 func (c *Cluster) HoldJobs() {
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
-	if _, _, isHeld := c.cfg.Groups.ListLanes(); isHeld && !c.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
+	if _, _, isHeld := c.cfg.Groups.ListSegments(); isHeld && !c.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
 		return
 	}
 	c.cfg.Groups.Hold()
@@ -160,7 +160,7 @@ func (c *Cluster) isBeingEmptied(node message.NodeID) bool {
 
 // collectTaken asks all reachable members, because the holder may have changed. It reports whether the jobs were released.
 func (c *Cluster) collectTaken(holder message.NodeID) bool {
-	lanes, edition, isHeld := c.cfg.Groups.ListLanes()
+	lanes, edition, isHeld := c.cfg.Groups.ListSegments()
 	if !isHeld {
 		return true
 	}
@@ -182,7 +182,7 @@ func (c *Cluster) collectTaken(holder message.NodeID) bool {
 	var hasFailed, hasHeardHolder atomic.Bool
 	c.callLinked(c.ctx, func(ctx context.Context, node message.NodeID) {
 		resp, err := c.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: lanes.AppendBinary(nil)})
-		taken, malformed := group.DecodeLanes(resp.GetLanes())
+		taken, malformed := group.DecodeSegments(resp.GetLanes())
 		if err != nil || malformed != nil {
 			hasFailed.Store(true)
 			return
@@ -229,7 +229,7 @@ func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
 func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
 		r, _ := c.cfg.Meta.Replica(node)
-		if c.CanLendTo(node) && (!c.hasPartitions(heir) || c.hasPartitions(node) && r.Holder == c.cfg.Self) {
+		if c.CanDispatchTo(node) && (!c.hasPartitions(heir) || c.hasPartitions(node) && r.Holder == c.cfg.Self) {
 			heir = node
 		}
 	}

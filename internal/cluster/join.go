@@ -66,7 +66,7 @@ func (c *Cluster) Join(ctx context.Context, discovery string, progress func(step
 	}
 	c.isInJoin.Store(true)
 	defer c.isInJoin.Store(false)
-	c.HoldJobs() // any member may have lent them after a removal of this node
+	c.HoldJobs() // any member may have dispatched them after a removal of this node
 	defer c.holdForMerge(false)
 	returns, former := c.cfg.Meta.IsGivenUp(), c.cfg.Meta.View()
 	if err := c.becomeMember(ctx, conn, other, progress); err != nil {

@@ -67,7 +67,7 @@ func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceS
 	c := s.service.c
 	c.stopping.Store(remote.Node, nil)
 	c.cfg.Groups.OnLink()
-	_ = c.cfg.Outboxes.FlushLoans(ctx, remote.Node) // a loan without an answer would count as lost
+	_ = c.cfg.Outboxes.FlushDispatched(ctx, remote.Node) // a loan without an answer would count as lost
 	return &clusterpb.AnnounceStopResponse{}, nil
 }
 

@@ -130,11 +130,11 @@ func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportT
 	if err != nil {
 		return nil, err
 	}
-	lanes, err := group.DecodeLanes(req.GetLanes())
+	segments, err := group.DecodeSegments(req.GetLanes())
 	if err == nil {
-		lanes, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, lanes)
+		segments, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, segments)
 	}
-	return &clusterpb.ReportTakenResponse{Lanes: lanes.AppendBinary(nil)}, local.ToStatus(err)
+	return &clusterpb.ReportTakenResponse{Lanes: segments.AppendBinary(nil)}, local.ToStatus(err)
 }
 
 func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.AnnounceClosingRequest) (*clusterpb.AnnounceClosingResponse, error) {

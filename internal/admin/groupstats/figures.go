@@ -106,7 +106,7 @@ func (m *Monitor) describeMember(r groupinfo.MemberReport, base sample, now time
 	return &pb.GroupMember{
 		ClientId: r.ClientID, Node: m.cfg.Node, IsOnline: r.Online, Window: int64(r.Window), InFlight: int64(r.InFlight), Completed: r.Completed,
 		OutRate:       base.perSecond(float64(increase(base.completedBy[r.ClientID], r.Completed)), now),
-		OldestSeconds: secondsSince(r.OldestLoan, now), SilentSeconds: measureSilence(r, now),
+		OldestSeconds: secondsSince(r.OldestDispatch, now), SilentSeconds: measureSilence(r, now),
 		Qos: new(uint32(r.QoS)), IsPublishing: r.IsPublishing,
 	}
 }
@@ -117,10 +117,10 @@ func measureSilence(r groupinfo.MemberReport, now time.Time) float64 {
 	if r.IsPublishing {
 		return 0
 	}
-	if r.InFlight > 0 && r.LastAck.After(r.OldestLoan) {
+	if r.InFlight > 0 && r.LastAck.After(r.OldestDispatch) {
 		return secondsSince(r.LastAck, now)
 	}
-	return secondsSince(r.OldestLoan, now)
+	return secondsSince(r.OldestDispatch, now)
 }
 
 func (g *group) listStalled(now time.Time) (stalled []groupinfo.MemberReport) {

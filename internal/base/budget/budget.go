@@ -28,8 +28,8 @@ type Budget struct {
 	Windows Pool
 	// Incoming counts partly received packets, and messages that are not acknowledged to their publishers yet.
 	Incoming Pool
-	// Lanes counts the waiting jobs of shared groups that are in memory, and Outboxes the entries for other nodes.
-	Lanes, Outboxes Pool
+	// Segments counts the waiting jobs of shared groups that are in memory, and Outboxes the entries for other nodes.
+	Segments, Outboxes Pool
 
 	bytes    int64
 	used     atomic.Int64
@@ -44,7 +44,7 @@ const Unlimited = 1 << 55
 func New(bytes int64) *Budget {
 	b := &Budget{bytes: min(bytes, Unlimited)}
 	b.Windows.limit, b.Incoming.limit = b.bytes/8, b.BufferBytes()
-	b.Lanes.limit, b.Outboxes.limit = b.bytes/16, b.bytes/16
+	b.Segments.limit, b.Outboxes.limit = b.bytes/16, b.bytes/16
 	return b
 }
 

@@ -96,17 +96,17 @@ func (d *snapshotSender) sendSession(parts []msgstore.SnapshotQueue) error {
 	}, parts...)
 }
 
-// sendJobs sends the loans first, because they are older than the jobs that still wait.
+// sendJobs sends the dispatched jobs first, because they are older than the jobs that still wait.
 func (d *snapshotSender) sendJobs() error {
-	loans, err := d.listQueues(func(q msgstore.SnapshotQueue) bool { return isOutbox(q, outbox.ToGroups) })
+	dispatched, err := d.listQueues(func(q msgstore.SnapshotQueue) bool { return isOutbox(q, outbox.ToGroups) })
 	if err != nil {
 		return err
 	}
-	lanes, err := d.listQueues(func(q msgstore.SnapshotQueue) bool {
-		_, isLane := group.ParseLane(q.ID)
-		return isLane
+	segments, err := d.listQueues(func(q msgstore.SnapshotQueue) bool {
+		_, isSegment := group.ParseSegment(q.ID)
+		return isSegment
 	})
-	for _, q := range slices.Concat(loans, lanes) {
+	for _, q := range slices.Concat(dispatched, segments) {
 		if err == nil {
 			err = d.sendQueue(&clusterpb.SnapshotRecord{Queue: encodeID(q.ID)}, q)
 		}

@@ -99,8 +99,8 @@ func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) 
 	return ok && (stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay)) // see choosePacketIDs
 }
 
-// encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a lender that
-// had no answer may have offered them to the new owner too.
+// encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a dispatcher
+// that had no answer may have offered them to the new owner too.
 func (s *Sender) encodeEnded(id message.SessionID) []byte {
 	if s.cfg.FormerTickets == nil {
 		return nil

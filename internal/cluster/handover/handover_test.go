@@ -511,7 +511,7 @@ func TestSourceThatWasSkippedReleasesItsIdentifiers(t *testing.T) {
 	})
 }
 
-// A wipe of the metadata deletes the records that show a fork.
+// A wipe of the metadata deletes the records that show a split brain.
 func TestSourceFromBeforeAWipeReleasesItsIdentifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -572,7 +572,7 @@ func TestClientWaitsWhileTheStoreRefusesItsQueue(t *testing.T) {
 	})
 }
 
-// A lender that got no answer has offered a job to both nodes. The former one has returned it to the group when the session ended.
+// A dispatcher that got no answer has offered a job to both nodes. The former one has returned it to the group when the session ended.
 func TestEndedSourceAccountsForItsJobs(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.nodes[1], w.nodes[2]

@@ -215,7 +215,7 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.MayHaveSources = r.cfg.MayHaveSources()
 	if !reg.Present && o.Durable && (reg.CleanStartStamp == 0 || reg.WithoutQuorum) && r.cfg.FormerTickets != nil {
-		o.Done = r.cfg.FormerTickets(o.ID) // without a tombstone, lenders take the session for its predecessor
+		o.Done = r.cfg.FormerTickets(o.ID) // without a tombstone, dispatchers take the session for its predecessor
 	}
 	q, err := r.cfg.Queues.Open(o)
 	if o.MayHaveSources != r.cfg.MayHaveSources() { // EndDoubts may have come too early for this queue

@@ -19,7 +19,7 @@ func EncodePage(p *queue.Page) []byte {
 	if !p.History.OfflineSince.IsZero() {
 		offlineSince = uint64(p.History.OfflineSince.UnixMilli())
 	}
-	b := fields.AppendNumbers(nil, uint64(p.Span.After), uint64(p.Span.Until), fields.Flag(p.IsLast), fields.Flag(p.IsForked), p.Token, p.ConnectedAt)
+	b := fields.AppendNumbers(nil, uint64(p.Span.After), uint64(p.Span.Until), fields.Flag(p.IsLast), fields.Flag(p.IsSplitBrain), p.Token, p.ConnectedAt)
 	b = fields.AppendStrings(p.Seen.AppendBinary(b), p.History.OfflineReason)
 	b = fields.AppendNumbers(b, p.History.Dropped, fields.Flag(p.History.HasLost), offlineSince, uint64(len(p.Inbound)))
 	for pid, in := range p.Inbound {
@@ -43,7 +43,7 @@ func EncodePage(p *queue.Page) []byte {
 func DecodePage(b []byte) (p queue.Page, err error) {
 	r := &fields.Reader{Rest: b}
 	p = queue.Page{
-		Span: ticket.Span{After: ticket.Time(r.Number()), Until: ticket.Time(r.Number())}, IsLast: r.Number() != 0, IsForked: r.Number() != 0,
+		Span: ticket.Span{After: ticket.Time(r.Number()), Until: ticket.Time(r.Number())}, IsLast: r.Number() != 0, IsSplitBrain: r.Number() != 0,
 		Token: r.Number(), ConnectedAt: r.Number(), Seen: ticket.ReadSet(r),
 		History: queue.History{OfflineReason: r.Text(), Dropped: r.Number(), HasLost: r.Number() != 0},
 		Inbound: map[uint16]msgstore.Inbound{},

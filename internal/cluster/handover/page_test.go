@@ -18,14 +18,14 @@ func newFullPage() queue.Page {
 	id := message.ID{Origin: 1, Incarnation: 2, Sequence: 3}
 	return queue.Page{
 		Span: ticket.Span{After: 1, Until: 9}, Seen: ticket.Set{{Run: 4, Spans: ticket.Spans{{After: 1, Until: 9}}}},
-		IsLast: true, IsForked: true, Token: 5, ConnectedAt: 6, Inbound: map[uint16]msgstore.Inbound{7: {ID: id, Sum: 8, Routed: true}},
+		IsLast: true, IsSplitBrain: true, Token: 5, ConnectedAt: 6, Inbound: map[uint16]msgstore.Inbound{7: {ID: id, Sum: 8, Routed: true}},
 		History: queue.History{Dropped: 10, HasLost: true, OfflineSince: time.UnixMilli(11), OfflineReason: "lost"},
 		Entries: []queue.Stored{{
 			Message: &message.Message{ID: id, Topic: "t", Payload: []byte("p"), QoS: 2},
 			Entry: msgstore.Entry{
 				QoS: 2, Retain: true, PacketID: 12, State: msgstore.Released, Order: 13, SubscriptionIDs: []uint32{14}, Group: "g", Filter: "#",
 				Ticket: ticket.Ticket{ID: ticket.ID{Run: 4, Time: 9}, Previous: 2}, InDoubt: true,
-				Job: msgstore.Job{Since: 15, Policy: "random", Loan: ticket.ID{Run: 4, Time: 8}, Refusers: []uint64{16}},
+				Job: msgstore.Job{Since: 15, Policy: "random", DispatchID: ticket.ID{Run: 4, Time: 8}, Refusers: []uint64{16}},
 			},
 		}, {
 			Omitted: message.Reference{ID: id, Size: 17000},

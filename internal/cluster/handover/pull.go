@@ -164,7 +164,7 @@ func (p *pull) readPage(ctx context.Context) (page queue.Page, err error) {
 	p.token = page.Token
 	p.r.cfg.Txns.Observe(ticket.Time(p.last.GetClock()))
 	if p.isFromReplica() {
-		page.IsForked = !p.last.GetExact()
+		page.IsSplitBrain = !p.last.GetExact()
 	}
 	return page, nil
 }
@@ -176,11 +176,11 @@ func (p *pull) countPage(page *queue.Page) {
 	if p.isFromReplica() {
 		p.r.copied.Add(len(page.Entries))
 	}
-	if p.isFromReplica() && page.IsForked {
+	if p.isFromReplica() && page.IsSplitBrain {
 		p.r.uncertain.Add(len(page.Entries))
 	}
 	for i := range page.Entries {
-		if e := &page.Entries[i].Entry; !e.Job.Loan.IsZero() {
+		if e := &page.Entries[i].Entry; !e.Job.DispatchID.IsZero() {
 			p.jobs = append(p.jobs, e.Ticket.ID)
 		}
 	}
@@ -208,7 +208,7 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
 	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
 	isBeforeWipe, wasConcurrent := stay.Epoch.Cluster != s.Epoch.Cluster, stay.Since == 0 && stay.Until == 0
-	page.MayBeForked = wasSkipped || isBeforeWipe || wasConcurrent || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
+	page.MayBeSplitBrain = wasSkipped || isBeforeWipe || wasConcurrent || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
 	for i := 0; isForgotten && i < len(page.Entries); i++ {
 		page.Entries[i].Entry = queue.ResetDelivery(page.Entries[i].Entry)
 	}

@@ -283,7 +283,7 @@ func (t *transfer) releaseDoubtful() {
 }
 
 // removeOwnStays removes the earlier stays of this node from the sources, because their messages are here. A stay whose replica was used
-// is kept for the remaining merges, to which it shows the fork.
+// is kept for the remaining merges, to which it shows the split brain.
 func (t *transfer) removeOwnStays(ctx context.Context) error {
 	s, ok := t.findKnownSession()
 	if !ok {

@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -134,8 +134,8 @@ func (a *acceptance) checkOthers(tx *txn.Tx) error {
 	return a.checkGroups(tx)
 }
 
-func (a *acceptance) policy() lending.Policy {
-	return cmp.Or(lending.Policy(a.o.SharePolicy), a.r.cfg.Settings().Policy)
+func (a *acceptance) policy() dispatch.Policy {
+	return cmp.Or(dispatch.Policy(a.o.SharePolicy), a.r.cfg.Settings().Policy)
 }
 
 func (a *acceptance) arrivalAt(g *roster) group.Arrival {
@@ -208,7 +208,7 @@ func (a *acceptance) sendUnstored(d *queue.Delivery) {
 	}
 	for i := len(a.jobs); i < len(a.groups); i++ {
 		a.p.matched++
-		(&dispatch{r: a.r, group: a.groups[i], message: a.m, policy: a.policy(), isOwned: isOwned}).run(a.o.Waker)
+		(&directSend{r: a.r, group: a.groups[i], message: a.m, policy: a.policy(), isOwned: isOwned}).run(a.o.Waker)
 	}
 }
 

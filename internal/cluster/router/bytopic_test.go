@@ -8,14 +8,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // newByTopic returns a world in which a group for device/+ has members a, b, …, in turn on another
 // node and here, or with swapped here and on another node.
 func newByTopic(t *testing.T, members int, swapped bool) *world {
-	w := newWorld(t, func(cfg *testConfig) { cfg.Policy = lending.ByTopic })
+	w := newWorld(t, func(cfg *testConfig) { cfg.Policy = dispatch.ByTopic })
 	for i := range members {
 		node := other
 		if i%2 == 1 != swapped {

@@ -27,10 +27,10 @@ import (
 
 type fakeCluster struct{ links *fakeLinks }
 
-func (fakeCluster) HasCurrentView() bool                 { return true }
-func (c fakeCluster) IsStarting() bool                   { return c.links.isStarting.Load() }
-func (fakeCluster) KnowsAllMembers() bool                { return true }
-func (c fakeCluster) CanLendTo(node message.NodeID) bool { return c.links.IsUp(node) }
+func (fakeCluster) HasCurrentView() bool                     { return true }
+func (c fakeCluster) IsStarting() bool                       { return c.links.isStarting.Load() }
+func (fakeCluster) KnowsAllMembers() bool                    { return true }
+func (c fakeCluster) CanDispatchTo(node message.NodeID) bool { return c.links.IsUp(node) }
 
 func unlimited() queue.Options { return queue.Options{MaxOnline: -1, MaxOffline: -1} }
 

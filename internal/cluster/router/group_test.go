@@ -10,7 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -42,7 +42,7 @@ func TestWorkForAGroupDoesNotGrow(t *testing.T) {
 		"none online":        func(w *world, n int) { w.joinMany("h", n, self, false); w.joinMany("t", n, other, false) },
 		"node not reachable": func(w *world, n int) { w.joinMany("t", n, other, true); w.links.down[other] = true },
 	} {
-		for _, policy := range []lending.Policy{lending.PreferLocal, lending.Random, lending.ByTopic} {
+		for _, policy := range []dispatch.Policy{dispatch.PreferLocal, dispatch.Random, dispatch.ByTopic} {
 			var links, refusals, allocations [2]float64
 			for i, n := range []int{10, 300} {
 				w := newWorld(t, func(cfg *testConfig) { cfg.Policy = policy })
@@ -93,7 +93,7 @@ func TestMemberOfManyGroupsComesOnline(t *testing.T) {
 	const groups = 1280
 	id := clientID("worker")
 	w.connect(id, false)
-	w.settings.Policy = lending.PreferLocal
+	w.settings.Policy = dispatch.PreferLocal
 	offline := &state.Session{ID: id, Owner: self, Durable: true, OfflineSince: 1}
 	for i := range groups {
 		for _, s := range []*state.Session{offline, {ID: clientID("always"), Owner: other, Durable: true}} {
@@ -125,7 +125,7 @@ func TestChangesOfARosterLeadToItsMembers(t *testing.T) {
 	w, rng := newWorld(t, nil), rand.New(rand.NewPCG(1, 0))
 	w.joinMany("m", 40, other, true)
 	r := w.FindRoster(group.Key{Name: "g", Filter: "t"})
-	var pool lending.Pool
+	var pool dispatch.Pool
 	version := r.Version()
 	pool.Replace(r.Members())
 	for step := range 500 {
@@ -146,7 +146,7 @@ func TestChangesOfARosterLeadToItsMembers(t *testing.T) {
 		}
 		version += uint64(len(changes))
 		members := r.Members()
-		isOutdated := func(m lending.Member) bool {
+		isOutdated := func(m dispatch.Member) bool {
 			return pool.Find(m.ClientID) == nil || pool.Find(m.ClientID).IsOnline != m.IsOnline
 		}
 		if !ok || len(changes) > 1 || pool.All != len(members) || slices.ContainsFunc(members, isOutdated) {

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// lineup sorts the online members of a group into ranks for a dispatch, so that a choice costs the same with ten members and ten
+// lineup sorts the online members of a group into ranks for a directSend, so that a choice costs the same with ten members and ten
 // thousand; only ByTopic looks at each. Guarded by roster.mu.
 type lineup struct {
 	version   uint64 // of the roster
@@ -25,7 +25,7 @@ type rank struct {
 }
 
 type candidate struct {
-	lending.Member
+	dispatch.Member
 	hash uint64 // of the client id
 }
 
@@ -42,7 +42,7 @@ func (g *roster) updateLineup() {
 	for _, m := range g.listMembers() {
 		if m.IsOnline {
 			r := &l.findRanks(m.Node)[0]
-			r.members = append(r.members, &candidate{m, lending.Hash(m.ClientID)})
+			r.members = append(r.members, &candidate{m, dispatch.Hash(m.ClientID)})
 		}
 	}
 }
@@ -72,19 +72,19 @@ const (
 	tierNever
 )
 
-func (l *lineup) tierOf(index int, d *dispatch) int {
+func (l *lineup) tierOf(index int, d *directSend) int {
 	switch node := l.ranks[index].node; {
-	case len(l.ranks[index].members) == 0, node != d.r.cfg.Self && (d.policy == lending.LocalOnly || !d.r.cfg.Links.IsUp(node)):
+	case len(l.ranks[index].members) == 0, node != d.r.cfg.Self && (d.policy == dispatch.LocalOnly || !d.r.cfg.Links.IsUp(node)):
 		return tierNever
-	case d.policy == lending.ByTopic:
+	case d.policy == dispatch.ByTopic:
 		return 0
-	case node != d.r.cfg.Self && d.policy != lending.Random:
+	case node != d.r.cfg.Self && d.policy != dispatch.Random:
 		return l.ranks[index].tier + tierElsewhere
 	}
 	return l.ranks[index].tier
 }
 
-func (l *lineup) choose(d *dispatch) (chosen *candidate) {
+func (l *lineup) choose(d *directSend) (chosen *candidate) {
 	l.turn++
 	for tier := 0; tier < tierNever && chosen == nil; tier++ {
 		ranks, count := make([]*rank, 0, 16), 0
@@ -99,10 +99,10 @@ func (l *lineup) choose(d *dispatch) (chosen *candidate) {
 }
 
 // chooseFrom returns a member that has not refused: with ByTopic the one with the highest weight, otherwise the next in turn.
-func (l *lineup) chooseFrom(ranks []*rank, count int, d *dispatch) (chosen *candidate) {
+func (l *lineup) chooseFrom(ranks []*rank, count int, d *directSend) (chosen *candidate) {
 	var name uint64
-	if d.policy == lending.ByTopic {
-		name = lending.HashTopic(d.message.Topic)
+	if d.policy == dispatch.ByTopic {
+		name = dispatch.HashTopic(d.message.Topic)
 	}
 	for i := range count {
 		at, r := (l.turn+i)%count, 0
@@ -111,9 +111,9 @@ func (l *lineup) chooseFrom(ranks []*rank, count int, d *dispatch) (chosen *cand
 		}
 		switch m := ranks[r].members[at]; {
 		case slices.Contains(d.refused, m.ClientID):
-		case d.policy != lending.ByTopic:
+		case d.policy != dispatch.ByTopic:
 			return m
-		case chosen == nil || lending.Weight(m.hash, name) > lending.Weight(chosen.hash, name):
+		case chosen == nil || dispatch.Weight(m.hash, name) > dispatch.Weight(chosen.hash, name):
 			chosen = m
 		}
 	}

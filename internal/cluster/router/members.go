@@ -7,8 +7,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/smallmap"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -72,7 +72,7 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 	}
 	p.session.Store(cmp.Or(session, &state.Session{Owner: sm.Node, OfflineSince: 1}))
 	sub := sm.Subscription
-	m := &lending.Member{ClientID: sm.Session.ClientID, IsDurable: sm.Durable, QoS: sub.QoS, RetainAsPublished: sub.RetainAsPublished}
+	m := &dispatch.Member{ClientID: sm.Session.ClientID, IsDurable: sm.Durable, QoS: sub.QoS, RetainAsPublished: sub.RetainAsPublished}
 	if sub.Identifier != 0 {
 		m.SubscriptionIDs = []uint32{sub.Identifier}
 	}

@@ -22,7 +22,7 @@ type Cluster interface {
 	IsStarting() bool
 	// These are described in group.Cluster.
 	KnowsAllMembers() bool
-	CanLendTo(node message.NodeID) bool
+	CanDispatchTo(node message.NodeID) bool
 }
 
 // Attach gives the router the parts that need it themselves. It has to precede any other call.
@@ -58,7 +58,7 @@ func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
 	if !isMember {
 		return r.cfg.Cluster.HasCurrentView()
 	}
-	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || group.IsVisiting(to))
+	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || group.IsProbe(to))
 	return !m.Up && !isForPartition // clean sessions end when their node is declared down
 }
 
@@ -129,8 +129,8 @@ func (r *Router) EachRoster(yield func(group.Key, group.Roster) bool) {
 	groups.Scan(func(g *roster) bool { return yield(g.key, g) })
 }
 
-// CountLoan implements group.Cluster.
-func (r *Router) CountLoan(node message.NodeID) {
+// CountDispatch implements group.Cluster.
+func (r *Router) CountDispatch(node message.NodeID) {
 	if node != r.cfg.Self {
 		r.counters.matchesRemote.Inc()
 	}
@@ -139,8 +139,8 @@ func (r *Router) CountLoan(node message.NodeID) {
 // ClusterID implements group.Cluster.
 func (r *Router) ClusterID() message.ClusterID { return r.cfg.Metadata.Cluster() }
 
-// CanLendTo implements group.Cluster.
-func (r *Router) CanLendTo(node message.NodeID) bool { return r.cfg.Cluster.CanLendTo(node) }
+// CanDispatchTo implements group.Cluster.
+func (r *Router) CanDispatchTo(node message.NodeID) bool { return r.cfg.Cluster.CanDispatchTo(node) }
 
 // KnowsAllMembers implements group.Cluster. A group can be missing for a moment while the tables change.
 func (r *Router) KnowsAllMembers() bool {

@@ -100,7 +100,7 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 	}
 	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
 	if d.Ticket, d.Follows = e.Ticket, e.Follows; e.Job.Since != 0 {
-		err = r.groups.Borrow(tx, from, id, &d)
+		err = r.groups.EnqueueJob(tx, from, id, &d)
 	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {
 		r.counters.matchesLocal.Inc()
 	}

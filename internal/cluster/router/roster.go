@@ -9,8 +9,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/smallmap"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 )
 
 // roster has the members of a shared group on all nodes.
@@ -21,10 +21,10 @@ type roster struct {
 	declaration atomic.Pointer[groupinfo.Declaration]
 
 	mu      sync.Mutex // guards the fields below; taken after tables.sessionsMu and Queue.mu
-	members smallmap.Map[*presence, *lending.Member]
+	members smallmap.Map[*presence, *dispatch.Member]
 	lineup  lineup
 	// changes has one element for each of the last versions. Elements never change, so readers need no copy.
-	changes []lending.Change
+	changes []dispatch.Change
 }
 
 // isBefore orders groups by mountpoint, filter and name.
@@ -41,18 +41,18 @@ func (g *roster) Declaration() *groupinfo.Declaration { return g.declaration.Loa
 func (g *roster) isEmpty() bool { return g.size.Load() == 0 && g.Declaration() == nil }
 
 // setMember adds or replaces the member of a session, or with nil removes it.
-func (g *roster) setMember(p *presence, m *lending.Member) {
+func (g *roster) setMember(p *presence, m *dispatch.Member) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if m != nil {
 		g.members.Set(p, m)
-		g.addChange(lending.Change{Member: describeMember(m, p.session.Load())})
+		g.addChange(dispatch.Change{Member: describeMember(m, p.session.Load())})
 		return
 	}
 	former, ok := g.members.Get(p)
 	g.members.Delete(p)
 	if ok && p.session.Load() != nil { // otherwise recordSession has reported it, and the next session may be a member by now
-		g.addChange(lending.Change{Member: *former, HasLeft: true})
+		g.addChange(dispatch.Change{Member: *former, HasLeft: true})
 	}
 }
 
@@ -65,9 +65,9 @@ func (g *roster) recordSession(p *presence) {
 		return
 	}
 	if s := p.session.Load(); s != nil {
-		g.addChange(lending.Change{Member: describeMember(m, s)})
+		g.addChange(dispatch.Change{Member: describeMember(m, s)})
 	} else {
-		g.addChange(lending.Change{Member: *m, HasLeft: true})
+		g.addChange(dispatch.Change{Member: *m, HasLeft: true})
 	}
 }
 
@@ -75,7 +75,7 @@ func (g *roster) recordSession(p *presence) {
 // all members is cheaper than reading more.
 const minTracked = 16
 
-func (g *roster) addChange(c lending.Change) {
+func (g *roster) addChange(c dispatch.Change) {
 	g.version.Add(1)
 	switch n := g.members.Len(); {
 	case n < minTracked:
@@ -88,7 +88,7 @@ func (g *roster) addChange(c lending.Change) {
 }
 
 // ChangesSince implements group.Roster.
-func (g *roster) ChangesSince(version uint64) (changes []lending.Change, ok bool) {
+func (g *roster) ChangesSince(version uint64) (changes []dispatch.Change, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := g.Version() - version
@@ -98,22 +98,22 @@ func (g *roster) ChangesSince(version uint64) (changes []lending.Change, ok bool
 	return g.changes[len(g.changes)-int(n):], true
 }
 
-func describeMember(subscriber *lending.Member, s *state.Session) lending.Member {
+func describeMember(subscriber *dispatch.Member, s *state.Session) dispatch.Member {
 	m := *subscriber
 	m.Node, m.Stamp, m.IsOnline = s.Owner, s.Stamp.Time, s.IsConnected()
 	return m
 }
 
 // Members implements group.Roster.
-func (g *roster) Members() []lending.Member {
+func (g *roster) Members() []dispatch.Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.listMembers()
 }
 
 // listMembers is Members for callers that hold mu.
-func (g *roster) listMembers() []lending.Member {
-	list := make([]lending.Member, 0, g.members.Len())
+func (g *roster) listMembers() []dispatch.Member {
+	list := make([]dispatch.Member, 0, g.members.Len())
 	for p, m := range g.members.All() {
 		if s := p.session.Load(); s != nil {
 			list = append(list, describeMember(m, s))

@@ -21,7 +21,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -84,7 +84,7 @@ type Config struct {
 // Settings can change while messages are routed.
 type Settings struct {
 	// Policy orders the members of a shared group.
-	Policy lending.Policy
+	Policy dispatch.Policy
 	// UpgradeQoS is upgrade_outgoing_qos, with which a group has to queue QoS 0 messages too.
 	UpgradeQoS bool
 	// MaxRetainedMessage is the largest payload in bytes that may be retained;

@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -268,7 +268,7 @@ func newWorld(t testing.TB, change func(*testConfig)) *world {
 	}
 	cfg := &testConfig{
 		Config:   Config{Self: self, Cluster: fakeCluster{w.links}, Losses: loss.New(1), Links: w.links, Metadata: w.meta, Subscriptions: w.meta, Routes: w.meta, Retained: w.meta, Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler)},
-		Settings: Settings{Policy: lending.Random},
+		Settings: Settings{Policy: dispatch.Random},
 	}
 	if change != nil {
 		change(cfg)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
@@ -56,19 +56,19 @@ func (w *world) countReceivers(t *testing.T, n int) map[string]int {
 
 func TestSharedPolicies(t *testing.T) {
 	for _, c := range []struct {
-		policy lending.Policy
+		policy dispatch.Policy
 		here   []string
 		there  []string
 		off    []string
 		want   []string
 	}{
-		{lending.Random, []string{"a"}, []string{"b"}, []string{"x"}, []string{"a", "b"}},
-		{lending.PreferLocal, []string{"a"}, []string{"b"}, []string{"x"}, []string{"a"}},
-		{lending.PreferLocal, nil, []string{"b"}, []string{"x"}, []string{"b"}},
-		{lending.LocalOnly, nil, []string{"b"}, nil, nil},
-		{lending.LocalOnly, []string{"a"}, []string{"b"}, nil, []string{"a"}},
-		{lending.PreferOnlineBeforeLocal, nil, []string{"b"}, []string{"x"}, []string{"b"}},
-		{lending.PreferOnlineBeforeLocal, nil, nil, []string{"x"}, nil},
+		{dispatch.Random, []string{"a"}, []string{"b"}, []string{"x"}, []string{"a", "b"}},
+		{dispatch.PreferLocal, []string{"a"}, []string{"b"}, []string{"x"}, []string{"a"}},
+		{dispatch.PreferLocal, nil, []string{"b"}, []string{"x"}, []string{"b"}},
+		{dispatch.LocalOnly, nil, []string{"b"}, nil, nil},
+		{dispatch.LocalOnly, []string{"a"}, []string{"b"}, nil, []string{"a"}},
+		{dispatch.PreferOnlineBeforeLocal, nil, []string{"b"}, []string{"x"}, []string{"b"}},
+		{dispatch.PreferOnlineBeforeLocal, nil, nil, []string{"x"}, nil},
 	} {
 		w := newWorld(t, func(cfg *testConfig) { cfg.Policy = c.policy })
 		w.joinGroup(self, true, c.here...)
@@ -90,18 +90,18 @@ func TestSharedPolicies(t *testing.T) {
 func TestSharedIsFair(t *testing.T) {
 	one, six := []string{"a"}, []string{"b", "c", "d", "e", "f", "g"}
 	for _, c := range []struct {
-		policy      lending.Policy
+		policy      dispatch.Policy
 		here, there []string
 		offline     []string
 		members     int
 	}{
-		{lending.Random, one, six, nil, 7},
-		{lending.Random, six, one, []string{"x", "y"}, 7},
-		{lending.PreferLocal, six, one, []string{"x"}, 6},
-		{lending.PreferLocal, nil, six, []string{"x"}, 6},
-		{lending.LocalOnly, six, one, nil, 6},
-		{lending.PreferOnlineBeforeLocal, six, one, nil, 6},
-		{lending.PreferOnlineBeforeLocal, nil, six, []string{"x"}, 6},
+		{dispatch.Random, one, six, nil, 7},
+		{dispatch.Random, six, one, []string{"x", "y"}, 7},
+		{dispatch.PreferLocal, six, one, []string{"x"}, 6},
+		{dispatch.PreferLocal, nil, six, []string{"x"}, 6},
+		{dispatch.LocalOnly, six, one, nil, 6},
+		{dispatch.PreferOnlineBeforeLocal, six, one, nil, 6},
+		{dispatch.PreferOnlineBeforeLocal, nil, six, []string{"x"}, 6},
 	} {
 		w := newWorld(t, func(cfg *testConfig) { cfg.Policy = c.policy })
 		w.joinGroup(self, true, c.here...)
@@ -190,7 +190,7 @@ func TestSharedTriesTheNextMember(t *testing.T) {
 }
 
 func TestSharedMemberFollowsItsSession(t *testing.T) {
-	w := newWorld(t, func(c *testConfig) { c.Policy = lending.PreferLocal })
+	w := newWorld(t, func(c *testConfig) { c.Policy = dispatch.PreferLocal })
 	w.joinGroup(self, true, "a")
 	s := w.meta.sessions[clientID("a")]
 	moved := &state.Session{ID: s.ID, Owner: other, Durable: true}

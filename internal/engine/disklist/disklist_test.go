@@ -38,7 +38,7 @@ func (r *rig) restart() {
 	if err != nil || flushed != nil {
 		r.t.Fatal(err, flushed)
 	}
-	r.List = New(r.disk, NewLaneMemory(r.txns, nil), name, on, func(*txn.Tx) {})
+	r.List = New(r.disk, NewSegmentMemory(r.txns, nil), name, on, func(*txn.Tx) {})
 }
 
 func (r *rig) do(fn func(*txn.Tx)) {

@@ -70,11 +70,11 @@ const (
 	minSharedBytes = 1 << 10
 )
 
-// NewLaneMemory returns the Memory for lists that pass an item on in the transaction that has read it. They never wait for each other.
+// NewSegmentMemory returns the Memory for lists that pass an item on in the transaction that has read it. They never wait for each other.
 // b may be nil.
-func NewLaneMemory(txns *txn.Manager, b *budget.Budget) *Memory {
+func NewSegmentMemory(txns *txn.Manager, b *budget.Budget) *Memory {
 	m := newMemory(txns, b)
-	m.pool = &m.budget.Lanes
+	m.pool = &m.budget.Segments
 	return m
 }
 

@@ -205,7 +205,7 @@ func TestUnloadingNeitherLosesNorRepeatsItems(t *testing.T) {
 		for seed := range uint64(40) {
 			b := budget.New(16 * 20_000)
 			u := &randomUser{rig: r, random: rand.New(rand.NewPCG(seed, 0))}
-			r.List = New(r.disk, NewLaneMemory(r.txns, b), message.SessionID{ClientID: fmt.Sprint(seed)}, msgstore.QueueInfo{Next: seed*1000 + 1}, func(*txn.Tx) {})
+			r.List = New(r.disk, NewSegmentMemory(r.txns, b), message.SessionID{ClientID: fmt.Sprint(seed)}, msgstore.QueueInfo{Next: seed*1000 + 1}, func(*txn.Tx) {})
 			for range 8 {
 				r.do(func(tx *txn.Tx) {
 					for range 12 {
@@ -218,8 +218,8 @@ func TestUnloadingNeitherLosesNorRepeatsItems(t *testing.T) {
 			if err := r.txns.Flush(t.Context()); err != nil || !r.IsReadable() {
 				t.Errorf("the list is not readable (%v)", err)
 			}
-			if r.expect(u.waiting...); t.Failed() || b.Lanes.Used() != 0 {
-				t.Fatalf("seed %d: %d bytes are left", seed, b.Lanes.Used())
+			if r.expect(u.waiting...); t.Failed() || b.Segments.Used() != 0 {
+				t.Fatalf("seed %d: %d bytes are left", seed, b.Segments.Used())
 			}
 		}
 	})

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -17,7 +17,7 @@ type Arrival struct {
 	Key     Key
 	Roster  Roster
 	Message *message.Message
-	Policy  lending.Policy
+	Policy  dispatch.Policy
 	// MustStore: the publisher will not send the message again, because the transaction has its packet identifier.
 	MustStore bool
 	// MayRefuse: the publisher can be told that the group is full. WillRetry: that does not count as a refusal yet.
@@ -66,9 +66,9 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		p.drop(tx, &it, loss.NoMember)
 		return false
 	}
-	if p.measure((*lane).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
-		if b := p.choose(tx, &it); b != nil {
-			p.lend(tx, b, &it, origin{isOwned: a.IsOwned})
+	if p.measure((*segment).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
+		if w := p.choose(tx, &it); w != nil {
+			p.dispatch(tx, w, &it, origin{isOwned: a.IsOwned})
 			return true
 		}
 	}
@@ -92,7 +92,7 @@ func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
 
 func (p *partition) lacksMember(a *Arrival) bool {
 	onlineOnly := p.m.cfg.OnlineOnlyTopic
-	return p.pool.All == 0 || a.Policy == lending.LocalOnly && p.pool.Local == 0 ||
+	return p.pool.All == 0 || a.Policy == dispatch.LocalOnly && p.pool.Local == 0 ||
 		p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
 }
 
@@ -142,7 +142,7 @@ func (p *partition) findLimits() (count, bytes int64) {
 
 // measureFor returns the jobs that count against the limits when a arrives.
 func (p *partition) measureFor(a *Arrival) (count, bytes int64) {
-	load := p.measure((*lane).isLimited)
+	load := p.measure((*segment).isLimited)
 	count, bytes = load.count, load.bytes
 	if a.MayOverdraw {
 		if own := p.m.accounts[message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: a.Message.Publisher}][p.key]; own != nil {
@@ -163,9 +163,9 @@ func (p *partition) isFull(count, bytes int64) bool {
 	case p.declared != nil:
 		return true
 	}
-	for b := range p.pool.Members() {
-		isUnknown := b.IsOnline && b.Run == 0 || b.Node != p.m.cfg.Self && !p.m.cfg.Cluster.CanLendTo(b.Node) && p.m.cfg.Outboxes.HasRoomFor(bytes)
-		if limit += int64(b.Spare + max(b.Room, 0)); count < limit || isUnknown {
+	for w := range p.pool.Members() {
+		isUnknown := w.IsOnline && w.Run == 0 || w.Node != p.m.cfg.Self && !p.m.cfg.Cluster.CanDispatchTo(w.Node) && p.m.cfg.Outboxes.HasRoomFor(bytes)
+		if limit += int64(w.Spare + max(w.Room, 0)); count < limit || isUnknown {
 			return false
 		}
 	}
@@ -178,7 +178,7 @@ func (p *partition) displace(oldest *disklist.Item) bool {
 	if p.displaced == (amount{}) {
 		return false
 	}
-	size, load := int64(oldest.Message.Size()), p.measure((*lane).isLimited)
+	size, load := int64(oldest.Message.Size()), p.measure((*segment).isLimited)
 	_, maxBytes := p.findLimits()
 	isOwed := p.displaced.count > 0 || p.displaced.bytes > 0 && maxBytes >= 0 && load.bytes-size >= maxBytes
 	if !isOwed || !p.isFull(load.count-1, load.bytes-size) {
@@ -189,7 +189,7 @@ func (p *partition) displace(oldest *disklist.Item) bool {
 	return true
 }
 
-// drop counts the loss of a job that is in no lane.
+// drop counts the loss of a job that is in no segment.
 func (p *partition) drop(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 	p.count(tx).Dropped++
 	p.m.RecordDrop(it.Message, why)
@@ -206,7 +206,7 @@ func (m *Manager) RecordDrop(msg *message.Message, why loss.Reason) {
 }
 
 // CountRefusal counts a member that has refused a QoS 0 message.
-func (m *Manager) CountRefusal(by lending.Member, msg *message.Message) {
+func (m *Manager) CountRefusal(by dispatch.Member, msg *message.Message) {
 	if m.returned.Inc(); m.cfg.OnRefused != nil {
 		m.cfg.OnRefused(by, msg)
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// NameLane returns the name of a lane with new jobs. Lanes with earlier ids are lent first.
-func NameLane(k Key, id ticket.ID) message.SessionID { return nameLane(k, classNew, id) }
+// NameSegment returns the name of a segment with new jobs. Segments with earlier ids are dispatched first.
+func NameSegment(k Key, id ticket.ID) message.SessionID { return nameSegment(k, classNew, id) }
 
 // CountStored adds accepted jobs to the counters in a store that no Manager has open. It may be called once for each group and batch.
 func CountStored(store disklist.Store, b *msgstore.Batch, k Key, accepted uint64) error {
@@ -37,18 +37,18 @@ func CountStored(store disklist.Store, b *msgstore.Batch, k Key, accepted uint64
 // Summary is what a backup has to know about the snapshots of all nodes before it reads the jobs of one.
 type Summary struct {
 	HasDeadLetters bool
-	taken          Lanes
+	taken          Segments
 	settled        ticket.Set
 }
 
-func (s *Summary) addTaken(lane message.SessionID, seqs ticket.Spans) {
+func (s *Summary) addTaken(segment message.SessionID, seqs ticket.Spans) {
 	if s.taken == nil {
-		s.taken = Lanes{}
+		s.taken = Segments{}
 	}
-	for _, span := range s.taken[lane] {
+	for _, span := range s.taken[segment] {
 		seqs.Add(span)
 	}
-	s.taken[lane] = seqs
+	s.taken[segment] = seqs
 }
 
 // AddQueue has to be called with each queue of a snapshot.
@@ -67,7 +67,7 @@ func (s *Summary) AddQueue(sn *msgstore.Snapshot, q msgstore.SnapshotQueue) erro
 			return nil
 		})
 	}
-	s.HasDeadLetters = s.HasDeadLetters || q.Messages > 0 && strings.HasPrefix(q.ID.ClientID, prefixLane+string(rune(classDead)))
+	s.HasDeadLetters = s.HasDeadLetters || q.Messages > 0 && strings.HasPrefix(q.ID.ClientID, prefixSegment+string(rune(classDead)))
 	return nil
 }
 
@@ -85,20 +85,20 @@ func (s *Summary) Merge(encoded []byte) error {
 			s.settled.AddSpan(run.Run, span)
 		}
 	}
-	lanes, err := DecodeLanes(r.Rest)
-	for name, seqs := range lanes {
+	segments, err := DecodeSegments(r.Rest)
+	for name, seqs := range segments {
 		s.addTaken(name, seqs)
 	}
 	return cmp.Or(r.Err, err)
 }
 
-// IsLeft reports whether an entry of a lane, or of an outbox for groups, is a job that no other node has taken over.
+// IsLeft reports whether an entry of a segment, or of an outbox for groups, is a job that no other node has taken over.
 func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
 	return !IsTally(&job.Entry) && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
 }
 
-// Restorer adds the jobs of a backup file to lanes of their own. The run in their names stands for the file. Its last hexadecimal
-// digit is 0, unlike that of any other lane.
+// Restorer adds the jobs of a backup file to segments of their own. The run in their names stands for the file. Its last hexadecimal
+// digit is 0, unlike that of any other segment.
 type Restorer struct {
 	m  *Manager
 	id ticket.ID
@@ -114,8 +114,8 @@ func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (
 	if anyFile {
 		suffix = "0"
 	}
-	return r, m.moveJobs(ctx, func(l *lane) bool { return l.isOwn() && strings.HasSuffix(l.id(), suffix) }, func(tx *txn.Tx, l *lane, _ *disklist.Item) {
-		l.p.count(tx).Dropped += fields.Flag(l.hasJobs())
+	return r, m.moveJobs(ctx, func(s *segment) bool { return s.isOwn() && strings.HasSuffix(s.id(), suffix) }, func(tx *txn.Tx, s *segment, _ *disklist.Item) {
+		s.p.count(tx).Dropped += fields.Flag(s.hasJobs())
 	}, m.cfg.Txns.Flush)
 }
 
@@ -134,26 +134,26 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 				c = classDead
 			}
 			job.Entry = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: m.cfg.Cluster.ClusterID()}}
-			r.chooseLane(tx, p, c, &job.Entry.Job).Spill(tx, &disklist.Item{Stored: job})
+			r.chooseSegment(tx, p, c, &job.Entry.Job).Spill(tx, &disklist.Item{Stored: job})
 		}
 		tx.Answer(func(err error, _ wake.Waker) { done(err) })
 	})
 }
 
-func (r *Restorer) chooseLane(tx *txn.Tx, p *partition, c class, j *msgstore.Job) *lane {
+func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.Job) *segment {
 	if c == classNew && j.Due > tx.Time() {
-		return p.openRetryLane(tx, j.Due, r.id.Run)
+		return p.openRetrySegment(tx, j.Due, r.id.Run)
 	}
 	j.Due = 0
-	return p.findLane(nameLane(p.key, c, r.id))
+	return p.findSegment(nameSegment(p.key, c, r.id))
 }
 
-func (p *partition) findLane(name message.SessionID) *lane {
-	for _, l := range p.lanes {
-		if l.Name == name {
-			l.isIdle = false
-			return l
+func (p *partition) findSegment(name message.SessionID) *segment {
+	for _, s := range p.segments {
+		if s.Name == name {
+			s.isIdle = false
+			return s
 		}
 	}
-	return p.addLane(p.m.cfg.Store, name, msgstore.QueueInfo{})
+	return p.addSegment(p.m.cfg.Store, name, msgstore.QueueInfo{})
 }

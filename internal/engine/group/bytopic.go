@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -13,63 +13,63 @@ import (
 // With the policy by_topic, a job waits while an earlier job of its topic is with another member, or waits for another attempt. In a
 // group with retries it waits for its own member too, because the earlier job may still fail. The partition passes over such jobs.
 
-func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == lending.ByTopic }
+func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == dispatch.ByTopic }
 
 // isBlocked reports whether a job has to wait before it goes to a member.
-func (p *partition) isBlocked(f *flow, since ticket.Time, b *lending.Borrower) bool {
+func (p *partition) isBlocked(f *flow, since ticket.Time, w *dispatch.Worker) bool {
 	isStrict := p.declared != nil && p.declared.HasRetries()
-	isHere := b.Node == p.m.cfg.Self
+	isHere := w.Node == p.m.cfg.Self
 	return slices.ContainsFunc(f.held, func(h heldJob) bool {
-		return h.since < since && (isStrict || !isHere || h.member != b.Hash())
+		return h.since < since && (isStrict || !isHere || h.member != w.Hash())
 	}) || slices.ContainsFunc(f.claims, func(c *claim) bool {
-		return c.first < since && (isStrict || c.borrower != b)
+		return c.first < since && (isStrict || c.worker != w)
 	})
 }
 
-// chooseByTopic returns the member for a job that is in no lane, or nil.
-func (p *partition) chooseByTopic(it *disklist.Item) *lending.Borrower {
-	topic := lending.HashTopic(it.Message.Topic)
-	b := p.pool.FindByTopic(topic, nil)
-	if b == nil || !b.HasRoom() || p.measure((*lane).isRetrying).count > 0 {
+// chooseByTopic returns the member for a job that is in no segment, or nil.
+func (p *partition) chooseByTopic(it *disklist.Item) *dispatch.Worker {
+	topic := dispatch.HashTopic(it.Message.Topic)
+	w := p.pool.FindByTopic(topic, nil)
+	if w == nil || !w.HasRoom() || p.measure((*segment).isRetrying).count > 0 {
 		return nil
 	}
-	if f := p.topics.flows[topic]; f != nil && p.isBlocked(f, it.Entry.Job.Since, b) {
+	if f := p.topics.flows[topic]; f != nil && p.isBlocked(f, it.Entry.Job.Since, w) {
 		return nil
 	}
-	return b
+	return w
 }
 
 // findReceiver returns the member for the first job of a topic, even if it has no room. It returns nil if the job has to wait for
 // something else.
-func (p *partition) findReceiver(f *flow) *lending.Borrower {
+func (p *partition) findReceiver(f *flow) *dispatch.Worker {
 	ref, ok := f.first()
-	if !ok || ref.lane.isRetrying() {
+	if !ok || ref.segment.isRetrying() {
 		return nil
 	}
-	b := p.pool.FindByTopic(f.topic, f.refusers)
-	if b == nil && p.pool.HaveAllRefused(f.refusers) { // lendFirst drops the job in this member's turn
-		b = p.pool.FindByTopic(f.topic, nil)
+	w := p.pool.FindByTopic(f.topic, f.refusers)
+	if w == nil && p.pool.HaveAllRefused(f.refusers) { // dispatchFirst drops the job in this member's turn
+		w = p.pool.FindByTopic(f.topic, nil)
 	}
-	if b == nil || p.isBlocked(f, ref.since, b) {
+	if w == nil || p.isBlocked(f, ref.since, w) {
 		return nil
 	}
-	return b
+	return w
 }
 
-// advanceByTopic is the rest of advanceLane for this policy.
-func (p *partition) advanceByTopic(tx *txn.Tx, l *lane, mayLend bool) bool {
-	defer p.closeGaps(tx, l)
-	return p.scanLane(tx, l, mayLend) && mayLend
+// advanceByTopic is the rest of advanceSegment for this policy.
+func (p *partition) advanceByTopic(tx *txn.Tx, s *segment, mayDispatch bool) bool {
+	defer p.closeGaps(tx, s)
+	return p.scanSegment(tx, s, mayDispatch) && mayDispatch
 }
 
-// scanLane indexes the jobs of a lane, and reports whether it has reached the end. It lends fresh jobs as it goes, and stops when no
-// member has room. All attempted jobs have to be known before any job is lent, because they come first.
-func (p *partition) scanLane(tx *txn.Tx, l *lane, mayLend bool) bool {
-	for pages := 0; l.hasAttempted() || mayLend && p.pool.HasRoom(); {
+// scanSegment indexes the jobs of a segment, and reports whether it has reached the end. It dispatches fresh jobs as it goes, and stops
+// when no member has room. All attempted jobs have to be known before any job is dispatched, because they come first.
+func (p *partition) scanSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
+	for pages := 0; s.hasAttempted() || mayDispatch && p.pool.HasRoom(); {
 		if p.isLookAheadFull() {
 			return false
 		}
-		page := l.FrontAfter(l.indexed)
+		page := s.FrontAfter(s.indexed)
 		if len(page) > 0 { // one at a time, so that a lone member gets its jobs in order
 			page = page[:1]
 		} else {
@@ -77,37 +77,37 @@ func (p *partition) scanLane(tx *txn.Tx, l *lane, mayLend bool) bool {
 				p.continueLater(tx)
 				return false
 			}
-			if l.isNeededSoon() && l.IsBelowItsPart() && l.readJobs(tx, disklist.PageSize) {
+			if s.isNeededSoon() && s.IsBelowItsPart() && s.readJobs(tx, disklist.PageSize) {
 				continue
 			}
-			if l.IsFetching() {
+			if s.IsFetching() {
 				return false
 			}
 			var err error
-			if page, err = l.Peek(l.indexed, disklist.PageSize); len(page) == 0 {
-				l.logRead(err)
-				return err == nil && l.finishScan()
+			if page, err = s.Peek(s.indexed, disklist.PageSize); len(page) == 0 {
+				s.logRead(err)
+				return err == nil && s.finishScan()
 			}
 		}
 		for _, it := range page {
-			if l.isWithheld(it) {
-				l.indexed = it.Seq
+			if s.isWithheld(it) {
+				s.indexed = it.Seq
 			} else {
-				p.topics.add(l, it)
+				p.topics.add(s, it)
 			}
 		}
-		if !l.hasAttempted() {
-			mayLend = p.lendIndexed(tx)
+		if !s.hasAttempted() {
+			mayDispatch = p.dispatchIndexed(tx)
 		}
 	}
 	return false
 }
 
-func (l *lane) finishScan() bool {
-	if !l.IsReadable() {
+func (s *segment) finishScan() bool {
+	if !s.IsReadable() {
 		return false
 	}
-	l.indexed = l.Last()
+	s.indexed = s.Last()
 	return true
 }
 
@@ -119,9 +119,9 @@ func (p *partition) isLookAheadFull() bool {
 	return limit > 0 && p.topics.size >= limit
 }
 
-// lendIndexed lends the jobs in the index while their members have room. The topics of a member take turns. It returns false if
+// dispatchIndexed dispatches the jobs in the index while their members have room. The topics of a member take turns. It returns false if
 // work is left for a later transaction.
-func (p *partition) lendIndexed(tx *txn.Tx) bool {
+func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
 	x := &p.topics
 	for range maxMoves {
 		if !p.reviewFlows(tx) {
@@ -130,16 +130,16 @@ func (p *partition) lendIndexed(tx *txn.Tx) bool {
 		if x.woken.Len() == 0 {
 			return true
 		}
-		b := x.woken.Front()
-		line := x.lines[b]
-		if line.Len() == 0 || !b.HasRoom() {
+		w := x.woken.Front()
+		line := x.lines[w]
+		if line.Len() == 0 || !w.HasRoom() {
 			x.woken.PopFront()
 			continue
 		}
 		f := line.PopFront()
 		f.isInLine = false
 		x.markChanged(f)
-		if p.findReceiver(f) == b && !p.lendFirst(tx, f, b) {
+		if p.findReceiver(f) == w && !p.dispatchFirst(tx, f, w) {
 			return false
 		}
 	}
@@ -157,10 +157,10 @@ func (p *partition) reviewFlows(tx *txn.Tx) bool {
 		}
 		f := x.changed.PopFront()
 		f.isChanged = false
-		p.answerCreditors(tx, f)
+		p.answerClaimants(tx, f)
 		if !f.isInLine {
-			if b := p.findReceiver(f); b != nil {
-				x.lineUp(f, b)
+			if w := p.findReceiver(f); w != nil {
+				x.lineUp(f, w)
 			}
 		}
 		x.deleteIfUnused(f)
@@ -168,25 +168,25 @@ func (p *partition) reviewFlows(tx *txn.Tx) bool {
 	return true
 }
 
-// lendFirst returns false if the first job of a topic cannot be read yet.
-func (p *partition) lendFirst(tx *txn.Tx, f *flow, b *lending.Borrower) bool {
+// dispatchFirst returns false if the first job of a topic cannot be read yet.
+func (p *partition) dispatchFirst(tx *txn.Tx, f *flow, w *dispatch.Worker) bool {
 	ref, _ := f.first()
-	l := ref.lane
-	it, err := l.Find(ref.seq)
+	s := ref.segment
+	it, err := s.Find(ref.seq)
 	if it == nil {
-		l.logRead(err)
-		if err != nil || !l.IsReadable() {
+		s.logRead(err)
+		if err != nil || !s.IsReadable() {
 			return false
 		}
 		p.topics.removeRef(f, ref)
 		return true
 	}
 	if why, ok := p.findDropReason(tx, it, false); ok {
-		p.discard(tx, l.take(tx, it), why)
-	} else if refusers := it.Entry.Job.Refusers; slices.Contains(refusers, b.Hash()) {
+		p.discard(tx, s.take(tx, it), why)
+	} else if refusers := it.Entry.Job.Refusers; slices.Contains(refusers, w.Hash()) {
 		f.refusers = refusers
 	} else {
-		p.lend(tx, b, l.take(tx, it), origin{wasAttempted: l.hasAttempted()})
+		p.dispatch(tx, w, s.take(tx, it), origin{wasAttempted: s.hasAttempted()})
 	}
 	return true
 }
@@ -194,13 +194,13 @@ func (p *partition) lendFirst(tx *txn.Tx, f *flow, b *lending.Borrower) bool {
 // maxGaps limits the spans in takenJobs, which are written for each job.
 const maxGaps = 256
 
-// closeGaps moves jobs from the front of an adopted lane into this node's store, if many of them are being passed over.
-func (p *partition) closeGaps(tx *txn.Tx, l *lane) {
-	for n := 0; !l.isOwn() && len(l.taken.seqs) > maxGaps && n < maxMoves; n++ {
-		it := l.loadFirst(tx)
-		if it == nil || l.isWithheld(it) {
+// closeGaps moves jobs from the front of an adopted segment into this node's store, if many of them are being passed over.
+func (p *partition) closeGaps(tx *txn.Tx, s *segment) {
+	for n := 0; !s.isOwn() && len(s.taken.seqs) > maxGaps && n < maxMoves; n++ {
+		it := s.loadFirst(tx)
+		if it == nil || s.isWithheld(it) {
 			return
 		}
-		p.addStored(tx, classReturned, &l.take(tx, it).Stored)
+		p.addStored(tx, classReturned, &s.take(tx, it).Stored)
 	}
 }

@@ -15,16 +15,16 @@ const countPage = 256
 
 // CountInReplica returns the numbers of jobs and dead letters in the replica of another node that this node has not taken.
 func (m *Manager) CountInReplica(store *msgstore.Store) (jobs, deadLetters int, err error) {
-	lanes, err := readStore(store, func(message.SessionID, *fields.Reader) {})
+	segments, err := readStore(store, func(message.SessionID, *fields.Reader) {})
 	if err != nil {
 		return 0, 0, err
 	}
-	for name, on := range lanes {
+	for name, on := range segments {
 		taken, err := m.countTaken(store, name)
 		if err != nil {
 			return 0, 0, err
 		}
-		if class(name.ClientID[len(prefixLane)]) == classDead {
+		if class(name.ClientID[len(prefixSegment)]) == classDead {
 			deadLetters += on.Messages - taken
 		} else {
 			jobs += on.Messages - taken
@@ -33,16 +33,16 @@ func (m *Manager) CountInReplica(store *msgstore.Store) (jobs, deadLetters int, 
 	return jobs, deadLetters, nil
 }
 
-// countTaken reads the lane, because the spans of taken jobs also cover jobs that its node had deleted itself.
-func (m *Manager) countTaken(store *msgstore.Store, lane message.SessionID) (count int, err error) {
+// countTaken reads the segment, because the spans of taken jobs also cover jobs that its node had deleted itself.
+func (m *Manager) countTaken(store *msgstore.Store, segment message.SessionID) (count int, err error) {
 	var seqs ticket.Spans
 	m.cfg.Txns.Do(func(*txn.Tx) {
-		if t := m.taken[lane]; t != nil {
+		if t := m.taken[segment]; t != nil {
 			seqs = slices.Clone(t.seqs)
 		}
 	})
 	for from := uint64(0); len(seqs) > 0 && from <= uint64(seqs.Latest()); {
-		page, err := store.ListQueue(lane, from, countPage)
+		page, err := store.ListQueue(segment, from, countPage)
 		if len(page) == 0 {
 			return count, err
 		}

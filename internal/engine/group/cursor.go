@@ -15,29 +15,29 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// id is the part of a lane's name that is unique in the cluster. It begins with the time of its creation.
-func (l *lane) id() string {
-	id, _, _ := strings.Cut(l.Name.ClientID[len(prefixLane)+1:], "\x00")
+// id is the part of a segment's name that is unique in the cluster. It begins with the time of its creation.
+func (s *segment) id() string {
+	id, _, _ := strings.Cut(s.Name.ClientID[len(prefixSegment)+1:], "\x00")
 	return id
 }
 
-func (l *lane) describe(it *disklist.Item) groupinfo.Job {
+func (s *segment) describe(it *disklist.Item) groupinfo.Job {
 	j := &it.Entry.Job
-	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", l.id(), it.Seq), Message: it.Message, Accepted: l.p.m.toWall(j.Since), Attempts: int(j.Failures)}
-	if l.isRetrying() {
-		job.Due = l.p.m.toWall(l.p.findDue(j))
+	job := groupinfo.Job{ID: fmt.Sprintf("%s-%08x", s.id(), it.Seq), Message: it.Message, Accepted: s.p.m.toWall(j.Since), Attempts: int(j.Failures)}
+	if s.isRetrying() {
+		job.Due = s.p.m.toWall(s.p.findDue(j))
 	}
 	return job
 }
 
 // parseID returns the sequence number 0 for an invalid ID.
-func parseID(id string) (laneID string, seq uint64) {
-	laneID, number, _ := strings.Cut(id, "-")
+func parseID(id string) (segmentID string, seq uint64) {
+	segmentID, number, _ := strings.Cut(id, "-")
 	seq, err := strconv.ParseUint(number, 16, 63)
 	if err != nil {
-		return laneID, 0
+		return segmentID, 0
 	}
-	return laneID, seq
+	return segmentID, seq
 }
 
 func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
@@ -45,34 +45,34 @@ func timeOf(t ticket.Time) time.Time { return time.UnixMicro(int64(t)) }
 // toWall converts a time of the steady clock for operators.
 func (m *Manager) toWall(t ticket.Time) time.Time { return m.cfg.Txns.Clock().ToWall(timeOf(t)) }
 
-// cursor is a range of a lane that is visited in several transactions.
+// cursor is a range of a segment that is visited in several transactions.
 type cursor struct {
-	lane        *lane
+	segment     *segment
 	after, last uint64
 	limit       int // of a page; 0 for the default
 }
 
-// selectLanes selects the present jobs in some lanes of a group, or only the one with an ID.
-func (m *Manager) selectLanes(k Key, isSelected func(*lane) bool, id string) (cursors []cursor) {
+// selectSegments selects the present jobs in some segments of a group, or only the one with an ID.
+func (m *Manager) selectSegments(k Key, isSelected func(*segment) bool, id string) (cursors []cursor) {
 	p := m.partitions[k]
 	if p == nil {
 		return nil
 	}
-	laneID, seq := parseID(id)
-	for _, l := range p.lanes {
+	segmentID, seq := parseID(id)
+	for _, s := range p.segments {
 		switch {
-		case !isSelected(l) || l.Len() == 0:
+		case !isSelected(s) || s.Len() == 0:
 		case id == "":
-			cursors = append(cursors, cursor{lane: l, last: l.Last()})
-		case l.id() == laneID && seq > 0:
-			cursors = append(cursors, cursor{lane: l, after: seq - 1, last: seq})
+			cursors = append(cursors, cursor{segment: s, last: s.Last()})
+		case s.id() == segmentID && seq > 0:
+			cursors = append(cursors, cursor{segment: s, after: seq - 1, last: seq})
 		}
 	}
 	return cursors
 }
 
 // withPage runs fn in a transaction in which visitPage finds the next payloads in memory.
-func (c *cursor) withPage(fn func(*txn.Tx)) { c.lane.WithPage(c.after, c.pageSize(), fn) }
+func (c *cursor) withPage(fn func(*txn.Tx)) { c.segment.WithPage(c.after, c.pageSize(), fn) }
 
 func (c *cursor) pageSize() int {
 	return int(min(c.last-c.after, uint64(cmp.Or(c.limit, disklist.PageSize))))
@@ -80,16 +80,16 @@ func (c *cursor) pageSize() int {
 
 // visitPage calls fn for the next jobs, inside a transaction. After an error, the cursor is before the job that has failed.
 func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
-	l := c.lane
-	if l.Len() > 0 && !slices.Contains(l.p.lanes, l) {
+	s := c.segment
+	if s.Len() > 0 && !slices.Contains(s.p.segments, s) {
 		return errors.New("a node has returned and taken its jobs back; repeat the command")
 	}
-	page, err := l.Peek(c.after, c.pageSize())
+	page, err := s.Peek(c.after, c.pageSize())
 	if len(page) == 0 {
 		c.after = c.last
 	}
 	for _, it := range page {
-		if err == nil && it.Seq <= c.last && !l.gone.Has(ticket.Time(it.Seq)) {
+		if err == nil && it.Seq <= c.last && !s.gone.Has(ticket.Time(it.Seq)) {
 			err = fn(it)
 		}
 		if err != nil {
@@ -100,14 +100,14 @@ func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
 	return err
 }
 
-// visitLanes calls visit outside of a transaction, with the descriptions of some jobs, until it returns false.
-func visitLanes[T groupinfo.Job | groupinfo.DeadLetter](cursors []cursor, describe func(*lane, *disklist.Item) T, visit func(T) bool) (err error) {
+// visitSegments calls visit outside of a transaction, with the descriptions of some jobs, until it returns false.
+func visitSegments[T groupinfo.Job | groupinfo.DeadLetter](cursors []cursor, describe func(*segment, *disklist.Item) T, visit func(T) bool) (err error) {
 	for _, c := range cursors {
 		for c.after < c.last {
 			var page []T
 			c.withPage(func(*txn.Tx) {
 				err = c.visitPage(func(it *disklist.Item) error {
-					page = append(page, describe(c.lane, it))
+					page = append(page, describe(c.segment, it))
 					return nil
 				})
 			})

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Dead letters are jobs in lanes of their own, so they fail over and move like waiting jobs.
+// Dead letters are jobs in segments of their own, so they fail over and move like waiting jobs.
 
 // bury makes a dead letter of a job that no other member may get.
 func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death) {
@@ -52,15 +52,15 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 
 // findLastRefuser returns a client id, or "" if that member has left.
 func (p *partition) findLastRefuser(j *msgstore.Job) string {
-	for b := range p.pool.Members() {
-		if b.Hash() == j.Refusers[len(j.Refusers)-1] {
-			return b.ClientID
+	for w := range p.pool.Members() {
+		if w.Hash() == j.Refusers[len(j.Refusers)-1] {
+			return w.ClientID
 		}
 	}
 	return ""
 }
 
-func (l *lane) hasOwnDead() bool { return l.isDead() && l.isOwn() }
+func (s *segment) hasOwnDead() bool { return s.isDead() && s.isOwn() }
 
 // keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
 func (p *partition) keepsAllDead() bool {
@@ -69,7 +69,7 @@ func (p *partition) keepsAllDead() bool {
 
 // hasNoRoomForDead reports whether the members on this node have to stop, because each job that they fail would add a dead letter.
 func (p *partition) hasNoRoomForDead() bool {
-	dead := p.measure((*lane).hasOwnDead)
+	dead := p.measure((*segment).hasOwnDead)
 	if dead.count == 0 || !p.keepsAllDead() {
 		return false
 	}
@@ -81,40 +81,40 @@ func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
 	if p.isForgettable(tx) {
 		return true
 	}
-	dead, s := p.measure((*lane).hasOwnDead), p.m.cfg.Settings()
+	dead, s := p.measure((*segment).hasOwnDead), p.m.cfg.Settings()
 	isOverLimit := dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
 	return isOverLimit && p.roster != nil && !p.keepsAllDead() // without a roster, the declaration may only be unknown
 }
 
 // trimDeadLetters deletes dead letters beyond the limits, if l has the oldest ones.
-func (p *partition) trimDeadLetters(tx *txn.Tx, l *lane) {
-	oldest := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.hasOwnDead() && l.Len() > 0 })
-	if l.isHeld || oldest < 0 || p.lanes[oldest] != l {
+func (p *partition) trimDeadLetters(tx *txn.Tx, s *segment) {
+	oldest := slices.IndexFunc(p.segments, func(s *segment) bool { return s.hasOwnDead() && s.Len() > 0 })
+	if s.isHeld || oldest < 0 || p.segments[oldest] != s {
 		return
 	}
-	for n := 0; p.hasSurplusDead(tx) && l.loadFirst(tx) != nil; n++ {
+	for n := 0; p.hasSurplusDead(tx) && s.loadFirst(tx) != nil; n++ {
 		if n == maxMoves {
 			p.continueLater(tx)
 			return
 		}
-		l.take(tx, l.Front()[0])
+		s.take(tx, s.Front()[0])
 		p.m.evicted.Inc()
 	}
 }
 
-func (l *lane) describeDead(it *disklist.Item) groupinfo.DeadLetter {
+func (s *segment) describeDead(it *disklist.Item) groupinfo.DeadLetter {
 	d := it.Entry.Job.Death
-	return groupinfo.DeadLetter{Job: l.describe(it), Reason: d.Reason, Code: d.Code, Member: d.Member, Died: timeOf(d.At)}
+	return groupinfo.DeadLetter{Job: s.describe(it), Reason: d.Reason, Code: d.Code, Member: d.Member, Died: timeOf(d.At)}
 }
 
 // DeadLetters implements groupinfo.Reader.
 func (m *Manager) DeadLetters(k Key, from string, visit func(groupinfo.DeadLetter) bool) error {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).isDead, "") })
-	laneID, seq := parseID(from)
-	cursors = slices.DeleteFunc(cursors, func(c cursor) bool { return c.lane.id() < laneID })
-	if len(cursors) > 0 && cursors[0].lane.id() == laneID {
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isDead, "") })
+	segmentID, seq := parseID(from)
+	cursors = slices.DeleteFunc(cursors, func(c cursor) bool { return c.segment.id() < segmentID })
+	if len(cursors) > 0 && cursors[0].segment.id() == segmentID {
 		cursors[0].after = max(seq, 1) - 1
 	}
-	return visitLanes(cursors, (*lane).describeDead, visit)
+	return visitSegments(cursors, (*segment).describeDead, visit)
 }

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -25,13 +25,13 @@ func (m *Manager) FindDeclaration(job *msgstore.Stored) *groupinfo.Declaration {
 
 func (p *partition) isPaused() bool { return p.declared != nil && p.declared.Paused }
 
-func (p *partition) policyOf(j *msgstore.Job) lending.Policy { return findPolicy(p.declared, j) }
+func (p *partition) policyOf(j *msgstore.Job) dispatch.Policy { return findPolicy(p.declared, j) }
 
-func findPolicy(declared *groupinfo.Declaration, j *msgstore.Job) lending.Policy {
+func findPolicy(declared *groupinfo.Declaration, j *msgstore.Job) dispatch.Policy {
 	if declared != nil && declared.Policy != "" {
-		return lending.Policy(declared.Policy)
+		return dispatch.Policy(declared.Policy)
 	}
-	return lending.Policy(j.Policy)
+	return dispatch.Policy(j.Policy)
 }
 
 // isOverdue applies the message expiry of the group. A job may come from a node whose clock is ahead.
@@ -71,7 +71,7 @@ func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
 	if p.endedAt.IsZero() {
 		p.endedAt = tx.Now()
 	}
-	if p.measure((*lane).hasJobs).count > 0 || !p.isForgettable(tx) {
+	if p.measure((*segment).hasJobs).count > 0 || !p.isForgettable(tx) {
 		return false
 	}
 	p.clearCounters(tx)

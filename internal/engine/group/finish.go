@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -18,12 +18,12 @@ import (
 
 // FinishJob implements queue.Groups.
 func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, end queue.JobEnd) {
-	k, id := keyOf(job), job.Entry.Job.Loan
+	k, id := keyOf(job), job.Entry.Job.DispatchID
 	a, p := m.findAccount(tx, member, k), m.findPartition(k)
-	loan, isKnown := m.closeLoan(tx, a, id)
+	dispatched, isKnown := m.closeJob(tx, a, id)
 	if end.Outcome == queue.JobCompleted {
 		if isKnown {
-			a.RecordCompletion(loan, tx.Time(), ticket.Time(end.Work.Microseconds()))
+			a.RecordCompletion(dispatched, tx.Time(), ticket.Time(end.Work.Microseconds()))
 		}
 		p.complete(tx, a)
 	} else {
@@ -47,7 +47,7 @@ func (p *partition) endAttempt(tx *txn.Tx, a *account, job *msgstore.Stored, end
 	case queue.JobReturned:
 		p.takeBack(tx, job)
 	case queue.JobForbidden, queue.JobUnfit:
-		j.Refusers = append(slices.Clip(j.Refusers), lending.Hash(a.id.ClientID))
+		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(a.id.ClientID))
 		j.IsTooLarge = j.IsTooLarge || end.Outcome == queue.JobUnfit
 		p.takeBack(tx, job)
 	case queue.JobPostponed:
@@ -110,10 +110,10 @@ func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.
 
 // OnUndelivered is outbox.Config.OnJobUndelivered.
 func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-	needsTrace := kind == outbox.ToSession && mayHaveArrived || kind == outbox.ToGroups && IsVisiting(job.Entry.To)
-	if !needsTrace || m.cfg.ListNodes == nil {
+	needsProbe := kind == outbox.ToSession && mayHaveArrived || kind == outbox.ToGroups && IsProbe(job.Entry.To)
+	if !needsProbe || m.cfg.ListNodes == nil {
 		m.TakeBack(tx, job, mayHaveArrived)
-	} else if !m.traceJob(tx, *job) {
+	} else if !m.probeNodes(tx, *job) {
 		job.Entry.Job.Refusers = nil
 		m.TakeBack(tx, job, true)
 	}
@@ -122,7 +122,7 @@ func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stor
 // TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
 func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	p := m.findPartition(keyOf(job))
-	if isLent := job.Entry.To.ClientID != ""; isLent && mayHaveArrived && IsBound(job) {
+	if isDispatched := job.Entry.To.ClientID != ""; isDispatched && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()
 		p.bury(tx, job, msgstore.Death{Reason: groupinfo.ReasonSessionEnded, Member: job.Entry.To.ClientID})
 		return

@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A lender may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
-// ticket. So the tickets of a member have to outlive its session. The job then visits each node, until one has seen it.
+// A dispatcher may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
+// ticket. So the tickets of a member have to outlive its session. The job is then sent to each node as a probe, until one has seen it.
 
 // formerMember has the tickets of a queue that has ended on this node.
 type formerMember struct {
@@ -55,25 +55,25 @@ func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
 	return seen
 }
 
-// IsVisiting reports whether an entry for the groups of a node is a job that visits the nodes to look for its former member.
-// Its Job.Loan is the ticket that it had for that member.
-func IsVisiting(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == visitStamp }
+// IsProbe reports whether an entry for the groups of a node is a probe, which is a job that looks for its former member.
+// Its Job.DispatchID is the ticket that it had for that member.
+func IsProbe(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == probeStamp }
 
-// visitStamp is not the run of any process.
-const visitStamp = 0
+// probeStamp is not the run of any process.
+const probeStamp = 0
 
-// traceJob reports whether a job has reached its former member on this node, or has left for the next node. Job.Refusers has the nodes
-// that it has visited. A job that may repeat does not wait for a node that is down.
-func (m *Manager) traceJob(tx *txn.Tx, job msgstore.Stored) bool {
+// probeNodes reports whether a job has reached its former member on this node, or has left for the next node. Job.Refusers has the nodes
+// that were probed. A job that may repeat does not wait for a node that is down.
+func (m *Manager) probeNodes(tx *txn.Tx, job msgstore.Stored) bool {
 	j, id := &job.Entry.Job, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
-	if !IsVisiting(job.Entry.To) {
-		j.Loan, j.Refusers, job.Entry.To.Stamp = job.Entry.Ticket.ID, []uint64{uint64(m.cfg.Self)}, visitStamp
+	if !IsProbe(job.Entry.To) {
+		j.DispatchID, j.Refusers, job.Entry.To.Stamp = job.Entry.Ticket.ID, []uint64{uint64(m.cfg.Self)}, probeStamp
 	}
-	if m.cfg.Queues.HasSeen(id, j.Loan) || slices.ContainsFunc(m.former, func(f formerMember) bool { return f.id == id && f.seen.Has(j.Loan) }) {
+	if m.cfg.Queues.HasSeen(id, j.DispatchID) || slices.ContainsFunc(m.former, func(f formerMember) bool { return f.id == id && f.seen.Has(j.DispatchID) }) {
 		return true
 	}
 	for _, node := range m.cfg.ListNodes() {
-		if !slices.Contains(j.Refusers, uint64(node)) && (IsBound(&job) || m.cfg.Cluster.CanLendTo(node)) {
+		if !slices.Contains(j.Refusers, uint64(node)) && (IsBound(&job) || m.cfg.Cluster.CanDispatchTo(node)) {
 			j.Refusers = append(slices.Clip(j.Refusers), uint64(node))
 			m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
 			return true

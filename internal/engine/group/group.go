@@ -1,5 +1,5 @@
 // Package group makes shared subscriptions work as queues. A job belongs to its group until a member with room takes it. Each node
-// has a partition of the group, and lends its jobs to the members on all nodes. See ../DESIGN.md.
+// has a partition of the group, and dispatches its jobs to the members on all nodes. See ../DESIGN.md.
 package group
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -33,9 +33,9 @@ type Key = groupinfo.Key
 type Roster interface {
 	// Version changes with the members.
 	Version() uint64
-	Members() []lending.Member
+	Members() []dispatch.Member
 	// ChangesSince returns one change for each later version. It may instead return false.
-	ChangesSince(version uint64) ([]lending.Change, bool)
+	ChangesSince(version uint64) ([]dispatch.Change, bool)
 	// Declaration returns nil unless the group is declared.
 	Declaration() *groupinfo.Declaration
 }
@@ -45,14 +45,14 @@ type Cluster interface {
 	// FindRoster returns nil for a group with neither members nor a declaration.
 	FindRoster(k Key) Roster
 	EachRoster(yield func(Key, Roster) bool)
-	// CanLendTo reports whether another node is reachable and not stopping.
-	CanLendTo(node message.NodeID) bool
+	// CanDispatchTo reports whether another node is reachable and not stopping.
+	CanDispatchTo(node message.NodeID) bool
 	// SendNotes has ReceiveNotes called on another node. Unless it returns false, another goroutine calls onLost if the notes
 	// may not have arrived.
 	SendNotes(node message.NodeID, notes []byte, w wake.Waker, onLost func()) bool
 	ClusterID() message.ClusterID
-	// CountLoan counts a job for a member on a node.
-	CountLoan(node message.NodeID)
+	// CountDispatch counts a job for a member on a node.
+	CountDispatch(node message.NodeID)
 	// KnowsAllMembers reports whether a group without members has ended. Its members may instead have lost their sessions with
 	// a node, or be unknown on this one.
 	KnowsAllMembers() bool
@@ -91,9 +91,9 @@ type Config struct {
 	ListNodes func() []message.NodeID
 	// AreAllUpgraded reports whether every node can read the notes and fields that release e86dd4ae lacks. It may be nil.
 	AreAllUpgraded func() bool
-	// OnLent and OnRefused let tests record the path of each message. They may be nil.
-	OnLent, OnRefused func(member lending.Member, job *message.Message)
-	// OnForeignSettled receives the settled loans that are not in Outboxes, because a stand-in has offered them. It must not block.
+	// OnDispatched and OnRefused let tests record the path of each message. They may be nil.
+	OnDispatched, OnRefused func(member dispatch.Member, job *message.Message)
+	// OnForeignSettled receives the settled jobs that are not in Outboxes, because a stand-in has offered them. It must not block.
 	OnForeignSettled func(node message.NodeID, id ticket.ID)
 	Losses           *loss.Ledger
 	Metrics          *metrics.Registry
@@ -118,7 +118,7 @@ type Manager struct {
 	accounts   map[message.SessionID]map[Key]*account
 	intake     intake
 	former     []formerMember                   // oldest first
-	taken      map[message.SessionID]*takenJobs // by the name of a lane
+	taken      map[message.SessionID]*takenJobs // by the name of a segment
 	mail       map[message.NodeID]*notes
 	hold       hold
 	memory     *disklist.Memory
@@ -145,7 +145,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
-		memory: disklist.NewLaneMemory(cfg.Txns, cfg.Budget),
+		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget),
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {
@@ -170,7 +170,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 // Wake reports that the members of some group have changed. It does not block.
 func (m *Manager) Wake() { latch.Signal(m.woken) }
 
-// OnLink reports that Cluster.CanLendTo may have another result. It does not block.
+// OnLink reports that Cluster.CanDispatchTo may have another result. It does not block.
 func (m *Manager) OnLink() {
 	m.linkEdition.Add(1)
 	m.Wake()
@@ -183,7 +183,7 @@ const (
 	minRest          = 5 * time.Millisecond
 )
 
-// Run lends jobs until ctx ends.
+// Run dispatches jobs until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
 	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
@@ -208,7 +208,7 @@ func (m *Manager) tickPartitions() {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.readBytes = 0 })
 	m.visit(func(p *partition, tx *txn.Tx) {
 		p.tick(tx)
-		needsWorkers = needsWorkers || !p.isPaused() && p.measure((*lane).hasJobs).count > 0
+		needsWorkers = needsWorkers || !p.isPaused() && p.measure((*segment).hasJobs).count > 0
 	})
 	m.needsWorkers.Store(needsWorkers)
 }
@@ -228,12 +228,12 @@ func (m *Manager) deferWork(tx *txn.Tx) {
 	}
 }
 
-// FinishTx grants room, lends jobs and sends the notes. It implements txn.Finisher. No queue is locked at this point, so only
+// FinishTx issues credit, dispatches jobs and sends the notes. It implements txn.Finisher. No queue is locked at this point, so only
 // this step may call the queues.
 func (m *Manager) FinishTx(tx *txn.Tx) {
 	for a, p := 0, 0; a < len(m.dueAccounts) || p < len(m.duePartitions); {
 		if a < len(m.dueAccounts) {
-			m.grantRoom(tx, m.dueAccounts[a])
+			m.issueCredit(tx, m.dueAccounts[a])
 			a++
 		} else {
 			m.duePartitions[p].advance(tx)
@@ -255,7 +255,7 @@ func (m *Manager) FinishTx(tx *txn.Tx) {
 // CountWaiting returns the number of jobs that no member holds.
 func (m *Manager) CountWaiting() (n int64) {
 	m.visit(func(p *partition, _ *txn.Tx) {
-		n += p.measure((*lane).hasJobs).count
+		n += p.measure((*segment).hasJobs).count
 	})
 	return n
 }

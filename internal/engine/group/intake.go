@@ -12,9 +12,9 @@ import (
 )
 
 // intake receives the jobs of the kind outbox.ToGroups. A clean session has no disk and may end at any time, so its node recognizes
-// repeated offers, and the lender keeps each job until the node has settled it. Guarded by the transaction lock.
+// repeated offers, and the dispatcher keeps each job until the node has settled it. Guarded by the transaction lock.
 type intake struct {
-	open    map[ticket.ID]receipt // by Job.Loan
+	open    map[ticket.ID]receipt // by Job.DispatchID
 	settled ticket.Set
 	// isUnsaved: settled has changed. mustSave: the transaction stores a job that must not be stored again.
 	isUnsaved, mustSave bool
@@ -39,40 +39,40 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 			return err
 		}
 	}
-	r, isOpen := m.intake.open[e.Job.Loan]
+	r, isOpen := m.intake.open[e.Job.DispatchID]
 	if !isOpen {
 		r = receipt{from: from, ticket: e.Ticket}
 	} else if from != r.from && !slices.Contains(r.others, from) {
 		r.others = append(r.others, from)
 	}
-	m.intake.open[e.Job.Loan] = r
+	m.intake.open[e.Job.DispatchID] = r
 	switch {
 	case isOpen:
 		return nil
 	case m.intake.settled.Has(e.Ticket.ID):
 	case e.To.ClientID == "":
 		m.findPartition(keyOf(job)).addStored(tx, classNew, job)
-	case e.To.Stamp != uint64(m.cfg.Txns.Run()): // the member has ended with a previous process, or the job is visiting
+	case e.To.Stamp != uint64(m.cfg.Txns.Run()): // the member has ended with a previous process, or the job is a probe
 		m.OnUndelivered(tx, outbox.ToGroups, job, e.InDoubt)
 	default:
 		d := queue.DeliveryOf(job.Message, e)
-		if d.Clean = true; m.Borrow(tx, from, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}, &d) == nil {
+		if d.Clean = true; m.EnqueueJob(tx, from, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}, &d) == nil {
 			return nil
 		}
 		m.TakeBack(tx, job, false)
 	}
-	m.settle(tx, e.Job.Loan, true)
+	m.settle(tx, e.Job.DispatchID, true)
 	return nil
 }
 
-// settle has the lender delete a job. If this node keeps the job, that has to be durable first.
-func (m *Manager) settle(tx *txn.Tx, loan ticket.ID, isKept bool) {
+// settle has the dispatcher delete a job. If this node keeps the job, that has to be durable first.
+func (m *Manager) settle(tx *txn.Tx, dispatchID ticket.ID, isKept bool) {
 	in := &m.intake
-	r, ok := in.open[loan]
+	r, ok := in.open[dispatchID]
 	if !ok {
 		return
 	}
-	delete(in.open, loan)
+	delete(in.open, dispatchID)
 	in.settled.Add(r.ticket)
 	if in.isUnsaved = true; r.from == m.cfg.Self && r.others == nil && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
 		return

@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -15,7 +15,7 @@ import (
 
 // account is the state of a member on this node. Guarded by the transaction lock.
 type account struct {
-	lending.Account
+	dispatch.Account
 	id  message.SessionID
 	key Key
 	// isStalled: jobs have waited in the member's queue for too long, so it gets no more until the queue is empty.
@@ -57,7 +57,7 @@ func (m *Manager) findAccount(tx *txn.Tx, id message.SessionID, k Key) *account 
 	return a
 }
 
-// scheduleAccount has grantRoom called at the end of the transaction.
+// scheduleAccount has issueCredit called at the end of the transaction.
 func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 	if !a.isDue {
 		a.isDue, m.dueAccounts = true, append(m.dueAccounts, a)
@@ -65,35 +65,35 @@ func (m *Manager) scheduleAccount(tx *txn.Tx, a *account) {
 	}
 }
 
-func (a *account) limitsOf(c queue.Capacity) lending.Limits {
-	limits := lending.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing || c.IsPublishing}
+func (a *account) limitsOf(c queue.Capacity) dispatch.Limits {
+	limits := dispatch.Limits{Jobs: c.Limit, Bytes: c.MaxBytes, IsStalled: a.isStalled || a.isRefusing || c.IsPublishing}
 	if a.declared != nil {
 		limits.Fixed = a.declared.Window
 	}
 	return limits
 }
 
-func (m *Manager) grantRoom(tx *txn.Tx, a *account) {
+func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 	a.isDue = false
 	c := m.cfg.Queues.Capacity(&a.place, a.id, a.key.Name, a.key.Filter)
 	a.isStalled = a.isStalled && (c.Waiting > 0 || c.InFlight >= c.Limit)
 	limits := a.limitsOf(c)
 	limits.IsStalled = limits.IsStalled || m.findPartition(a.key).hasNoRoomForDead()
-	a.Divide(limits, tx.Time(), func(node message.NodeID, g lending.Grant) {
-		m.sendGrant(tx, node, a, g)
+	a.Divide(limits, tx.Time(), func(node message.NodeID, credit dispatch.Credit) {
+		m.sendCredit(tx, node, a, credit)
 	})
 }
 
-// Borrow puts a job that a node has lent into the queue of a member on this node. The errors are those of queue.Manager.Enqueue.
-func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID, d *queue.Delivery) error {
+// EnqueueJob puts a job that a node has dispatched into the queue of a member on this node. The errors are those of queue.Manager.Enqueue.
+func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
-	loan := lending.Loan{Lender: lender, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
-	if findPolicy(a.declared, &d.Job) == lending.ByTopic {
-		loan.Topic = lending.HashTopic(d.Message.Topic)
+	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
+	if findPolicy(a.declared, &d.Job) == dispatch.ByTopic {
+		dispatched.Topic = dispatch.HashTopic(d.Message.Topic)
 	}
-	isNew := a.Open(d.Job.Loan, loan)
-	if isNew && loan.Topic != 0 {
-		m.findPartition(a.key).recordHeld(tx, lender, loan.Topic, heldJob{loan: d.Job.Loan, member: lending.Hash(id.ClientID), since: d.Job.Since})
+	isNew := a.Open(d.Job.DispatchID, dispatched)
+	if isNew && dispatched.Topic != 0 {
+		m.findPartition(a.key).recordHeld(tx, dispatcher, dispatched.Topic, heldJob{dispatchID: d.Job.DispatchID, member: dispatch.Hash(id.ClientID), since: d.Job.Since})
 	}
 	d.Job.ShowsAttempt = a.declared != nil && a.declared.HasRetries()
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
@@ -102,7 +102,7 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 	if d.Job.Window = 0; limits.Fixed > 0 || isSurplus {
 		d.Job.Window = uint16(a.Window(limits))
 	}
-	if isSurplus && a.IsSlow() && loan.Topic == 0 {
+	if isSurplus && a.IsSlow() && dispatched.Topic == 0 {
 		m.findPartition(a.key).watchSurplus(a)
 	}
 	err := queue.ErrNoSession
@@ -110,19 +110,19 @@ func (m *Manager) Borrow(tx *txn.Tx, lender message.NodeID, id message.SessionID
 		err = m.cfg.Queues.Enqueue(tx, &a.place, id, d)
 	}
 	if err != nil && isNew {
-		m.closeLoan(tx, a, d.Job.Loan)
+		m.closeJob(tx, a, d.Job.DispatchID)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
 	}
 	return err
 }
 
-// closeLoan returns false if the account does not have the loan.
-func (m *Manager) closeLoan(tx *txn.Tx, a *account, id ticket.ID) (lending.Loan, bool) {
-	loan, ok := a.Close(id)
-	if loan.Topic != 0 {
-		m.findPartition(a.key).forgetHeld(tx, loan.Topic, id)
+// closeJob returns false if the account does not have the job.
+func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, bool) {
+	dispatched, ok := a.Close(id)
+	if dispatched.Topic != 0 {
+		m.findPartition(a.key).forgetHeld(tx, dispatched.Topic, id)
 	}
-	return loan, ok
+	return dispatched, ok
 }
 
 // WantsBack implements queue.Groups. A declared group needs no other member to keep the jobs of one that is offline.
@@ -142,8 +142,8 @@ func (m *Manager) HasOtherOnline(member message.SessionID, name, filter string) 
 func (m *Manager) hasOtherOnline(tx *txn.Tx, member message.SessionID, k Key) bool {
 	p := m.findPartition(k)
 	p.updateMembers(tx, m.cfg.Cluster.FindRoster(k))
-	b := p.pool.Find(member.ClientID)
-	return p.pool.Online > 1 || p.pool.Online == 1 && (b == nil || !b.IsOnline)
+	w := p.pool.Find(member.ClientID)
+	return p.pool.Online > 1 || p.pool.Online == 1 && (w == nil || !w.IsOnline)
 }
 
 // OnCapacityChanged implements queue.Groups.
@@ -233,12 +233,12 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 	if p := m.partitions[a.key]; p != nil && !p.pool.HasRoom() { // returning the job would only move it to this node
 		patience += 2 * a.JobTime()
 	}
-	for id, loan := range a.Loans() {
+	for id, dispatched := range a.Jobs() {
 		if c.Waiting+c.InFlight == 0 { // the job has moved with its session, or was finished on another node
-			m.closeLoan(tx, a, id)
+			m.closeJob(tx, a, id)
 			m.settle(tx, id, true)
 		}
-		isOverdue = isOverdue || loan.Since+patience <= tx.Time()
+		isOverdue = isOverdue || dispatched.Since+patience <= tx.Time()
 	}
 	a.isStalled = (a.isStalled || isOverdue && c.Waiting > 0) && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
 	return a.Len() == 0 && (c.Limit == 0 || m.cfg.Cluster.FindRoster(a.key) == nil)

@@ -38,7 +38,7 @@ func TestSentJobStaysWithItsMemberAfterAReset(t *testing.T) {
 // After a wipe of the metadata, a node knows no member until it has joined the others.
 func TestJobFromBeforeAWipeWaitsForItsGroup(t *testing.T) {
 	withRig(t, func(r *rig) {
-		job := r.newLoan("worker")
+		job := r.newDispatchedJob("worker")
 		job.Entry.To.Cluster = r.cluster.ClusterID() + 1
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			r.cluster.hasEnded = true

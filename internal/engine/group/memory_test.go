@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -17,12 +17,12 @@ import (
 const (
 	backlogGroups, backlogJobs = 30, 12
 	backlogJobBytes            = 8 << 10
-	// laneLimit is less than a tenth of the backlog.
-	laneLimit = 256 << 10
+	// segmentLimit is less than a tenth of the backlog.
+	segmentLimit = 256 << 10
 )
 
 // fillGroups restarts the node with a small budget and many groups, each with a backlog, a retrying job and a dead letter.
-func (r *rig) fillGroups(policy lending.Policy) {
+func (r *rig) fillGroups(policy dispatch.Policy) {
 	payload := strings.Repeat("x", backlogJobBytes)
 	r.cfg.Txns.Do(func(tx *txn.Tx) {
 		for g := range backlogGroups {
@@ -41,15 +41,15 @@ func (r *rig) fillGroups(policy lending.Policy) {
 			p.bury(tx, newJob(), msgstore.Death{Reason: "rejected"})
 		}
 	})
-	r.budget = budget.New(16 * laneLimit)
+	r.budget = budget.New(16 * segmentLimit)
 	r.restart()
-	_, edition, _ := r.ListLanes()
+	_, edition, _ := r.ListSegments()
 	r.Release(edition)
 	rest()
 }
 
 func TestGroupsWithoutWorkersKeepNoJobsInMemory(t *testing.T) {
-	for _, policy := range []lending.Policy{lending.Random, lending.ByTopic} {
+	for _, policy := range []dispatch.Policy{dispatch.Random, dispatch.ByTopic} {
 		withRig(t, func(r *rig) {
 			r.fillGroups(policy)
 			time.Sleep(2 * tickInterval)
@@ -59,7 +59,7 @@ func TestGroupsWithoutWorkersKeepNoJobsInMemory(t *testing.T) {
 					t.Errorf("%s: the report is %+v", policy, got)
 				}
 			}
-			if used := r.budget.Lanes.Used(); used > 0 || len(reports) < backlogGroups {
+			if used := r.budget.Segments.Used(); used > 0 || len(reports) < backlogGroups {
 				t.Errorf("%s: %d groups hold %d bytes", policy, len(reports), used)
 			}
 		})
@@ -67,26 +67,26 @@ func TestGroupsWithoutWorkersKeepNoJobsInMemory(t *testing.T) {
 }
 
 func TestBusyGroupsShareOneLimit(t *testing.T) {
-	for _, policy := range []lending.Policy{lending.Random, lending.ByTopic} {
+	for _, policy := range []dispatch.Policy{dispatch.Random, dispatch.ByTopic} {
 		withRig(t, func(r *rig) {
 			r.fillGroups(policy)
 			w := r.join("worker") // of all groups
 			time.Sleep(3 * tickInterval)
-			if used := r.budget.Lanes.Used(); used == 0 || used > laneLimit {
+			if used := r.budget.Segments.Used(); used == 0 || used > segmentLimit {
 				t.Errorf("%s: the groups hold %d bytes while their worker is busy", policy, used)
 			}
 			want := make([]string, backlogGroups*backlogJobs)
 			for i := range want {
 				want[i] = strings.Repeat("x", backlogJobBytes)
 			}
-			if w.complete(want...); r.budget.Lanes.Used() != 0 {
-				t.Errorf("%s: the empty groups hold %d bytes", policy, r.budget.Lanes.Used())
+			if w.complete(want...); r.budget.Segments.Used() != 0 {
+				t.Errorf("%s: the empty groups hold %d bytes", policy, r.budget.Segments.Used())
 			}
 		})
 	}
 }
 
-func TestExpiredJobsLeaveALaneThatIsNotInMemory(t *testing.T) {
+func TestExpiredJobsLeaveASegmentThatIsNotInMemory(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			for i := range uint64(6) {
@@ -100,7 +100,7 @@ func TestExpiredJobsLeaveALaneThatIsNotInMemory(t *testing.T) {
 			}
 		})
 		r.restart()
-		_, edition, _ := r.ListLanes()
+		_, edition, _ := r.ListSegments()
 		r.Release(edition)
 		time.Sleep(2 * tickInterval)
 		for _, dropped := range []uint64{2, 4, 5} {

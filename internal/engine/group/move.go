@@ -18,22 +18,22 @@ import (
 // movePoll is the pause while jobs cannot be read yet.
 const movePoll = 10 * time.Millisecond
 
-// moveJobs calls put for all jobs in the selected lanes, one page in each transaction. after follows each transaction.
-func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put func(*txn.Tx, *lane, *disklist.Item), after func(context.Context) error) error {
+// moveJobs calls put for all jobs in the selected segments, one page in each transaction. after follows each transaction.
+func (m *Manager) moveJobs(ctx context.Context, isSelected func(*segment) bool, put func(*txn.Tx, *segment, *disklist.Item), after func(context.Context) error) error {
 	for {
 		isLeft, moved := false, 0
 		m.visit(func(p *partition, tx *txn.Tx) {
 			p.updateMembers(tx, m.cfg.Cluster.FindRoster(p.key))
-			i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.Len() > 0 && isSelected(l) })
-			if isLeft = isLeft || i >= 0; i < 0 || p.lanes[i].isHeld || !p.lanes[i].sweepGone(tx) {
+			i := slices.IndexFunc(p.segments, func(s *segment) bool { return s.Len() > 0 && isSelected(s) })
+			if isLeft = isLeft || i >= 0; i < 0 || p.segments[i].isHeld || !p.segments[i].sweepGone(tx) {
 				return
 			}
-			l := p.lanes[i]
-			for l.loadFirst(tx); len(l.Front()) > 0; moved++ {
-				put(tx, l, l.take(tx, l.Front()[0]))
+			s := p.segments[i]
+			for s.loadFirst(tx); len(s.Front()) > 0; moved++ {
+				put(tx, s, s.take(tx, s.Front()[0]))
 			}
-			l.isMoving = true
-			l.loadFirst(tx) // the next page is read while this one is written
+			s.isMoving = true
+			s.loadFirst(tx) // the next page is read while this one is written
 		})
 		if !isLeft {
 			return nil
@@ -50,8 +50,8 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*lane) bool, put
 // EmptyReplica moves all jobs, dead letters and counters from the adopted replica of a removed node into this node's store.
 func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
 	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
-	return m.moveJobs(ctx, func(l *lane) bool { return !l.isOwn() && l.taken.node == node }, func(tx *txn.Tx, l *lane, it *disklist.Item) {
-		l.p.addStored(tx, classReturned, &it.Stored)
+	return m.moveJobs(ctx, func(s *segment) bool { return !s.isOwn() && s.taken.node == node }, func(tx *txn.Tx, s *segment, it *disklist.Item) {
+		s.p.addStored(tx, classReturned, &it.Stored)
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
 }
 
@@ -59,14 +59,14 @@ func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store u
 func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 	_, err := readStore(from, func(name message.SessionID, r *fields.Reader) {
 		m.cfg.Txns.Do(func(tx *txn.Tx) {
-			switch lane, isTaken := parseTaken(name); {
+			switch segment, isTaken := parseTaken(name); {
 			case name.ClientID == nameIntake:
 				m.cfg.Outboxes.SettleAll(tx, node, ticket.ReadSet(r))
 			case name.ClientID == nameFormer:
 				f := readFormerMember(r)
 				m.EndMember(tx, f.id, f.seen)
 			case isTaken:
-				m.addTaken(lane, r).save(tx, lane)
+				m.addTaken(segment, r).save(tx, segment)
 			}
 		})
 	})
@@ -76,11 +76,11 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 // PassOn moves the waiting jobs to the partitions of another node, before this one leaves, or stops without a node that takes over.
 // With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
-	isSelected := func(l *lane) bool {
-		return l.isOwn() && (!onlyWanted || !l.isHeld && l.hasJobs() && l.p.pool.Online > l.p.pool.OnlineLocal)
+	isSelected := func(s *segment) bool {
+		return s.isOwn() && (!onlyWanted || !s.isHeld && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal)
 	}
-	send := func(tx *txn.Tx, _ *lane, it *disklist.Item) {
-		it.Entry.Job.Loan = tx.NewID()
+	send := func(tx *txn.Tx, _ *segment, it *disklist.Item) {
+		it.Entry.Job.DispatchID = tx.NewID()
 		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
 	}
 	if err := m.moveJobs(ctx, isSelected, send, m.cfg.Outboxes.FlushAll); err != nil || onlyWanted {
@@ -109,7 +109,7 @@ func (m *Manager) DrainMembers(ctx context.Context) (resume func()) {
 	return func() { m.cfg.Txns.Do(func(*txn.Tx) { m.isDraining = false }) }
 }
 
-// Stop ends lending.
+// Stop ends the dispatch of jobs.
 func (m *Manager) Stop() {
 	m.cfg.Queues.ReturnJobs()
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
@@ -119,8 +119,8 @@ func (m *Manager) Stop() {
 func (m *Manager) Save() {
 	m.visit((*partition).save)
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for l := range m.ownLanes {
-			l.SecureAll(tx)
+		for s := range m.ownSegments {
+			s.SecureAll(tx)
 		}
 		m.intake.mustSave = m.intake.isUnsaved
 		m.deferWork(tx)

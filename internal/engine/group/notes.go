@@ -3,13 +3,13 @@ package group
 import (
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// notes are the unsent notes for a node. Questions and grants are repeated by tick, so they may be lost. Settlements are kept until
+// notes are the unsent notes for a node. Questions and credits are repeated by tick, so they may be lost. Settlements are kept until
 // they have arrived.
 type notes struct {
 	hints   []byte
@@ -19,10 +19,10 @@ type notes struct {
 // The kinds of note.
 const (
 	noteQuestion = iota + 1 // member
-	noteGrant               // member, run, room, last loan, spare
+	noteCredit              // member, run, room, spare, last dispatch id
 	noteSettled             // ticket
 	// These may be sent only when all nodes are upgraded.
-	noteSlowGrant // as noteGrant, and then slow and trial
+	noteSlowCredit // as noteCredit, and then slow and trial
 	noteTopicQuestion
 	noteTopicReport
 )
@@ -53,48 +53,48 @@ func readMember(r *fields.Reader) (Key, message.SessionID) {
 	return k, message.SessionID{Mountpoint: k.Mountpoint, ClientID: r.Text()}
 }
 
-func (m *Manager) askForRoom(tx *txn.Tx, k Key, b *lending.Borrower) {
-	if b.Node == m.cfg.Self {
-		m.findAccount(tx, message.SessionID{Mountpoint: k.Mountpoint, ClientID: b.ClientID}, k).RecordQuestion(b.Node)
+func (m *Manager) askForRoom(tx *txn.Tx, k Key, w *dispatch.Worker) {
+	if w.Node == m.cfg.Self {
+		m.findAccount(tx, message.SessionID{Mountpoint: k.Mountpoint, ClientID: w.ClientID}, k).RecordQuestion(w.Node)
 		return
 	}
-	n := m.notesFor(tx, b.Node)
-	n.hints = appendMember(n.hints, noteQuestion, k, b.ClientID)
+	n := m.notesFor(tx, w.Node)
+	n.hints = appendMember(n.hints, noteQuestion, k, w.ClientID)
 }
 
-func (m *Manager) sendGrant(tx *txn.Tx, to message.NodeID, a *account, g lending.Grant) {
+func (m *Manager) sendCredit(tx *txn.Tx, to message.NodeID, a *account, credit dispatch.Credit) {
 	run := m.cfg.Txns.Run()
 	if to == m.cfg.Self {
-		m.RecordGrant(tx, to, a.key, a.id.ClientID, run, g)
+		m.RecordCredit(tx, to, a.key, a.id.ClientID, run, credit)
 		return
 	}
 	n := m.notesFor(tx, to)
-	kind := uint64(noteGrant)
-	if g.Slow > 0 && m.cfg.AreAllUpgraded() {
-		kind = noteSlowGrant
+	kind := uint64(noteCredit)
+	if credit.Slow > 0 && m.cfg.AreAllUpgraded() {
+		kind = noteSlowCredit
 	}
 	n.hints = appendMember(n.hints, kind, a.key, a.id.ClientID)
-	n.hints = g.Last.AppendBinary(fields.AppendNumbers(n.hints, uint64(run), uint64(g.Room), uint64(g.Spare)))
-	if kind == noteSlowGrant {
-		n.hints = fields.AppendNumbers(n.hints, uint64(g.Slow), uint64(g.Trial))
+	n.hints = credit.Last.AppendBinary(fields.AppendNumbers(n.hints, uint64(run), uint64(credit.Room), uint64(credit.Spare)))
+	if kind == noteSlowCredit {
+		n.hints = fields.AppendNumbers(n.hints, uint64(credit.Slow), uint64(credit.Trial))
 	}
 }
 
-func readGrant(r *fields.Reader, kind uint64) (ticket.Run, lending.Grant) {
+func readCredit(r *fields.Reader, kind uint64) (ticket.Run, dispatch.Credit) {
 	run := ticket.Run(r.Number())
-	g := lending.Grant{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(r)}
-	if kind == noteSlowGrant {
-		g.Slow, g.Trial = int(r.Number()), int(r.Number())
+	credit := dispatch.Credit{Room: int(r.Number()), Spare: int(r.Number()), Last: ticket.ReadID(r)}
+	if kind == noteSlowCredit {
+		credit.Slow, credit.Trial = int(r.Number()), int(r.Number())
 	}
-	return run, g
+	return run, credit
 }
 
-// RecordGrant applies the grant of a node for one of its members.
-func (m *Manager) RecordGrant(tx *txn.Tx, from message.NodeID, k Key, clientID string, run ticket.Run, g lending.Grant) {
+// RecordCredit applies the credit that a node has issued for one of its members.
+func (m *Manager) RecordCredit(tx *txn.Tx, from message.NodeID, k Key, clientID string, run ticket.Run, credit dispatch.Credit) {
 	if p := m.partitions[k]; p != nil {
-		if b := p.pool.Find(clientID); b != nil && b.Node == from {
-			p.pool.RecordGrant(b, run, g)
-			p.topics.wake(b)
+		if w := p.pool.Find(clientID); w != nil && w.Node == from {
+			p.pool.RecordCredit(w, run, credit)
+			p.topics.wake(w)
 			p.schedule(tx)
 		}
 	}
@@ -112,7 +112,7 @@ func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
 	n.settled = append(n.settled, r.ticket.ID)
 }
 
-// RecordSettled deletes the loan with a ticket, because a node is done with it.
+// RecordSettled deletes the dispatched job with a ticket, because a node is done with it.
 func (m *Manager) RecordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
 	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() && m.cfg.OnForeignSettled != nil {
 		m.cfg.OnForeignSettled(by, id)
@@ -149,10 +149,10 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 		case noteQuestion:
 			k, id := readMember(&r)
 			m.findAccount(tx, id, k).RecordQuestion(from)
-		case noteGrant, noteSlowGrant:
+		case noteCredit, noteSlowCredit:
 			k, id := readMember(&r)
-			run, g := readGrant(&r, kind)
-			m.RecordGrant(tx, from, k, id.ClientID, run, g)
+			run, credit := readCredit(&r, kind)
+			m.RecordCredit(tx, from, k, id.ClientID, run, credit)
 		case noteTopicQuestion, noteTopicReport:
 			m.receiveTopicNote(tx, from, kind, &r)
 		case noteSettled:

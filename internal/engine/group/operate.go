@@ -21,31 +21,31 @@ import (
 // errNoRoomYet makes changeEach try the same job again.
 var errNoRoomYet = errors.New("the group is full, but has workers")
 
-// heldPatience is how long a command waits for held lanes. A node that answers releases them much sooner.
+// heldPatience is how long a command waits for held segments. A node that answers releases them much sooner.
 const heldPatience = 5 * time.Second
 
-// selectReadable is selectLanes, and waits until the jobs can be read.
-func (m *Manager) selectReadable(ctx context.Context, k Key, isSelected func(*lane) bool, id string) ([]cursor, error) {
+// selectReadable is selectSegments, and waits until the jobs can be read.
+func (m *Manager) selectReadable(ctx context.Context, k Key, isSelected func(*segment) bool, id string) ([]cursor, error) {
 	var cursors []cursor
 	err := m.cfg.Txns.DoAndWait(ctx, func(*txn.Tx) error {
-		cursors = m.selectLanes(k, isSelected, id)
+		cursors = m.selectSegments(k, isSelected, id)
 		return nil
 	})
 	return cursors, err
 }
 
 // changeEach calls change for some jobs, one page in each transaction. After an error it returns the jobs that are left.
-func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(*txn.Tx, *lane, *disklist.Item) error) (left []cursor, err error) {
+func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(*txn.Tx, *segment, *disklist.Item) error) (left []cursor, err error) {
 	heldUntil := time.Now().Add(heldPatience)
 	for pages := 1; err == nil && len(cursors) > 0; pages++ {
 		c := &cursors[0]
 		c.withPage(func(tx *txn.Tx) {
-			if c.lane.isHeld {
+			if c.segment.isHeld {
 				err = groupinfo.ErrHeld
 				return
 			}
-			c.lane.p.updateMembers(tx, m.cfg.Cluster.FindRoster(c.lane.p.key))
-			err = c.visitPage(func(it *disklist.Item) error { return change(tx, c.lane, it) })
+			c.segment.p.updateMembers(tx, m.cfg.Cluster.FindRoster(c.segment.p.key))
+			err = c.visitPage(func(it *disklist.Item) error { return change(tx, c.segment, it) })
 		})
 		switch {
 		case errors.Is(err, errNoRoomYet), errors.Is(err, groupinfo.ErrHeld) && time.Now().Before(heldUntil):
@@ -63,8 +63,8 @@ func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(
 
 // Purge implements groupinfo.Engine.
 func (m *Manager) Purge(ctx context.Context, k Key) (n int, err error) {
-	err = m.changeJobs(ctx, k, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
-		l.p.drop(tx, l.take(tx, it), loss.Purged)
+	err = m.changeJobs(ctx, k, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
+		s.p.drop(tx, s.take(tx, it), loss.Purged)
 		n++
 		return nil
 	})
@@ -72,8 +72,8 @@ func (m *Manager) Purge(ctx context.Context, k Key) (n int, err error) {
 }
 
 // changeJobs calls change for the retrying jobs, and then for the waiting ones, which a retrying job may have joined meanwhile.
-func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *lane, *disklist.Item) error) error {
-	for _, isSelected := range []func(*lane) bool{(*lane).isRetrying, (*lane).isWaiting} {
+func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *segment, *disklist.Item) error) error {
+	for _, isSelected := range []func(*segment) bool{(*segment).isRetrying, (*segment).isWaiting} {
 		cursors, err := m.selectReadable(ctx, k, isSelected, "")
 		if err == nil {
 			_, err = m.changeEach(ctx, cursors, change)
@@ -93,7 +93,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 	case !m.cfg.AreAllUpgraded():
 		return n, groupinfo.ErrOldNode
 	}
-	err = m.changeJobs(ctx, from, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
+	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
 		if !topic.Match(to.Filter, it.Message.Topic) { // a client library would acknowledge it without calling a handler
 			n.Skipped++
 			return nil
@@ -102,18 +102,18 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 		if err := target.checkTransfer(tx, false); err != nil {
 			return err
 		}
-		job := l.take(tx, it).Stored
+		job := s.take(tx, it).Stored
 		tx.Answer(it.TakeDone())
 		job.Entry.Group, job.Entry.Filter = to.Name, to.Filter
 		job.Entry.Job.Refusers, job.Entry.Job.IsTooLarge = nil, false
-		l.p.count(tx).Moved++
+		s.p.count(tx).Moved++
 		target.count(tx).Accepted++
 		target.addStored(tx, classNew, &job)
 		n.Done++
 		return nil
 	})
 	if err != nil {
-		m.cfg.Txns.Do(func(*txn.Tx) { n.Left = max(int(m.findPartition(from).measure((*lane).hasJobs).count)-n.Skipped, 0) })
+		m.cfg.Txns.Do(func(*txn.Tx) { n.Left = max(int(m.findPartition(from).measure((*segment).hasJobs).count)-n.Skipped, 0) })
 	}
 	return n, err
 }
@@ -121,7 +121,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 // checkTransfer returns the reason why a command cannot add a job to the partition, or nil.
 func (p *partition) checkTransfer(tx *txn.Tx, mayExceed bool) error {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
-	switch load := p.measure((*lane).isLimited); {
+	switch load := p.measure((*segment).isLimited); {
 	case p.roster == nil:
 		return groupinfo.ErrEnded
 	case mayExceed || !p.isFull(load.count, load.bytes):
@@ -134,13 +134,13 @@ func (p *partition) checkTransfer(tx *txn.Tx, mayExceed bool) error {
 
 // DeleteDeadLetters implements groupinfo.Engine.
 func (m *Manager) DeleteDeadLetters(ctx context.Context, k Key, s groupinfo.Selection) (n int, err error) {
-	cursors, err := m.selectReadable(ctx, k, (*lane).isDead, s.ID)
+	cursors, err := m.selectReadable(ctx, k, (*segment).isDead, s.ID)
 	if err != nil {
 		return 0, err
 	}
-	_, err = m.changeEach(ctx, cursors, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
-		if s.Matches(new(l.describeDead(it))) {
-			l.take(tx, it)
+	_, err = m.changeEach(ctx, cursors, func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
+		if s.Matches(new(seg.describeDead(it))) {
+			seg.take(tx, it)
 			n++
 		}
 		return nil
@@ -150,12 +150,12 @@ func (m *Manager) DeleteDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 
 // ReplayDeadLetters implements groupinfo.Engine.
 func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Selection) (n groupinfo.Transfer, err error) {
-	cursors, err := m.selectReadable(ctx, k, (*lane).isDead, s.ID)
+	cursors, err := m.selectReadable(ctx, k, (*segment).isDead, s.ID)
 	if err != nil {
 		return n, err
 	}
-	left, err := m.changeEach(ctx, cursors, func(tx *txn.Tx, l *lane, it *disklist.Item) error {
-		if !s.Matches(new(l.describeDead(it))) {
+	left, err := m.changeEach(ctx, cursors, func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
+		if !s.Matches(new(seg.describeDead(it))) {
 			return nil
 		}
 		if it.Message.Expired(tx.Millis()) {
@@ -163,17 +163,17 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 			return nil
 		}
 		// Members that wait for fewer dead letters would never make room.
-		if err := l.p.checkTransfer(tx, l.p.hasNoRoomForDead()); err != nil {
+		if err := seg.p.checkTransfer(tx, seg.p.hasNoRoomForDead()); err != nil {
 			return err
 		}
-		job := l.take(tx, it).Stored
-		job.Entry.Job = l.p.newJob(tx, job.Entry.Job.Policy)
-		l.p.count(tx).Accepted++
-		l.p.addStored(tx, classNew, &job)
+		job := seg.take(tx, it).Stored
+		job.Entry.Job = seg.p.newJob(tx, job.Entry.Job.Policy)
+		seg.p.count(tx).Accepted++
+		seg.p.addStored(tx, classNew, &job)
 		n.Done++
 		return nil
 	})
-	countErr := visitLanes(left, (*lane).describeDead, func(d groupinfo.DeadLetter) bool {
+	countErr := visitSegments(left, (*segment).describeDead, func(d groupinfo.DeadLetter) bool {
 		if s.Matches(&d) {
 			n.Left++
 		}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -14,11 +14,11 @@ import (
 
 // partition has the waiting jobs of one group on this node. Guarded by the transaction lock.
 type partition struct {
-	m     *Manager
-	key   Key
-	lanes []*lane // in the order in which their jobs are lent
+	m        *Manager
+	key      Key
+	segments []*segment // in the order in which their jobs are dispatched
 
-	pool                 lending.Pool
+	pool                 dispatch.Pool
 	roster               Roster // from which pool was filled
 	version, linkEdition uint64
 	declared             *groupinfo.Declaration // as of updateMembers; may be nil
@@ -52,7 +52,7 @@ const (
 	memoryTime = 20 * time.Millisecond
 	// localTime is how long a job waits for a member on this node with the policy prefer_local.
 	localTime = 100 * time.Millisecond
-	// lookAhead is the number of jobs that may wait for members that have not refused them, while later ones are lent.
+	// lookAhead is the number of jobs that may wait for members that have not refused them, while later ones are dispatched.
 	lookAhead = 1000
 )
 
@@ -62,7 +62,7 @@ func (m *Manager) findPartition(k Key) *partition {
 	}
 	p := m.partitions[k]
 	if p == nil {
-		p = &partition{m: m, key: k, adopted: map[message.NodeID]tallies{}, countersName: nameOf(prefixCounters, k), pool: lending.Pool{Self: m.cfg.Self}}
+		p = &partition{m: m, key: k, adopted: map[message.NodeID]tallies{}, countersName: nameOf(prefixCounters, k), pool: dispatch.Pool{Self: m.cfg.Self}}
 		m.partitions[k] = p
 	}
 	m.recent = p
@@ -83,25 +83,25 @@ func (p *partition) count(tx *txn.Tx) *groupinfo.Counters {
 // amount is a number of jobs and their size.
 type amount struct{ count, bytes int64 }
 
-func (p *partition) measure(isSelected func(*lane) bool) (sum amount) {
-	for _, l := range p.lanes {
-		if isSelected(l) {
-			sum.count += int64(l.Len())
-			sum.bytes += l.Bytes()
+func (p *partition) measure(isSelected func(*segment) bool) (sum amount) {
+	for _, s := range p.segments {
+		if isSelected(s) {
+			sum.count += int64(s.Len())
+			sum.bytes += s.Bytes()
 		}
 	}
 	return sum
 }
 
 func (p *partition) hasStoredJobs() bool {
-	return slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.isWaiting() && l.CountStored() > 0 })
+	return slices.ContainsFunc(p.segments, func(s *segment) bool { return s.isWaiting() && s.CountStored() > 0 })
 }
 
 // hasBacklog reports whether a new job would probably wait for longer than memoryTime. Stored jobs alone do not show that: after
 // one short delay, a group that is never quite empty would keep using the disk.
 func (p *partition) hasBacklog(tx *txn.Tx) bool {
-	return slices.ContainsFunc(p.lanes, func(l *lane) bool {
-		return l.isWaiting() && l.CountStored() > 0 && (len(l.Front()) == 0 || hasWaited(tx, l.Front()[0], memoryTime))
+	return slices.ContainsFunc(p.segments, func(s *segment) bool {
+		return s.isWaiting() && s.CountStored() > 0 && (len(s.Front()) == 0 || hasWaited(tx, s.Front()[0], memoryTime))
 	})
 }
 
@@ -122,8 +122,8 @@ func (p *partition) startTimer() {
 	time.AfterFunc(memoryTime, func() {
 		p.m.cfg.Txns.Do(func(tx *txn.Tx) {
 			p.hasTimer = false
-			for _, l := range p.lanes {
-				l.secureIfOverdue(tx)
+			for _, s := range p.segments {
+				s.secureIfOverdue(tx)
 			}
 			p.schedule(tx)
 		})
@@ -164,8 +164,8 @@ func (p *partition) applyChanges(tx *txn.Tx, r Roster) bool {
 	changes, ok := r.ChangesSince(p.version)
 	for _, c := range changes {
 		c.IsOnline = p.isReachable(&c.Member)
-		if b := p.pool.Apply(c); b != nil {
-			p.m.askForRoom(tx, p.key, b)
+		if w := p.pool.Apply(c); w != nil {
+			p.m.askForRoom(tx, p.key, w)
 		}
 	}
 	p.version += uint64(len(changes))
@@ -173,41 +173,41 @@ func (p *partition) applyChanges(tx *txn.Tx, r Roster) bool {
 }
 
 func (p *partition) replaceMembers(tx *txn.Tx, r Roster) {
-	var members []lending.Member
+	var members []dispatch.Member
 	if r != nil {
 		members = r.Members()
 	}
 	for i := range members {
 		members[i].IsOnline = p.isReachable(&members[i])
 	}
-	for _, b := range p.pool.Replace(members) {
-		p.m.askForRoom(tx, p.key, b)
+	for _, w := range p.pool.Replace(members) {
+		p.m.askForRoom(tx, p.key, w)
 	}
 }
 
-func (p *partition) isReachable(m *lending.Member) bool {
-	return m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanLendTo(m.Node))
+func (p *partition) isReachable(m *dispatch.Member) bool {
+	return m.IsOnline && (m.Node == p.m.cfg.Self || p.m.cfg.Cluster.CanDispatchTo(m.Node))
 }
 
 // tick repeats the questions whose answers may be lost, saves the counters, and deletes what is no longer used.
 func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
-	p.lanes = slices.DeleteFunc(p.lanes, func(l *lane) bool { return l.dropIfUnused(tx) })
-	if p.forgetIfEnded(tx) && len(p.lanes) == 0 {
+	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool { return s.dropIfUnused(tx) })
+	if p.forgetIfEnded(tx) && len(p.segments) == 0 {
 		delete(p.m.partitions, p.key)
 		p.m.recent = nil
 		return
 	}
-	for b := range p.pool.Members() {
-		if b.IsOnline && !b.HasRoom() {
-			if !p.m.cfg.Outboxes.HasUnanswered(tx, p.targetOf(b, b.IsDurable)) {
-				b.ForgetUnderway()
+	for w := range p.pool.Members() {
+		if w.IsOnline && !w.HasRoom() {
+			if !p.m.cfg.Outboxes.HasUnanswered(tx, p.targetOf(w, w.IsDurable)) {
+				w.ForgetUnderway()
 			}
-			p.m.askForRoom(tx, p.key, b)
+			p.m.askForRoom(tx, p.key, w)
 		}
 	}
 	p.checkClaims(tx)
-	p.unloadIdleLanes()
+	p.unloadIdleSegments()
 	p.logWarnings()
 	p.save(tx)
 	p.schedule(tx)

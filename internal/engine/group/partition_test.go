@@ -26,20 +26,20 @@ func TestOverflow(t *testing.T) {
 	}
 }
 
-func TestReturningNodeLendsOnlyTheJobsThatItsHolderHasLeft(t *testing.T) {
+func TestReturningNodeDispatchesOnlyTheJobsThatItsHolderHasLeft(t *testing.T) {
 	withRig(t, func(owner *rig) {
 		owner.publish("1", "2", "3")
 		standIn := newRig(owner.t)
 		standIn.cluster.declaration.Window = 2
-		standIn.must(standIn.AdoptReplica(lender, owner.store, false, func() bool { return true }))
+		standIn.must(standIn.AdoptReplica(dispatcher, owner.store, false, func() bool { return true }))
 		standIn.join("first")
 		standIn.restart()
 
 		owner.restart()
 		second := owner.join("second")
 		second.complete()
-		lanes, edition, _ := owner.ListLanes()
-		taken, err := standIn.ReportTaken(owner.t.Context(), lender, lanes)
+		segments, edition, _ := owner.ListSegments()
+		taken, err := standIn.ReportTaken(owner.t.Context(), dispatcher, segments)
 		owner.must(err)
 		owner.DeleteTaken(taken)
 		owner.Release(edition)
@@ -51,7 +51,7 @@ func TestReturningNodeLendsOnlyTheJobsThatItsHolderHasLeft(t *testing.T) {
 func TestAnswerFromBeforeAHoldDoesNotEndIt(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.publish("old")
-		_, edition, _ := r.ListLanes()
+		_, edition, _ := r.ListSegments()
 		r.Hold()
 		r.Release(edition)
 		w := r.join("worker")
@@ -59,7 +59,7 @@ func TestAnswerFromBeforeAHoldDoesNotEndIt(t *testing.T) {
 		w.complete()
 		r.BypassHeld()
 		w.complete("new")
-		_, edition, _ = r.ListLanes()
+		_, edition, _ = r.ListSegments()
 		r.Release(edition)
 		w.complete("old")
 	})

@@ -76,7 +76,7 @@ func (s *survey) listMembers() map[message.SessionID]bool {
 
 func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	p.updateMembers(tx, s.m.cfg.Cluster.FindRoster(p.key))
-	waiting, retrying, dead := p.measure((*lane).isWaiting), p.measure((*lane).isRetrying), p.measure((*lane).isDead)
+	waiting, retrying, dead := p.measure((*segment).isWaiting), p.measure((*segment).isRetrying), p.measure((*segment).isDead)
 	if waiting.count+retrying.count+dead.count == 0 && s.reports[p.key] == nil && p.hasEnded() {
 		return
 	}
@@ -85,17 +85,17 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
 	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes
-	r.Held = p.measure(func(l *lane) bool { return l.isHeld && l.hasJobs() }).count
+	r.Held = p.measure(func(seg *segment) bool { return seg.isHeld && seg.hasJobs() }).count
 	r.HasNoRoomForDead, r.IsLookAheadFull = p.hasNoRoomForDead(), p.isLookAheadFull()
 	maxMessages, maxBytes := p.findLimits()
 	r.MaxMessages, r.MaxBytes = max(maxMessages, 0), max(maxBytes, 0)
-	for _, l := range p.lanes {
-		if l.isDead() {
+	for _, seg := range p.segments {
+		if seg.isDead() {
 			continue
 		}
-		switch head := l.findHead(); {
+		switch head := seg.findHead(); {
 		case head == nil:
-		case l.isRetrying():
+		case seg.isRetrying():
 			r.NextRetry = earlier(r.NextRetry, p.m.toWall(p.findDue(&head.Entry.Job)))
 		default:
 			r.Oldest = earlier(r.Oldest, p.m.toWall(head.Entry.Job.Since))
@@ -123,21 +123,21 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 		return
 	}
 	if r.InFlight > a.Len() { // the jobs came with the session, or before a restart
-		r.OldestLoan = a.oldestSince
+		r.OldestDispatch = a.oldestSince
 	}
-	for _, loan := range a.Loans() {
-		r.OldestLoan = earlier(r.OldestLoan, s.m.toWall(loan.Since))
+	for _, dispatched := range a.Jobs() {
+		r.OldestDispatch = earlier(r.OldestDispatch, s.m.toWall(dispatched.Since))
 	}
 }
 
 // OldestJobs implements groupinfo.Reader.
 func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error) {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).isWaiting, "") })
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isWaiting, "") })
 	for i := 0; i < len(cursors) && err == nil; i++ {
 		goal := len(jobs) + limit
 		cursors[i].limit = limit
-		err = visitLanes(cursors[i:i+1], (*lane).describe, func(j groupinfo.Job) bool {
+		err = visitSegments(cursors[i:i+1], (*segment).describe, func(j groupinfo.Job) bool {
 			jobs = append(jobs, j)
 			return len(jobs) < goal
 		})
@@ -149,6 +149,6 @@ func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error)
 // EachJob implements groupinfo.Reader.
 func (m *Manager) EachJob(k Key, visit func(groupinfo.Job) bool) error {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectLanes(k, (*lane).hasJobs, "") })
-	return visitLanes(cursors, (*lane).describe, visit)
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).hasJobs, "") })
+	return visitSegments(cursors, (*segment).describe, visit)
 }

@@ -11,9 +11,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// The lanes of classRetry are an index of due times on disk. Each lane is sorted by that time, so the node needs only its first job to
-// know when to wake up. A job goes to a lane in which it would be the last one due. Jobs with the same pause are due in the order of
-// their arrival, so a partition has about one lane for each step of the schedule. Being lanes, they fail over and move like the others.
+// The segments of classRetry are an index of due times on disk. Each segment is sorted by that time, so the node needs only its first job
+// to know when to wake up. A job goes to a segment in which it would be the last one due. Jobs with the same pause are due in the order
+// of their arrival, so a partition has about one segment for each step of the schedule. Being segments, they fail over and move like the
+// others.
 
 // retry counts an attempt that a member has refused, and keeps the job for the next one.
 func (p *partition) retry(tx *txn.Tx, member string, job *msgstore.Stored, code byte) {
@@ -28,17 +29,17 @@ func (p *partition) retry(tx *txn.Tx, member string, job *msgstore.Stored, code 
 	p.addStored(tx, classReturned, job)
 }
 
-// openRetryLane returns the lane of a run that stays sorted with a job, and leaves the smallest gap before it.
-func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *lane) {
-	for _, l := range p.lanes {
-		fits := l.isRetrying() && l.isOpen && l.run == run && (l.lastDue <= due || l.Len() == 0)
-		if fits && (best == nil || l.lastDue > best.lastDue) {
-			best = l
+// openRetrySegment returns the segment of a run that stays sorted with a job, and leaves the smallest gap before it.
+func (p *partition) openRetrySegment(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *segment) {
+	for _, s := range p.segments {
+		fits := s.isRetrying() && s.isOpen && s.run == run && (s.lastDue <= due || s.Len() == 0)
+		if fits && (best == nil || s.lastDue > best.lastDue) {
+			best = s
 		}
 	}
 	if best == nil {
 		id := ticket.ID{Run: run, Time: tx.NewID().Time}
-		best = p.addLane(p.m.cfg.Store, nameLane(p.key, classRetry, id), msgstore.QueueInfo{})
+		best = p.addSegment(p.m.cfg.Store, nameSegment(p.key, classRetry, id), msgstore.QueueInfo{})
 		best.isOpen, best.run = true, run
 	}
 	best.lastDue, best.isIdle = due, false
@@ -46,9 +47,9 @@ func (p *partition) openRetryLane(tx *txn.Tx, due ticket.Time, run ticket.Run) (
 }
 
 // releaseDue moves the jobs whose time has come to the waiting ones. If the group has ended, it moves all, so that they are dropped.
-func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
+func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 	for moved := 0; ; moved++ {
-		it := l.findHead()
+		it := s.findHead()
 		if it == nil {
 			return
 		}
@@ -60,10 +61,10 @@ func (p *partition) releaseDue(tx *txn.Tx, l *lane, hasEnded bool) {
 			p.continueLater(tx)
 			return
 		}
-		if it = l.loadFirst(tx); it == nil {
+		if it = s.loadFirst(tx); it == nil {
 			return
 		}
-		job := l.take(tx, it).Stored
+		job := s.take(tx, it).Stored
 		job.Entry.Job.Due = 0
 		p.addStored(tx, classReturned, &job)
 	}

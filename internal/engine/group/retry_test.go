@@ -52,12 +52,12 @@ func TestRetryingJobsStayOnDiskUntilTheyAreDue(t *testing.T) {
 		before := store.reads.Load()
 		time.Sleep(50 * time.Second)
 		r.cfg.Txns.Do(func(*txn.Tx) {
-			lanes, loaded := r.findPartition(jobsKey).lanes, 0
-			for _, l := range lanes {
-				loaded += len(l.Front())
+			segments, loaded := r.findPartition(jobsKey).segments, 0
+			for _, s := range segments {
+				loaded += len(s.Front())
 			}
-			if reads := store.reads.Load() - before; len(lanes) > steps || loaded > steps*256 || reads > 0 {
-				r.t.Errorf("%d lanes have %d jobs in memory, and were read %d times", len(lanes), loaded, reads)
+			if reads := store.reads.Load() - before; len(segments) > steps || loaded > steps*256 || reads > 0 {
+				r.t.Errorf("%d segments have %d jobs in memory, and were read %d times", len(segments), loaded, reads)
 			}
 		})
 		time.Sleep(20 * time.Second)
@@ -79,7 +79,7 @@ func TestShortPauseOvertakesALongOne(t *testing.T) {
 			r.fail(tx, "second", 2)
 		})
 		r.restart()
-		_, edition, _ := r.ListLanes()
+		_, edition, _ := r.ListSegments()
 		r.Release(edition)
 		time.Sleep(5 * time.Second)
 		r.join("worker").complete("first", "second", "third")
@@ -120,7 +120,7 @@ func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			r.cfg.AreAllUpgraded = func() bool { return false }
 			for _, end := range []queue.JobEnd{{Outcome: queue.JobRejected, Code: 0x80}, {Outcome: queue.JobResumed}} {
-				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newLoan("worker")), end)
+				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newDispatchedJob("worker")), end)
 			}
 		})
 		rest()

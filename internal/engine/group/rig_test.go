@@ -12,8 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -25,7 +25,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/storetest"
 )
 
-const self, lender, holder message.NodeID = 1, 2, 3
+const self, dispatcher, holder message.NodeID = 1, 2, 3
 
 var jobsKey = Key{Name: "g", Filter: "jobs"}
 
@@ -108,7 +108,7 @@ func newMessage(payload string) *message.Message {
 // publish returns the number of refused jobs.
 func (r *rig) publish(payloads ...string) (refused int) {
 	for _, payload := range payloads {
-		a := &Arrival{Key: jobsKey, Roster: r.cluster, Message: newMessage(payload), Policy: lending.Random, MayRefuse: true}
+		a := &Arrival{Key: jobsKey, Roster: r.cluster, Message: newMessage(payload), Policy: dispatch.Random, MayRefuse: true}
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			if r.Check(tx, a) != nil {
 				refused++
@@ -151,7 +151,7 @@ func (r *rig) connect(id string, isDurable bool) *worker {
 func (r *rig) join(id string) *worker {
 	w := r.connect(id, true)
 	r.cfg.Txns.Do(func(*txn.Tx) {
-		r.cluster.members = append(r.cluster.members, lending.Member{ClientID: id, Node: self, IsOnline: true, IsDurable: true, QoS: 2})
+		r.cluster.members = append(r.cluster.members, dispatch.Member{ClientID: id, Node: self, IsOnline: true, IsDurable: true, QoS: 2})
 	})
 	r.Wake()
 	rest()
@@ -181,22 +181,22 @@ func (w *worker) complete(want ...string) {
 // fakeCluster is also the roster of the group. Guarded by the transaction lock.
 type fakeCluster struct {
 	declaration groupinfo.Declaration
-	members     []lending.Member
+	members     []dispatch.Member
 	hasEnded    bool
 	// settledWith has the receiver of each settlement.
 	settledWith []message.NodeID
 }
 
-func (c *fakeCluster) Version() uint64                            { return uint64(len(c.members)) }
-func (c *fakeCluster) Members() []lending.Member                  { return slices.Clone(c.members) }
-func (*fakeCluster) ChangesSince(uint64) ([]lending.Change, bool) { return nil, false }
-func (c *fakeCluster) Declaration() *groupinfo.Declaration        { return &c.declaration }
-func (c *fakeCluster) EachRoster(yield func(Key, Roster) bool)    { yield(jobsKey, c) }
-func (*fakeCluster) CanLendTo(message.NodeID) bool                { return true }
-func (*fakeCluster) ClusterID() message.ClusterID                 { return 1 }
-func (*fakeCluster) CountLoan(message.NodeID)                     {}
-func (*fakeCluster) KnowsAllMembers() bool                        { return true }
-func (*fakeCluster) HasCurrentView() bool                         { return true }
+func (c *fakeCluster) Version() uint64                             { return uint64(len(c.members)) }
+func (c *fakeCluster) Members() []dispatch.Member                  { return slices.Clone(c.members) }
+func (*fakeCluster) ChangesSince(uint64) ([]dispatch.Change, bool) { return nil, false }
+func (c *fakeCluster) Declaration() *groupinfo.Declaration         { return &c.declaration }
+func (c *fakeCluster) EachRoster(yield func(Key, Roster) bool)     { yield(jobsKey, c) }
+func (*fakeCluster) CanDispatchTo(message.NodeID) bool             { return true }
+func (*fakeCluster) ClusterID() message.ClusterID                  { return 1 }
+func (*fakeCluster) CountDispatch(message.NodeID)                  {}
+func (*fakeCluster) KnowsAllMembers() bool                         { return true }
+func (*fakeCluster) HasCurrentView() bool                          { return true }
 
 func (c *fakeCluster) FindRoster(Key) Roster {
 	if c.hasEnded {
@@ -212,7 +212,7 @@ func (c *fakeCluster) SendNotes(node message.NodeID, notes []byte, _ wake.Waker,
 			ticket.ReadID(r)
 		} else {
 			readMember(r)
-			readGrant(r, kind)
+			readCredit(r, kind)
 		}
 	}
 	return true

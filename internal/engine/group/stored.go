@@ -16,9 +16,9 @@ import (
 
 // The names of this package's records in the message store. No client id begins with NUL [MQTT-1.5.4-2].
 const (
-	prefixLane     = "\x00lane"   // class, id, group: a list of jobs
+	prefixSegment  = "\x00lane"   // class, id, group: a list of jobs
 	prefixCounters = "\x00group"  // group: a note with its counters
-	prefixTaken    = "\x00taken"  // name of a lane: a note with takenJobs
+	prefixTaken    = "\x00taken"  // name of a segment: a note with takenJobs
 	nameIntake     = "\x00intake" // a note with intake.settled
 	nameFormer     = "\x00former" // a note for each formerMember
 )
@@ -38,32 +38,32 @@ func parseName(prefix string, name message.SessionID) (Key, bool) {
 	return k, ok
 }
 
-func nameLane(k Key, c class, id ticket.ID) message.SessionID {
-	return nameOf(fmt.Sprintf("%s%c%014x%x", prefixLane, c, id.Time, id.Run), k)
+func nameSegment(k Key, c class, id ticket.ID) message.SessionID {
+	return nameOf(fmt.Sprintf("%s%c%014x%x", prefixSegment, c, id.Time, id.Run), k)
 }
 
-// ParseLane returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
-func ParseLane(name message.SessionID) (Key, bool) { return parseName(prefixLane, name) }
+// ParseSegment returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
+func ParseSegment(name message.SessionID) (Key, bool) { return parseName(prefixSegment, name) }
 
-// readStore returns the lanes in a store, and calls onNote for the notes of its other internal records.
-func readStore(store disklist.Store, onNote func(message.SessionID, *fields.Reader)) (lanes map[message.SessionID]msgstore.QueueInfo, failure error) {
-	lanes = map[message.SessionID]msgstore.QueueInfo{}
+// readStore returns the segments in a store, and calls onNote for the notes of its other internal records.
+func readStore(store disklist.Store, onNote func(message.SessionID, *fields.Reader)) (segments map[message.SessionID]msgstore.QueueInfo, failure error) {
+	segments = map[message.SessionID]msgstore.QueueInfo{}
 	err := store.Queues(func(name message.SessionID, on msgstore.QueueInfo) bool {
-		if _, ok := ParseLane(name); ok {
-			lanes[name] = on
+		if _, ok := ParseSegment(name); ok {
+			segments[name] = on
 		} else if msgstore.IsInternal(name) {
 			failure = store.Notes(name, func(_ uint64, r *fields.Reader) { onNote(name, r) })
 		}
 		return failure == nil
 	})
-	return lanes, errors.Join(err, failure)
+	return segments, errors.Join(err, failure)
 }
 
 func (m *Manager) restore() error {
-	lanes, err := readStore(m.cfg.Store, m.restoreNote)
-	for name, on := range lanes {
-		k, _ := ParseLane(name)
-		m.findPartition(k).addLane(m.cfg.Store, name, on).isHeld = true
+	segments, err := readStore(m.cfg.Store, m.restoreNote)
+	for name, on := range segments {
+		k, _ := ParseSegment(name)
+		m.findPartition(k).addSegment(m.cfg.Store, name, on).isHeld = true
 	}
 	slices.SortFunc(m.former, func(a, b formerMember) int { return cmp.Compare(a.number, b.number) })
 	return err
@@ -79,7 +79,7 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 	} else if name.ClientID == nameIntake {
 		all := ticket.ReadSet(r)
 		m.intake.settled = all[max(len(all)-keptRuns, 0):]
-	} else if lane, ok := parseTaken(name); ok {
-		m.addTaken(lane, r)
+	} else if segment, ok := parseTaken(name); ok {
+		m.addTaken(segment, r)
 	}
 }

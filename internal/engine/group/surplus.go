@@ -13,7 +13,7 @@ import (
 // surplus has the slow members on this node that may have such jobs.
 type surplus struct {
 	accounts []*account
-	// idleTurn is the result of lending.Pool.FindIdleTurn at the last look.
+	// idleTurn is the result of dispatch.Pool.FindIdleTurn at the last look.
 	idleTurn uint64
 }
 

@@ -16,11 +16,11 @@ func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 	for more := true; more && ctx.Err() == nil; m.cfg.Txns.AwaitRoom(wake.Waker{}) {
 		more = false
 		m.visit(func(p *partition, tx *txn.Tx) {
-			for _, l := range p.lanes {
-				if !l.prepareSweep(tx) {
+			for _, s := range p.segments {
+				if !s.prepareSweep(tx) {
 					continue
 				}
-				hasMore, err := l.DropExpired(tx, l.newExpirer(tx))
+				hasMore, err := s.DropExpired(tx, s.newExpirer(tx))
 				more, failure = more || hasMore, cmp.Or(failure, err)
 			}
 		})
@@ -28,16 +28,16 @@ func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 	return failure
 }
 
-// prepareSweep reports whether expired jobs may be deleted from the lane now.
-func (l *lane) prepareSweep(tx *txn.Tx) bool {
-	return l.p.m.isRunning && l.isOwn() && !l.isHeld && !l.isDead() && l.sweepGone(tx)
+// prepareSweep reports whether expired jobs may be deleted from the segment now.
+func (s *segment) prepareSweep(tx *txn.Tx) bool {
+	return s.p.m.isRunning && s.isOwn() && !s.isHeld && !s.isDead() && s.sweepGone(tx)
 }
 
-// newExpirer returns the function that counts an expired job of the lane.
-func (l *lane) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
+// newExpirer returns the function that counts an expired job of the segment.
+func (s *segment) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
 	return func(it *disklist.Item) bool {
-		l.p.topics.remove(l, it)
-		l.p.drop(tx, it, loss.Expired)
+		s.p.topics.remove(s, it)
+		s.p.drop(tx, it, loss.Expired)
 		return true
 	}
 }
@@ -49,14 +49,14 @@ func (p *partition) checkFull(tx *txn.Tx, a *Arrival) bool {
 		return false
 	}
 	effort, isUnfinished := expiry.NewEffort(), false
-	for _, l := range p.lanes {
-		if !l.prepareSweep(tx) {
+	for _, s := range p.segments {
+		if !s.prepareSweep(tx) {
 			continue
 		}
-		l.dropOverdue(tx, isFull)
-		err := l.MakeRoom(tx, &effort, isFull, l.newExpirer(tx))
-		l.logRead(err)
-		isUnfinished = isUnfinished || err == nil && l.ExpiresAt() <= tx.Millis()
+		s.dropOverdue(tx, isFull)
+		err := s.MakeRoom(tx, &effort, isFull, s.newExpirer(tx))
+		s.logRead(err)
+		isUnfinished = isUnfinished || err == nil && s.ExpiresAt() <= tx.Millis()
 	}
 	if count, bytes := p.measureFor(a); isUnfinished {
 		return p.isFull(expiry.Discount(count), expiry.Discount(bytes))
@@ -65,19 +65,19 @@ func (p *partition) checkFull(tx *txn.Tx, a *Arrival) bool {
 }
 
 // dropOverdue drops jobs from the front that have outlasted the message expiry of the group. Otherwise that waits for the next tick.
-func (l *lane) dropOverdue(tx *txn.Tx, isFull func() bool) {
-	if d := l.p.declared; d == nil || d.MessageExpiry == 0 {
+func (s *segment) dropOverdue(tx *txn.Tx, isFull func() bool) {
+	if d := s.p.declared; d == nil || d.MessageExpiry == 0 {
 		return
 	}
 	for range maxMoves {
-		head := l.findHead()
-		if head == nil || !l.p.isOverdue(tx, head) || !isFull() {
+		head := s.findHead()
+		if head == nil || !s.p.isOverdue(tx, head) || !isFull() {
 			return
 		}
-		it, err := l.Find(head.Seq)
-		if l.logRead(err); it == nil || !it.IsReady() {
+		it, err := s.Find(head.Seq)
+		if s.logRead(err); it == nil || !it.IsReady() {
 			return
 		}
-		l.p.drop(tx, l.take(tx, it), loss.Expired)
+		s.p.drop(tx, s.take(tx, it), loss.Expired)
 	}
 }

@@ -15,18 +15,18 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// While a node is down, the holder of its replica lends its jobs. The holder never changes the replica. It records in its own store
-// which jobs it has taken, in the batch that lends them. A node that returns asks for these records before it lends its jobs.
+// While a node is down, the holder of its replica dispatches its jobs. The holder never changes the replica. It records in its own store
+// which jobs it has taken, in the batch that dispatches them. A node that returns asks for these records before it dispatches its jobs.
 
-// takenJobs are the jobs that this node has taken from one lane of another node.
+// takenJobs are the jobs that this node has taken from one segment of another node.
 type takenJobs struct {
 	node message.NodeID
 	seqs ticket.Spans
 }
 
-func nameTaken(lane message.SessionID) message.SessionID {
-	lane.ClientID = prefixTaken + lane.ClientID
-	return lane
+func nameTaken(segment message.SessionID) message.SessionID {
+	segment.ClientID = prefixTaken + segment.ClientID
+	return segment
 }
 
 func parseTaken(name message.SessionID) (_ message.SessionID, ok bool) {
@@ -34,32 +34,32 @@ func parseTaken(name message.SessionID) (_ message.SessionID, ok bool) {
 	return name, ok
 }
 
-// addTaken adds a stored record to that of a lane.
-func (m *Manager) addTaken(lane message.SessionID, r *fields.Reader) *takenJobs {
-	t := cmp.Or(m.taken[lane], &takenJobs{node: message.NodeID(r.Number())})
+// addTaken adds a stored record to that of a segment.
+func (m *Manager) addTaken(segment message.SessionID, r *fields.Reader) *takenJobs {
+	t := cmp.Or(m.taken[segment], &takenJobs{node: message.NodeID(r.Number())})
 	for _, span := range ticket.ReadSpans(r) {
 		t.seqs.Add(span)
 	}
-	m.taken[lane] = t
+	m.taken[segment] = t
 	return t
 }
 
-func (t *takenJobs) save(tx *txn.Tx, lane message.SessionID) {
-	tx.Batch().PutNote(nameTaken(lane), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
+func (t *takenJobs) save(tx *txn.Tx, segment message.SessionID) {
+	tx.Batch().PutNote(nameTaken(segment), 0, t.seqs.AppendBinary(fields.AppendNumbers(nil, uint64(t.node))))
 }
 
-// AdoptReplica lends the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
-// is taken after the node has asked. mayFork says that the node may be lending its jobs too.
-func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayFork bool, isDown func() bool) error {
+// AdoptReplica dispatches the jobs in the replica of a node, until DropReplica. isDown is called inside the transaction, so that no job
+// is taken after the node has asked. mayBeSplitBrain says that the node may be dispatching its jobs too.
+func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeSplitBrain bool, isDown func() bool) error {
 	counters := map[Key]tallies{}
-	lanes, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
+	segments, err := readStore(store, func(name message.SessionID, r *fields.Reader) {
 		if k, ok := parseName(prefixCounters, name); ok {
 			own, t := readCounters(r), readTallies(r)
 			t.set(ownTally, addCounters(t[ownTally], own))
 			counters[k] = t
 		}
 	})
-	maps.DeleteFunc(lanes, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
+	maps.DeleteFunc(segments, func(_ message.SessionID, on msgstore.QueueInfo) bool { return on.Messages == 0 })
 	if err != nil {
 		return err
 	}
@@ -71,21 +71,21 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayFor
 		for k, c := range counters {
 			m.findPartition(k).adopted[node] = c
 		}
-		for name, on := range lanes {
-			k, _ := ParseLane(name)
-			l := m.findPartition(k).addLane(store, name, on)
-			l.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
-			l.gone, m.taken[name], l.mayFork = slices.Clone(l.taken.seqs), l.taken, mayFork
-			l.p.resetIndex()
-			l.p.schedule(tx)
+		for name, on := range segments {
+			k, _ := ParseSegment(name)
+			s := m.findPartition(k).addSegment(store, name, on)
+			s.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
+			s.gone, m.taken[name], s.mayBeSplitBrain = slices.Clone(s.taken.seqs), s.taken, mayBeSplitBrain
+			s.p.resetIndex()
+			s.p.schedule(tx)
 		}
 	})
 	return nil
 }
 
-// RescueJob takes a job from a lane in a replica that is about to be replaced, unless this node has taken it before.
-func (m *Manager) RescueJob(tx *txn.Tx, lane message.SessionID, job *msgstore.Stored) {
-	if t := m.taken[lane]; t == nil || !t.seqs.Has(ticket.Time(job.Seq)) {
+// RescueJob takes a job from a segment in a replica that is about to be replaced, unless this node has taken it before.
+func (m *Manager) RescueJob(tx *txn.Tx, segment message.SessionID, job *msgstore.Stored) {
+	if t := m.taken[segment]; t == nil || !t.seqs.Has(ticket.Time(job.Seq)) {
 		m.findPartition(keyOf(job)).addStored(tx, classReturned, job)
 	}
 }
@@ -97,14 +97,14 @@ func (m *Manager) DropReplica(node message.NodeID) {
 
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	for _, p := range m.partitions {
-		isAdopted := func(l *lane) bool { return !l.isOwn() && l.taken.node == node }
-		for _, l := range p.lanes {
-			if isAdopted(l) {
-				l.Abandon()
+		isAdopted := func(s *segment) bool { return !s.isOwn() && s.taken.node == node }
+		for _, s := range p.segments {
+			if isAdopted(s) {
+				s.Abandon()
 			}
 		}
-		before := len(p.lanes)
-		if p.lanes = slices.DeleteFunc(p.lanes, isAdopted); len(p.lanes) < before {
+		before := len(p.segments)
+		if p.segments = slices.DeleteFunc(p.segments, isAdopted); len(p.segments) < before {
 			p.resetIndex()
 		}
 		delete(p.adopted, node)
@@ -112,35 +112,35 @@ func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 	}
 }
 
-// Lanes has sequence numbers for each of some lanes.
-type Lanes map[message.SessionID]ticket.Spans
+// Segments has sequence numbers for each of some segments.
+type Segments map[message.SessionID]ticket.Spans
 
-// AppendBinary appends the encoding that DecodeLanes reads.
-func (l Lanes) AppendBinary(b []byte) []byte {
-	for name, seqs := range l {
+// AppendBinary appends the encoding that DecodeSegments reads.
+func (s Segments) AppendBinary(b []byte) []byte {
+	for name, seqs := range s {
 		b = seqs.AppendBinary(fields.AppendStrings(b, name.Mountpoint, name.ClientID))
 	}
 	return b
 }
 
-// DecodeLanes reverses AppendBinary.
-func DecodeLanes(b []byte) (Lanes, error) {
-	l, r := Lanes{}, fields.Reader{Rest: b}
+// DecodeSegments reverses AppendBinary.
+func DecodeSegments(b []byte) (Segments, error) {
+	s, r := Segments{}, fields.Reader{Rest: b}
 	for len(r.Rest) > 0 {
 		name := message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}
-		l[name] = ticket.ReadSpans(&r)
+		s[name] = ticket.ReadSpans(&r)
 	}
-	return l, r.Err
+	return s, r.Err
 }
 
-// ReportTaken answers a node that has returned with some lanes. It stops lending from the node's replica, and forgets the lanes that
-// the node no longer has.
-func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, lanes Lanes) (Lanes, error) {
-	taken := Lanes{}
+// ReportTaken answers a node that has returned with some segments. It stops dispatching from the node's replica, and forgets the segments
+// that the node no longer has.
+func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments Segments) (Segments, error) {
+	taken := Segments{}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.dropReplica(tx, node)
 		for name, t := range m.taken {
-			if _, ok := lanes[name]; ok {
+			if _, ok := segments[name]; ok {
 				taken[name] = slices.Clone(t.seqs)
 			} else if t.node == node {
 				delete(m.taken, name)
@@ -161,63 +161,63 @@ type hold struct {
 	isLong bool
 }
 
-// Hold stops lending the jobs that are stored now, because another node may have lent them from the replica.
+// Hold stops dispatching the jobs that are stored now, because another node may have dispatched them from the replica.
 func (m *Manager) Hold() {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		m.hold = hold{edition: m.hold.edition + 1}
-		for l := range m.ownLanes {
-			if l.CountStored() > 0 {
-				l.isHeld, l.isOpen = true, false
-				l.p.resetIndex()
+		for s := range m.ownSegments {
+			if s.CountStored() > 0 {
+				s.isHeld, s.isOpen = true, false
+				s.p.resetIndex()
 			}
 		}
 	})
 }
 
-func (m *Manager) ownLanes(yield func(*lane) bool) {
+func (m *Manager) ownSegments(yield func(*segment) bool) {
 	for _, p := range m.partitions {
-		for _, l := range p.lanes {
-			if l.isOwn() && !yield(l) {
+		for _, s := range p.segments {
+			if s.isOwn() && !yield(s) {
 				return
 			}
 		}
 	}
 }
 
-// ListLanes returns the argument for ReportTaken on other nodes, and the one for Release.
-func (m *Manager) ListLanes() (lanes Lanes, edition uint64, isHeld bool) {
-	lanes = Lanes{}
+// ListSegments returns the argument for ReportTaken on other nodes, and the one for Release.
+func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool) {
+	segments = Segments{}
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		edition = m.hold.edition
-		for l := range m.ownLanes {
-			lanes[l.Name], isHeld = nil, isHeld || l.isHeld
+		for s := range m.ownSegments {
+			segments[s.Name], isHeld = nil, isHeld || s.isHeld
 		}
 	})
-	return lanes, edition, isHeld
+	return segments, edition, isHeld
 }
 
 // DeleteTaken deletes the jobs that another node has taken.
-func (m *Manager) DeleteTaken(taken Lanes) {
+func (m *Manager) DeleteTaken(taken Segments) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for l := range m.ownLanes {
-			for _, span := range taken[l.Name] {
-				l.gone.Add(span)
+		for s := range m.ownSegments {
+			for _, span := range taken[s.Name] {
+				s.gone.Add(span)
 			}
-			l.swept = 0
-			l.p.schedule(tx)
+			s.swept = 0
+			s.p.schedule(tx)
 		}
 	})
 }
 
-// Release ends a Hold, unless another has begun since ListLanes.
+// Release ends a Hold, unless another has begun since ListSegments.
 func (m *Manager) Release(edition uint64) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		for l := range m.ownLanes {
-			if l.isHeld && edition == m.hold.edition {
-				l.isHeld = false
-				l.p.resetIndex() // its jobs precede those that have overtaken it
+		for s := range m.ownSegments {
+			if s.isHeld && edition == m.hold.edition {
+				s.isHeld = false
+				s.p.resetIndex() // its jobs precede those that have overtaken it
 			}
-			l.p.schedule(tx)
+			s.p.schedule(tx)
 		}
 	})
 }

@@ -6,20 +6,20 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // topicIndex lists the jobs of a partition by topic, for the policy by_topic. It has only the jobs that the partition has looked at
-// and could not lend, and can be rebuilt from the lanes at any time. See bytopic.go for its use, and claims.go for other nodes.
+// and could not dispatch, and can be rebuilt from the segments at any time. See bytopic.go for its use, and claims.go for other nodes.
 type topicIndex struct {
 	flows map[uint64]*flow // by the hash of the topic
 	size  int              // the number of jobs
 	// changed has the flows that have to be looked at again.
 	changed fifo.Queue[*flow]
 	// lines has the flows that wait only for the room of their member, and woken the members that may have room.
-	lines map[*lending.Borrower]*fifo.Queue[*flow]
-	woken fifo.Queue[*lending.Borrower]
+	lines map[*dispatch.Worker]*fifo.Queue[*flow]
+	woken fifo.Queue[*dispatch.Worker]
 }
 
 // flow is the state of one topic on this node.
@@ -32,26 +32,26 @@ type flow struct {
 	// held has the jobs of the members on this node.
 	held      []heldJob
 	claims    []*claim
-	creditors []creditor
+	claimants []claimant
 
 	isChanged, isInLine bool
 }
 
 // jobRef is the place of a job.
 type jobRef struct {
-	lane  *lane
-	seq   uint64
-	since ticket.Time
+	segment *segment
+	seq     uint64
+	since   ticket.Time
 }
 
 type heldJob struct {
-	loan   ticket.ID
-	member uint64
-	since  ticket.Time
+	dispatchID ticket.ID
+	member     uint64
+	since      ticket.Time
 }
 
-// hasAttempted reports whether the jobs of a lane may have been with a member.
-func (l *lane) hasAttempted() bool { return l.class == classReturned || l.class == classRetry }
+// hasAttempted reports whether the jobs of a segment may have been with a member.
+func (s *segment) hasAttempted() bool { return s.class == classReturned || s.class == classRetry }
 
 func (x *topicIndex) openFlow(topic uint64) *flow {
 	f := x.flows[topic]
@@ -74,7 +74,7 @@ func (x *topicIndex) markChanged(f *flow) {
 }
 
 func (x *topicIndex) deleteIfUnused(f *flow) {
-	if len(f.attempted)+len(f.fresh)+len(f.held)+len(f.claims)+len(f.creditors) == 0 && !f.isChanged && x.flows[f.topic] == f {
+	if len(f.attempted)+len(f.fresh)+len(f.held)+len(f.claims)+len(f.claimants) == 0 && !f.isChanged && x.flows[f.topic] == f {
 		delete(x.flows, f.topic)
 	}
 	if len(x.flows) == 0 {
@@ -83,33 +83,33 @@ func (x *topicIndex) deleteIfUnused(f *flow) {
 }
 
 // add records the job that follows l.indexed.
-func (x *topicIndex) add(l *lane, it *disklist.Item) {
-	f := x.openFlow(lending.HashTopic(it.Message.Topic))
-	ref := jobRef{lane: l, seq: it.Seq, since: it.Entry.Job.Since}
-	if l.hasAttempted() {
+func (x *topicIndex) add(s *segment, it *disklist.Item) {
+	f := x.openFlow(dispatch.HashTopic(it.Message.Topic))
+	ref := jobRef{segment: s, seq: it.Seq, since: it.Entry.Job.Since}
+	if s.hasAttempted() {
 		at := sort.Search(len(f.attempted), func(i int) bool { return f.attempted[i].since > ref.since })
 		f.attempted = slices.Insert(f.attempted, at, ref)
 	} else {
 		f.fresh = append(f.fresh, ref)
 	}
-	l.indexed = it.Seq
+	s.indexed = it.Seq
 	x.size++
 	x.markChanged(f)
 }
 
-// remove has to be called for each job that leaves a lane.
-func (x *topicIndex) remove(l *lane, it *disklist.Item) {
-	if it.Seq > l.indexed {
+// remove has to be called for each job that leaves a segment.
+func (x *topicIndex) remove(s *segment, it *disklist.Item) {
+	if it.Seq > s.indexed {
 		return
 	}
-	if f := x.flows[lending.HashTopic(it.Message.Topic)]; f != nil {
-		x.removeRef(f, jobRef{lane: l, seq: it.Seq, since: it.Entry.Job.Since})
+	if f := x.flows[dispatch.HashTopic(it.Message.Topic)]; f != nil {
+		x.removeRef(f, jobRef{segment: s, seq: it.Seq, since: it.Entry.Job.Since})
 	}
 }
 
 func (x *topicIndex) removeRef(f *flow, ref jobRef) {
 	list := &f.fresh
-	if ref.lane.hasAttempted() {
+	if ref.segment.hasAttempted() {
 		list = &f.attempted
 	}
 	switch at := slices.Index(*list, ref); {
@@ -138,26 +138,26 @@ func (f *flow) first() (ref jobRef, ok bool) {
 }
 
 // lineUp lets a flow wait for the room of its member.
-func (x *topicIndex) lineUp(f *flow, b *lending.Borrower) {
-	line := x.lines[b]
+func (x *topicIndex) lineUp(f *flow, w *dispatch.Worker) {
+	line := x.lines[w]
 	if line == nil {
 		if x.lines == nil {
-			x.lines = map[*lending.Borrower]*fifo.Queue[*flow]{}
+			x.lines = map[*dispatch.Worker]*fifo.Queue[*flow]{}
 		}
 		line = new(fifo.Queue[*flow])
-		x.lines[b] = line
+		x.lines[w] = line
 	}
 	if line.Len() == 0 {
-		x.woken.Push(b)
+		x.woken.Push(w)
 	}
 	f.isInLine = true
 	line.Push(f)
 }
 
 // wake reports that a member may have room.
-func (x *topicIndex) wake(b *lending.Borrower) {
-	if line := x.lines[b]; line != nil && line.Len() > 0 && b.HasRoom() {
-		x.woken.Push(b)
+func (x *topicIndex) wake(w *dispatch.Worker) {
+	if line := x.lines[w]; line != nil && line.Len() > 0 && w.HasRoom() {
+		x.woken.Push(w)
 	}
 }
 
@@ -171,10 +171,10 @@ func (x *topicIndex) dissolveLines() {
 	}
 }
 
-// resetIndex forgets the waiting jobs, because lanes have come or gone, or may no longer be lent.
+// resetIndex forgets the waiting jobs, because segments have come or gone, or may no longer be dispatched.
 func (p *partition) resetIndex() {
-	for _, l := range p.lanes {
-		l.indexed = 0
+	for _, s := range p.segments {
+		s.indexed = 0
 	}
 	for _, f := range p.topics.flows {
 		f.attempted, f.fresh, f.refusers = nil, nil, nil

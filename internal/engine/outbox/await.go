@@ -28,8 +28,8 @@ func (m *Manager) flush(ctx context.Context, t Target) error {
 	})
 }
 
-// FlushLoans is Flush for the entries of the kind ToGroups.
-func (m *Manager) FlushLoans(ctx context.Context, node message.NodeID) error {
+// FlushDispatched is Flush for the entries of the kind ToGroups.
+func (m *Manager) FlushDispatched(ctx context.Context, node message.NodeID) error {
 	return m.flush(ctx, Target{Kind: ToGroups, Node: node})
 }
 
@@ -80,8 +80,8 @@ func (m *Manager) FindWaiting() (node message.NodeID) {
 	return node
 }
 
-// CountLoans returns the number of entries of the kind ToGroups.
-func (m *Manager) CountLoans() (n int64) {
+// CountDispatched returns the number of entries of the kind ToGroups.
+func (m *Manager) CountDispatched() (n int64) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for b := range m.busy {
 			if b.target.Kind == ToGroups {

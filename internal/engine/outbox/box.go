@@ -29,8 +29,8 @@ type box struct {
 	lastOffered                 ticket.ID
 	answered                    uint64 // the entries up to this sequence number have been accepted or given up
 	failed                      []*disklist.Item
-	loans                       map[ticket.ID]loan // the offered entries of the kind ToGroups
-	settled                     ticket.Set         // see SettleAll
+	dispatched                  map[ticket.ID]dispatchedJob // the offered entries of the kind ToGroups
+	settled                     ticket.Set                  // see SettleAll
 
 	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
 	hasUnknownJobs bool                        // a previous process may have stored further ones
@@ -42,7 +42,7 @@ type box struct {
 	isPaused, isDue, isIdle, isBusy, hasUnsent bool
 }
 
-type loan struct {
+type dispatchedJob struct {
 	item       *disklist.Item
 	isAnswered bool
 }
@@ -62,7 +62,7 @@ const (
 func (m *Manager) newBox(t Target, on msgstore.QueueInfo) *box {
 	b := &box{m: m, target: t}
 	if b.list = disklist.New(m.cfg.Store, m.memory, t.Name(), on, b.schedule); t.Kind == ToGroups {
-		b.loans = map[ticket.ID]loan{}
+		b.dispatched = map[ticket.ID]dispatchedJob{}
 	}
 	b.doubtSeq, m.boxes[t] = b.list.Last(), b
 	return b
@@ -142,7 +142,7 @@ func (b *box) advance(tx *txn.Tx) {
 		b.restart()
 	}
 	if !isReachable {
-		b.recallLoans()
+		b.recallDispatched()
 	}
 	if !isReachable || b.isStuck() {
 		b.list.SecureAll(tx)
@@ -235,8 +235,8 @@ func (b *box) offer(it *disklist.Item) {
 	b.offeredTo, b.lastOffered = b.node, it.Entry.Ticket.ID
 	b.unanswered++
 	b.unansweredBytes += it.Message.Size()
-	if b.loans != nil {
-		b.loans[b.lastOffered] = loan{item: it}
+	if b.dispatched != nil {
+		b.dispatched[b.lastOffered] = dispatchedJob{item: it}
 	}
 	b.m.addToParcel(b, it, e)
 }
@@ -246,18 +246,18 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	b.unanswered--
 	b.unansweredBytes -= it.Message.Size()
 	id := it.Entry.Ticket.ID
-	_, isLent := b.loans[id]
-	switch isSettled := b.loans != nil && !isLent; {
+	_, isDispatched := b.dispatched[id]
+	switch isSettled := b.dispatched != nil && !isDispatched; {
 	case a != Accepted && !isSettled:
-		delete(b.loans, id)
+		delete(b.dispatched, id)
 		if b.failed = append(b.failed, it); a == Unknown {
 			b.doubtSeq = max(b.doubtSeq, it.Seq)
 		} else if it.IsStored {
 			b.m.rejected.Inc()
 		}
 		return
-	case isLent:
-		b.loans[id] = loan{it, true}
+	case isDispatched:
+		b.dispatched[id] = dispatchedJob{it, true}
 		b.list.Release(it) // the window of its member limits it from now on
 		tx.Reply(it.TakeDone())
 	case !isSettled:
@@ -283,12 +283,12 @@ func (b *box) restart() {
 	})
 }
 
-// recallLoans returns the unsettled entries to the front.
-func (b *box) recallLoans() {
+// recallDispatched returns the unsettled entries to the front.
+func (b *box) recallDispatched() {
 	var list []*disklist.Item
-	for id, l := range b.loans {
+	for id, l := range b.dispatched {
 		if l.isAnswered {
-			delete(b.loans, id)
+			delete(b.dispatched, id)
 			b.doubtSeq = max(b.doubtSeq, l.item.Seq)
 			list = append(list, l.item)
 		}

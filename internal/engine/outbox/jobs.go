@@ -25,7 +25,7 @@ func (b *box) recordJob(it *disklist.Item) bool {
 	return true
 }
 
-// findStoredJobs stops at the first page without a job. Jobs are lent only while an outbox is flowing, so they are near its front.
+// findStoredJobs stops at the first page without a job. Jobs are dispatched only while an outbox is flowing, so they are near its front.
 func (b *box) findStoredJobs() {
 	peek := b.list.PeekEntries
 	if b.target.Kind != ToSession { // only the messages have their mountpoints
@@ -49,7 +49,7 @@ func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, co
 			b.findStoredJobs()
 		}
 		for id, k := range b.jobs {
-			if !b.loans[id].isAnswered {
+			if !b.dispatched[id].isAnswered {
 				count(k)
 			}
 		}
@@ -63,5 +63,5 @@ func (m *Manager) IsUnderway(_ *txn.Tx, t Target, id ticket.ID) bool {
 		return false
 	}
 	_, ok := b.jobs[id]
-	return ok && !b.loans[id].isAnswered
+	return ok && !b.dispatched[id].isAnswered
 }

@@ -46,7 +46,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 		return m.sumWaiting(func(message.NodeID) bool { return true })
 	})
 	r.Gauge("router_shared_copies", "Messages of shared subscriptions that this node keeps until a subscriber with a clean session "+
-		"has acknowledged them.", m.CountLoans)
+		"has acknowledged them.", m.CountDispatched)
 }
 
 // Size returns the bytes of the entries that wait for a node.

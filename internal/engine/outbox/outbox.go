@@ -106,7 +106,7 @@ func (m *Manager) Has(_ *txn.Tx, t Target) bool {
 // HasUnanswered is Has without the entries that wait only for Settle.
 func (m *Manager) HasUnanswered(_ *txn.Tx, t Target) bool {
 	b := m.boxes[t]
-	return b != nil && (b.unanswered > 0 || b.list.Len() > len(b.loans))
+	return b != nil && (b.unanswered > 0 || b.list.Len() > len(b.dispatched))
 }
 
 // HasUnsentForClean reports whether a message for the clean sessions of any node has not reached its link yet.
@@ -160,9 +160,9 @@ func (m *Manager) Settle(tx *txn.Tx, node message.NodeID, id ticket.ID) bool {
 	if b == nil {
 		return false
 	}
-	l, ok := b.loans[id]
+	l, ok := b.dispatched[id]
 	if ok {
-		delete(b.loans, id)
+		delete(b.dispatched, id)
 		b.remove(tx, l.item)
 		b.schedule(tx)
 	}
@@ -176,11 +176,11 @@ func (m *Manager) SettleAll(_ *txn.Tx, node message.NodeID, settled ticket.Set) 
 	}
 }
 
-// OnLink offers the loans to a node again, because it may have restarted.
+// OnLink offers the dispatched jobs to a node again, because it may have restarted.
 func (m *Manager) OnLink(node message.NodeID) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
-			b.recallLoans()
+			b.recallDispatched()
 			b.schedule(tx)
 		}
 	})
@@ -229,7 +229,7 @@ func (m *Manager) Stop() {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.isRunning = false
 		for b := range m.busy {
-			b.recallLoans()
+			b.recallDispatched()
 			b.list.SecureAll(tx)
 		}
 	})

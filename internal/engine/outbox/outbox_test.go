@@ -220,7 +220,7 @@ func TestLimitOfAnUnreachableNode(t *testing.T) {
 	})
 }
 
-func TestLoanStaysUntilItIsSettled(t *testing.T) {
+func TestDispatchedJobStaysUntilItIsSettled(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		members := Target{Kind: ToGroups, Node: 1}
 		r.add(members, false)
@@ -234,8 +234,8 @@ func TestLoanStaysUntilItIsSettled(t *testing.T) {
 		r.add(members, false)
 		r.expect("offer 1 to 1 in doubt", "ack 3 true")
 		r.change(func() { r.hasEnded = true })
-		if r.expect("back 1, may have arrived: true", "back 3, may have arrived: false"); r.CountLoans() != 0 {
-			t.Errorf("%d loans are left", r.CountLoans())
+		if r.expect("back 1, may have arrived: true", "back 3, may have arrived: false"); r.CountDispatched() != 0 {
+			t.Errorf("%d dispatched jobs are left", r.CountDispatched())
 		}
 	})
 }

@@ -19,7 +19,7 @@ type Delivery struct {
 	// Group and Filter are the shared subscription that chose the session;
 	// empty for its own subscriptions.
 	Group, Filter string
-	// Job is set for a message that the group has lent. The queue accepts it regardless of its limits, and reports its end to
+	// Job is set for a message that the group has dispatched. The queue accepts it regardless of its limits, and reports its end to
 	// Config.Groups.
 	Job msgstore.Job
 	// Ticket is zero for a new message, which gets its ticket from the queue. See ticket.Set.Judge for Follows.
@@ -54,7 +54,7 @@ type Out struct {
 	QoS      byte
 	Retain   bool
 	PacketID uint16 // 0 with QoS 0
-	// IsJob: a shared group has lent the message. Attempt is the number that the client is told, or 0.
+	// IsJob: a shared group has dispatched the message. Attempt is the number that the client is told, or 0.
 	IsJob   bool
 	owned   bool // see Delivery.Owned
 	Attempt uint32

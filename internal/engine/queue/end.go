@@ -71,7 +71,7 @@ func (end ending) deleteSession() {
 	}
 	q.shared.Load().endConnQueues(q, reason, cause)
 	q.m.removeQueue(q)
-	q.m.borrowers.Delete(q)
+	q.m.workers.Delete(q)
 	q.unregistered.Close()
 	q.m.teardown.Inc()
 	a.close(reason)

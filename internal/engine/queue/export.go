@@ -22,10 +22,10 @@ type Page struct {
 	IsLast bool
 	// Token changes whenever the queue may have changed between two pages.
 	Token uint64
-	// IsForked: the client may have exchanged packets with one store that the other does not know of.
-	IsForked bool
-	// MayBeForked is set by the receiver if the metadata cannot show every fork.
-	MayBeForked bool
+	// IsSplitBrain: the client may have exchanged packets with one store that the other does not know of.
+	IsSplitBrain bool
+	// MayBeSplitBrain is set by the receiver if the metadata cannot show every split brain.
+	MayBeSplitBrain bool
 
 	// Inbound are the QoS 2 messages without a PUBREL, as of the connection with the stamp ConnectedAt. Only the first page has them.
 	Inbound     map[uint16]msgstore.Inbound
@@ -102,7 +102,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	}
 	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
 	p.Entries, p.Span, err = q.newLister().readSpan(rest, limit)
-	p.Seen, p.IsLast, p.Token, p.IsForked, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hasForked(), q.history()
+	p.Seen, p.IsLast, p.Token, p.IsSplitBrain, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hadSplitBrain(), q.history()
 	if after == 0 {
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
 		for _, m := range q.inbound.byID.all() {
@@ -114,7 +114,9 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	return p, err
 }
 
-func (q *Queue) hasForked() bool { return q.m.cfg.HasForked != nil && q.m.cfg.HasForked(q.id) }
+func (q *Queue) hadSplitBrain() bool {
+	return q.m.cfg.HadSplitBrain != nil && q.m.cfg.HadSplitBrain(q.id)
+}
 
 // DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
 func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {

@@ -18,8 +18,8 @@ import (
 // CurrentJob is the job with the earliest unanswered packet of a connection. Two values are equal if the client has made no progress
 // with it in between. The zero value stands for no job.
 type CurrentJob struct {
-	att  *Attachment
-	loan ticket.ID
+	att        *Attachment
+	dispatchID ticket.ID
 	// order changes with PUBREC, and ahead with each earlier message that is not a job.
 	order      uint64
 	ahead      int
@@ -30,7 +30,7 @@ type CurrentJob struct {
 func (m *Manager) FindCurrentJob(id message.SessionID, group, filter string) (oldest CurrentJob) {
 	for _, q := range m.queuesOf(id) {
 		job := q.findCurrentJob(groupKey{group, filter})
-		if oldest.att == nil || job.att != nil && job.loan.Time < oldest.loan.Time {
+		if oldest.att == nil || job.att != nil && job.dispatchID.Time < oldest.dispatchID.Time {
 			oldest = job
 		}
 	}
@@ -53,7 +53,7 @@ func (q *Queue) findCurrentJob(g groupKey) CurrentJob {
 	if first == nil || (groupKey{first.group, first.filter}) != g {
 		return CurrentJob{}
 	}
-	job := CurrentJob{att: q.att, loan: first.job.Loan, order: first.order, extensions: first.extensions}
+	job := CurrentJob{att: q.att, dispatchID: first.job.DispatchID, order: first.order, extensions: first.extensions}
 	for _, e := range all {
 		if e.order < first.order {
 			job.ahead++

@@ -27,11 +27,11 @@ type Groups interface {
 	CountWaiting() int64
 }
 
-// jobs tracks the messages that shared groups have lent to a queue. Guarded by Queue.mu.
+// jobs tracks the messages that shared groups have dispatched to a queue. Guarded by Queue.mu.
 type jobs struct {
 	stored   map[uint64]groupKey // by sequence number
 	isUnread bool                // a previous process may have stored further ones
-	isListed bool                // in Manager.borrowers
+	isListed bool                // in Manager.workers
 	finished []finishedJob       // for the next transaction
 }
 
@@ -88,7 +88,7 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	}
 }
 
-// DeferJobs stops or resumes the lending of jobs to the connection. A new member must get its SUBACK before a backlog, because some
+// DeferJobs stops or resumes the dispatch of jobs to the connection. A new member must get its SUBACK before a backlog, because some
 // libraries acknowledge and discard messages for which they have no handler yet.
 func (a *Attachment) DeferJobs(on bool) {
 	a.q.mu.Lock()
@@ -130,7 +130,7 @@ func (in *arrival) acceptJob() bool {
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
 	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.Stamp < q.move.missing && e.qos == 2 {
-		q.listAsBorrower()
+		q.listAsWorker()
 		if q.m.messagesIn.Inc(); outcome != jobOpen {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}
@@ -208,7 +208,7 @@ func (q *Queue) indexJobs() error {
 		return true
 	}))
 	q.jobs.isUnread = err != nil
-	q.listAsBorrower()
+	q.listAsWorker()
 	return err
 }
 

@@ -82,7 +82,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 					defer r.stop()
 					r.groups = g
 					r.m.SetGroups(g)
-					c.event(r, r.lendJobs(), g)
+					c.event(r, r.dispatchJobs(), g)
 					if d := cmp.Diff(c.want, g.finished); d != "" {
 						t.Error(d)
 					}
@@ -92,7 +92,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 	}
 }
 
-func (r *rig) lendJobs() *Attachment {
+func (r *rig) dispatchJobs() *Attachment {
 	a := r.connect(OpenRequest{Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "$share/g/t"}} }})
 	for i, qos := range []byte{1, 2, 2} {
 		d := offerOf(i + 1)

@@ -25,8 +25,8 @@ type ledger struct {
 // The sequence number of an entry is the time of its ticket, followed by the index of its run in the ledger. So every store keeps
 // the entries in the same order, and two runs with equal times do not collide.
 const (
-	laneBits = 10
-	maxLanes = 1 << laneBits
+	runBits = 10
+	maxRuns = 1 << runBits
 )
 
 // keptRuns is the number of runs that a queue remembers in any case. It forgets older ones when their entries are done, so a
@@ -37,7 +37,7 @@ const keptRuns = 128
 const stampNote = math.MaxUint64
 
 // firstSeqAfter returns the lowest sequence number of a ticket that is later than t.
-func firstSeqAfter(t ticket.Time) uint64 { return uint64(t+1) << laneBits }
+func firstSeqAfter(t ticket.Time) uint64 { return uint64(t+1) << runBits }
 
 // readLedger reads the ledger of a queue whose entries begin at the sequence number first.
 func readLedger(store NoteReader, id message.SessionID, first uint64) (l ledger, err error) {
@@ -76,7 +76,7 @@ func (l *ledger) markUnsaved(index int) { l.unsavedRuns |= 1 << (index % 64) }
 func (l *ledger) add(t ticket.Ticket) uint64 {
 	i := l.seen.Add(t)
 	l.markUnsaved(i)
-	return uint64(t.Time)<<laneBits | uint64(i%maxLanes)
+	return uint64(t.Time)<<runBits | uint64(i%maxRuns)
 }
 
 func (l *ledger) addAll(other ticket.Set) {

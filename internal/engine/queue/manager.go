@@ -35,9 +35,9 @@ type Config struct {
 	// IsSettled reports whether this node is certain to have the latest state of a queue. With exceptSources, former owners may
 	// still be missing. It is called under the lock of the queue; nil is always certain.
 	IsSettled func(id message.SessionID, exceptSources bool) bool
-	// HasForked reports whether a session was fetched from a replica of this store that may have been outdated. It is called
+	// HadSplitBrain reports whether a session was fetched from a replica of this store that may have been outdated. It is called
 	// under the lock of the queue; may be nil.
-	HasForked func(id message.SessionID) bool
+	HadSplitBrain func(id message.SessionID) bool
 	// WasFetched reports whether another node has fetched a job from the replica before its session ended, and so accounts for it.
 	// It is called under the lock of the queue; may be nil.
 	WasFetched func(job ticket.ID) bool
@@ -100,7 +100,7 @@ type Manager struct {
 	waitingCache waitingCache
 
 	jobHolders   sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
-	borrowers    sync.Map // its keys are the queues that may have jobs; see CountJobs
+	workers      sync.Map // its keys are the queues that may have jobs; see CountJobs
 	full         fullQueues
 	evictions    dueEvictions
 	lastPosition atomic.Uint64 // see listUnstored

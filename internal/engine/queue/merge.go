@@ -118,11 +118,11 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 }
 
 // mayBeOpen reports whether the client may still wait for the PUBREL of a version that has lost. Usually the winner has continued
-// the same exchange. It has not after a fork, or if it is done because its store has dropped a waiting version.
+// the same exchange. It has not after a split brain, or if it is done because its store has dropped a waiting version.
 func (g *merger) mayBeOpen(m *message.Message) bool {
 	q, p := g.q, g.page
 	mayBeDropped := q.drops.hasLost.Load() || p.History.HasLost || m.Expired(g.tx.Millis())
-	return mayBeDropped || p.IsForked || p.MayBeForked || q.hasForked()
+	return mayBeDropped || p.IsSplitBrain || p.MayBeSplitBrain || q.hadSplitBrain()
 }
 
 // mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none.
@@ -142,7 +142,7 @@ func (g *merger) mergeInbound() {
 		return
 	}
 	for pid, in := range p.Inbound {
-		q.inbound.restoreID(pid, in, p.IsForked || !isLater)
+		q.inbound.restoreID(pid, in, p.IsSplitBrain || !isLater)
 		g.tx.Batch().PutInbound(q.id, pid, q.inbound.byID.find(pid).record())
 	}
 }

@@ -333,7 +333,7 @@ func TestInboundIdentifiersOfTheLatestConnectionWin(t *testing.T) {
 	})
 }
 
-// The client has left this connection unnoticed, and has sent its PUBREL to the other side of a fork.
+// The client has left this connection unnoticed, and has sent its PUBREL to the other side of a split brain.
 func TestMergeDoubtsTheIdentifiersOfAnOpenConnection(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {
 		one.receive(one.connect(OpenRequest{Stamp: 10}), 7)
@@ -346,7 +346,7 @@ func TestMergeDoubtsTheIdentifiersOfAnOpenConnection(t *testing.T) {
 }
 
 // The client would ignore the next message with an identifier that it still holds.
-func TestForkReleasesTheIdentifierOfTheLoser(t *testing.T) {
+func TestSplitBrainReleasesTheIdentifierOfTheLoser(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {
 		var c receiver
 		a, b := one.connect(OpenRequest{}), two.connect(OpenRequest{UpperHalf: true})
@@ -355,7 +355,7 @@ func TestForkReleasesTheIdentifierOfTheLoser(t *testing.T) {
 		c.take(one, a, 1)
 		c.take(two, b, 99)
 		page := one.export(9)[0]
-		page.IsForked = true
+		page.IsSplitBrain = true
 		two.merge(page, page)
 		if c.take(two, b, 99); len(c.ids) > 0 || len(c.got) != 2 || b.q.Waiting() > 0 {
 			t.Errorf("the client has %+v, and %d entries wait", c, b.q.Waiting())

@@ -15,7 +15,7 @@ import (
 
 const (
 	// sweepSpan is the range of sequence numbers that shares an entry of an expiryIndex. It stands for about a minute.
-	sweepSpan = 1 << (26 + laneBits)
+	sweepSpan = 1 << (26 + runBits)
 	// maxSweeps is the number of queues that are swept at the same time, so that their deletions share disk syncs.
 	maxSweeps = 16
 )

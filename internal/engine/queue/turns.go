@@ -140,17 +140,17 @@ func (w *inflight) unpark() {
 	}
 }
 
-// listAsBorrower includes the queue in CountJobs. q.mu is held.
-func (q *Queue) listAsBorrower() {
+// listAsWorker includes the queue in CountJobs. q.mu is held.
+func (q *Queue) listAsWorker() {
 	if !q.jobs.isListed {
 		q.jobs.isListed = true
-		q.m.borrowers.Store(q, nil)
+		q.m.workers.Store(q, nil)
 	}
 }
 
 // CountJobs calls count for each job in a queue, under the lock of that queue.
 func (m *Manager) CountJobs(count func(member message.SessionID, group, filter string)) {
-	for key := range m.borrowers.Range {
+	for key := range m.workers.Range {
 		key.(*Queue).countJobs(count)
 	}
 }
@@ -159,7 +159,7 @@ func (q *Queue) countJobs(count func(member message.SessionID, group, filter str
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.contents == nil || q.closed {
-		q.m.borrowers.Delete(q)
+		q.m.workers.Delete(q)
 		return
 	}
 	for _, g := range q.jobs.stored {

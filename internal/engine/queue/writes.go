@@ -45,7 +45,7 @@ func (q *Queue) addStored(e *entry) {
 	q.noteExpiry(e)
 	q.jobs.addStored(e.seq, &w.Entry)
 	if e.isJob() {
-		q.listAsBorrower()
+		q.listAsWorker()
 	}
 }
 

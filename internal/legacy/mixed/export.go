@@ -46,7 +46,7 @@ func (x *exports) answerPull(ctx context.Context, req *clusterpb.PullRequest) (*
 		x.forget(id)
 		return x.answerPull(ctx, req)
 	}
-	if confirmed > 0 || page.IsForked { // an old node would take a new message with an outdated identifier for a repetition
+	if confirmed > 0 || page.IsSplitBrain { // an old node would take a new message with an outdated identifier for a repetition
 		page.Inbound = nil
 	}
 	part := encodePart(&page)

@@ -6,7 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -62,7 +62,7 @@ func (a *Adapter) SendNotes(node message.NodeID, notes []byte, w wake.Waker, onL
 }
 
 func (a *Adapter) grant(tx *txn.Tx, b borrower, last ticket.ID) {
-	a.groups.RecordGrant(tx, b.node, b.key, b.clientID, oldRun, lending.Grant{Room: max(window-a.held[b].jobs, 0), Last: last})
+	a.groups.RecordCredit(tx, b.node, b.key, b.clientID, oldRun, dispatch.Credit{Room: max(window-a.held[b].jobs, 0), Last: last})
 }
 
 // sendJob is SendOffer for a job. Each attempt has its own message id, because an old node would confuse a job that has returned to
@@ -93,7 +93,7 @@ func (a *Adapter) sendJob(node message.NodeID, o *outbox.Offer, w wake.Waker, do
 }
 
 func (a *Adapter) onJobAnswer(tx *txn.Tx, id message.ID, l *loan, result outbox.Answer, done func(outbox.Answer)) {
-	b, last := l.to, l.job.Entry.Job.Loan
+	b, last := l.to, l.job.Entry.Job.DispatchID
 	if result != outbox.Accepted {
 		a.loans.Delete(id)
 	}
@@ -106,7 +106,7 @@ func (a *Adapter) onJobAnswer(tx *txn.Tx, id message.ID, l *loan, result outbox.
 		}
 		a.grant(tx, b, last)
 	case outbox.Refused: // the member gets no room until the partition asks again
-		a.groups.RecordGrant(tx, b.node, b.key, b.clientID, oldRun, lending.Grant{Last: last})
+		a.groups.RecordCredit(tx, b.node, b.key, b.clientID, oldRun, dispatch.Credit{Last: last})
 		a.groups.TakeBack(tx, &l.job, false)
 		tx.OnDurable(func(tx *txn.Tx) {
 			a.settle(tx, l)

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -74,8 +74,8 @@ func (a *Adapter) isOld(node message.NodeID) bool { return a.cfg.Port.ProtocolOf
 // newJob describes a message for which an old node has already chosen a member on this node.
 func (a *Adapter) newJob() msgstore.Job {
 	policy := a.cfg.Settings().Policy
-	if policy == lending.Random {
-		policy = lending.PreferLocal
+	if policy == dispatch.Random {
+		policy = dispatch.PreferLocal
 	}
 	return msgstore.Job{Since: ticket.Time(a.cfg.Txns.Clock().Now().UnixMicro()), Policy: string(policy)}
 }

@@ -58,7 +58,7 @@ type oldQueue struct {
 	withheld       map[uint64]bool
 	stamp          uint64 // of the session's registration, if the node of the store still owns it
 	ledger         *queue.StoredLedger
-	lanes          group.Lanes
+	segments       group.Segments
 	previous       ticket.Time // of the last entry that is not a job
 }
 
@@ -119,9 +119,9 @@ func (q *oldQueue) load() (err error) {
 		return err
 	}
 	q.record = cmp.Or(q.record, &message.SessionRecord{Epoch: message.Epoch{Cluster: q.c.Metadata.ClusterID()}})
-	value, err := store.Meta(metaLanes + q.name.Key())
+	value, err := store.Meta(metaSegments + q.name.Key())
 	if err == nil {
-		q.lanes, err = group.DecodeLanes(value)
+		q.segments, err = group.DecodeSegments(value)
 	}
 	return err
 }
@@ -143,7 +143,7 @@ func (q *oldQueue) loadWithheld() error {
 }
 
 func (q *oldQueue) convertPage(page []msgstore.Stored) error {
-	c, lanes := q.c, len(q.lanes)
+	c, segments := q.c, len(q.segments)
 	for _, s := range page {
 		s.Position = max(s.Position, q.keptAt) // a copy from before keptAt may no longer have the message
 		switch isUnsent := s.Entry.State == msgstore.Queued; {
@@ -151,17 +151,17 @@ func (q *oldQueue) convertPage(page []msgstore.Stored) error {
 			q.convertGivenUp(s)
 		case isUnsent && q.copied != 0 && s.Position <= q.copied, c.siblings.recordAndCompare(q, s):
 		case isUnsent && q.isMember(&s.Entry):
-			lane := c.addJob(ticket.ID{Run: c.deriveRun(q.name.Key(), q.number), Time: queueTime}, s, q.record.Epoch.Cluster)
-			if _, ok := q.lanes[lane]; !ok {
-				q.lanes[lane] = nil
+			segment := c.addJob(ticket.ID{Run: c.deriveRun(q.name.Key(), q.number), Time: queueTime}, s, q.record.Epoch.Cluster)
+			if _, ok := q.segments[segment]; !ok {
+				q.segments[segment] = nil
 			}
 		default:
 			q.addTicket(s)
 		}
 		c.batch.Dequeue(q.name, s.Seq) // last, so that a shared message is not written again
 	}
-	if q.ledger.Save(c.batch); len(q.lanes) > lanes {
-		c.batch.PutMeta(metaLanes+q.name.Key(), q.lanes.AppendBinary(nil))
+	if q.ledger.Save(c.batch); len(q.segments) > segments {
+		c.batch.PutMeta(metaSegments+q.name.Key(), q.segments.AppendBinary(nil))
 	}
 	return c.commitIfFull()
 }
@@ -191,14 +191,14 @@ func (q *oldQueue) convertGivenUp(s msgstore.Stored) {
 const maxGap = 1 << 20
 
 // addTicket keeps an entry in its queue. Jobs have a run of their own without filled gaps, because a job that is missing here
-// may be in a lane, and must not count as done.
+// may be in a segment, and must not count as done.
 func (q *oldQueue) addTicket(s msgstore.Stored) {
 	e, at := &s.Entry, queueTime+ticket.Time(s.Seq)
 	e.Ticket = ticket.Ticket{ID: ticket.ID{Run: q.c.deriveRun(q.name.Key(), q.number), Time: at}, Previous: at - 1}
 	if e.Group != "" {
 		e.Ticket.Run = q.c.deriveRun(q.name.Key()+"\x00jobs", q.number)
 		e.Job = q.c.acceptJob(&s)
-		e.Job.Loan = e.Ticket.ID
+		e.Job.DispatchID = e.Ticket.ID
 	} else {
 		if at-q.previous < maxGap {
 			e.Ticket.Previous = q.previous

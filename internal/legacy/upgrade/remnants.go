@@ -18,17 +18,17 @@ import (
 
 // While a node is down for its upgrade, older nodes fetch queues from its replica. The node learns of that only after the conversion.
 
-// metaLanes, followed by the name of an old queue, lists the lanes with its jobs, and which of the jobs were copied.
-const metaLanes = "upgrade/lanes/"
+// metaSegments, followed by the name of an old queue, lists the segments with its jobs, and which of the jobs were copied.
+const metaSegments = "upgrade/lanes/"
 
 // Queues changes the queues of sessions. Implemented by queue.Manager.
 type Queues interface {
 	Merge(ctx context.Context, id message.SessionID, p queue.Page) error
 }
 
-// Groups changes the lanes. Implemented by group.Manager.
+// Groups changes the segments. Implemented by group.Manager.
 type Groups interface {
-	DeleteTaken(taken group.Lanes)
+	DeleteTaken(taken group.Segments)
 }
 
 // Remnants prevents the duplicates that tickets cannot reveal in a converted store. Its methods may be called from any goroutine.
@@ -44,20 +44,20 @@ type Remnants struct {
 func OpenRemnants(store *msgstore.Store, queues Queues, groups Groups) (*Remnants, error) {
 	highest, err := readReceipts(store)
 	r := &Remnants{store: store, queues: queues, groups: groups, highest: highest}
-	if err = errors.Join(err, store.Records([]byte("k"+metaLanes), r.restoreLanes)); err != nil {
+	if err = errors.Join(err, store.Records([]byte("k"+metaSegments), r.restoreSegments)); err != nil {
 		return nil, fmt.Errorf("could not read the records of the last upgrade in the message store: %w", err)
 	}
 	return r, nil
 }
 
-func (r *Remnants) restoreLanes(key, value []byte) error {
-	lanes, err := group.DecodeLanes(value)
+func (r *Remnants) restoreSegments(key, value []byte) error {
+	segments, err := group.DecodeSegments(value)
 	if err != nil {
 		return err
 	}
-	for name := range lanes {
+	for name := range segments {
 		if on, err := r.store.Queue(name); err != nil || on.Messages > 0 {
-			r.groups.DeleteTaken(lanes)
+			r.groups.DeleteTaken(segments)
 			return err
 		}
 	}
@@ -103,26 +103,26 @@ func (r *Remnants) dropUpTo(ctx context.Context, id message.SessionID, upTo msgs
 }
 
 func (r *Remnants) dropJobs(ctx context.Context, id message.SessionID, upTo msgstore.Position) error {
-	value, err := r.store.Meta(metaLanes + id.Key())
-	lanes, malformed := group.DecodeLanes(value)
-	if err = cmp.Or(err, malformed); err != nil || len(lanes) == 0 {
+	value, err := r.store.Meta(metaSegments + id.Key())
+	segments, malformed := group.DecodeSegments(value)
+	if err = cmp.Or(err, malformed); err != nil || len(segments) == 0 {
 		return err
 	}
-	for name := range lanes {
-		if lanes[name], err = r.findJobs(name, upTo); err != nil {
+	for name := range segments {
+		if segments[name], err = r.findJobs(name, upTo); err != nil {
 			return err
 		}
 	}
-	r.groups.DeleteTaken(lanes)
+	r.groups.DeleteTaken(segments)
 	b := r.store.NewBatch()
-	b.PutMeta(metaLanes+id.Key(), lanes.AppendBinary(nil))
+	b.PutMeta(metaSegments+id.Key(), segments.AppendBinary(nil))
 	return r.store.CommitAndWait(ctx, b)
 }
 
 // findJobs returns the sequence numbers of the jobs up to a position, with the gaps between them.
-func (r *Remnants) findJobs(lane message.SessionID, upTo msgstore.Position) (found ticket.Spans, err error) {
+func (r *Remnants) findJobs(segment message.SessionID, upTo msgstore.Position) (found ticket.Spans, err error) {
 	var last ticket.Span
-	err = eachPage(r.store, lane, math.MaxUint64, func(page []msgstore.Stored) error {
+	err = eachPage(r.store, segment, math.MaxUint64, func(page []msgstore.Stored) error {
 		for _, s := range page {
 			if last = (ticket.Span{After: last.Until, Until: ticket.Time(s.Seq)}); s.Position <= upTo {
 				found.Add(last)
@@ -136,7 +136,7 @@ func (r *Remnants) findJobs(lane message.SessionID, upTo msgstore.Position) (fou
 // dropEntries merges a version of the queue in which the copied entries are done.
 func (r *Remnants) dropEntries(ctx context.Context, id message.SessionID, upTo msgstore.Position) error {
 	err := eachPage(r.store, id, queue.SeqOf(spoolTime), func(page []msgstore.Stored) error {
-		done := queue.Page{Span: ticket.Span{After: page[0].Entry.Ticket.Time - 1, Until: page[len(page)-1].Entry.Ticket.Time}, IsForked: true}
+		done := queue.Page{Span: ticket.Span{After: page[0].Entry.Ticket.Time - 1, Until: page[len(page)-1].Entry.Ticket.Time}, IsSplitBrain: true}
 		for _, s := range page {
 			if t := s.Entry.Ticket; s.Position <= upTo {
 				done.Seen.AddSpan(t.Run, ticket.Span{After: t.Time - 1, Until: t.Time})

@@ -166,10 +166,10 @@ func (c *converter) acceptJob(s *msgstore.Stored) msgstore.Job {
 	return msgstore.Job{Since: ticket.Time(c.began.UnixMicro()), Policy: c.Policy}
 }
 
-// addJob puts a message into a lane of its group, and returns the name of the lane. The message keeps its sequence number, so
-// a job that is lent from the replica can be found in the store.
-func (c *converter) addJob(lane ticket.ID, s msgstore.Stored, cluster message.ClusterID) message.SessionID {
-	name := group.NameLane(groupOf(&s), lane)
+// addJob puts a message into a segment of its group, and returns the name of the segment. The message keeps its sequence number, so
+// a job that is dispatched from the replica can be found in the store.
+func (c *converter) addJob(segment ticket.ID, s msgstore.Stored, cluster message.ClusterID) message.SessionID {
+	name := group.NameSegment(groupOf(&s), segment)
 	s.Entry = msgstore.Entry{Group: s.Entry.Group, Filter: s.Entry.Filter, Job: c.acceptJob(&s), To: msgstore.Address{Cluster: cluster}}
 	c.batch.Reinsert(name, s)
 	return name

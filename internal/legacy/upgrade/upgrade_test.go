@@ -141,7 +141,7 @@ func list(t *testing.T, s *msgstore.Store) (numbers places, identities []string)
 			place, id := name.ClientID, m.Entry.Ticket.ID
 			if target, ok := outbox.ParseName(name); ok {
 				place = "to " + target.Session.ClientID
-			} else if _, ok := group.ParseLane(name); ok {
+			} else if _, ok := group.ParseSegment(name); ok {
 				place, id.Time = "group", ticket.Time(m.Seq)
 			} else if !ledger.Seen().Has(id) || ledger.Add(m.Entry.Ticket) != m.Seq {
 				t.Errorf("the ledger of %s does not match %+v", name, m)
@@ -258,8 +258,8 @@ func TestPowerFailureBeforeEachWrite(t *testing.T) {
 
 type takenJobs ticket.Spans
 
-func (j *takenJobs) DeleteTaken(lanes group.Lanes) {
-	for _, spans := range lanes {
+func (j *takenJobs) DeleteTaken(segments group.Segments) {
+	for _, spans := range segments {
 		*j = append(*j, spans...)
 	}
 }

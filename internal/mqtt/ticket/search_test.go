@@ -14,7 +14,7 @@ import (
 // This file searches all executions of a model of one session on three nodes (internal/engine/DESIGN.md). Tickets, sets, Judge and Merge are
 // the real ones. The steps around them follow the packages outbox, queue and handover, and each is one durable batch.
 //
-// The session begins on node 0, and its QoS 2 messages in an outbox on node 2. The model has no forks and no packet identifiers.
+// The session begins on node 0, and its QoS 2 messages in an outbox on node 2. The model has no split brain and no packet identifiers.
 // It assumes that a frame of a broken link does not outlive a restart of its receiver, or a later registration there.
 
 var isDeep = flag.Bool("deep", false, "search larger models, which takes minutes")

@@ -17,13 +17,13 @@ type turns struct {
 	mu        sync.Mutex // guards the fields below
 	free      int        // hashes that may begin at once
 	limits    Limits
-	waiting   []*lane // in the order of their turns
-	byAddress map[netip.Addr]*lane
+	waiting   []*addressQueue // in the order of their turns
+	byAddress map[netip.Addr]*addressQueue
 	byUser    map[string]int // under way, waiting ones included
 }
 
-// lane has the password checks of one address.
-type lane struct {
+// addressQueue has the password checks of one address.
+type addressQueue struct {
 	address netip.Addr
 	under   int             // running and waiting
 	next    []chan struct{} // those that wait; closed when it is their turn
@@ -35,7 +35,7 @@ type Limits struct {
 }
 
 func newTurns(atOnce int) *turns {
-	return &turns{free: atOnce, byAddress: map[netip.Addr]*lane{}, byUser: map[string]int{}}
+	return &turns{free: atOnce, byAddress: map[netip.Addr]*addressQueue{}, byUser: map[string]int{}}
 }
 
 func (t *turns) limit(l Limits) {
@@ -50,7 +50,7 @@ func (t *turns) take(ctx context.Context, address netip.Addr, user string) (done
 	t.mu.Lock()
 	l := t.byAddress[address]
 	if l == nil {
-		l = &lane{address: address}
+		l = &addressQueue{address: address}
 	}
 	if m := t.limits; m.PerAddress > 0 && l.under >= m.PerAddress || m.PerUser > 0 && t.byUser[user] >= m.PerUser {
 		t.mu.Unlock()
@@ -80,7 +80,7 @@ func (t *turns) take(ctx context.Context, address netip.Addr, user string) (done
 }
 
 // leave gives up a place in the line. It reports false if the turn has come meanwhile.
-func (t *turns) leave(l *lane, turn chan struct{}) bool {
+func (t *turns) leave(l *addressQueue, turn chan struct{}) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := slices.Index(l.next, turn)
@@ -88,13 +88,13 @@ func (t *turns) leave(l *lane, turn chan struct{}) bool {
 		return false
 	}
 	if l.next = slices.Delete(l.next, i, i+1); len(l.next) == 0 {
-		t.waiting = slices.DeleteFunc(t.waiting, func(o *lane) bool { return o == l })
+		t.waiting = slices.DeleteFunc(t.waiting, func(o *addressQueue) bool { return o == l })
 	}
 	return true
 }
 
 // finish ends a check, and lets the next one begin if this one had a turn.
-func (t *turns) finish(l *lane, user string, turn bool) {
+func (t *turns) finish(l *addressQueue, user string, turn bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if l.under--; l.under == 0 {

@@ -12,8 +12,8 @@ type Job struct {
 	Since ticket.Time
 	// Policy is the publisher's shared_subscription_policy.
 	Policy string
-	// Loan identifies the present attempt to deliver the job.
-	Loan ticket.ID
+	// DispatchID identifies the present attempt to deliver the job.
+	DispatchID ticket.ID
 	// Refusers are the hashes of the members that may not read the job's topic, or for which it is too large.
 	Refusers []uint64
 	// Due is the time before which no member gets the job, or 0.
@@ -30,7 +30,7 @@ type Job struct {
 	IsTooLarge bool
 	// ShowsAttempt: an MQTT 5 member is told the number of the attempt.
 	ShowsAttempt bool
-	// LeavesRoom: the partition could have lent another job to the member, so the member's window is large enough.
+	// LeavesRoom: the partition could have dispatched another job to the member, so the member's window is large enough.
 	LeavesRoom bool
 	// Death is set in a dead letter.
 	Death *Death
@@ -131,7 +131,7 @@ func (e *Entry) appendState(b []byte) []byte {
 	}
 	if j := &e.Job; j.Since != 0 {
 		b[at] |= stateJob
-		b = j.Loan.AppendBinary(fields.AppendStrings(fields.AppendNumbers(b, uint64(j.Since)), j.Policy))
+		b = j.DispatchID.AppendBinary(fields.AppendStrings(fields.AppendNumbers(b, uint64(j.Since)), j.Policy))
 		b = fields.AppendNumbers(fields.AppendNumbers(b, uint64(len(j.Refusers))), j.Refusers...)
 		b = j.appendFate(b)
 	}
@@ -150,7 +150,7 @@ func (e *Entry) decodeState(d *decoder) {
 		e.Ticket = ticket.Read(&r)
 	}
 	if bits&stateJob != 0 {
-		e.Job = Job{Since: ticket.Time(r.Number()), Policy: d.readText(&r), Loan: ticket.ReadID(&r)}
+		e.Job = Job{Since: ticket.Time(r.Number()), Policy: d.readText(&r), DispatchID: ticket.ReadID(&r)}
 		for range r.Count() {
 			e.Job.Refusers = append(e.Job.Refusers, r.Number())
 		}

@@ -65,7 +65,7 @@ type DB struct {
 	*pebble.DB
 
 	dir       string
-	fence     *fence
+	barrier   *barrier
 	scheduler *scheduler
 	log       *slog.Logger
 	memTable  uint64
@@ -86,23 +86,23 @@ type DB struct {
 // a missing table, and for damage that an earlier opening has met.
 func Open(dir string, o Options) (db *DB, err error) {
 	db = &DB{
-		fence: newFence(o.FS, dir, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
+		barrier: newBarrier(o.FS, dir, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
 		log: slog.New(logging.LimitRepeated(o.Logger.Handler())), dir: dir, onDamage: o.OnDamage,
 	}
 	if db.onDamage == nil {
 		db.onDamage = db.Fail
 	}
-	if err := db.fence.checkDirectory(); err != nil {
+	if err := db.barrier.checkDirectory(); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if r := recover(); r != nil { // Pebble panics on some failed writes
-			db.fence.trip(fmt.Errorf("%v", r))
+			db.barrier.trip(fmt.Errorf("%v", r))
 			db, err = nil, fmt.Errorf("opening pebble: %v", r)
 		}
 	}()
 	p := &pebble.Options{
-		FS:                    db.fence,
+		FS:                    db.barrier,
 		Cache:                 o.Cache,
 		MemTableSize:          o.MemTableBytes,
 		MaxOpenFiles:          o.OpenFiles,
@@ -116,7 +116,7 @@ func Open(dir string, o Options) (db *DB, err error) {
 		// Not the newest: with sync chunks in the log, the loss of an interval without fsync would
 		// count as corruption.
 		FormatMajorVersion: pebble.FormatColumnarBlocks,
-		Logger:             pebbleLog{db.fence, o.Logger},
+		Logger:             pebbleLog{db.barrier, o.Logger},
 		EventListener: &pebble.EventListener{
 			BackgroundError: db.onBackgroundError,
 			DataCorruption:  db.onCorruption,
@@ -129,11 +129,11 @@ func Open(dir string, o Options) (db *DB, err error) {
 		o.Tune(p)
 	}
 	db.DB, err = pebble.Open(dir, p)
-	db.fence.opening.Store(false)
+	db.barrier.opening.Store(false)
 	if err != nil {
-		db.fence.trip(classify(err))
-		db.fence.synced.close(false)
-		return nil, db.fence.cause
+		db.barrier.trip(classify(err))
+		db.barrier.synced.close(false)
+		return nil, db.barrier.cause
 	}
 	if err = db.Err(); err == nil {
 		err = db.verifyIfSuspect()
@@ -145,29 +145,29 @@ func Open(dir string, o Options) (db *DB, err error) {
 }
 
 // Err returns the first failed write, nil if there was none.
-func (db *DB) Err() error { return db.fence.err() }
+func (db *DB) Err() error { return db.barrier.err() }
 
 // Failed is closed at the first failed write.
-func (db *DB) Failed() <-chan struct{} { return db.fence.tripped }
+func (db *DB) Failed() <-chan struct{} { return db.barrier.tripped }
 
 // Fail cuts the database off from the disk, as a failed write does.
-func (db *DB) Fail(err error) { db.fence.trip(err) }
+func (db *DB) Fail(err error) { db.barrier.trip(err) }
 
 // SyncLogs syncs all earlier writes, with Options.DeferSync.
-func (db *DB) SyncLogs() error { return db.fence.syncLogs() }
+func (db *DB) SyncLogs() error { return db.barrier.syncLogs() }
 
 // Write applies a batch. Its error is the first failed write of the database, which
 // may have been another one: whether the batch is on the disk is not known then.
 func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer func() {
 		if r := recover(); r != nil { // Pebble panics on some failed writes
-			db.fence.trip(fmt.Errorf("%v", r))
+			db.barrier.trip(fmt.Errorf("%v", r))
 			err = db.Err()
 		}
 	}()
 	db.makeRoom(b.Len())
 	if err := db.Apply(b, o); err != nil {
-		db.fence.trip(err)
+		db.barrier.trip(err)
 	}
 	return db.Err()
 }
@@ -180,7 +180,7 @@ func (db *DB) Checkpoint(dir string) (err error) {
 		if cause, ok := r.(error); ok && errors.Is(cause, errOutsideDir) {
 			err = cause
 		} else if r != nil {
-			db.fence.trip(fmt.Errorf("%v", r))
+			db.barrier.trip(fmt.Errorf("%v", r))
 			err = db.Err()
 		}
 	}()
@@ -191,18 +191,18 @@ func (db *DB) Checkpoint(dir string) (err error) {
 			return err
 		}
 	}
-	synced := db.fence.synced.load()
+	synced := db.barrier.synced.load()
 	if err = db.DB.Checkpoint(dir, pebble.WithFlushedWAL()); db.Err() != nil {
 		return db.Err()
 	}
 	if err == nil {
-		err = checkLogs(db.fence.FS, dir, synced)
+		err = checkLogs(db.barrier.FS, dir, synced)
 	}
 	if err != nil {
 		db.diagnoseCheckpoint(err)
 		return err
 	}
-	return atomicfile.Replace(db.fence.FS, db.fence.PathJoin(dir, syncedFile), synced.appendBinary(nil))
+	return atomicfile.Replace(db.barrier.FS, db.barrier.PathJoin(dir, syncedFile), synced.appendBinary(nil))
 }
 
 // diagnoseCheckpoint repairs or reports the damage that has made a checkpoint fail, because it would fail again.
@@ -246,7 +246,7 @@ func (db *DB) makeRoom(n int) {
 		select {
 		case <-db.eased:
 		case <-time.After(congestionLook): // should an event be missed
-		case <-db.fence.tripped:
+		case <-db.barrier.tripped:
 			return
 		}
 	}
@@ -262,7 +262,7 @@ func (db *DB) Close() error {
 	db.closeMu.Lock()
 	db.isClosed = true
 	db.closeMu.Unlock()
-	defer func() { db.fence.synced.close(db.Err() == nil) }()
+	defer func() { db.barrier.synced.close(db.Err() == nil) }()
 	if err := db.DB.Close(); err != nil {
 		return fmt.Errorf("closing pebble: %w", err)
 	}
@@ -271,7 +271,7 @@ func (db *DB) Close() error {
 
 // Detach returns when nothing of a database that has failed is on its way to the
 // disk any more: the directory can be opened again.
-func (db *DB) Detach() { db.fence.drain() }
+func (db *DB) Detach() { db.barrier.drain() }
 
 // Abandon closes a database that has failed as far as Pebble lets it. If the disk
 // hangs, its goroutines and memtables stay behind.
@@ -297,7 +297,7 @@ func (db *DB) onJobEnd(err error) {
 const statsPause = 100 * time.Millisecond
 
 // onBackgroundError is called by Pebble when a flush, a compaction or the collection of statistics failed; a
-// failed write has tripped the fence by then.
+// failed write has tripped the barrier by then.
 func (db *DB) onBackgroundError(err error) {
 	db.scheduler.pause()
 	if db.Err() == nil {
@@ -314,10 +314,10 @@ func (db *DB) onBackgroundError(err error) {
 	}
 }
 
-// pebbleLog receives Pebble's log. Fatalf, after which Pebble cannot continue, trips the fence
+// pebbleLog receives Pebble's log. Fatalf, after which Pebble cannot continue, trips the barrier
 // instead of ending the process.
 type pebbleLog struct {
-	f   *fence
+	f   *barrier
 	log *slog.Logger
 }
 

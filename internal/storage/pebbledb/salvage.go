@@ -96,7 +96,7 @@ func (fs manifestOnly) List(dir string) ([]string, error) {
 }
 
 func (s *Salvage) listLiveTables(missing []string) (tables []salvagedTable, err error) {
-	f := newFence(s.fs, s.dir, false, 0)
+	f := newBarrier(s.fs, s.dir, false, 0)
 	o := &pebble.Options{FS: manifestOnly{f, missing}, ReadOnly: true, DisableConsistencyCheck: true, Logger: pebbleLog{f, slog.New(slog.DiscardHandler)}}
 	o.Experimental.CompactionScheduler = newScheduler()
 	db, err := pebble.Open(s.dir, o)

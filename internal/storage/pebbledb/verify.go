@@ -40,7 +40,7 @@ func classify(err error) error {
 }
 
 // checkDirectory runs before Pebble opens a directory, because Pebble deletes the files that a damaged manifest omits.
-func (f *fence) checkDirectory() (err error) {
+func (f *barrier) checkDirectory() (err error) {
 	dir := f.synced.dir
 	names, err := f.FS.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -61,21 +61,21 @@ func (f *fence) checkDirectory() (err error) {
 
 // verifyIfSuspect verifies the tables of a database in which an earlier opening has met damage.
 func (db *DB) verifyIfSuspect() error {
-	path := db.fence.PathJoin(db.dir, suspectFile)
-	if !atomicfile.Exists(db.fence, path) {
+	path := db.barrier.PathJoin(db.dir, suspectFile)
+	if !atomicfile.Exists(db.barrier, path) {
 		return nil
 	}
 	if err := db.verifyTables(Unpaced); err != nil {
 		return err
 	}
-	return db.fence.Remove(path)
+	return db.barrier.Remove(path)
 }
 
 // ReportDamage makes the next Open verify the database, and calls Options.OnDamage.
 func (db *DB) ReportDamage(err error) {
 	if !db.isSuspect.Swap(true) {
 		// Without the file, the damage is found again when it is read.
-		_ = atomicfile.Replace(db.fence.FS, db.fence.PathJoin(db.dir, suspectFile), nil)
+		_ = atomicfile.Replace(db.barrier.FS, db.barrier.PathJoin(db.dir, suspectFile), nil)
 	}
 	db.onDamage(err)
 }
@@ -95,7 +95,7 @@ func (db *DB) Verify(pace Pace) error {
 
 // verifyLogs repairs a damaged log with a flush, because its content is still in memory.
 func (db *DB) verifyLogs() error {
-	check := func() error { return checkLogs(db.fence.FS, db.dir, db.fence.synced.load()) }
+	check := func() error { return checkLogs(db.barrier.FS, db.dir, db.barrier.synced.load()) }
 	damage := check()
 	for former := ""; errors.Is(damage, ErrDamaged) && damage.Error() != former; { // Pebble may have deleted the file meanwhile
 		former, damage = damage.Error(), check()
@@ -119,7 +119,7 @@ func (db *DB) verifyTables(pace Pace) error {
 		if err := pace(int64(t.Size)); err != nil {
 			return err
 		}
-		failure := VerifyFile(db.fence.FS, db.fence.PathJoin(db.dir, tableName(t)))
+		failure := VerifyFile(db.barrier.FS, db.barrier.PathJoin(db.dir, tableName(t)))
 		if failure == nil {
 			continue
 		}

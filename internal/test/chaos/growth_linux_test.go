@@ -150,7 +150,7 @@ func (c *growthCell) cut(ctx context.Context) {
 	restore := cutAll(c.relays)
 	defer restore()
 	c.connectHalfAlone(ctx)
-	if c.prefix == "" { // jobs wait for a silent node, because it may still be lending them
+	if c.prefix == "" { // jobs wait for a silent node, because it may still be dispatching them
 		c.fleet.awaitMessages(ctx)
 	}
 	restore()

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -119,7 +119,7 @@ func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaitin
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
-func (w *witness) recordLoan(to lending.Member, m *message.Message) {
+func (w *witness) recordDispatch(to dispatch.Member, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
@@ -130,7 +130,7 @@ func (w *witness) recordLoan(to lending.Member, m *message.Message) {
 	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload))})
 }
 
-func (w *witness) recordRefusal(by lending.Member, m *message.Message) {
+func (w *witness) recordRefusal(by dispatch.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()

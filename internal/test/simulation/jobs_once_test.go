@@ -24,8 +24,8 @@ func TestQoS0JobIsNotRepeatedAfterACrash(t *testing.T) {
 	for _, isDurable := range []bool{false, true} {
 		bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings}, func(c *simulation.Cluster) {
 			declareJobs(c)
-			lender, home := c.Nodes[0], c.Nodes[1]
-			pub, worker := connect(c, "pub", 5, false, lender), connect(c, "worker", 5, isDurable, home)
+			dispatcher, home := c.Nodes[0], c.Nodes[1]
+			pub, worker := connect(c, "pub", 5, false, dispatcher), connect(c, "worker", 5, isDurable, home)
 			subscribe(c, worker, "$share/g/jobs", 2)
 			publish(c, pub, "jobs", "first", 2, false)
 			time.Sleep(time.Second)
@@ -34,7 +34,7 @@ func TestQoS0JobIsNotRepeatedAfterACrash(t *testing.T) {
 				time.Sleep(100 * time.Microsecond)
 			}
 			home.Kill()
-			other := connect(c, "other", 5, false, lender)
+			other := connect(c, "other", 5, false, dispatcher)
 			subscribe(c, other, "$share/g/jobs", 2)
 			time.Sleep(15 * time.Second)
 			publish(c, pub, "jobs", "last", 2, false)
@@ -78,8 +78,8 @@ func TestRemovedNodeReturnsWithoutItsTakenJobs(t *testing.T) {
 func TestJobOutlivesTheNodeOfItsOnlyMember(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 2}, func(c *simulation.Cluster) {
-		lender, home := c.Nodes[0], c.Nodes[1]
-		pub, worker := connect(c, "pub", 5, false, lender), connect(c, "worker", 5, false, home)
+		dispatcher, home := c.Nodes[0], c.Nodes[1]
+		pub, worker := connect(c, "pub", 5, false, dispatcher), connect(c, "worker", 5, false, home)
 		subscribe(c, worker, "$share/g/jobs", 1)
 		publish(c, pub, "jobs", "first", 1, false)
 		time.Sleep(time.Second)
@@ -88,7 +88,7 @@ func TestJobOutlivesTheNodeOfItsOnlyMember(t *testing.T) {
 		startNode(c, home)
 		c.AwaitSettled()
 		time.Sleep(5 * time.Second)
-		other := connect(c, "other", 5, false, lender)
+		other := connect(c, "other", 5, false, dispatcher)
 		subscribe(c, other, "$share/g/jobs", 1)
 		expect(c, other, "kept")
 	})
@@ -115,20 +115,20 @@ func TestJobReturnsFromAMemberWhoseFormerNodeIsDown(t *testing.T) {
 func TestJobsForAVanishedPartitionReturn(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith("message_store.copies", "1"), func(c *simulation.Cluster) {
-		lender, home := c.Nodes[0], c.Nodes[1]
+		dispatcher, home := c.Nodes[0], c.Nodes[1]
 		worker := connect(c, "worker", 5, true, home)
 		subscribe(c, worker, "$share/g/jobs", 2)
 		worker.Work = time.Second
-		pub, jobs := connect(c, "pub", 5, false, lender), strings.Split("abcdefghijklmnopqrstuvwxyz", "")
+		pub, jobs := connect(c, "pub", 5, false, dispatcher), strings.Split("abcdefghijklmnopqrstuvwxyz", "")
 		for _, job := range jobs {
 			publish(c, pub, "jobs", job, 2, false)
 		}
 		home.FillDisk()
 		time.Sleep(3 * time.Second)
-		lender.Stop()
+		dispatcher.Stop()
 		home.EmptyDisk()
 		home.Stop()
-		for _, step := range []func() error{lender.WipeMetadata, home.WipeMetadata, lender.Start, home.Start, func() error { return lender.Join(home) }} {
+		for _, step := range []func() error{dispatcher.WipeMetadata, home.WipeMetadata, dispatcher.Start, home.Start, func() error { return dispatcher.Join(home) }} {
 			time.Sleep(10 * time.Second)
 			if err := step(); err != nil {
 				c.T.Fatal(err)
@@ -139,7 +139,7 @@ func TestJobsForAVanishedPartitionReturn(t *testing.T) {
 	})
 }
 
-// Only the replica of the holder still shows which jobs it has lent.
+// Only the replica of the holder still shows which jobs it has dispatched.
 func TestJobsTakenByARemovedHolderAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3, LeaveTimeout: time.Minute}, func(c *simulation.Cluster) {
@@ -185,8 +185,8 @@ func TestRemovedNodeReturnsAtOnce(t *testing.T) {
 	})
 }
 
-// The holder cannot tell whether the other node of a pair lends its jobs too. It leaves QoS 0 jobs to that node until it is removed.
-func TestQoS0JobIsNotRepeatedInAFork(t *testing.T) {
+// The holder cannot tell whether the other node of a pair dispatches its jobs too. It leaves QoS 0 jobs to that node until it is removed.
+func TestQoS0JobIsNotRepeatedInASplitBrain(t *testing.T) {
 	t.Parallel()
 	for _, isRemoved := range []bool{false, true} {
 		bubble(t, pairWith("message_store.reassign_after", "3s"), func(c *simulation.Cluster) {

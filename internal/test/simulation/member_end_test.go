@@ -46,8 +46,8 @@ func TestJobsOutliveACleanStartOnAnotherNode(t *testing.T) {
 	}, map[byte]groupFigures{1: {waiting: 5}, 2: {dead: 5, letters: 5}})
 }
 
-// The lender fails before it has deleted the jobs from its outbox, and cannot offer them to the ended session again.
-func TestJobsOfAFailedLenderEndOnce(t *testing.T) {
+// The dispatcher fails before it has deleted the jobs from its outbox, and cannot offer them to the ended session again.
+func TestJobsOfAFailedDispatcherEndOnce(t *testing.T) {
 	t.Parallel()
 	for _, isRemoved := range []bool{false, true} {
 		t.Run(fmt.Sprint("removed=", isRemoved), func(t *testing.T) {
@@ -169,20 +169,20 @@ func TestCleanMemberFinishesItsJobsBeforeALeave(t *testing.T) {
 	})
 }
 
-// A member ends its session, and begins another one on the survivor after the tombstone of the first is gone. The lender may have lost the
-// answer for a completed job, and offer it again at its return.
+// A member ends its session, and begins another one on the survivor after the tombstone of the first is gone. The dispatcher may have
+// lost the answer for a completed job, and offer it again at its return.
 func TestNewSessionOnASurvivorDoesNotRepeatAJob(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings}, func(c *simulation.Cluster) {
-		home, lender := c.Nodes[0], c.Nodes[1]
+		home, dispatcher := c.Nodes[0], c.Nodes[1]
 		declareJobs(c)
 		worker := connect(c, "worker", 5, true, home)
 		subscribe(c, worker, "$share/g/jobs", 2)
-		publish(c, connect(c, "pub", 5, true, lender), "jobs", "once", 2, false)
+		publish(c, connect(c, "pub", 5, true, dispatcher), "jobs", "once", 2, false)
 		expect(c, worker, "once")
 		worker.End()
 		time.Sleep(10 * time.Second)
-		lender.Kill()
+		dispatcher.Kill()
 		connect(c, "worker", 5, true, home)
 		id := message.SessionID{ClientID: "worker"}
 		job := home.Parts().Groups.FormerTickets(id)[0]

@@ -16,7 +16,7 @@ func leaveBackupWorker(c *simulation.Cluster, id string, n *simulation.Node) *si
 	return worker
 }
 
-// The copy keeps the jobs that the survivor has lent from it.
+// The copy keeps the jobs that the survivor has dispatched from it.
 func TestBackupSkipsJobsTakenFromACopy(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
@@ -46,7 +46,7 @@ func TestRestoreOfAGroupWithoutSessions(t *testing.T) {
 			c.T.Fatal(err)
 		}
 		sent := publishSeries(c, c.Nodes[0], 5, 0)
-		for _, id := range []string{"ended", "hung"} { // the first job becomes a dead letter, and the second one a loan
+		for _, id := range []string{"ended", "hung"} { // the first job becomes a dead letter, and the second one stays with its member
 			worker := c.Client(id, 5, false)
 			worker.AckOnly = -1
 			if _, err := worker.Connect(c.Nodes[1]); err != nil {

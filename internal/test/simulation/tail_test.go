@@ -229,7 +229,7 @@ func TestCopyThatHasLostGroupsIsMadeAgain(t *testing.T) {
 }
 
 // The holder acknowledges a repeated PUBLISH from the last group of the copy. The node lacks that group, and goes on alone.
-func TestForkKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
+func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		home, holder := c.Nodes[0], c.Nodes[1]
@@ -275,7 +275,7 @@ func TestForkKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 }
 
 // A clean session has the message from the outbox in the copy. Its node restarts before the original outbox offers the message.
-func TestLaterCleanSessionMissesAMessageOfAFork(t *testing.T) {
+func TestLaterCleanSessionMissesAMessageOfASplitBrain(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		home, holder := c.Nodes[0], c.Nodes[1]
@@ -306,12 +306,12 @@ func TestLaterCleanSessionMissesAMessageOfAFork(t *testing.T) {
 }
 
 // Both sides of a cut deliver the same messages. The side on which they are complete can only be read long after the cut has ended.
-func TestForkIsRememberedUntilTheLastSourceIsMerged(t *testing.T) {
+func TestSplitBrainIsRememberedUntilTheLastSourceIsMerged(t *testing.T) {
 	t.Parallel()
 	for first := range 2 { // the order in which the journals are merged depends on the leader
 		bubble(t, pairWith(), func(c *simulation.Cluster) {
 			home, other := c.Nodes[first], c.Nodes[1-first]
-			sub := forkSession(c, home, other)
+			sub := splitSession(c, home, other)
 			other.FailStore(100, 100)
 			c.Heal()
 			time.Sleep(20 * time.Second)
@@ -322,12 +322,12 @@ func TestForkIsRememberedUntilTheLastSourceIsMerged(t *testing.T) {
 	}
 }
 
-// Only the metadata knew of the fork.
-func TestForkIsNoticedAfterAWipe(t *testing.T) {
+// Only the metadata knew of the split brain.
+func TestSplitBrainIsNoticedAfterAWipe(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
 		home, other := c.Nodes[0], c.Nodes[1]
-		sub := forkSession(c, home, other)
+		sub := splitSession(c, home, other)
 		for _, n := range c.Nodes {
 			n.Stop()
 			if err := n.WipeMetadata(); err != nil {
@@ -343,8 +343,8 @@ func TestForkIsNoticedAfterAWipe(t *testing.T) {
 	})
 }
 
-// forkSession returns a client that has completed its messages on other, and then begun them again on home. The two stay apart.
-func forkSession(c *simulation.Cluster, home, other *simulation.Node) *simulation.Client {
+// splitSession returns a client that has completed its messages on other, and then begun them again on home. The two stay apart.
+func splitSession(c *simulation.Cluster, home, other *simulation.Node) *simulation.Client {
 	awaitCopies(c)
 	sub := leaveSession(c, "sub", home)
 	sent := publishSeries(c, other, 5, 0)
@@ -371,28 +371,28 @@ func expectReleases(c *simulation.Cluster, sub *simulation.Client, on *simulatio
 	}
 }
 
-// The holder delivers a job from the copy, before its lender has offered it. The lender never hears of that.
+// The holder delivers a job from the copy, before its dispatcher has offered it. The dispatcher never hears of that.
 func TestStoredJobOfQoS0IsNotTakenBackFromADeadNode(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
-		lender, holder := c.Nodes[0], c.Nodes[1]
-		first, second := connect(c, "first", 5, true, holder), connect(c, "second", 5, true, lender)
+		dispatcher, holder := c.Nodes[0], c.Nodes[1]
+		first, second := connect(c, "first", 5, true, holder), connect(c, "second", 5, true, dispatcher)
 		subscribe(c, first, "$share/g/jobs", 2)
 		subscribe(c, second, "$share/g/jobs", 2)
 		second.Disconnect()
-		publisher, mover := connect(c, "publisher", 5, false, lender), leaveSession(c, "mover", lender)
+		publisher, mover := connect(c, "publisher", 5, false, dispatcher), leaveSession(c, "mover", dispatcher)
 		awaitCopies(c)
 		declareJobs(c)
 		publish(c, publisher, "jobs", "before", 2, false)
 		time.Sleep(time.Second)
-		c.Net.Partition(holder.Name, lender.Name)
+		c.Net.Partition(holder.Name, dispatcher.Name)
 		publisher.Publish("jobs", "job", 0, false)
 		time.Sleep(7 * time.Second)
 		mustResume(c, mover, holder) // opens the copy
 		expect(c, first, "before", "job")
 		holder.Kill()
 		c.Heal()
-		mustResume(c, second, lender)
+		mustResume(c, second, dispatcher)
 		if time.Sleep(time.Minute); len(second.Got()) > 0 {
 			c.T.Errorf("another member has got %v", second.Got())
 		}

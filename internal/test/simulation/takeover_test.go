@@ -21,7 +21,7 @@ func TestPair(t *testing.T) {
 		"a backlog reaches the survivor once":              pairBacklogFailsOver,
 		"a cut takes over no backlog":                      pairCutKeepsBacklog,
 		"jobs of a silent node do not block a worker":      pairSilentNodeBlocksNoWorker,
-		"identifiers of a fork are released":               pairForkReleasesIDs,
+		"identifiers of a split brain are released":        pairSplitBrainReleasesIDs,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -182,7 +182,7 @@ func pairSilentNodeBlocksNoWorker(c *simulation.Cluster, a, b *simulation.Node) 
 	expect(c, worker, append(jobs, later...)...)
 }
 
-func pairForkReleasesIDs(c *simulation.Cluster, a, b *simulation.Node) {
+func pairSplitBrainReleasesIDs(c *simulation.Cluster, a, b *simulation.Node) {
 	f := newFailover(c, a)
 	c.Split(c.Nodes[:1], c.Nodes[1:])
 	time.Sleep(5 * time.Second)

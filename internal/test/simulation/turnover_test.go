@@ -27,7 +27,7 @@ type turnover struct {
 	changeMember func(*simulation.Client)
 }
 
-// TestMemberTurnover has no forks and loses no copy, so it needs no allowance.
+// TestMemberTurnover has no split brain and loses no copy, so it needs no allowance.
 func TestMemberTurnover(t *testing.T) {
 	runSeeds(t, *turnoverSeeds, *budget/5, func(t *testing.T, seed uint64) {
 		runTurnover(t, seed, func(w *turnover) {

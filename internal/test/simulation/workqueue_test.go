@@ -254,7 +254,7 @@ func TestWorkQueueHungWorkerHoldsOnlyItsWindow(t *testing.T) {
 				time.Sleep(time.Second)
 				q.join(q.newWorker("w", true, 0), b)
 				q.expectFigures(groupFigures{inFlight: held, completed: 100 - held})
-				if m := a.Parts().Groups.Reports()[0].Members[0]; len(hung.Got()) != held || m.InFlight != held || m.Window != held || m.OldestLoan.IsZero() {
+				if m := a.Parts().Groups.Reports()[0].Members[0]; len(hung.Got()) != held || m.InFlight != held || m.Window != held || m.OldestDispatch.IsZero() {
 					q.T.Errorf("the worker got %d jobs, and is reported as %+v", len(hung.Got()), m)
 				}
 				q.restart(a)

@@ -72,8 +72,8 @@ type MemberReport struct {
 	Completed uint64
 	// LastAck is the time at which the member last completed a job, or zero.
 	LastAck time.Time
-	// OldestLoan is the time at which the member received the oldest job that it holds, or zero.
-	OldestLoan time.Time
+	// OldestDispatch is the time at which the member received the oldest job that it holds, or zero.
+	OldestDispatch time.Time
 }
 
 // Job is a message in a partition.

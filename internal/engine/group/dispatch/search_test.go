@@ -1,6 +1,6 @@
 //go:build !race
 
-package lending
+package dispatch
 
 import (
 	"flag"
@@ -16,9 +16,9 @@ import (
 )
 
 // This file searches all executions of a model of one group on three nodes (../../DESIGN.md). Pools, accounts and ticket sets are
-// the real ones. The steps around them follow the packages group, outbox and replica. The model has no forks.
+// the real ones. The steps around them follow the packages group, outbox and replica. The model has no split brain.
 //
-// Node 0 has accepted the QoS 2 jobs, and node 1 holds its replica. Nodes 1 and 2 each have a durable member. The grants for the
+// Node 0 has accepted the QoS 2 jobs, and node 1 holds its replica. Nodes 1 and 2 each have a durable member. The credits for the
 // partition of node 0 travel as frames; those for node 1 arrive at once.
 
 var isDeep = flag.Bool("deep", false, "search larger models, which takes minutes")
@@ -36,51 +36,51 @@ const (
 	hoarded = "a member holds more than its window"
 )
 
-// A job gets at most one loan of each kind. The number of a loan is job*kinds + kind.
+// A job has at most one attempt of each kind. The number of an attempt is job*kinds + kind.
 const (
-	fromLane = iota
+	fromSegment = iota
 	fromReplica
 	afterReturn
 	kinds
 )
 
-func ticketOf(loan int) ticket.Ticket {
-	job := ticket.Time(loan / kinds)
-	return ticket.Ticket{ID: ticket.ID{Run: ticket.Run(loan%kinds + 1), Time: job + 1}, Previous: job}
+func ticketOf(attempt int) ticket.Ticket {
+	job := ticket.Time(attempt / kinds)
+	return ticket.Ticket{ID: ticket.ID{Run: ticket.Run(attempt%kinds + 1), Time: job + 1}, Previous: job}
 }
 
-// grant is a Grant in four bytes.
-type grant struct {
+// credit is a Credit in four bytes.
+type credit struct {
 	isSet           bool
 	room, run, time uint8
 }
 
 // call is an operation on a pool or on a member's node.
 type call struct {
-	verb      verb
-	who, loan int // a member for a pool, and a partition for a member
-	grant     grant
+	verb         verb
+	who, attempt int // a member for a pool, and a partition for a member
+	credit       credit
 }
 
 type verb byte
 
 const (
-	lend verb = iota
-	recordGrant
+	dispatch verb = iota
+	recordCredit
 	forgetUnderway
 	setOnline
 	ask
-	borrow
+	receive
 	complete
 	giveBack
 	restart
 )
 
 type outcome struct {
-	next   uint16
-	ok     bool
-	member int
-	grants [2]grant
+	next    uint16
+	ok      bool
+	member  int
+	credits [2]credit
 }
 
 // machine numbers the states of a real object. It repeats the calls that led to a state, instead of copying the object.
@@ -123,13 +123,13 @@ func (p *realPool) apply(c call) (o outcome) {
 	switch b := p.Find(strconv.Itoa(c.who)); c.verb {
 	case setOnline: // who is the first online member
 		p.Replace([]Member{{ClientID: "0", Node: 1, IsOnline: c.who == 0}, {ClientID: "1", Node: 2, IsOnline: true}})
-	case lend:
+	case dispatch:
 		if b = p.Choose(Request{Policy: Random}); b != nil {
-			p.RecordLoan(b, ticketOf(c.loan).ID)
+			p.RecordDispatch(b, ticketOf(c.attempt).ID)
 			o.ok, o.member = true, int(b.Node-1)
 		}
-	case recordGrant:
-		p.RecordGrant(b, 1, Grant{Room: int(c.grant.room), Last: ticket.ID{Run: ticket.Run(c.grant.run), Time: ticket.Time(c.grant.time)}})
+	case recordCredit:
+		p.RecordCredit(b, 1, Credit{Room: int(c.credit.room), Last: ticket.ID{Run: ticket.Run(c.credit.run), Time: ticket.Time(c.credit.time)}})
 	case ask, forgetUnderway:
 		if o.ok = b.IsOnline && !b.HasRoom(); o.ok && c.verb == forgetUnderway {
 			b.ForgetUnderway()
@@ -155,11 +155,11 @@ type realMember struct {
 
 func (m *realMember) apply(c call) (o outcome) {
 	const now = 2 * activeTime
-	switch t := ticketOf(c.loan); c.verb {
+	switch t := ticketOf(c.attempt); c.verb {
 	case ask:
 		m.RecordQuestion(message.NodeID(c.who))
-	case borrow:
-		isNew := m.Open(t.ID, Loan{Lender: message.NodeID(c.who), Since: now})
+	case receive:
+		isNew := m.Open(t.ID, Job{Dispatcher: message.NodeID(c.who), Since: now})
 		if o.ok = m.seen.Judge(t.ID, ticket.ID{}) == ticket.New; o.ok {
 			m.seen.Add(t)
 		} else if isNew {
@@ -170,24 +170,24 @@ func (m *realMember) apply(c call) (o outcome) {
 	case restart:
 		m.Account = Account{}
 	}
-	m.Divide(Limits{Jobs: m.limit, Fixed: m.limit}, now, func(to message.NodeID, g Grant) {
-		o.grants[to] = grant{true, uint8(g.Room), uint8(g.Last.Run), uint8(g.Last.Time)}
+	m.Divide(Limits{Jobs: m.limit, Fixed: m.limit}, now, func(to message.NodeID, g Credit) {
+		o.credits[to] = credit{true, uint8(g.Room), uint8(g.Last.Run), uint8(g.Last.Time)}
 	})
 	return o
 }
 
 // describe leaves out the window, which is fixed.
 func (m *realMember) describe() string {
-	slices.SortFunc(m.lenders, func(a, b lender) int { return int(a.node) - int(b.node) })
+	slices.SortFunc(m.dispatchers, func(a, b dispatcher) int { return int(a.node) - int(b.node) })
 	slices.SortFunc(m.seen, func(a, b ticket.RunSpans) int { return int(a.Run) - int(b.Run) })
-	return fmt.Sprint(m.loans, m.lenders, m.seen)
+	return fmt.Sprint(m.jobs, m.dispatchers, m.seen)
 }
 
 // budget has the remaining events of each kind: crashes of node 0, restarts of another node, lost or reordered frames, and
 // disconnects of the member on node 1.
 type budget struct{ crashes, restarts, mishaps, leaves uint8 }
 
-// A loan has these flags.
+// An attempt has these flags.
 const (
 	toSecond = 1 << iota // its member is on node 2
 	inTail               // the replica lacks its batch
@@ -198,13 +198,13 @@ const (
 
 type world struct {
 	budget
-	pools, members [2]uint16   // states of machines
-	grants         [2][2]grant // on their way from each member to node 0, oldest first
-	loans          [maxJobs * kinds]uint8
+	pools, members [2]uint16    // states of machines
+	credits        [2][2]credit // on their way from each member to node 0, oldest first
+	attempts       [maxJobs * kinds]uint8
 	completed      [maxJobs]uint8
 
 	// These have one bit for each job.
-	lane, replica, adopted, taken, returned uint8
+	segment, replica, adopted, taken, returned uint8
 
 	isDown, isFenced, isHeld bool
 	firstOnline              uint8
@@ -222,7 +222,7 @@ type model struct {
 
 func (m model) run() search.Result {
 	m.members = newMachine(func() object { return &realMember{limit: m.window} })
-	w := world{budget: m.budget, lane: 1<<m.jobs - 1, replica: 1<<m.jobs - 1}
+	w := world{budget: m.budget, segment: 1<<m.jobs - 1, replica: 1<<m.jobs - 1}
 	for p := range m.pools {
 		m.pools[p] = newMachine(func() object { return &realPool{Pool{Self: message.NodeID(p)}} })
 	}
@@ -236,7 +236,7 @@ func (m *model) chance(name string, of int, w world) {
 }
 
 func (w *world) countHeld(member int) (n int) {
-	for _, l := range w.loans {
+	for _, l := range w.attempts {
 		if l&inQueue != 0 && int(l&toSecond) == member {
 			n++
 		}
@@ -244,11 +244,11 @@ func (w *world) countHeld(member int) (n int) {
 	return n
 }
 
-// FindFault checks that accepted = waiting + lent + completed, for each job and in the replicated state.
+// FindFault checks that accepted = waiting + dispatched + completed, for each job and in the replicated state.
 func (m *model) FindFault(w world) string {
 	for job := range m.jobs {
 		n := (w.replica&^w.taken)>>job&1 + w.returned>>job&1 + w.completed[job]
-		for _, l := range w.loans[job*kinds:][:kinds] {
+		for _, l := range w.attempts[job*kinds:][:kinds] {
 			if l&inQueue != 0 || l&(inOutbox|hasArrived) == inOutbox {
 				n++
 			}
@@ -265,7 +265,7 @@ func (m *model) FindFault(w world) string {
 
 // IsSettled: no job waits while a member has room. Neither a member's progress nor the return of node 0 may be needed for that.
 func (m *model) IsSettled(w world) bool {
-	if slices.ContainsFunc(w.loans[:], func(l uint8) bool { return l&(inOutbox|hasArrived) == inOutbox }) {
+	if slices.ContainsFunc(w.attempts[:], func(l uint8) bool { return l&(inOutbox|hasArrived) == inOutbox }) {
 		return false
 	}
 	return w.replica&^w.taken|w.returned == 0 || w.countHeld(int(w.firstOnline)) >= m.window && w.countHeld(1) >= m.window
@@ -274,18 +274,18 @@ func (m *model) IsSettled(w world) bool {
 func (m *model) Next(w world, visit func(search.Step, world)) {
 	m.visit = visit
 	for i := range 2 {
-		m.lendJob(w, i)
-		m.receiveGrant(w, i)
+		m.dispatchJob(w, i)
+		m.receiveCredit(w, i)
 		m.restartMember(w, i)
 		m.tick(w, origin, i)
 		m.tick(w, holder, i)
 	}
-	for loan, l := range w.loans {
+	for attempt, l := range w.attempts {
 		if l&inOutbox != 0 {
-			m.offerLoan(w, loan)
+			m.offerJob(w, attempt)
 		}
 		if l&inQueue != 0 {
-			m.finishLoan(w, loan)
+			m.finishJob(w, attempt)
 		}
 	}
 	if w.isDown {
@@ -310,49 +310,49 @@ func (m *model) openPool(w *world, p int) {
 	}
 }
 
-// callMember sends the grants that a call causes. A third one on its way replaces the oldest.
+// callMember sends the credits that a call causes. A third one on its way replaces the oldest.
 func (m *model) callMember(w *world, member int, c call) bool {
 	o := m.members.apply(&w.members[member], c)
-	if g := o.grants[holder]; g.isSet && w.pools[holder] != 0 {
-		m.pools[holder].apply(&w.pools[holder], call{verb: recordGrant, who: member, grant: g})
+	if g := o.credits[holder]; g.isSet && w.pools[holder] != 0 {
+		m.pools[holder].apply(&w.pools[holder], call{verb: recordCredit, who: member, credit: g})
 	}
-	switch g, link := o.grants[origin], &w.grants[member]; {
+	switch g, link := o.credits[origin], &w.credits[member]; {
 	case !g.isSet || w.pools[origin] == 0:
 	case !link[0].isSet:
 		link[0] = g
 	case !link[1].isSet:
 		link[1] = g
 	default:
-		*link = [2]grant{link[1], g}
+		*link = [2]credit{link[1], g}
 	}
 	return o.ok
 }
 
-func (m *model) receiveGrant(w world, member int) {
-	link := w.grants[member]
+func (m *model) receiveCredit(w world, member int) {
+	link := w.credits[member]
 	if !link[0].isSet {
 		return
 	}
-	w.grants[member] = [2]grant{link[1]}
+	w.credits[member] = [2]credit{link[1]}
 	if mishap := w; w.mishaps > 0 {
 		mishap.mishaps--
-		m.chance("lose a grant of", member, mishap)
-		if mishap.grants[member][1] = link[0]; link[1].isSet {
-			m.chance("reorder the grants of", member, mishap)
+		m.chance("lose a credit of", member, mishap)
+		if mishap.credits[member][1] = link[0]; link[1].isSet {
+			m.chance("reorder the credits of", member, mishap)
 		}
 	}
-	m.pools[origin].apply(&w.pools[origin], call{verb: recordGrant, who: member, grant: link[0]})
-	m.step("grant of", member, w)
+	m.pools[origin].apply(&w.pools[origin], call{verb: recordCredit, who: member, credit: link[0]})
+	m.step("credit of", member, w)
 }
 
 // tick repeats a question. It is not needed before the first failure, and so does not happen.
 func (m *model) tick(w world, p, member int) {
-	if w.pools[p] == 0 || w.budget == m.budget || p == origin && w.grants[member][0].isSet || m.without == "repeating questions" {
+	if w.pools[p] == 0 || w.budget == m.budget || p == origin && w.credits[member][0].isSet || m.without == "repeating questions" {
 		return
 	}
 	c := call{verb: forgetUnderway, who: member}
-	for loan, l := range w.loans {
-		if l&(inTail|inOutbox) != 0 && int(l&toSecond) == member && min(loan%kinds, holder) == p {
+	for attempt, l := range w.attempts {
+		if l&(inTail|inOutbox) != 0 && int(l&toSecond) == member && min(attempt%kinds, holder) == p {
 			c.verb = ask
 		}
 	}
@@ -362,75 +362,75 @@ func (m *model) tick(w world, p, member int) {
 	}
 }
 
-func (m *model) lendJob(w world, p int) {
-	lane, kind, flag := &w.lane, fromLane, uint8(inTail)
+func (m *model) dispatchJob(w world, p int) {
+	segment, kind, flag := &w.segment, fromSegment, uint8(inTail)
 	switch {
 	case p == origin && (w.isDown || w.isHeld):
 		return
 	case p == holder && w.returned != 0:
-		lane, kind, flag = &w.returned, afterReturn, inOutbox
+		segment, kind, flag = &w.returned, afterReturn, inOutbox
 	case p == holder:
-		lane, kind, flag = &w.adopted, fromReplica, inOutbox
+		segment, kind, flag = &w.adopted, fromReplica, inOutbox
 	}
-	job := bits.TrailingZeros8(*lane)
-	if *lane == 0 {
+	job := bits.TrailingZeros8(*segment)
+	if *segment == 0 {
 		return
 	}
-	o := m.pools[p].apply(&w.pools[p], call{verb: lend, loan: job*kinds + kind})
+	o := m.pools[p].apply(&w.pools[p], call{verb: dispatch, attempt: job*kinds + kind})
 	if !o.ok {
 		return
 	}
-	*lane &^= 1 << job
-	if w.loans[job*kinds+kind] = flag | uint8(o.member); kind == fromReplica {
+	*segment &^= 1 << job
+	if w.attempts[job*kinds+kind] = flag | uint8(o.member); kind == fromReplica {
 		w.taken |= 1 << job
 	}
-	if w.lane == 0 { // the pool has no further effect
-		w.pools[origin], w.grants = 0, [2][2]grant{}
+	if w.segment == 0 { // the pool has no further effect
+		w.pools[origin], w.credits = 0, [2][2]credit{}
 	}
-	m.step([...]string{"lend", "lend from the replica", "lend again"}[kind], job, w)
+	m.step([...]string{"dispatch", "dispatch from the replica", "dispatch again"}[kind], job, w)
 }
 
-func (m *model) offerLoan(w world, loan int) {
-	l, from := &w.loans[loan], min(loan%kinds, holder)
+func (m *model) offerJob(w world, attempt int) {
+	l, from := &w.attempts[attempt], min(attempt%kinds, holder)
 	isFromStandIn := from == origin && w.isDown
 	if isFromStandIn {
 		if from = holder; !w.isFenced {
 			return
 		}
 	}
-	if m.callMember(&w, int(*l&toSecond), call{verb: borrow, who: from, loan: loan}) {
+	if m.callMember(&w, int(*l&toSecond), call{verb: receive, who: from, attempt: attempt}) {
 		*l |= hasArrived | inQueue
 	}
 	if isFromStandIn {
-		m.step("stand-in offers", loan/kinds, w)
+		m.step("stand-in offers", attempt/kinds, w)
 		return
 	}
 	if mishap := w; w.mishaps > 0 {
 		mishap.mishaps--
-		m.chance("offer without an answer", loan/kinds, mishap)
+		m.chance("offer without an answer", attempt/kinds, mishap)
 	}
 	*l &^= inOutbox
-	m.step("offer", loan/kinds, w)
+	m.step("offer", attempt/kinds, w)
 }
 
-func (m *model) finishLoan(w world, loan int) {
-	member, job := int(w.loans[loan]&toSecond), loan/kinds
-	if w.loans[loan] &^= inQueue; member < int(w.firstOnline) {
+func (m *model) finishJob(w world, attempt int) {
+	member, job := int(w.attempts[attempt]&toSecond), attempt/kinds
+	if w.attempts[attempt] &^= inQueue; member < int(w.firstOnline) {
 		w.returned |= 1 << job
-		m.callMember(&w, member, call{verb: giveBack, loan: loan})
+		m.callMember(&w, member, call{verb: giveBack, attempt: attempt})
 		m.step("give back", job, w)
 		return
 	}
 	w.completed[job]++
-	m.callMember(&w, member, call{verb: complete, loan: loan})
+	m.callMember(&w, member, call{verb: complete, attempt: attempt})
 	m.chance("complete", job, w)
 }
 
 func (m *model) replicate(w world) {
-	w.replica = w.lane
-	for i, l := range w.loans {
+	w.replica = w.segment
+	for i, l := range w.attempts {
 		if l&inTail != 0 {
-			w.loans[i] ^= inTail | inOutbox
+			w.attempts[i] ^= inTail | inOutbox
 		}
 	}
 	m.step("replicate", origin, w)
@@ -439,7 +439,7 @@ func (m *model) replicate(w world) {
 func (m *model) crashOrigin(w world) {
 	if w.crashes > 0 {
 		w.crashes--
-		w.isDown, w.isHeld, w.pools[origin], w.grants = true, false, 0, [2][2]grant{}
+		w.isDown, w.isHeld, w.pools[origin], w.credits = true, false, 0, [2][2]credit{}
 		m.chance("crash", origin, w)
 	}
 }
@@ -454,10 +454,10 @@ func (m *model) takeOver(w world) {
 
 func (m *model) returnOrigin(w world) {
 	if w.isFenced && m.without != "dropping the tail" {
-		w.lane = w.replica
-		for i, l := range w.loans {
+		w.segment = w.replica
+		for i, l := range w.attempts {
 			if l&inTail != 0 {
-				w.loans[i] = 0
+				w.attempts[i] = 0
 			}
 		}
 	}
@@ -470,9 +470,9 @@ func (m *model) askForTaken(w world) {
 		return
 	}
 	if w.isHeld, w.adopted = false, 0; m.without != "asking for taken jobs" {
-		w.lane &^= w.taken
+		w.segment &^= w.taken
 	}
-	if w.lane != 0 {
+	if w.segment != 0 {
 		m.openPool(&w, origin)
 	}
 	m.step("release the jobs of", origin, w)

@@ -1,4 +1,4 @@
-package lending
+package dispatch
 
 import (
 	"fmt"
@@ -17,16 +17,16 @@ func newPool(members string, room int) *Pool {
 	for _, id := range strings.Split(members, "") {
 		list = append(list, Member{ClientID: id, Node: 1 + message.NodeID(fields.Flag(id < "a")), IsOnline: id != "x"})
 	}
-	for _, b := range p.Replace(list) {
-		p.RecordGrant(b, 1, Grant{Room: room})
+	for _, w := range p.Replace(list) {
+		p.RecordCredit(w, 1, Credit{Room: room})
 	}
 	return p
 }
 
-func lendAll(p *Pool, r Request) (got string) {
-	for b := p.Choose(r); b != nil; b = p.Choose(r) {
-		got += b.ClientID
-		p.RecordLoan(b, ticket.ID{Run: 1, Time: ticket.Time(len(got))})
+func dispatchAll(p *Pool, r Request) (got string) {
+	for w := p.Choose(r); w != nil; w = p.Choose(r) {
+		got += w.ClientID
+		p.RecordDispatch(w, ticket.ID{Run: 1, Time: ticket.Time(len(got))})
 	}
 	return got
 }
@@ -46,7 +46,7 @@ func TestPolicies(t *testing.T) {
 		{Request{Policy: LocalOnly, HasWaited: true}, "xB", ""},
 		{Request{Policy: LocalOnly}, "B", "BB"},
 	} {
-		if got := lendAll(newPool(c.members, 2), c.Request); got != c.want {
+		if got := dispatchAll(newPool(c.members, 2), c.Request); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -77,9 +77,9 @@ func TestWeightsStay(t *testing.T) {
 
 func TestIdleMemberPrecedesABusyOne(t *testing.T) {
 	p := newPool("abC", 0)
-	p.RecordGrant(p.Find("a"), 1, Grant{Room: 2, Slow: 2, Trial: 1})
-	p.RecordGrant(p.Find("b"), 1, Grant{Room: 2, Slow: 1})
-	p.RecordGrant(p.Find("C"), 1, Grant{Room: 1})
+	p.RecordCredit(p.Find("a"), 1, Credit{Room: 2, Slow: 2, Trial: 1})
+	p.RecordCredit(p.Find("b"), 1, Credit{Room: 2, Slow: 1})
+	p.RecordCredit(p.Find("C"), 1, Credit{Room: 1})
 	for _, step := range []struct {
 		Request
 		want string
@@ -88,7 +88,7 @@ func TestIdleMemberPrecedesABusyOne(t *testing.T) {
 		{Request{Policy: PreferLocal, HasWaited: true, Waiting: 3}, "Cab"},
 		{Request{Policy: PreferLocal, Waiting: 4}, "a"},
 	} {
-		if got := lendAll(p, step.Request); got != step.want {
+		if got := dispatchAll(p, step.Request); got != step.want {
 			t.Errorf("%+v: got %q", step, got)
 		}
 	}
@@ -97,14 +97,14 @@ func TestIdleMemberPrecedesABusyOne(t *testing.T) {
 func TestChangesKeepTheCensusAndTheLines(t *testing.T) {
 	p := newPool("abC", 1)
 	joined := p.Apply(Change{Member: Member{ClientID: "d", Node: 1, IsOnline: true, IsDurable: true}})
-	p.RecordGrant(joined, 1, Grant{Room: 1})
+	p.RecordCredit(joined, 1, Credit{Room: 1})
 	p.Apply(Change{Member: Member{ClientID: "a"}, HasLeft: true})
 	p.Apply(Change{Member: Member{ClientID: "C", Node: 2}})
 	if p.Apply(Change{Member: Member{ClientID: "b", Node: 1, IsOnline: true, QoS: 2}}) != nil {
-		t.Error("new options make the grant of a member invalid")
+		t.Error("new options make the credit of a member invalid")
 	}
 	want := Census{All: 3, Online: 2, Durable: 1, OnlineDurable: 1, Local: 2, OnlineLocal: 2}
-	if got := lendAll(p, Request{Policy: Random}); got != "bd" || p.Census != want || p.HasRoom() {
+	if got := dispatchAll(p, Request{Policy: Random}); got != "bd" || p.Census != want || p.HasRoom() {
 		t.Errorf("jobs go to %q, and the census is %+v", got, p.Census)
 	}
 }

@@ -15,27 +15,27 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// errFenced is the error of an instance that is disconnected from the disk.
-var errFenced = errors.New("writes are disabled after an earlier I/O error")
+// errWritesDisabled is the error of an instance that is disconnected from the disk.
+var errWritesDisabled = errors.New("writes are disabled after an earlier I/O error")
 
-// fence is between one Pebble instance and the file system. The first failed write trips it: from
+// barrier is the write barrier between one Pebble instance and the file system. The first failed write trips it: from
 // then on the instance changes nothing on the disk, and can be abandoned while the directory is
 // opened again. It could not continue, as an fsync that failed once may succeed later without
 // having written anything.
 //
 // Pebble survives errors of tables, but a failed write or creation of its write-ahead log ends the
 // process (it panics in rotateWAL with a mutex in a state that makes the panic fatal). After a failed
-// write to its manifest, it repeats flushes and compactions in a busy loop. So a tripped fence accepts
+// write to its manifest, it repeats flushes and compactions in a busy loop. So a tripped barrier accepts
 // writes to the log, the manifest or a directory with apparent success and drops them; the committer
 // trusts no result without calling err. While a database is being opened every failed write seems to
 // succeed, as Pebble would repeat a failing flush for ever.
 //
-// Failures outside the directory of the database do not trip the fence. They belong to a checkpoint, which may be on
+// Failures outside the directory of the database do not trip the barrier. They belong to a checkpoint, which may be on
 // another disk, and Pebble returns them to the caller of Checkpoint.
 //
-// The fence can also postpone each fsync of the current write-ahead log until syncLogs. A full log
+// The barrier can also postpone each fsync of the current write-ahead log until syncLogs. A full log
 // is synced nevertheless, because Pebble treats a torn one as corruption unless it is the last.
-type fence struct {
+type barrier struct {
 	vfs.FS
 	dir     string
 	defers  bool // fsyncs of the current log
@@ -46,28 +46,28 @@ type fence struct {
 
 	mu    sync.RWMutex // held for reading during each write; trip excludes none
 	once  sync.Once
-	cause error               // written once, before tripped is closed
-	logMu sync.Mutex          // guards dirty
-	dirty map[*fenceFile]bool // logs written since their last fsync
+	cause error                 // written once, before tripped is closed
+	logMu sync.Mutex            // guards dirty
+	dirty map[*barrierFile]bool // logs written since their last fsync
 }
 
-func newFence(fs vfs.FS, dir string, defers bool, extend int) *fence {
-	f := &fence{FS: fs, dir: fs.PathJoin(dir), defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*fenceFile]bool{}}
+func newBarrier(fs vfs.FS, dir string, defers bool, extend int) *barrier {
+	f := &barrier{FS: fs, dir: fs.PathJoin(dir), defers: defers, extend: extend, tripped: make(chan struct{}), dirty: map[*barrierFile]bool{}}
 	f.synced.fs, f.synced.dir = fs, dir
 	f.opening.Store(true)
 	return f
 }
 
 // trip cuts the instance off.
-func (f *fence) trip(err error) {
+func (f *barrier) trip(err error) {
 	f.once.Do(func() {
 		f.cause = err
 		close(f.tripped)
 	})
 }
 
-// err returns why the fence was tripped, nil if it was not.
-func (f *fence) err() error {
+// err returns why the barrier was tripped, nil if it was not.
+func (f *barrier) err() error {
 	select {
 	case <-f.tripped:
 		return f.cause
@@ -76,19 +76,19 @@ func (f *fence) err() error {
 	}
 }
 
-// drain waits until no write that passed the fence is under way.
-func (f *fence) drain() {
+// drain waits until no write that passed the barrier is under way.
+func (f *barrier) drain() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 }
 
-// write runs one writing operation, unless the fence was tripped, and trips it
+// write runs one writing operation, unless the barrier was tripped, and trips it
 // if the operation fails.
-func (f *fence) write(op func() error) error {
+func (f *barrier) write(op func() error) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.err() != nil {
-		return errFenced
+		return errWritesDisabled
 	}
 	err := op()
 	if err != nil {
@@ -104,11 +104,11 @@ const strikePause = 20 * time.Millisecond
 
 // refuse returns the error of a write that Pebble must hear of, nil while it opens the
 // database.
-func (f *fence) refuse(err error) error {
+func (f *barrier) refuse(err error) error {
 	if err == nil || f.opening.Load() {
 		return nil
 	}
-	if errors.Is(err, errFenced) {
+	if errors.Is(err, errWritesDisabled) {
 		time.Sleep(strikePause)
 	}
 	return err
@@ -116,7 +116,7 @@ func (f *fence) refuse(err error) error {
 
 // isOutside reports whether a directory is not that of the database. While the database is being opened, Pebble also
 // creates and syncs the parents, and depends on them.
-func (f *fence) isOutside(dir string) bool {
+func (f *barrier) isOutside(dir string) bool {
 	return !f.opening.Load() && f.PathJoin(dir) != f.dir
 }
 
@@ -133,18 +133,18 @@ func (d outsideDir) Sync() error {
 	return nil
 }
 
-// pass runs an operation whose failure is harmless to the database, unless the fence was tripped.
-func (f *fence) pass(op func() error) error {
+// pass runs an operation whose failure is harmless to the database, unless the barrier was tripped.
+func (f *barrier) pass(op func() error) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.err() != nil {
-		return errFenced
+		return errWritesDisabled
 	}
 	return op()
 }
 
 // change is write for operations on the names in dir.
-func (f *fence) change(dir string, op func() error) error {
+func (f *barrier) change(dir string, op func() error) error {
 	if f.isOutside(dir) {
 		return f.pass(op)
 	}
@@ -172,7 +172,7 @@ func kindOf(name string) fileKind {
 }
 
 // open is write for operations that return a file.
-func (f *fence) open(name string, kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
+func (f *barrier) open(name string, kind fileKind, op func() (vfs.File, error)) (vfs.File, error) {
 	var file vfs.File
 	openFile := func() (err error) {
 		file, err = op()
@@ -200,17 +200,17 @@ func (f *fence) open(name string, kind fileKind, op func() (vfs.File, error)) (v
 		}
 		file = vfs.NewMemFile(nil) // never written to
 	}
-	return &fenceFile{File: file, f: f, kind: kind, number: f.synced.numberOf(name), end: math.MaxInt64}, nil
+	return &barrierFile{File: file, f: f, kind: kind, number: f.synced.numberOf(name), end: math.MaxInt64}, nil
 }
 
-func (f *fence) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *barrier) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	file, err := f.open(name, kindOf(name), func() (vfs.File, error) {
 		if strings.HasPrefix(f.PathBase(name), "marker.") {
 			return f.createMarker(name, c)
 		}
 		return f.FS.Create(name, c)
 	})
-	if log, ok := file.(*fenceFile); ok && log.kind == kindLog && f.extend > 0 {
+	if log, ok := file.(*barrierFile); ok && log.kind == kindLog && f.extend > 0 {
 		log.end = 0
 	}
 	return file, err
@@ -220,7 +220,7 @@ func (f *fence) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 // directory once, after it has also removed the former marker. If the file system does not keep the
 // order of changes to a directory, a crash could leave a marker whose manifest is missing, or no
 // marker.
-func (f *fence) createMarker(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *barrier) createMarker(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := syncDir(f.FS, f.PathDir(name)); err != nil {
 		return nil, err
 	}
@@ -244,19 +244,19 @@ func syncDir(fs vfs.FS, dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-func (f *fence) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+func (f *barrier) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	return f.open(name, kindOf(name), func() (vfs.File, error) { return f.FS.OpenReadWrite(name, c, opts...) })
 }
 
-func (f *fence) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (f *barrier) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return f.open(newname, kindOf(newname), func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname, c) })
 }
 
-func (f *fence) OpenDir(name string) (vfs.File, error) {
+func (f *barrier) OpenDir(name string) (vfs.File, error) {
 	return f.open(name, kindDir, func() (vfs.File, error) { return f.FS.OpenDir(name) })
 }
 
-func (f *fence) Link(oldname, newname string) error {
+func (f *barrier) Link(oldname, newname string) error {
 	return f.change(f.PathDir(newname), func() error {
 		err := f.FS.Link(oldname, newname)
 		// Pebble copies the file after other errors. But Linux reports a file system without hard links as EPERM.
@@ -267,30 +267,30 @@ func (f *fence) Link(oldname, newname string) error {
 	})
 }
 
-func (f *fence) Rename(oldname, newname string) error {
+func (f *barrier) Rename(oldname, newname string) error {
 	return f.change(f.PathDir(newname), func() error { return f.FS.Rename(oldname, newname) })
 }
 
-func (f *fence) MkdirAll(dir string, perm os.FileMode) error {
+func (f *barrier) MkdirAll(dir string, perm os.FileMode) error {
 	return f.change(dir, func() error { return f.FS.MkdirAll(dir, perm) })
 }
 
-func (f *fence) Remove(name string) error {
+func (f *barrier) Remove(name string) error {
 	return f.pass(func() error { return f.FS.Remove(name) })
 }
 
-func (f *fence) RemoveAll(name string) error {
+func (f *barrier) RemoveAll(name string) error {
 	return f.pass(func() error { return f.FS.RemoveAll(name) })
 }
 
 // Lock does nothing: the caller of Open holds the lock of the directory across
 // instances.
-func (f *fence) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+func (f *barrier) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-func (f *fence) Unwrap() vfs.FS { return f.FS }
+func (f *barrier) Unwrap() vfs.FS { return f.FS }
 
 // syncLogs brings the written logs to the disk.
-func (f *fence) syncLogs() error {
+func (f *barrier) syncLogs() error {
 	f.logMu.Lock()
 	defer f.logMu.Unlock()
 	for file := range f.dirty {
@@ -302,10 +302,10 @@ func (f *fence) syncLogs() error {
 	return nil
 }
 
-// fenceFile is a file opened for writing behind a fence.
-type fenceFile struct {
+// barrierFile is a file opened for writing behind a barrier.
+type barrierFile struct {
 	vfs.File
-	f    *fence
+	f    *barrier
 	kind fileKind
 	// size and end are of a log that was created here: the end of its data, and of the zeros behind
 	// it.
@@ -316,7 +316,7 @@ type fenceFile struct {
 }
 
 // syncWith syncs the file, and records how much of it is on the disk.
-func (w *fenceFile) syncWith(sync func() error) error {
+func (w *barrierFile) syncWith(sync func() error) error {
 	size := w.written.Load()
 	if err := sync(); err != nil || w.number == 0 {
 		return err
@@ -324,11 +324,11 @@ func (w *fenceFile) syncWith(sync func() error) error {
 	return w.f.synced.record(w.kind, syncedSize{w.number, size})
 }
 
-func (w *fenceFile) syncData() error { return w.syncWith(w.File.SyncData) }
+func (w *barrierFile) syncData() error { return w.syncWith(w.File.SyncData) }
 
-// write runs an operation on the file. If it fails, the fence is tripped, and only a file of kindOther
+// write runs an operation on the file. If it fails, the barrier is tripped, and only a file of kindOther
 // returns the error.
-func (w *fenceFile) write(op func() error) error {
+func (w *barrierFile) write(op func() error) error {
 	err := w.f.write(op)
 	if w.kind != kindOther {
 		return nil
@@ -336,7 +336,7 @@ func (w *fenceFile) write(op func() error) error {
 	return w.f.refuse(err)
 }
 
-func (w *fenceFile) Write(p []byte) (int, error) {
+func (w *barrierFile) Write(p []byte) (int, error) {
 	n := 0
 	err := w.write(func() (err error) {
 		if err := w.grow(int64(len(p))); err != nil {
@@ -356,7 +356,7 @@ func (w *fenceFile) Write(p []byte) (int, error) {
 // grow extends a log with zeros before n bytes are written beyond its end. The fsync of a file with
 // a constant length does not wait for the file system's journal, which takes most of the time of a
 // small write. Pebble reads zeros as the end of a log.
-func (w *fenceFile) grow(n int64) error {
+func (w *barrierFile) grow(n int64) error {
 	w.size += n
 	if w.size <= w.end {
 		return nil
@@ -370,7 +370,7 @@ func (w *fenceFile) grow(n int64) error {
 	return err
 }
 
-func (w *fenceFile) WriteAt(p []byte, off int64) (int, error) {
+func (w *barrierFile) WriteAt(p []byte, off int64) (int, error) {
 	n := 0
 	err := w.write(func() (err error) {
 		n, err = w.File.WriteAt(p, off)
@@ -383,7 +383,7 @@ func (w *fenceFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 // Preallocate matters only if there is no space; not every file system can.
-func (w *fenceFile) Preallocate(offset, length int64) error {
+func (w *barrierFile) Preallocate(offset, length int64) error {
 	return w.write(func() error {
 		if err := w.File.Preallocate(offset, length); vfs.IsNoSpaceError(err) {
 			return err
@@ -394,7 +394,7 @@ func (w *fenceFile) Preallocate(offset, length int64) error {
 
 // deferred reports whether an fsync of this file is left to syncLogs, and notes
 // that it is due.
-func (w *fenceFile) deferred() bool {
+func (w *barrierFile) deferred() bool {
 	if w.kind != kindLog || !w.f.defers {
 		return false
 	}
@@ -404,21 +404,21 @@ func (w *fenceFile) deferred() bool {
 	return true
 }
 
-func (w *fenceFile) Sync() error {
+func (w *barrierFile) Sync() error {
 	if w.deferred() {
 		return nil
 	}
 	return w.write(func() error { return w.syncWith(w.File.Sync) })
 }
 
-func (w *fenceFile) SyncData() error {
+func (w *barrierFile) SyncData() error {
 	if w.deferred() {
 		return nil
 	}
 	return w.write(w.syncData)
 }
 
-func (w *fenceFile) SyncTo(length int64) (full bool, err error) {
+func (w *barrierFile) SyncTo(length int64) (full bool, err error) {
 	if w.deferred() {
 		return false, nil
 	}
@@ -430,13 +430,13 @@ func (w *fenceFile) SyncTo(length int64) (full bool, err error) {
 }
 
 // Close syncs a log first if that was postponed, as it is the last opportunity.
-func (w *fenceFile) Close() error {
+func (w *barrierFile) Close() error {
 	w.f.logMu.Lock()
 	due := w.f.dirty[w]
 	delete(w.f.dirty, w)
 	w.f.logMu.Unlock()
 	if due {
-		_ = w.write(w.syncData) // trips the fence
+		_ = w.write(w.syncData) // trips the barrier
 	}
 	err := w.File.Close()
 	if err != nil {

@@ -1,4 +1,4 @@
-package lending
+package dispatch
 
 import (
 	"slices"
@@ -21,11 +21,11 @@ type worker struct {
 	isBound bool
 
 	Account
-	now      ticket.Time
-	freeAt   []ticket.Time // for each thread
-	events   []event
-	lent     ticket.Time
-	underway int
+	now        ticket.Time
+	freeAt     []ticket.Time // for each thread
+	events     []event
+	dispatched ticket.Time
+	underway   int
 	// mostHeld is the largest number of jobs that it has held during the last call of run.
 	mostHeld int
 }
@@ -47,11 +47,11 @@ func (w *worker) run(jobs int) float64 {
 	began := w.now
 	w.mostHeld = 0
 	for done := 0; done < jobs; {
-		w.Divide(roomy, w.now, func(message.NodeID, Grant) {})
+		w.Divide(roomy, w.now, func(message.NodeID, Credit) {})
 		for room := w.Window(roomy) - w.Len() - w.underway; room > 0; room-- {
-			w.lent++
+			w.dispatched++
 			w.underway++
-			w.schedule(event{at: w.now + w.refill, id: ticket.ID{Run: 1, Time: w.lent}, leavesRoom: room > 1})
+			w.schedule(event{at: w.now + w.refill, id: ticket.ID{Run: 1, Time: w.dispatched}, leavesRoom: room > 1})
 		}
 		e := w.events[0]
 		w.events, w.now = w.events[1:], e.at
@@ -72,7 +72,7 @@ func (w *worker) schedule(e event) {
 
 func (w *worker) begin(e event) {
 	w.underway--
-	w.Open(e.id, Loan{Since: w.now, LeavesRoom: e.leavesRoom})
+	w.Open(e.id, Job{Since: w.now, LeavesRoom: e.leavesRoom})
 	w.mostHeld = max(w.mostHeld, w.Len())
 	thread := slices.Index(w.freeAt, slices.Min(w.freeAt))
 	end := max(w.freeAt[thread], w.now+w.distance/2) + w.work
@@ -88,8 +88,8 @@ func (w *worker) complete(e event) {
 	if w.isBound {
 		boundWork = w.work
 	}
-	loan, _ := w.Close(e.id)
-	w.RecordCompletion(loan, w.now, boundWork)
+	job, _ := w.Close(e.id)
+	w.RecordCompletion(job, w.now, boundWork)
 }
 
 func TestWindowLetsEachWorkerReachItsSpeed(t *testing.T) {
@@ -131,7 +131,7 @@ func TestWindowShrinksWhenJobsBecomeSlow(t *testing.T) {
 		t.Fatalf("the window is only %d", w.Window(roomy))
 	}
 	hung := w
-	hung.Divide(roomy, w.now+second, func(message.NodeID, Grant) {})
+	hung.Divide(roomy, w.now+second, func(message.NodeID, Credit) {})
 	if got := hung.Window(roomy); got != 1 {
 		t.Errorf("after a second without a completion, the window is %d", got)
 	}
@@ -146,9 +146,9 @@ func TestWindowGrowsOnlyWhileItIsALimit(t *testing.T) {
 	var a Account
 	for now := second; now < 2*second; now += 2 * ms {
 		id := ticket.ID{Run: 1, Time: now}
-		a.Open(id, Loan{Since: now, LeavesRoom: a.Window(roomy) > 1})
-		loan, _ := a.Close(id)
-		a.RecordCompletion(loan, now+ms, 0)
+		a.Open(id, Job{Since: now, LeavesRoom: a.Window(roomy) > 1})
+		job, _ := a.Close(id)
+		a.RecordCompletion(job, now+ms, 0)
 	}
 	if got := a.Window(roomy); got != 2 {
 		t.Errorf("the window is %d", got)

@@ -4,19 +4,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/lending"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// dispatch sends a QoS 0 message to one online member of a group. Such a message is not a job, because it never waits for a member
+// directSend sends a QoS 0 message to one online member of a group. Such a message is not a job, because it never waits for a member
 // and is never acknowledged.
-type dispatch struct {
+type directSend struct {
 	r       *Router
 	group   *roster
 	message *message.Message
-	policy  lending.Policy
+	policy  dispatch.Policy
 	isOwned bool // see scratch.isOwned
 
 	refused []string // client ids
@@ -24,7 +24,7 @@ type dispatch struct {
 }
 
 // run tries one member after the other. After a member on another node, the goroutine that gets the answer continues.
-func (d *dispatch) run(w wake.Waker) {
+func (d *directSend) run(w wake.Waker) {
 	for m := d.chooseMember(); m != nil; m = d.chooseMember() {
 		id := message.SessionID{Mountpoint: d.group.key.Mountpoint, ClientID: m.ClientID}
 		if m.Node != d.r.cfg.Self {
@@ -46,7 +46,7 @@ func (d *dispatch) run(w wake.Waker) {
 	}
 }
 
-func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) {
+func (d *directSend) sendToNode(id message.SessionID, m *candidate, w wake.Waker) {
 	d.r.counters.matchesRemote.Inc()
 	f := &peer.Direct{
 		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.Name, Filter: d.group.key.Filter,
@@ -66,13 +66,13 @@ func (d *dispatch) sendToNode(id message.SessionID, m *candidate, w wake.Waker) 
 	}
 }
 
-func (d *dispatch) recordRefusal(m *candidate, code peer.Code) {
+func (d *directSend) recordRefusal(m *candidate, code peer.Code) {
 	d.refused, d.anyFull = append(d.refused, m.ClientID), d.anyFull || code == peer.CodeFull
 	d.r.groups.CountRefusal(m.Member, d.message)
 	d.group.recordRefusal(m)
 }
 
-func (d *dispatch) chooseMember() *candidate {
+func (d *directSend) chooseMember() *candidate {
 	g := d.group
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -80,7 +80,7 @@ func (d *dispatch) chooseMember() *candidate {
 	return g.lineup.choose(d)
 }
 
-// receiveDirect delivers the message of another node's dispatch.
+// receiveDirect delivers the message of another node's directSend.
 func (r *Router) receiveDirect(f *peer.Direct, done func(peer.Code)) {
 	d := queue.Delivery{Message: f.Message, QoS: f.QoS, SubscriptionIDs: f.SubscriptionIDs, Group: f.Group, Filter: f.Filter, Waker: f.Waker}
 	if f.Message.Retain {

@@ -1,9 +1,9 @@
-// Package lending decides which member of a shared group gets the next job, and how many jobs a member may hold. It has no locks,
+// Package dispatch decides which member of a shared group gets the next job, and how many jobs a member may hold. It has no locks,
 // no clock and no I/O.
 //
-// Each partition has a Pool, and each member has an Account on its own node. The account grants room to the partitions, and a
-// partition lends only as much as it was granted. A grant is a hint: if it is lost or late, jobs wait, but none is lost.
-package lending
+// Each partition has a Pool, and each member has an Account on its own node. The account issues credit to the partitions, and a
+// partition dispatches only as many jobs as its credit allows. Credit is a hint: if it is lost or late, jobs wait, but none is lost.
+package dispatch
 
 import (
 	"iter"
@@ -47,40 +47,40 @@ type Member struct {
 	SubscriptionIDs   []uint32
 }
 
-// Grant tells a partition how many more jobs it may lend to a member.
-type Grant struct {
+// Credit tells a partition how many more jobs it may dispatch to a member.
+type Credit struct {
 	Room int
 	// Slow counts the last places of the room, in which a job may wait behind a slow one. Trial counts the last of those, which only
 	// test whether a larger window makes the member faster.
 	Slow, Trial int
-	// Last is the latest loan of the partition that has arrived. Later ones use up the room.
+	// Last identifies the latest job that has arrived from the partition. Later ones use up the room.
 	Last ticket.ID
 	// Spare is the number of jobs beyond the window that the client would have accepted.
 	Spare int
 }
 
-// Borrower is a member with the room that it has granted.
-type Borrower struct {
+// Worker is a member with the credit that it has issued to one partition.
+type Worker struct {
 	Member
-	Grant
-	// Run identifies the process that has sent the grant. It is 0 before the first grant.
+	Credit
+	// Run identifies the process that has sent the credit. It is 0 before the first credit.
 	Run ticket.Run
 
 	hash     uint64
-	underway fifo.Queue[ticket.ID] // the loans after Grant.Last
+	underway fifo.Queue[ticket.ID] // the jobs that were dispatched after Credit.Last
 	place
 }
 
 // Hash identifies the member among the refusers of a job.
-func (b *Borrower) Hash() uint64 { return b.hash }
+func (w *Worker) Hash() uint64 { return w.hash }
 
 // HasRoom reports whether the member may get another job.
-func (b *Borrower) HasRoom() bool { return b.IsOnline && b.Room > b.underway.Len() }
+func (w *Worker) HasRoom() bool { return w.IsOnline && w.Room > w.underway.Len() }
 
-// ForgetUnderway is called when no loan is on its way to the member, although a grant has not named the last one.
-func (b *Borrower) ForgetUnderway() {
-	b.Room -= b.underway.Len()
-	b.underway.Clear()
+// ForgetUnderway is called when no job is on its way to the member, although no Credit has named the last one.
+func (w *Worker) ForgetUnderway() {
+	w.Room -= w.underway.Len()
+	w.underway.Clear()
 }
 
 // Pool has the members of a group as one partition sees them. Choosing one takes constant time, except with ByTopic.
@@ -88,11 +88,11 @@ type Pool struct {
 	Self message.NodeID
 	Census
 
-	members map[string]*Borrower
+	members map[string]*Worker
 	// local and remote have the members with room.
 	local, remote [ranks]line
 	lastTurn      uint64
-	byTopic       map[uint64]*Borrower // a cache
+	byTopic       map[uint64]*Worker // a cache
 }
 
 // Census counts the members.
@@ -104,52 +104,52 @@ type Change struct {
 	HasLeft bool
 }
 
-// Replace sets the members. It returns the online ones whose grant is missing or outdated.
-func (p *Pool) Replace(members []Member) (toAsk []*Borrower) {
+// Replace sets the members. It returns the online ones whose credit is missing or outdated.
+func (p *Pool) Replace(members []Member) (toAsk []*Worker) {
 	gone := maps.Clone(p.members)
 	for _, m := range members {
 		delete(gone, m.ClientID)
-		if b := p.Apply(Change{Member: m}); b != nil {
-			toAsk = append(toAsk, b)
+		if w := p.Apply(Change{Member: m}); w != nil {
+			toAsk = append(toAsk, w)
 		}
 	}
-	for _, b := range gone {
-		p.remove(b)
+	for _, w := range gone {
+		p.remove(w)
 	}
 	return toAsk
 }
 
-// Apply changes one member in constant time. It returns the member if it is online, and its grant is missing or outdated.
-func (p *Pool) Apply(c Change) (toAsk *Borrower) {
-	if b := p.members[c.ClientID]; b != nil {
-		if !c.HasLeft && b.Node == c.Node && b.Stamp == c.Stamp && b.IsOnline == c.IsOnline {
-			p.count(b.Member, -1)
-			b.Member = c.Member
-			p.count(b.Member, 1)
+// Apply changes one member in constant time. It returns the member if it is online, and its credit is missing or outdated.
+func (p *Pool) Apply(c Change) (toAsk *Worker) {
+	if w := p.members[c.ClientID]; w != nil {
+		if !c.HasLeft && w.Node == c.Node && w.Stamp == c.Stamp && w.IsOnline == c.IsOnline {
+			p.count(w.Member, -1)
+			w.Member = c.Member
+			p.count(w.Member, 1)
 			return nil
 		}
-		p.remove(b)
+		p.remove(w)
 	}
 	if c.HasLeft {
 		return nil
 	}
 	if p.members == nil {
-		p.members = map[string]*Borrower{}
+		p.members = map[string]*Worker{}
 	}
-	b := &Borrower{Member: c.Member, hash: Hash(c.ClientID)}
-	p.members[c.ClientID], p.byTopic = b, nil
-	p.count(b.Member, 1)
-	if !b.IsOnline {
+	w := &Worker{Member: c.Member, hash: Hash(c.ClientID)}
+	p.members[c.ClientID], p.byTopic = w, nil
+	p.count(w.Member, 1)
+	if !w.IsOnline {
 		return nil
 	}
-	return b
+	return w
 }
 
-func (p *Pool) remove(b *Borrower) {
-	delete(p.members, b.ClientID)
+func (p *Pool) remove(w *Worker) {
+	delete(p.members, w.ClientID)
 	p.byTopic = nil
-	p.count(b.Member, -1)
-	b.leaveLine()
+	p.count(w.Member, -1)
+	w.leaveLine()
 }
 
 func (p *Pool) count(m Member, change int) {
@@ -164,41 +164,41 @@ func (p *Pool) count(m Member, change int) {
 }
 
 // Find returns a member, or nil.
-func (p *Pool) Find(clientID string) *Borrower { return p.members[clientID] }
+func (p *Pool) Find(clientID string) *Worker { return p.members[clientID] }
 
 // Members lists all members.
-func (p *Pool) Members() iter.Seq[*Borrower] { return maps.Values(p.members) }
+func (p *Pool) Members() iter.Seq[*Worker] { return maps.Values(p.members) }
 
-// RecordGrant applies a grant of a member's node.
-func (p *Pool) RecordGrant(b *Borrower, run ticket.Run, g Grant) {
-	for range slices.Index(b.underway.All(), g.Last) + 1 {
-		b.underway.PopFront()
+// RecordCredit applies the credit that a member's node has issued.
+func (p *Pool) RecordCredit(w *Worker, run ticket.Run, credit Credit) {
+	for range slices.Index(w.underway.All(), credit.Last) + 1 {
+		w.underway.PopFront()
 	}
-	b.Grant, b.Run = g, run
-	p.lineUp(b)
+	w.Credit, w.Run = credit, run
+	p.lineUp(w)
 }
 
-// RecordLoan uses up room of a member, and ends its turn.
-func (p *Pool) RecordLoan(b *Borrower, id ticket.ID) {
-	b.underway.Push(id)
-	b.leaveLine()
-	p.lineUp(b)
+// RecordDispatch uses up room of a member, and ends its turn.
+func (p *Pool) RecordDispatch(w *Worker, id ticket.ID) {
+	w.underway.Push(id)
+	w.leaveLine()
+	p.lineUp(w)
 }
 
 // lineUp puts a member into the line for its next place. It keeps its turn if it is there already.
-func (p *Pool) lineUp(b *Borrower) {
-	if !b.HasRoom() {
-		b.leaveLine()
+func (p *Pool) lineUp(w *Worker) {
+	if !w.HasRoom() {
+		w.leaveLine()
 		return
 	}
-	l := &p.remote[b.findRank()]
-	if b.Node == p.Self {
-		l = &p.local[b.findRank()]
+	l := &p.remote[w.findRank()]
+	if w.Node == p.Self {
+		l = &p.local[w.findRank()]
 	}
-	if b.line != l {
-		b.leaveLine()
+	if w.line != l {
+		w.leaveLine()
 		p.lastTurn++
-		l.push(b, p.lastTurn)
+		l.push(w, p.lastTurn)
 	}
 }
 
@@ -208,9 +208,9 @@ func (p *Pool) HasRoom() bool { return p.local != [ranks]line{} || p.remote != [
 // FindIdleTurn identifies the member that has waited longest for a job that it would begin at once. The result changes when that
 // member gets a job, and is 0 if there is none.
 func (p *Pool) FindIdleTurn() (turn uint64) {
-	for _, b := range [...]*Borrower{p.local[rankPrompt].first, p.remote[rankPrompt].first} {
-		if b != nil && (turn == 0 || b.turn < turn) {
-			turn = b.turn
+	for _, w := range [...]*Worker{p.local[rankPrompt].first, p.remote[rankPrompt].first} {
+		if w != nil && (turn == 0 || w.turn < turn) {
+			turn = w.turn
 		}
 	}
 	return turn
@@ -227,8 +227,8 @@ type Request struct {
 	Waiting int64
 }
 
-// Choose returns the member for a job, or nil if the job has to wait. RecordLoan has to follow.
-func (p *Pool) Choose(r Request) *Borrower {
+// Choose returns the member for a job, or nil if the job has to wait. RecordDispatch has to follow.
+func (p *Pool) Choose(r Request) *Worker {
 	for rank := range ranks {
 		if rank == rankTrial && r.Waiting <= int64(p.Online) { // another member might become idle while the job waits
 			break
@@ -244,7 +244,7 @@ func (p *Pool) Choose(r Request) *Borrower {
 	return nil
 }
 
-func (p *Pool) applyPolicy(r Request, local, remote *Borrower) *Borrower {
+func (p *Pool) applyPolicy(r Request, local, remote *Worker) *Worker {
 	switch {
 	case remote == nil:
 		return local
@@ -256,8 +256,8 @@ func (p *Pool) applyPolicy(r Request, local, remote *Borrower) *Borrower {
 
 // HaveAllRefused reports whether there are members, and none of them may get a job.
 func (p *Pool) HaveAllRefused(refusers []uint64) bool {
-	for _, b := range p.members {
-		if !slices.Contains(refusers, b.hash) {
+	for _, w := range p.members {
+		if !slices.Contains(refusers, w.hash) {
 			return false
 		}
 	}
@@ -268,17 +268,17 @@ func (p *Pool) HaveAllRefused(refusers []uint64) bool {
 const maxCachedTopics = 4096
 
 // FindByTopic returns the online member for the hash of a topic, even if it has no room, or nil.
-func (p *Pool) FindByTopic(topic uint64, refusers []uint64) (chosen *Borrower) {
-	if b := p.byTopic[topic]; b != nil && len(refusers) == 0 {
-		return b
+func (p *Pool) FindByTopic(topic uint64, refusers []uint64) (chosen *Worker) {
+	if w := p.byTopic[topic]; w != nil && len(refusers) == 0 {
+		return w
 	}
-	for _, b := range p.members {
-		if b.IsOnline && !slices.Contains(refusers, b.hash) && (chosen == nil || Weight(b.hash, topic) > Weight(chosen.hash, topic)) {
-			chosen = b
+	for _, w := range p.members {
+		if w.IsOnline && !slices.Contains(refusers, w.hash) && (chosen == nil || Weight(w.hash, topic) > Weight(chosen.hash, topic)) {
+			chosen = w
 		}
 	}
 	if p.byTopic == nil || len(p.byTopic) >= maxCachedTopics {
-		p.byTopic = map[uint64]*Borrower{}
+		p.byTopic = map[uint64]*Worker{}
 	}
 	if len(refusers) == 0 {
 		p.byTopic[topic] = chosen

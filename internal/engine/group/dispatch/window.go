@@ -1,4 +1,4 @@
-package lending
+package dispatch
 
 import "github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 
@@ -50,12 +50,12 @@ func (w *window) patience() ticket.Time { return 2 * (w.jobTime + reserve) }
 
 func elapsed(since, now ticket.Time) ticket.Time { return now - min(since, now) }
 
-func (w *window) recordArrival(loan Loan, held int) {
+func (w *window) recordArrival(job Job, held int) {
 	if held == 0 {
-		w.progressAt = loan.Since
+		w.progressAt = job.Since
 	}
 	w.round.wasShared = w.round.wasShared || held > 0
-	w.round.wasFull = w.round.wasFull || !loan.LeavesRoom
+	w.round.wasFull = w.round.wasFull || !job.LeavesRoom
 }
 
 // review shrinks the window without waiting for a completion: at once if a job takes far too long, and step by step if a fast member
@@ -70,14 +70,14 @@ func (w *window) review(held int, now ticket.Time) {
 }
 
 // recordCompletion ends the round after a full window, or as soon as the jobs have become slow. held excludes the completed job.
-func (w *window) recordCompletion(loan Loan, held int, now, boundWork ticket.Time) {
+func (w *window) recordCompletion(job Job, held int, now, boundWork ticket.Time) {
 	r := &w.round
 	if elapsed(w.progressAt, now) > w.patience() { // the earlier jobs would hide that this one was slow
 		r.completed, r.busyTime, r.totalTime = 0, 0, 0
 	}
 	r.completed++
 	r.busyTime += elapsed(w.progressAt, now)
-	r.totalTime += elapsed(loan.Since, now)
+	r.totalTime += elapsed(job.Since, now)
 	w.progressAt = now
 	if r.completed < w.size() && r.busyTime <= w.patience() {
 		return

@@ -1,0 +1,237 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// advance dispatches jobs while members have room, and drops those that nobody will get.
+func (p *partition) advance(tx *txn.Tx) {
+	defer func() { p.isDue = false }()
+	if !p.m.isRunning {
+		return
+	}
+	if slices.ContainsFunc(p.segments, func(s *segment) bool { return s.Len() > 0 }) {
+		p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+		// A job that is due joins a segment of classReturned, and these precede the new jobs.
+		mayDispatch := p.advanceClass(tx, classRetry, !p.isPaused())
+		mayDispatch = p.advanceClass(tx, classReturned, mayDispatch)
+		if mayDispatch || !p.isPaused() && p.isLookAheadFull() {
+			mayDispatch = p.dispatchIndexed(tx) && mayDispatch
+		}
+		p.advanceClass(tx, classNew, mayDispatch)
+		p.advanceClass(tx, classDead, false)
+		p.trimSegments(tx)
+	}
+	p.reviewFlows(tx)
+}
+
+// advanceClass reports whether the jobs of later segments may be dispatched.
+func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
+	for _, s := range p.segments {
+		switch {
+		case s.class != c || s.Len() == 0:
+		case !s.sweepGone(tx):
+			mayDispatch = false
+		case s.isDead():
+			p.trimDeadLetters(tx, s)
+		case s.isHeld:
+			mayDispatch = mayDispatch && p.m.hold.isLong
+		case s.isRetrying():
+			p.releaseDue(tx, s, s.isOwn() && p.hasEnded())
+			if it := s.findHead(); it != nil && p.isByTopic(&it.Entry.Job) {
+				mayDispatch = p.scanSegment(tx, s, false) && mayDispatch
+			}
+		default:
+			mayDispatch = p.advanceSegment(tx, s, mayDispatch)
+		}
+	}
+	return mayDispatch
+}
+
+// advanceSegment reports whether the jobs of later segments may be dispatched.
+func (p *partition) advanceSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
+	hasEnded, length := s.isOwn() && p.hasEnded(), s.Len()
+	for i, read := 0, 0; i < lookAhead; {
+		if i == len(s.Front()) {
+			limit := disklist.PageSize
+			if i == 0 && s.HasUnread() {
+				limit = p.countWanted(tx, s, mayDispatch, s.Len() < length)
+			}
+			if limit == 0 {
+				head := s.findHead()
+				return head != nil && p.isByTopic(&head.Entry.Job) && p.advanceByTopic(tx, s, mayDispatch)
+			}
+			if read >= maxMoves {
+				p.continueLater(tx)
+				return false
+			}
+			if !s.readJobs(tx, limit) {
+				return mayDispatch && !s.HasUnread()
+			}
+			read += len(s.Front()) - i
+			continue
+		}
+		it := s.Front()[i]
+		if s.isWithheld(it) {
+			s.Take(it)
+			s.Release(it)
+			continue
+		}
+		if s.isOwn() && p.displace(it) {
+			p.drop(tx, s.take(tx, it), loss.QueueFull)
+			continue
+		}
+		if why, ok := p.findDropReason(tx, it, hasEnded); ok {
+			p.discard(tx, s.take(tx, it), why)
+			continue
+		}
+		if p.isByTopic(&it.Entry.Job) {
+			return p.advanceByTopic(tx, s, mayDispatch)
+		}
+		if !mayDispatch || !p.pool.HasRoom() {
+			return false
+		}
+		if w := p.choose(tx, it); w != nil {
+			p.dispatch(tx, w, s.take(tx, it), origin{})
+			continue
+		}
+		if !hasWaited(tx, it, localTime) {
+			p.startTimer()
+		}
+		if len(it.Entry.Job.Refusers) == 0 {
+			return false
+		}
+		i++
+	}
+	return false
+}
+
+// countWanted returns the number of jobs to read into the empty front of a segment: none, unless the first may be dispatched or dropped
+// now. With by_topic it may have to wait while later jobs are dispatched, so scanSegment decides. isShrinking says that jobs have just
+// left the segment.
+func (p *partition) countWanted(tx *txn.Tx, s *segment, mayDispatch, isShrinking bool) int {
+	head := s.findHead()
+	if head == nil {
+		return 0
+	}
+	_, isDropped := p.findDropReason(tx, head, s.isOwn() && p.hasEnded())
+	mayBeDisplaced := s.isOwn() && p.displaced != amount{}
+	mayBeDispatched := mayDispatch && p.pool.HasRoom() && !p.isByTopic(&head.Entry.Job)
+	switch {
+	case isDropped || mayBeDisplaced || mayBeDispatched, s.HidesExpiry() && isShrinking:
+		return disklist.PageSize
+	case s.HidesExpiry(): // only the message itself has its expiry
+		return 1
+	}
+	return 0
+}
+
+// isWithheld reports whether a job must not arrive twice, although its node may be dispatching it too. It counts as waiting until that
+// node returns or is removed.
+func (s *segment) isWithheld(it *disklist.Item) bool {
+	return s.mayBeSplitBrain && it.Message.QoS == 0 && !s.p.m.cfg.Limits().UpgradeQoS
+}
+
+// maxPages limits the pages that one transaction reads from a segment.
+const maxPages = 4
+
+func (p *partition) findDropReason(tx *txn.Tx, it *disklist.Item, hasEnded bool) (loss.Reason, bool) {
+	switch j := &it.Entry.Job; {
+	case it.Message.Expired(tx.Millis()) || p.isOverdue(tx, it):
+		return loss.Expired, true
+	case len(j.Refusers) > 0 && p.pool.HaveAllRefused(j.Refusers):
+		if j.IsTooLarge {
+			return loss.TooLarge, true
+		}
+		return loss.NotAuthorized, true
+	}
+	// After a wipe of the metadata, the members may still arrive with the nodes that have their sessions.
+	return loss.NoMember, hasEnded && it.Entry.To.Cluster == p.m.cfg.Cluster.ClusterID()
+}
+
+// continueLater divides long work among transactions.
+func (p *partition) continueLater(tx *txn.Tx) {
+	tx.Sync()
+	tx.OnDurable(p.schedule)
+}
+
+// hasWaited is true as well if the clock has been set back.
+func hasWaited(tx *txn.Tx, it *disklist.Item, d time.Duration) bool {
+	return tx.Time()-it.Entry.Job.Since >= ticket.Time(d.Microseconds())
+}
+
+func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *dispatch.Worker {
+	j := &it.Entry.Job
+	if p.isByTopic(j) {
+		return p.chooseByTopic(it)
+	}
+	return p.pool.Choose(dispatch.Request{
+		Policy: p.policyOf(j), Refusers: j.Refusers, HasWaited: hasWaited(tx, it, localTime), Waiting: p.measure((*segment).isWaiting).count,
+	})
+}
+
+// origin describes where a job comes from.
+type origin struct {
+	isOwned      bool // see Arrival
+	wasAttempted bool // see claim
+}
+
+// dispatch moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk.
+func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, from origin) {
+	m, job := p.m, it.Stored
+	e := &job.Entry
+	e.QoS, e.Retain, e.SubscriptionIDs = w.QoS, it.Message.Retain && w.RetainAsPublished, w.SubscriptionIDs
+	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Stamp: w.Stamp}
+	p.pool.RecordDispatch(w, e.Job.DispatchID)
+	e.Job.LeavesRoom = w.HasRoom()
+	var c *claim
+	if p.isByTopic(&e.Job) {
+		c = p.addClaim(w, &job, from.wasAttempted)
+	}
+	// No queue stores QoS 0, so the dispatcher keeps such a job as it does for a clean member.
+	isKept := w.IsDurable && w.QoS > 0 && (it.Message.QoS > 0 || m.cfg.Limits().UpgradeQoS)
+	target := p.targetOf(w, isKept)
+	if m.cfg.Cluster.CountDispatch(w.Node); m.cfg.OnDispatched != nil {
+		m.cfg.OnDispatched(w.Member, it.Message)
+	}
+	if w.Node == m.cfg.Self && (isKept && !m.cfg.Outboxes.Has(tx, target) || !isKept && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
+		d := queue.DeliveryOf(it.Message, e)
+		if d.Clean, d.Owned = !w.IsDurable, from.isOwned; m.EnqueueJob(tx, m.cfg.Self, p.sessionOf(w), &d) == nil {
+			tx.Answer(it.TakeDone())
+			return
+		}
+	}
+	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !isKept {
+		e.To.Stamp = uint64(w.Run)
+	}
+	if it.IsStored {
+		tx.Answer(it.TakeDone())
+	}
+	offered := &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: *e}, IsStored: it.IsStored, Done: it.TakeDone()}
+	m.cfg.Outboxes.Add(tx, target, offered, 1)
+	if c != nil {
+		c.target, c.ticket = target, offered.Entry.Ticket.ID
+	}
+}
+
+func (p *partition) sessionOf(w *dispatch.Worker) message.SessionID {
+	return message.SessionID{Mountpoint: p.key.Mountpoint, ClientID: w.ClientID}
+}
+
+func (p *partition) targetOf(w *dispatch.Worker, isKept bool) outbox.Target {
+	if isKept {
+		return outbox.Target{Kind: outbox.ToSession, Session: p.sessionOf(w)}
+	}
+	return outbox.Target{Kind: outbox.ToGroups, Node: w.Node}
+}
