@@ -150,7 +150,8 @@ func (l *List) Append(tx *txn.Tx, it *Item) {
 
 // Spill adds an item to the disk only, and answers its publisher.
 func (l *List) Spill(tx *txn.Tx, it *Item) {
-	if l.countNew(it); l.unread == 0 {
+	l.countNew(it)
+	if l.unread == 0 {
 		l.position = it.Seq - 1
 	}
 	l.unread++
@@ -265,7 +266,8 @@ func (l *List) readUnread(read pageReader, after uint64, limit int) (items []*It
 			return nil, err
 		}
 		for _, s := range page {
-			if after = s.Seq; l.isPresent(s.Seq) {
+			after = s.Seq
+			if l.isPresent(s.Seq) {
 				items = append(items, newStoredItem(s))
 			}
 		}
@@ -310,7 +312,8 @@ func (l *List) PutBack(items []*Item) {
 
 // Delete deletes a taken item.
 func (l *List) Delete(tx *txn.Tx, it *Item) {
-	if l.Uncount(it); it.IsStored {
+	l.Uncount(it)
+	if it.IsStored {
 		tx.LazyBatch().Dequeue(l.Name, it.Seq)
 	}
 	if len(l.skipped) >= maxSkipped && l.leaving == nil {
@@ -328,7 +331,8 @@ func (l *List) Uncount(it *Item) {
 	if it.IsStored {
 		l.stored--
 	}
-	if l.count--; l.count == 0 {
+	l.count--
+	if l.count == 0 {
 		l.bytes = 0
 	}
 	l.bytes = max(l.bytes-int64(it.size), 0)

@@ -37,7 +37,8 @@ func (l *List) startFetch() {
 		}
 	}
 	m := l.memory
-	if m.fetches.Push(l.fetch); !m.isFetching {
+	m.fetches.Push(l.fetch)
+	if !m.isFetching {
 		m.isFetching = true
 		go m.runFetches()
 	}
@@ -80,7 +81,8 @@ func (m *Memory) takeFetches() (batch []*fetch) {
 func (f fetched) read(store Store, missing []message.Reference) (err error) {
 	for _, r := range missing {
 		if f[r.ID] == nil {
-			if f[r.ID], err = store.ReadMessage(r.ID); err != nil {
+			f[r.ID], err = store.ReadMessage(r.ID)
+			if err != nil {
 				return err
 			}
 		}
@@ -92,7 +94,8 @@ func (l *List) finishFetch(tx *txn.Tx, messages fetched, failure error) {
 	l.fetch = nil
 	l.admitIncoming(func(id message.ID) *message.Message { return messages[id] })
 	if len(l.incoming) > 0 {
-		if l.failure = failure; failure == nil {
+		l.failure = failure
+		if failure == nil {
 			l.failure = fmt.Errorf("reading queue: %w: message %s is missing", msgstore.ErrCorrupt, l.incoming[0].Omitted.ID)
 		}
 		l.dropIncoming()
@@ -102,7 +105,7 @@ func (l *List) finishFetch(tx *txn.Tx, messages fetched, failure error) {
 
 // admitIncoming moves items from l.incoming to the front, up to the first whose message find does not return.
 func (l *List) admitIncoming(find func(message.ID) *message.Message) {
-	for ; len(l.incoming) > 0; l.incoming = l.incoming[1:] {
+	for len(l.incoming) > 0 {
 		it := l.incoming[0]
 		if it.Message == nil {
 			msg := find(it.Omitted.ID)
@@ -110,11 +113,13 @@ func (l *List) admitIncoming(find func(message.ID) *message.Message) {
 				return
 			}
 			l.Release(it) // its size changes
-			it.Message, it.Omitted, it.size = msg, message.Reference{}, msg.Size()
+			it.Message, it.Omitted = msg, message.Reference{}
+			it.size = msg.Size()
 		}
 		l.push(it, chargedAsLoaded)
 		l.position, l.head = it.Seq, nil
 		l.unread--
+		l.incoming = l.incoming[1:]
 	}
 	l.incoming = nil
 }

@@ -39,7 +39,8 @@ func (l *List) LoadAtMost(limit int) (hasRead bool, err error) {
 		l.incoming = append(l.incoming, it)
 	}
 	before := l.position
-	if l.admitIncoming(l.store.FindLoaded); len(l.incoming) > 0 {
+	l.admitIncoming(l.store.FindLoaded)
+	if len(l.incoming) > 0 {
 		l.startFetch()
 	}
 	return l.position > before, err
@@ -121,7 +122,8 @@ func (l *List) unloadDownTo(bytes int) {
 
 // canUnload reports whether an item can be read again, and follows all items that PutBack may return to the front.
 func (l *List) canUnload(it *Item) bool {
-	return it.IsStored && it.IsReady() && it.Done == nil && (l.countTaken() == 0 || it.Seq > l.lastTaken)
+	canBeReadAgain := it.IsStored && it.IsReady() && it.Done == nil
+	return canBeReadAgain && (l.countTaken() == 0 || it.Seq > l.lastTaken)
 }
 
 // countTaken returns the number of items that are taken and not yet deleted.

@@ -135,7 +135,8 @@ func (l *List) chargeItem(it *Item, why charge) {
 		return
 	}
 	m := l.memory
-	if it.charge = why; why == chargedAsLoaded {
+	it.charge = why
+	if why == chargedAsLoaded {
 		m.loaded++
 	}
 	if l.held == 0 {
@@ -151,7 +152,8 @@ func (m *Memory) addReference(it *Item) int {
 		return it.size
 	}
 	id := it.messageID()
-	if it.shared = m.shared[id]; it.shared != nil {
+	it.shared = m.shared[id]
+	if it.shared != nil {
 		it.shared.items++
 		return 0
 	}
@@ -170,7 +172,8 @@ func (l *List) Release(it *Item) {
 		m.loaded--
 	}
 	it.charge = notCharged
-	if l.held -= itemBytes + it.size; l.held == 0 {
+	l.held -= itemBytes + it.size
+	if l.held == 0 {
 		m.holders--
 	}
 	m.addBytes(-itemBytes - m.removeReference(it))
@@ -183,7 +186,8 @@ func (m *Memory) removeReference(it *Item) int {
 		return it.size
 	}
 	it.shared = nil
-	if s.items--; s.items > 0 {
+	s.items--
+	if s.items > 0 {
 		return 0
 	}
 	delete(m.shared, s.id)

@@ -44,7 +44,8 @@ func (l *List) sweepPage(tx *txn.Tx, pace expiry.Pace, effort *expiry.Effort, dr
 		s.End(now)
 	}
 	for _, it := range page {
-		if effort.Spend(it.size); l.checkExpiry(tx, it, drop) {
+		effort.Spend(it.size)
+		if l.checkExpiry(tx, it, drop) {
 			s.Drop(it.Seq)
 			l.Take(it)
 			l.Delete(tx, it)

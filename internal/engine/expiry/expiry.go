@@ -31,7 +31,8 @@ func (s *Search) Add(seq uint64, expires int64) {
 	if expires == 0 {
 		return
 	}
-	switch s.lowerEarliest(expires); {
+	s.lowerEarliest(expires)
+	switch {
 	case seq <= s.last:
 		s.sortedFrom = s.last + 1
 		return
@@ -70,7 +71,8 @@ func (s *Search) Next(now int64, pace Pace) uint64 {
 	rest := (time.Duration(s.kept) * time.Duration(pace)).Milliseconds()
 	isResting := now >= s.endedAt && now < s.endedAt+rest
 	if s.next == 0 && s.DueAt() <= now && !isResting {
-		s.earliest, s.next, s.kept = 0, 1, 0
+		s.earliest = 0
+		s.next, s.kept = 1, 0
 	}
 	return s.next
 }
@@ -87,7 +89,9 @@ func (s *Search) Keep(seq uint64, expires, now int64, isAdded bool) (continues b
 	case expires <= now:
 		s.lowerEarliest(now + retryMillis)
 	default:
-		if s.lowerEarliest(expires); isAdded && s.latest != 0 && seq >= s.sortedFrom && seq <= s.last {
+		s.lowerEarliest(expires)
+		isRestSorted := isAdded && s.latest != 0 && seq >= s.sortedFrom && seq <= s.last
+		if isRestSorted {
 			s.End(now)
 		}
 	}

@@ -91,9 +91,12 @@ func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
 }
 
 func (p *partition) lacksMember(a *Arrival) bool {
+	lacksLocalMember := a.Policy == dispatch.LocalOnly && p.pool.Local == 0
+	if p.pool.All == 0 || lacksLocalMember {
+		return true
+	}
 	onlineOnly := p.m.cfg.OnlineOnlyTopic
-	return p.pool.All == 0 || a.Policy == dispatch.LocalOnly && p.pool.Local == 0 ||
-		p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
+	return p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
 }
 
 func (p *partition) overflow() groupinfo.Overflow {
@@ -131,10 +134,14 @@ func (p *partition) findLimits() (count, bytes int64) {
 	o, c := p.m.cfg.Limits(), p.pool.Census
 	offline := c.All - c.Online
 	count, bytes = -1, -1
-	if c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0) && (offline == 0 || o.MaxOfflineBytes > 0) {
+	limitsOnlineBytes := c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0)
+	limitsOfflineBytes := offline == 0 || o.MaxOfflineBytes > 0
+	if limitsOnlineBytes && limitsOfflineBytes {
 		bytes = int64(c.Online)*o.MaxOnlineBytes + int64(offline)*o.MaxOfflineBytes
 	}
-	if (c.Online == 0 || o.MaxOnline >= 0) && (offline == 0 || o.MaxOffline >= 0) {
+	limitsOnlineCount := c.Online == 0 || o.MaxOnline >= 0
+	limitsOfflineCount := offline == 0 || o.MaxOffline >= 0
+	if limitsOnlineCount && limitsOfflineCount {
 		count = int64(c.Online)*int64(o.MaxOnline) + int64(offline)*int64(o.MaxOffline)
 	}
 	return count, bytes
@@ -164,12 +171,24 @@ func (p *partition) isFull(count, bytes int64) bool {
 		return true
 	}
 	for w := range p.pool.Members() {
-		isUnknown := w.IsOnline && w.Run == 0 || w.Node != p.m.cfg.Self && !p.m.cfg.Cluster.CanDispatchTo(w.Node) && p.m.cfg.Outboxes.HasRoomFor(bytes)
-		if limit += int64(w.Spare + max(w.Room, 0)); count < limit || isUnknown {
+		mayHaveRoom := p.mayHaveUnknownRoom(w, bytes)
+		limit += int64(w.Spare + max(w.Room, 0))
+		if count < limit || mayHaveRoom {
 			return false
 		}
 	}
 	return true
+}
+
+// mayHaveUnknownRoom reports whether a member may have room that it could not report. For a member on an unreachable node, that
+// applies only while the waiting bytes would fit into the spool.
+func (p *partition) mayHaveUnknownRoom(w *dispatch.Worker, bytes int64) bool {
+	awaitsFirstCredit := w.IsOnline && w.Run == 0
+	if awaitsFirstCredit {
+		return true
+	}
+	isUnreachable := w.Node != p.m.cfg.Self && !p.m.cfg.Cluster.CanDispatchTo(w.Node)
+	return isUnreachable && p.m.cfg.Outboxes.HasRoomFor(bytes)
 }
 
 // displace reports whether the oldest job has to make room for newer ones. A partition that was beyond its limit already, as after the
@@ -180,7 +199,8 @@ func (p *partition) displace(oldest *disklist.Item) bool {
 	}
 	size, load := int64(oldest.Message.Size()), p.measure((*segment).isLimited)
 	_, maxBytes := p.findLimits()
-	isOwed := p.displaced.count > 0 || p.displaced.bytes > 0 && maxBytes >= 0 && load.bytes-size >= maxBytes
+	owesBytes := p.displaced.bytes > 0 && maxBytes >= 0 && load.bytes-size >= maxBytes
+	isOwed := p.displaced.count > 0 || owesBytes
 	if !isOwed || !p.isFull(load.count-1, load.bytes-size) {
 		p.displaced = amount{}
 		return false
@@ -207,7 +227,8 @@ func (m *Manager) RecordDrop(msg *message.Message, why loss.Reason) {
 
 // CountRefusal counts a member that has refused a QoS 0 message.
 func (m *Manager) CountRefusal(by dispatch.Member, msg *message.Message) {
-	if m.returned.Inc(); m.cfg.OnRefused != nil {
+	m.returned.Inc()
+	if m.cfg.OnRefused != nil {
 		m.cfg.OnRefused(by, msg)
 	}
 }

@@ -191,7 +191,8 @@ type origin struct {
 func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, from origin) {
 	m, job := p.m, it.Stored
 	e := &job.Entry
-	e.QoS, e.Retain, e.SubscriptionIDs = w.QoS, it.Message.Retain && w.RetainAsPublished, w.SubscriptionIDs
+	e.QoS, e.SubscriptionIDs = w.QoS, w.SubscriptionIDs
+	e.Retain = it.Message.Retain && w.RetainAsPublished
 	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Stamp: w.Stamp}
 	p.pool.RecordDispatch(w, e.Job.DispatchID)
 	e.Job.LeavesRoom = w.HasRoom()
@@ -199,20 +200,22 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	if p.isByTopic(&e.Job) {
 		c = p.addClaim(w, &job, from.wasAttempted)
 	}
-	// No queue stores QoS 0, so the dispatcher keeps such a job as it does for a clean member.
-	isKept := w.IsDurable && w.QoS > 0 && (it.Message.QoS > 0 || m.cfg.Limits().UpgradeQoS)
+	isKept := p.isKeptByMember(w, it.Message)
 	target := p.targetOf(w, isKept)
-	if m.cfg.Cluster.CountDispatch(w.Node); m.cfg.OnDispatched != nil {
+	m.cfg.Cluster.CountDispatch(w.Node)
+	if m.cfg.OnDispatched != nil {
 		m.cfg.OnDispatched(w.Member, it.Message)
 	}
-	if w.Node == m.cfg.Self && (isKept && !m.cfg.Outboxes.Has(tx, target) || !isKept && !it.IsStored && !m.cfg.Outboxes.HasUnanswered(tx, target)) {
+	if w.Node == m.cfg.Self && p.mayBypassOutbox(tx, target, it, isKept) {
 		d := queue.DeliveryOf(it.Message, e)
-		if d.Clean, d.Owned = !w.IsDurable, from.isOwned; m.EnqueueJob(tx, m.cfg.Self, p.sessionOf(w), &d) == nil {
+		d.Clean, d.Owned = !w.IsDurable, from.isOwned
+		if err := m.EnqueueJob(tx, m.cfg.Self, p.sessionOf(w), &d); err == nil {
 			tx.Answer(it.TakeDone())
 			return
 		}
 	}
-	if e.To.Cluster = m.cfg.Cluster.ClusterID(); !isKept {
+	e.To.Cluster = m.cfg.Cluster.ClusterID()
+	if !isKept {
 		e.To.Stamp = uint64(w.Run)
 	}
 	if it.IsStored {
@@ -223,6 +226,24 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	if c != nil {
 		c.target, c.ticket = target, offered.Entry.Ticket.ID
 	}
+}
+
+// isKeptByMember reports whether the queue of a member stores a job. No queue stores QoS 0, so the dispatcher keeps such a job as it
+// does for a clean member.
+func (p *partition) isKeptByMember(w *dispatch.Worker, job *message.Message) bool {
+	if !w.IsDurable || w.QoS == 0 {
+		return false
+	}
+	return job.QoS > 0 || p.m.cfg.Limits().UpgradeQoS
+}
+
+// mayBypassOutbox reports whether a job may go straight into the queue of a member on this node. It must not overtake the jobs in the
+// outbox, and a stored job needs the outbox to stay on disk, unless the member keeps it.
+func (p *partition) mayBypassOutbox(tx *txn.Tx, target outbox.Target, it *disklist.Item, isKept bool) bool {
+	if isKept {
+		return !p.m.cfg.Outboxes.Has(tx, target)
+	}
+	return !it.IsStored && !p.m.cfg.Outboxes.HasUnanswered(tx, target)
 }
 
 func (p *partition) sessionOf(w *dispatch.Worker) message.SessionID {

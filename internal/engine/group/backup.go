@@ -129,7 +129,8 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for _, job := range page {
 			p, c, e := m.findPartition(keyOf(&job)), classNew, job.Entry
-			if p.count(tx).Accepted++; e.Job.Death != nil {
+			p.count(tx).Accepted++
+			if e.Job.Death != nil {
 				p.count(tx).Dead++
 				c = classDead
 			}

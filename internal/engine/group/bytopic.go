@@ -20,7 +20,8 @@ func (p *partition) isBlocked(f *flow, since ticket.Time, w *dispatch.Worker) bo
 	isStrict := p.declared != nil && p.declared.HasRetries()
 	isHere := w.Node == p.m.cfg.Self
 	return slices.ContainsFunc(f.held, func(h heldJob) bool {
-		return h.since < since && (isStrict || !isHere || h.member != w.Hash())
+		isWithSameMember := isHere && h.member == w.Hash()
+		return h.since < since && (isStrict || !isWithSameMember)
 	}) || slices.ContainsFunc(f.claims, func(c *claim) bool {
 		return c.first < since && (isStrict || c.worker != w)
 	})
@@ -73,7 +74,8 @@ func (p *partition) scanSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
 		if len(page) > 0 { // one at a time, so that a lone member gets its jobs in order
 			page = page[:1]
 		} else {
-			if pages++; pages > maxPages {
+			pages++
+			if pages > maxPages {
 				p.continueLater(tx)
 				return false
 			}
@@ -84,7 +86,8 @@ func (p *partition) scanSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
 				return false
 			}
 			var err error
-			if page, err = s.Peek(s.indexed, disklist.PageSize); len(page) == 0 {
+			page, err = s.Peek(s.indexed, disklist.PageSize)
+			if len(page) == 0 {
 				s.logRead(err)
 				return err == nil && s.finishScan()
 			}

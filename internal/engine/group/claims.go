@@ -134,7 +134,8 @@ const maxClaimChecks = 1024
 func (p *partition) checkClaims(tx *txn.Tx) {
 	checked := 0
 	for _, f := range p.topics.flows {
-		if checked++; checked > maxClaimChecks {
+		checked++
+		if checked > maxClaimChecks {
 			return
 		}
 		for _, c := range slices.Clone(f.claims) {

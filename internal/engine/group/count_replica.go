@@ -47,7 +47,8 @@ func (m *Manager) countTaken(store *msgstore.Store, segment message.SessionID) (
 			return count, err
 		}
 		for _, job := range page {
-			if from = job.Seq + 1; seqs.Has(ticket.Time(job.Seq)) {
+			from = job.Seq + 1
+			if seqs.Has(ticket.Time(job.Seq)) {
 				count++
 			}
 		}

@@ -88,7 +88,8 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 	if p.isStored {
 		tx.LazyBatch().DeleteSession(p.countersName)
 	}
-	p.counters, p.inherited, p.isUnsaved, p.isStored = groupinfo.Counters{}, nil, false, false
+	p.counters, p.inherited = groupinfo.Counters{}, nil
+	p.isUnsaved, p.isStored = false, false
 }
 
 // sumCounters includes the nodes for which this one answers.

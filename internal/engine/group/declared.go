@@ -41,7 +41,10 @@ func (p *partition) isOverdue(tx *txn.Tx, it *disklist.Item) bool {
 
 // hasEnded does not wait for lost members if an operator has deleted the group.
 func (p *partition) hasEnded() bool {
-	return p.roster == nil && (p.m.cfg.Cluster.KnowsAllMembers() || p.isDeleted && p.m.cfg.Cluster.HasCurrentView())
+	if p.roster != nil {
+		return false
+	}
+	return p.m.cfg.Cluster.KnowsAllMembers() || p.isDeleted && p.m.cfg.Cluster.HasCurrentView()
 }
 
 // onGroupsChanged forgets a deleted group at once, because it may be declared again before the next tick.
@@ -60,7 +63,10 @@ func (p *partition) onGroupsChanged(tx *txn.Tx) {
 const afterlife = 10 * time.Minute
 
 func (p *partition) isForgettable(tx *txn.Tx) bool {
-	return !p.endedAt.IsZero() && (p.isDeleted || tx.Now().Sub(p.endedAt) >= afterlife || p.sumCounters() == groupinfo.Counters{})
+	if p.endedAt.IsZero() {
+		return false
+	}
+	return p.isDeleted || tx.Now().Sub(p.endedAt) >= afterlife || p.sumCounters() == groupinfo.Counters{}
 }
 
 // forgetIfEnded deletes the counters of a group that has ended, and reports whether it did.

@@ -110,7 +110,9 @@ func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.
 
 // OnUndelivered is outbox.Config.OnJobUndelivered.
 func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-	needsProbe := kind == outbox.ToSession && mayHaveArrived || kind == outbox.ToGroups && IsProbe(job.Entry.To)
+	mayBeInDurableQueue := kind == outbox.ToSession && mayHaveArrived
+	isProbe := kind == outbox.ToGroups && IsProbe(job.Entry.To)
+	needsProbe := mayBeInDurableQueue || isProbe
 	if !needsProbe || m.cfg.ListNodes == nil {
 		m.TakeBack(tx, job, mayHaveArrived)
 	} else if !m.probeNodes(tx, *job) {

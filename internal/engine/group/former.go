@@ -67,7 +67,9 @@ const probeStamp = 0
 func (m *Manager) probeNodes(tx *txn.Tx, job msgstore.Stored) bool {
 	j, id := &job.Entry.Job, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
 	if !IsProbe(job.Entry.To) {
-		j.DispatchID, j.Refusers, job.Entry.To.Stamp = job.Entry.Ticket.ID, []uint64{uint64(m.cfg.Self)}, probeStamp
+		job.Entry.To.Stamp = probeStamp
+		j.DispatchID = job.Entry.Ticket.ID
+		j.Refusers = []uint64{uint64(m.cfg.Self)}
 	}
 	if m.cfg.Queues.HasSeen(id, j.DispatchID) || slices.ContainsFunc(m.former, func(f formerMember) bool { return f.id == id && f.seen.Has(j.DispatchID) }) {
 		return true

@@ -249,7 +249,8 @@ func (m *Manager) FinishTx(tx *txn.Tx) {
 	m.sendMail(tx)
 	clear(m.dueAccounts)
 	clear(m.duePartitions)
-	m.dueAccounts, m.duePartitions, m.isDeferred = m.dueAccounts[:0], m.duePartitions[:0], false
+	m.dueAccounts, m.duePartitions = m.dueAccounts[:0], m.duePartitions[:0]
+	m.isDeferred = false
 }
 
 // CountWaiting returns the number of jobs that no member holds.

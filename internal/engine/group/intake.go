@@ -56,7 +56,9 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 		m.OnUndelivered(tx, outbox.ToGroups, job, e.InDoubt)
 	default:
 		d := queue.DeliveryOf(job.Message, e)
-		if d.Clean = true; m.EnqueueJob(tx, from, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}, &d) == nil {
+		d.Clean = true
+		member := message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: e.To.ClientID}
+		if err := m.EnqueueJob(tx, from, member, &d); err == nil {
 			return nil
 		}
 		m.TakeBack(tx, job, false)
@@ -74,7 +76,9 @@ func (m *Manager) settle(tx *txn.Tx, dispatchID ticket.ID, isKept bool) {
 	}
 	delete(in.open, dispatchID)
 	in.settled.Add(r.ticket)
-	if in.isUnsaved = true; r.from == m.cfg.Self && r.others == nil && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
+	in.isUnsaved = true
+	isOfferedOnlyHere := r.from == m.cfg.Self && r.others == nil
+	if isOfferedOnlyHere && m.cfg.Outboxes.Settle(tx, r.from, r.ticket.ID) {
 		return
 	}
 	if !isKept {

@@ -99,7 +99,8 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
 	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
 	isSurplus := a.Len() > a.Window(limits)
-	if d.Job.Window = 0; limits.Fixed > 0 || isSurplus {
+	d.Job.Window = 0
+	if limits.Fixed > 0 || isSurplus {
 		d.Job.Window = uint16(a.Window(limits))
 	}
 	if isSurplus && a.IsSlow() && dispatched.Topic == 0 {
@@ -127,8 +128,11 @@ func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, 
 
 // WantsBack implements queue.Groups. A declared group needs no other member to keep the jobs of one that is offline.
 func (m *Manager) WantsBack(tx *txn.Tx, member message.SessionID, name, filter string, isOffline bool) bool {
+	if !m.isRunning {
+		return false
+	}
 	k := Key{Mountpoint: member.Mountpoint, Name: name, Filter: filter}
-	return m.isRunning && (isOffline && m.findDeclaration(k) != nil || m.hasOtherOnline(tx, member, k))
+	return isOffline && m.findDeclaration(k) != nil || m.hasOtherOnline(tx, member, k)
 }
 
 // HasOtherOnline reports whether a member other than the given one is online on a reachable node.
@@ -143,7 +147,8 @@ func (m *Manager) hasOtherOnline(tx *txn.Tx, member message.SessionID, k Key) bo
 	p := m.findPartition(k)
 	p.updateMembers(tx, m.cfg.Cluster.FindRoster(k))
 	w := p.pool.Find(member.ClientID)
-	return p.pool.Online > 1 || p.pool.Online == 1 && (w == nil || !w.IsOnline)
+	isMemberOnline := w != nil && w.IsOnline
+	return p.pool.Online > 1 || p.pool.Online == 1 && !isMemberOnline
 }
 
 // OnCapacityChanged implements queue.Groups.
@@ -167,7 +172,8 @@ func (m *Manager) reviewAccounts() {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for id, accounts := range m.accounts {
 			for k, a := range accounts {
-				if a.declared = m.findDeclaration(k); m.reviewOldest(tx, a) {
+				a.declared = m.findDeclaration(k)
+				if m.reviewOldest(tx, a) {
 					overdue = append(overdue, a.oldest)
 				}
 				if a.reviewTimeout(tx) {
@@ -240,6 +246,7 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 		}
 		isOverdue = isOverdue || dispatched.Since+patience <= tx.Time()
 	}
-	a.isStalled = (a.isStalled || isOverdue && c.Waiting > 0) && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
+	isBehind := a.isStalled || isOverdue && c.Waiting > 0
+	a.isStalled = isBehind && c.Limit > 0 && m.hasOtherOnline(tx, a.id, a.key)
 	return a.Len() == 0 && (c.Limit == 0 || m.cfg.Cluster.FindRoster(a.key) == nil)
 }

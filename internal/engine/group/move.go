@@ -25,12 +25,18 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*segment) bool, 
 		m.visit(func(p *partition, tx *txn.Tx) {
 			p.updateMembers(tx, m.cfg.Cluster.FindRoster(p.key))
 			i := slices.IndexFunc(p.segments, func(s *segment) bool { return s.Len() > 0 && isSelected(s) })
-			if isLeft = isLeft || i >= 0; i < 0 || p.segments[i].isHeld || !p.segments[i].sweepGone(tx) {
+			if i < 0 {
 				return
 			}
+			isLeft = true
 			s := p.segments[i]
-			for s.loadFirst(tx); len(s.Front()) > 0; moved++ {
+			if s.isHeld || !s.sweepGone(tx) {
+				return
+			}
+			s.loadFirst(tx)
+			for len(s.Front()) > 0 {
 				put(tx, s, s.take(tx, s.Front()[0]))
+				moved++
 			}
 			s.isMoving = true
 			s.loadFirst(tx) // the next page is read while this one is written
@@ -77,7 +83,8 @@ func (m *Manager) InheritNotes(node message.NodeID, from disklist.Store) error {
 // With onlyWanted it skips the groups that have no online member on another node. Without it, dead letters and counters move too.
 func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool) error {
 	isSelected := func(s *segment) bool {
-		return s.isOwn() && (!onlyWanted || !s.isHeld && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal)
+		isWanted := !s.isHeld && s.hasJobs() && s.p.pool.Online > s.p.pool.OnlineLocal
+		return s.isOwn() && (!onlyWanted || isWanted)
 	}
 	send := func(tx *txn.Tx, _ *segment, it *disklist.Item) {
 		it.Entry.Job.DispatchID = tx.NewID()

@@ -134,7 +134,8 @@ func (m *Manager) sendNotes(tx *txn.Tx, node message.NodeID, n *notes) {
 		b = id.AppendBinary(fields.AppendNumbers(b, noteSettled))
 	}
 	onLost := func() { m.cfg.Txns.Do(func(*txn.Tx) { n.settled = append(n.settled, settled...) }) }
-	if n.hints = nil; len(b) > 0 && m.cfg.Cluster.SendNotes(node, b, tx.LateWaker(), onLost) {
+	n.hints = nil
+	if len(b) > 0 && m.cfg.Cluster.SendNotes(node, b, tx.LateWaker(), onLost) {
 		n.settled = nil
 	}
 }

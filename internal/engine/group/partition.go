@@ -101,7 +101,8 @@ func (p *partition) hasStoredJobs() bool {
 // one short delay, a group that is never quite empty would keep using the disk.
 func (p *partition) hasBacklog(tx *txn.Tx) bool {
 	return slices.ContainsFunc(p.segments, func(s *segment) bool {
-		return s.isWaiting() && s.CountStored() > 0 && (len(s.Front()) == 0 || hasWaited(tx, s.Front()[0], memoryTime))
+		hasStoredJobs := s.isWaiting() && s.CountStored() > 0
+		return hasStoredJobs && (len(s.Front()) == 0 || hasWaited(tx, s.Front()[0], memoryTime))
 	})
 }
 
@@ -146,7 +147,8 @@ func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 		return
 	}
 	if !isSameView || !p.applyChanges(tx, r) {
-		p.roster, p.version, p.linkEdition = r, version, edition
+		p.roster, p.version = r, version
+		p.linkEdition = edition
 		p.replaceMembers(tx, r)
 	}
 	p.topics.dissolveLines()

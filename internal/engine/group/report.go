@@ -118,8 +118,11 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 		a = &account{declared: s.m.findDeclaration(k)}
 	}
 	c := s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter)
-	r.Window, r.InFlight, r.IsPublishing = a.Window(a.limitsOf(c)), s.held[membership{k, r.ClientID}], c.IsPublishing
-	if r.Completed, r.LastAck = a.completed, a.lastAck; r.InFlight == 0 {
+	r.Window = a.Window(a.limitsOf(c))
+	r.InFlight = s.held[membership{k, r.ClientID}]
+	r.IsPublishing = c.IsPublishing
+	r.Completed, r.LastAck = a.completed, a.lastAck
+	if r.InFlight == 0 {
 		return
 	}
 	if r.InFlight > a.Len() { // the jobs came with the session, or before a restart

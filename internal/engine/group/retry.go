@@ -32,7 +32,8 @@ func (p *partition) retry(tx *txn.Tx, member string, job *msgstore.Stored, code 
 // openRetrySegment returns the segment of a run that stays sorted with a job, and leaves the smallest gap before it.
 func (p *partition) openRetrySegment(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *segment) {
 	for _, s := range p.segments {
-		fits := s.isRetrying() && s.isOpen && s.run == run && (s.lastDue <= due || s.Len() == 0)
+		staysSorted := s.lastDue <= due || s.Len() == 0
+		fits := s.isRetrying() && s.isOpen && s.run == run && staysSorted
 		if fits && (best == nil || s.lastDue > best.lastDue) {
 			best = s
 		}
@@ -61,7 +62,8 @@ func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 			p.continueLater(tx)
 			return
 		}
-		if it = s.loadFirst(tx); it == nil {
+		it = s.loadFirst(tx)
+		if it == nil {
 			return
 		}
 		job := s.take(tx, it).Stored

@@ -76,15 +76,19 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: cluster}}
 	e.Job.DispatchID = ticket.ID{}
 	s := p.chooseSegment(tx, c, &e.Job)
-	if s.isIdle = false; it.IsStored && s.CountStored() < s.Len() {
+	s.isIdle = false
+	if it.IsStored && s.CountStored() < s.Len() {
 		s.SecureAll(tx)
 	}
 	if it.IsStored && s.Len() > 0 && !s.isNeededSoon() {
 		s.Spill(tx, it)
-	} else if s.Append(tx, it); it.IsStored {
-		tx.Answer(it.TakeDone())
 	} else {
-		p.startTimer()
+		s.Append(tx, it)
+		if it.IsStored {
+			tx.Answer(it.TakeDone())
+		} else {
+			p.startTimer()
+		}
 	}
 	if s.hasAttempted() && s.indexed == it.Seq-1 && p.isByTopic(&e.Job) { // later jobs of the topic have to wait from now on
 		p.topics.add(s, it)
@@ -134,7 +138,8 @@ func (s *segment) take(tx *txn.Tx, it *disklist.Item) *disklist.Item {
 
 func (s *segment) remove(tx *txn.Tx, it *disklist.Item) {
 	s.p.topics.remove(s, it)
-	if s.Take(it); s.isOwn() {
+	s.Take(it)
+	if s.isOwn() {
 		s.Delete(tx, it)
 	} else {
 		s.Uncount(it)
@@ -160,7 +165,8 @@ func (s *segment) sweepGone(tx *txn.Tx) bool {
 			return true
 		}
 		for _, it := range page {
-			if s.swept = it.Seq; it.IsStored && s.gone.Has(ticket.Time(it.Seq)) {
+			s.swept = it.Seq
+			if it.IsStored && s.gone.Has(ticket.Time(it.Seq)) {
 				s.remove(tx, it)
 			}
 		}

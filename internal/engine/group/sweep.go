@@ -13,7 +13,7 @@ import (
 
 // DropExpired drops the expired jobs that wait behind others. Those at the front of a partition are dropped without it.
 func (m *Manager) DropExpired(ctx context.Context) (failure error) {
-	for more := true; more && ctx.Err() == nil; m.cfg.Txns.AwaitRoom(wake.Waker{}) {
+	for more := true; more && ctx.Err() == nil; {
 		more = false
 		m.visit(func(p *partition, tx *txn.Tx) {
 			for _, s := range p.segments {
@@ -24,6 +24,7 @@ func (m *Manager) DropExpired(ctx context.Context) (failure error) {
 				more, failure = more || hasMore, cmp.Or(failure, err)
 			}
 		})
+		m.cfg.Txns.AwaitRoom(wake.Waker{})
 	}
 	return failure
 }
@@ -75,7 +76,8 @@ func (s *segment) dropOverdue(tx *txn.Tx, isFull func() bool) {
 			return
 		}
 		it, err := s.Find(head.Seq)
-		if s.logRead(err); it == nil || !it.IsReady() {
+		s.logRead(err)
+		if it == nil || !it.IsReady() {
 			return
 		}
 		s.p.drop(tx, s.take(tx, it), loss.Expired)

@@ -75,7 +75,9 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 			k, _ := ParseSegment(name)
 			s := m.findPartition(k).addSegment(store, name, on)
 			s.taken = cmp.Or(m.taken[name], &takenJobs{node: node})
-			s.gone, m.taken[name], s.mayBeSplitBrain = slices.Clone(s.taken.seqs), s.taken, mayBeSplitBrain
+			m.taken[name] = s.taken
+			s.gone = slices.Clone(s.taken.seqs)
+			s.mayBeSplitBrain = mayBeSplitBrain
 			s.p.resetIndex()
 			s.p.schedule(tx)
 		}
@@ -104,7 +106,8 @@ func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
 			}
 		}
 		before := len(p.segments)
-		if p.segments = slices.DeleteFunc(p.segments, isAdopted); len(p.segments) < before {
+		p.segments = slices.DeleteFunc(p.segments, isAdopted)
+		if len(p.segments) < before {
 			p.resetIndex()
 		}
 		delete(p.adopted, node)

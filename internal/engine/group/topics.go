@@ -177,7 +177,8 @@ func (p *partition) resetIndex() {
 		s.indexed = 0
 	}
 	for _, f := range p.topics.flows {
-		f.attempted, f.fresh, f.refusers = nil, nil, nil
+		f.attempted, f.fresh = nil, nil
+		f.refusers = nil
 	}
 	p.topics.size = 0
 	p.topics.dissolveLines()

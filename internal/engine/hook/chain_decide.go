@@ -222,7 +222,8 @@ func (c *Chain) authOnSubscribe(ctx context.Context, t *table, s *Subscribe) (re
 		if res.Verdict != Next {
 			return res, true
 		}
-		if undecided = res.Undecided; undecided || cause == "" {
+		undecided = res.Undecided
+		if undecided || cause == "" {
 			cause = res.Cause
 		}
 	}
@@ -251,7 +252,8 @@ func (c *Chain) OnAuth(ctx context.Context, a *Auth) Result {
 			if err := ans.check(); err != nil {
 				return c.invalid(s.plugin, PointOnAuth, err)
 			}
-			a.Answer, a.State, a.owner = ans, ans.State, s.plugin
+			a.Answer, a.State = ans, ans.State
+			a.owner = s.plugin
 			if ans.Continue {
 				res.Reason = packet.ContinueAuthentication
 			}

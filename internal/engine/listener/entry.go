@@ -67,7 +67,8 @@ func newEntry(c Config, o *Options, sh *shared) (*entry, error) {
 	e.count = newRefusals(o.Metrics, e.label())
 	if c.TLS != nil {
 		var err error
-		if e.secrets, err = newSecrets(c.Key.String(), *c.TLS, o.ReadFile); err != nil {
+		e.secrets, err = newSecrets(c.Key.String(), *c.TLS, o.ReadFile)
+		if err != nil {
 			return nil, err
 		}
 		o.Metrics.Gauge(tlsError, "The value is 1 while the certificate files of a listener cannot be loaded, and 0 otherwise.", func() int64 {
@@ -79,7 +80,8 @@ func newEntry(c Config, o *Options, sh *shared) (*entry, error) {
 	}
 	if !c.Type.MQTT() {
 		var err error
-		if e.handler, err = o.Handler(&e.cfg); err != nil {
+		e.handler, err = o.Handler(&e.cfg)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -101,7 +103,8 @@ func (e *entry) open() error {
 		ln = netio.Unpolled(ln)
 	}
 	acc := &acceptor{Listener: ln, e: e, done: make(chan struct{}), ended: make(chan struct{})}
-	e.acc, e.st, e.bound = acc, Running, ln.Addr().String()
+	e.acc, e.bound = acc, ln.Addr().String()
+	e.st = Running
 	e.o.Events.Add(event.Event{Type: event.ListenerStarted, Address: e.bound, Reason: e.cfg.Key.String()})
 	if e.cfg.Type.served() {
 		srv := e.newServer()

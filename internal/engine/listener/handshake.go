@@ -149,7 +149,8 @@ func (c *pacedConn) Read(b []byte) (int, error) {
 	}
 	if len(c.first) > 0 {
 		n := copy(b, c.first)
-		if c.first = c.first[n:]; len(c.first) == 0 {
+		c.first = c.first[n:]
+		if len(c.first) == 0 {
 			c.first = nil
 		}
 		return n, nil

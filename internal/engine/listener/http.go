@@ -36,7 +36,9 @@ func (e *entry) newServer() *http.Server {
 	handler := e.handler
 	if e.cfg.Type.web() {
 		handler = http.HandlerFunc(e.upgrade)
-		srv.ReadTimeout, srv.WriteTimeout, srv.IdleTimeout = e.cfg.HandshakeTimeout, e.cfg.HandshakeTimeout, e.cfg.HandshakeTimeout
+		srv.ReadTimeout = e.cfg.HandshakeTimeout
+		srv.WriteTimeout = e.cfg.HandshakeTimeout
+		srv.IdleTimeout = e.cfg.HandshakeTimeout
 		srv.ConnState = e.connState
 	}
 	e.limit(srv, handler)

@@ -111,7 +111,8 @@ func (s *secrets) load() error {
 func (s *secrets) parse() (*tls.Config, []CertificateFile, error) {
 	contents := map[string][]byte{}
 	attempt := &secrets{name: s.name, cfg: s.cfg, read: func(path string) (content []byte, err error) {
-		if content = contents[path]; content == nil {
+		content = contents[path]
+		if content == nil {
 			content, err = s.read(path)
 			contents[path] = content
 		}
@@ -218,10 +219,12 @@ func (s *secrets) clients(c *tls.Config) error {
 	}
 	var revoked revocations
 	if s.cfg.CRLFile != "" {
-		if data, err = s.read(s.cfg.CRLFile); err != nil {
+		data, err = s.read(s.cfg.CRLFile)
+		if err != nil {
 			return s.fail("crlfile", err)
 		}
-		if revoked, err = parseCRL(data, cas); err != nil {
+		revoked, err = parseCRL(data, cas)
+		if err != nil {
 			return s.fail("crlfile", fmt.Errorf("%s: %w", s.cfg.CRLFile, err))
 		}
 	}

@@ -195,7 +195,8 @@ func (f *Forwarded) apply(r *http.Request, info *Info) error {
 		}
 	}
 	if f.UseCN {
-		if info.Identity = r.Header.Get(f.CNHeader); info.Identity == "" {
+		info.Identity = r.Header.Get(f.CNHeader)
+		if info.Identity == "" {
 			return errNoHeaderCN
 		}
 	}

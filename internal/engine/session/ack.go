@@ -84,7 +84,8 @@ func (c *conn) openAck(kind packet.Type, pid uint16) *ackSlot {
 		b.ack = c.m.ackSlots.Get().(*ackSlot)
 	}
 	s := b.ack
-	s.c, s.queue, s.kind, s.pid = c, c.queue, kind, pid
+	s.c, s.queue = c, c.queue
+	s.kind, s.pid = kind, pid
 	return s
 }
 
@@ -119,8 +120,10 @@ func (c *conn) queueAck(s *ackSlot) {
 
 // reset prepares the slot for another packet.
 func (s *ackSlot) reset() {
-	s.c, s.queue, s.reason, s.text, s.id, s.silent, s.repeated = nil, nil, 0, "", message.ID{}, false, false
-	s.size = 0
+	s.c, s.queue = nil, nil
+	s.reason, s.text = 0, ""
+	s.id, s.size = message.ID{}, 0
+	s.silent, s.repeated = false, false
 	s.state.Store(ackOpen)
 }
 
@@ -147,7 +150,8 @@ func (s *ackSlot) setResult(r packet.Reason, text string, silent bool, by wake.W
 	if s == nil {
 		return
 	}
-	s.reason, s.text, s.silent = r, text, silent
+	s.reason, s.text = r, text
+	s.silent = silent
 	if s.state.CompareAndSwap(ackOpen, ackDone) { // queueAck follows
 		return
 	}
@@ -235,10 +239,11 @@ func (c *conn) chooseAckReason(res PublishResult, kind packet.Type) (r packet.Re
 	if errors.Is(err, ErrNotReady) {
 		c.m.count.publishError[c.versionIndex()].Inc()
 	}
+	isStorageDown := errors.Is(err, msgstore.ErrUnavailable) || errors.Is(err, queue.ErrClosed)
 	switch {
 	case c.version != packet.V5, errors.Is(err, ErrTakenOver), c.m.shuttingDown.Load():
 		return packet.Success, true
-	case res.IsAccepted && kind == packet.TypePubrec && (errors.Is(err, msgstore.ErrUnavailable) || errors.Is(err, queue.ErrClosed)):
+	case res.IsAccepted && kind == packet.TypePubrec && isStorageDown:
 		return packet.Success, true // after an error code the client would publish the message as a new one
 	case errors.Is(err, ErrNotReady) && kind == packet.TypePuback:
 		return packet.ImplementationSpecificError, false
@@ -327,6 +332,8 @@ func (s *ackSlot) onReleased(_ bool, err error) {
 // newAckSlot is for the pool of the Manager.
 func newAckSlot() any {
 	s := &ackSlot{}
-	s.routedFn, s.formerRoutedFn, s.releasedFn = s.onRouted, s.onFormerRouted, s.onReleased
+	s.routedFn = s.onRouted
+	s.formerRoutedFn = s.onFormerRouted
+	s.releasedFn = s.onReleased
 	return s
 }

@@ -137,7 +137,8 @@ func (t *topicCounter) count(mountpoint, topic string) {
 		key.Topic = strings.Clone(topic)
 	}
 	t.counts[key] = n + uint64(every)
-	if t.sampled++; t.sampled == sampleSize {
+	t.sampled++
+	if t.sampled == sampleSize {
 		t.sampled = 0
 		t.sampleEvery.Store(2 * every)
 	}

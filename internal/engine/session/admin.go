@@ -16,10 +16,12 @@ import (
 
 // lockSubject locks a session of this node, and returns the Subject for changing its subscriptions.
 func (m *Manager) lockSubject(ctx context.Context, id message.SessionID, allowNetsplit bool) (s Subject, unlock func(), err error) {
-	if unlock, err = m.lockSession(ctx, id, nil); err != nil {
+	unlock, err = m.lockSession(ctx, id, nil)
+	if err != nil {
 		return s, nil, err
 	}
-	if s, err = m.subjectOf(id, allowNetsplit); err != nil {
+	s, err = m.subjectOf(id, allowNetsplit)
+	if err != nil {
 		unlock()
 	}
 	return s, unlock, err
@@ -89,7 +91,8 @@ func (m *Manager) Unsubscribe(ctx context.Context, id message.SessionID, filter 
 	}
 	defer unlock()
 	results, err := m.unsubscribe(ctx, s, filter)
-	if existed = slices.Contains(results, true); existed && notify {
+	existed = slices.Contains(results, true)
+	if existed && notify {
 		m.chainOf(id).OnTopicUnsubscribed(id, []string{filter})
 	}
 	return existed, err

@@ -96,11 +96,14 @@ const slowRegistration = 750 * time.Millisecond
 // adaptLimit is called after each registration. On a slow node even the admitted clients wait too long for each other, so a
 // round in which all give up halves the limit, down to a sixteenth. The duration alone is no reason: a slow disk needs large batches.
 func (a *admission) adaptLimit(took time.Duration, isGone func() bool) {
-	change := -0.5
-	if took >= slowRegistration {
-		if change = -1.0 / 16; isGone() {
-			change = 0.5
-		}
+	var change float64
+	switch {
+	case took < slowRegistration:
+		change = -0.5
+	case isGone():
+		change = 0.5
+	default:
+		change = -1.0 / 16
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -146,7 +149,9 @@ func (a *admission) sweep() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.admitted > 0 {
-		a.admitted, a.mostAdmitted, a.sweeps = 0, max(a.mostAdmitted, a.admitted), a.sweeps+1
+		a.mostAdmitted = max(a.mostAdmitted, a.admitted)
+		a.admitted = 0
+		a.sweeps++
 	}
 	var kept []*waitingConnect
 	for _, w := range slices.Backward(a.waiting) {
@@ -157,10 +162,12 @@ func (a *admission) sweep() {
 		}
 	}
 	slices.Reverse(kept)
-	if a.waiting = kept; len(kept) > 0 {
+	a.waiting = kept
+	if len(kept) > 0 {
 		a.sweeper.Reset(sweepInterval)
 	} else {
-		a.sweeper, a.mostAdmitted, a.sweeps = nil, 0, 0
+		a.sweeper = nil
+		a.mostAdmitted, a.sweeps = 0, 0
 	}
 }
 

@@ -56,7 +56,8 @@ func (c *conn) onAuth(p *packet.Auth) bool {
 // runAuthStep passes data from the client to the plugins and sends their answer.
 func (c *conn) runAuthStep(data []byte, user []message.UserProperty) bool {
 	x := c.auth
-	if x.rounds++; x.rounds > c.settings.AuthMaxRounds {
+	x.rounds++
+	if x.rounds > c.settings.AuthMaxRounds {
 		c.m.count.authRounds.Inc()
 		return c.fail(packet.NotAuthorized, "authentication needs more steps than authentication_max_rounds allows")
 	}

@@ -33,8 +33,11 @@ func (c *conn) currentBatch() *publishBatch {
 // hookOf describes a PUBLISH for the plugins. The client is the same for the whole batch.
 func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 	h := &b.hook
-	h.Mountpoint, h.Topic, h.Payload, h.QoS, h.Retain = h.Client.ID.Mountpoint, p.Topic, p.Payload, p.QoS, p.Retain
-	h.Expiry, h.HasExpiry, h.Properties, h.Throttle = p.Expiry, p.HasExpiry, p.Properties, 0
+	h.Mountpoint, h.Topic = h.Client.ID.Mountpoint, p.Topic
+	h.Payload, h.Properties = p.Payload, p.Properties
+	h.QoS, h.Retain = p.QoS, p.Retain
+	h.Expiry, h.HasExpiry = p.Expiry, p.HasExpiry
+	h.Throttle = 0
 	return h
 }
 
@@ -42,7 +45,8 @@ func (b *publishBatch) hookOf(p *packet.Publish) *hook.Publish {
 func (c *conn) releaseBatch() {
 	if b := c.batch; b != nil {
 		b.memory.Release()
-		c.batch, b.hook, b.memory = nil, hook.Publish{}, message.Memory{}
+		b.hook, b.memory = hook.Publish{}, message.Memory{}
+		c.batch = nil
 		c.m.batches.Put(b)
 	}
 }
@@ -70,7 +74,9 @@ func (b *publishBatch) newMessage(publisher string) *message.Message {
 		memory = &single
 	}
 	m := memory.New()
-	m.Mountpoint, m.Topic, m.Payload, m.QoS, m.Retain = h.Mountpoint, h.Topic, memory.Copy(h.Payload), h.QoS, h.Retain
-	m.Publisher, m.Properties = publisher, h.Properties
+	m.Mountpoint, m.Topic = h.Mountpoint, h.Topic
+	m.Payload, m.Properties = memory.Copy(h.Payload), h.Properties
+	m.QoS, m.Retain = h.QoS, h.Retain
+	m.Publisher = publisher
 	return m
 }

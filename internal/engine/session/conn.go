@@ -203,12 +203,14 @@ func (c *conn) handlePackets(b []byte) (size int, open bool) {
 			c.onResetSeen = nil
 		}
 		c.applyJobRequestEarly(p)
-		ok := c.hasToWait(p) && c.deferPacket(p, b[size:size+n]) || c.handlePacket(p)
+		isDeferred := c.hasToWait(p) && c.deferPacket(p, b[size:size+n])
+		ok := isDeferred || c.handlePacket(p)
 		size += n
 		if !ok {
 			return size, false
 		}
-		if handled++; c.round.IsFull(handled) {
+		handled++
+		if c.round.IsFull(handled) {
 			c.round.Restart(&c.Writer, &c.in.Share)
 			handled = 0
 		}

@@ -70,7 +70,9 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 		return c.refuse(res.Because("will on " + p.Will.Topic + ": " + cmp.Or(res.Cause, res.Reason.String())))
 	}
 	keep := p.KeepAlive
-	if limit := c.settings.ServerKeepAlive; c.version == packet.V5 && limit > 0 && (keep == 0 || keep > limit) {
+	limit := c.settings.ServerKeepAlive
+	exceedsLimit := limit > 0 && (keep == 0 || keep > limit)
+	if c.version == packet.V5 && exceedsLimit {
 		keep = limit // finishConnect informs the client, which MQTT 3 has no field for
 	}
 	c.keepAlive = time.Duration(keep) * time.Second

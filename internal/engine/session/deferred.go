@@ -50,7 +50,8 @@ func (d *deferredPackets) unlock() { <-d.packetsLock }
 // lockPackets begins a round of the reader, when the goroutine for deferred packets does not handle any.
 func (c *conn) lockPackets() {
 	if d := c.deferred; d != nil {
-		if d.lock(); d.closed {
+		d.lock()
+		if d.closed {
 			d.unlock()
 			c.deferred = nil
 		}
@@ -75,7 +76,8 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
-		return d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0 || !c.hasIdentifiersFor(p)
+		releasesDeferredPublish := d != nil && p.Kind == packet.TypePubrel && d.pubrels[p.PacketID] > 0
+		return releasesDeferredPublish || !c.hasIdentifiersFor(p)
 	case *packet.Pingreq:
 		return false
 	case *packet.Disconnect: // the subscriptions of a clean session end with it
@@ -88,7 +90,9 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 // deferred ones: there was no room, or it is DISCONNECT, the last packet.
 func (c *conn) deferPacket(p packet.Packet, raw []byte) bool {
 	if d := c.deferred; d != nil {
-		if _, isLast := p.(*packet.Disconnect); isLast || len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred && !c.mustReadOn(d) {
+		_, isLast := p.(*packet.Disconnect)
+		isFull := len(d.data) > 0 && len(d.data)+len(raw) > maxDeferred
+		if isLast || isFull && !c.mustReadOn(d) {
 			c.round.Yield()
 			d.unlock()
 			c.awaitDeferred()
@@ -169,7 +173,8 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 	d.lock()
 	defer d.unlock()
 	defer func() {
-		if d.closed = finished; finished {
+		d.closed = finished
+		if finished {
 			d.data = nil // d stays until the next packet
 		}
 		if finished && d.hasHeld && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
@@ -188,7 +193,8 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		}
 		switch p.(type) {
 		case *packet.Subscribe:
-			if changes, d.data = append(changes, p), d.data[n:]; len(changes) < maxSubscribeBatch {
+			changes, d.data = append(changes, p), d.data[n:]
+			if len(changes) < maxSubscribeBatch {
 				continue
 			}
 		case *packet.Unsubscribe:
@@ -196,7 +202,8 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 				changes, d.data = append(changes, p), d.data[n:]
 			}
 		}
-		if d.lacksIdentifiers = len(changes) == 0 && !c.hasIdentifiersFor(p); d.lacksIdentifiers || len(changes) > 0 {
+		d.lacksIdentifiers = len(changes) == 0 && !c.hasIdentifiersFor(p)
+		if d.lacksIdentifiers || len(changes) > 0 {
 			return changes, false
 		}
 		if p, ok := p.(*packet.Publish); ok {
@@ -204,7 +211,8 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 				return nil, false
 			}
 			if p.QoS == 2 {
-				if d.pubrels[p.PacketID]--; d.pubrels[p.PacketID] == 0 {
+				d.pubrels[p.PacketID]--
+				if d.pubrels[p.PacketID] == 0 {
 					delete(d.pubrels, p.PacketID)
 				}
 			}
@@ -212,7 +220,9 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if !c.handlePacket(p) {
 			break
 		}
-		if d.data, handled = d.data[n:], handled+1; c.round.IsFull(handled) {
+		d.data = d.data[n:]
+		handled++
+		if c.round.IsFull(handled) {
 			c.round.Restart(&c.Writer, &share)
 			handled = 0
 		}
@@ -233,7 +243,8 @@ func (m *Manager) HoldPublishes(on, all bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.publishHold.Load()
-	if on && old != nil && (old.all || !all) {
+	isInEffect := old != nil && (old.all || !all)
+	if on && isInEffect {
 		return
 	}
 	var hold *publishHold

@@ -86,6 +86,12 @@ func (c *conn) finish() {
 	c.nc.Close()
 }
 
+// isWillCancelledBy reports whether a connection that ends for a reason publishes no will.
+func (c *conn) isWillCancelledBy(e *closeReason) bool {
+	isSuppressed := e.isTakeover() && c.settings.SuppressWillOnTakeover
+	return e.isRevoked || e.isNormal() || isSuppressed
+}
+
 // detachSession detaches from the queue, which publishes the will. For the last connection of the
 // session it also reports the end to the Registrar and to plugins.
 func (c *conn) detachSession(e *closeReason) {
@@ -95,7 +101,7 @@ func (c *conn) detachSession(e *closeReason) {
 		filters = hook.Filters(c.m.cfg.Router.Subscriptions(c.client.ID))
 	}
 	// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
-	if c.will != nil && (isRefused || e.isRevoked || e.isNormal() || e.isTakeover() && c.settings.SuppressWillOnTakeover) {
+	if c.will != nil && (isRefused || c.isWillCancelledBy(e)) {
 		c.withdrawWill()
 	}
 	if c.attachment != nil {

@@ -33,8 +33,10 @@ func (i *Internal) adjustSettings(s *Settings) *Settings {
 	}
 	own := *s
 	own.AllowAnonymous, own.DeliverMode = true, queue.Exclusive
-	own.MaxClientIDSize, own.MaxConnectSize, own.MaxConnectRate, own.ServerKeepAlive = 0, 0, 0, 0
-	own.MaxMessageSize, own.MaxMessageRate, own.MaxUserMessageRate, own.MaxSubscriptions = 0, 0, 0, 0
+	own.MaxClientIDSize, own.MaxConnectSize = 0, 0
+	own.MaxConnectRate, own.ServerKeepAlive = 0, 0
+	own.MaxMessageSize, own.MaxSubscriptions = 0, 0
+	own.MaxMessageRate, own.MaxUserMessageRate = 0, 0
 	own.ReceiveMaxBroker, own.ReceiveMaxClient = 0, 0
 	own.IsObserver, own.LIFO = i.IsObserver, own.LIFO && !i.IsObserver
 	return &own

@@ -111,7 +111,9 @@ func (j *journal) write(i incident) {
 	id := i.id
 	s := j.settings()
 	logged := j.log.Enabled(context.Background(), i.level) && (!i.routine || s.LogConnections)
-	i.id.ClientID, i.user, i.reason = shorten(i.id.ClientID), shorten(i.user), shorten(i.reason)
+	i.id.ClientID = shorten(i.id.ClientID)
+	i.user = shorten(i.user)
+	i.reason = shorten(i.reason)
 	if i.detail.Value.Kind() == slog.KindString {
 		i.detail.Value = slog.StringValue(shorten(i.detail.Value.String()))
 	}
@@ -155,7 +157,7 @@ func (j *journal) countLine(i *incident, limit int) bool {
 	key := j.hash(i)
 	w := j.lines[key]
 	switch {
-	case w != nil && (w.count >= maxRepeats || !i.routine && slices.Contains(w.details, detail)):
+	case w != nil && w.isRepeatedBy(i, detail):
 		j.omit(w, i)
 		return false
 	case limit > 0 && j.count[class] >= limit:
@@ -196,6 +198,11 @@ func (j *journal) omit(w *loggedLines, i *incident) {
 	}
 }
 
+// isRepeatedBy reports whether an incident adds nothing to the lines that were logged in this period.
+func (w *loggedLines) isRepeatedBy(i *incident, detail string) bool {
+	return w.count >= maxRepeats || !i.routine && slices.Contains(w.details, detail)
+}
+
 // flush ends the period and logs the number of omitted lines.
 func (j *journal) flush() {
 	j.mu.Lock()
@@ -203,7 +210,9 @@ func (j *journal) flush() {
 	if j.timer != nil {
 		j.timer.Stop()
 	}
-	j.lines, j.count, j.excess, j.timer = map[uint64]*loggedLines{}, [2]int{}, [2]int{}, nil
+	j.timer = nil
+	j.lines = map[uint64]*loggedLines{}
+	j.count, j.excess = [2]int{}, [2]int{}
 	j.mu.Unlock()
 	for _, w := range lines {
 		if i := w.repetition; i != nil {

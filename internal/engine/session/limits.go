@@ -134,7 +134,8 @@ func (c *conn) throttleReader(d time.Duration) {
 		if now.Sub(c.rate.since) >= time.Second {
 			c.rate.since, c.rate.n = now, 0
 		}
-		if c.rate.n++; c.rate.n >= limit {
+		c.rate.n++
+		if c.rate.n >= limit {
 			d = max(d, time.Second-now.Sub(c.rate.since))
 			c.m.count.throttled[c.versionIndex()].Inc()
 		}
@@ -182,7 +183,8 @@ func (r *userRates) acquire(mountpoint, user string, limit int) *userRate {
 func (r *userRates) release(u *userRate) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if u.clients--; u.clients == 0 {
+	u.clients--
+	if u.clients == 0 {
 		delete(r.by, u.key)
 	}
 }

@@ -35,7 +35,11 @@ const (
 
 // checkMemory returns ErrNoMemory if a client's message has to be refused.
 func (m *Manager) checkMemory(msg *message.Message) error {
-	if m.cfg.Budget.Pressure() != budget.Exhausted || len(msg.Payload) == 0 || !msg.Retain && msg.Size() <= smallMessage {
+	if m.cfg.Budget.Pressure() != budget.Exhausted {
+		return nil
+	}
+	needsLittleMemory := len(msg.Payload) == 0 || !msg.Retain && msg.Size() <= smallMessage
+	if needsLittleMemory {
 		return nil
 	}
 	m.count.refusedForMemory.Inc()
@@ -48,7 +52,8 @@ func (m *Manager) checkMemory(msg *message.Message) error {
 // c.out.mu is held.
 func (c *conn) chargeAck(s *ackSlot) {
 	pool := &c.m.cfg.Budget.Incoming
-	if pool.Add(s.size); !pool.IsFull() || c.deferred != nil && c.deferred.held.Load() != nil {
+	pool.Add(s.size)
+	if !pool.IsFull() || c.deferred != nil && c.deferred.held.Load() != nil {
 		return
 	}
 	c.m.count.pausedForMemory.Inc()
@@ -139,7 +144,8 @@ func (c *conn) appendPublish(s *scratch, p *packet.Publish, isLast bool) {
 		return
 	}
 	var ok bool
-	if s.buf, ok = packet.AppendPublishHead(s.buf, c.version, p); ok {
+	s.buf, ok = packet.AppendPublishHead(s.buf, c.version, p)
+	if ok {
 		s.payload = p.Payload
 	}
 }
@@ -148,7 +154,8 @@ func (c *conn) appendPublish(s *scratch, p *packet.Publish, isLast bool) {
 func (o *output) appendPayloadPart(b []byte) []byte {
 	rest := *o.payload
 	n := min(len(rest), payloadPart)
-	if *o.payload = rest[n:]; n == len(rest) {
+	*o.payload = rest[n:]
+	if n == len(rest) {
 		o.payload = nil
 	}
 	return append(b, rest[:n]...)

@@ -15,7 +15,8 @@ func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet
 	if err := checkRequestMessage(p, settings); err != nil || dryRun {
 		return err
 	}
-	if m.awaitPublishHold(ctx, settings); ctx.Err() != nil {
+	m.awaitPublishHold(ctx, settings)
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return m.routeRequest(ctx, &hook.Publish{

@@ -58,7 +58,8 @@ func (c *conn) sendConnack(ack *packet.Connack) bool {
 	o.mu.Lock()
 	fits, over := true, o.closeReason != nil
 	if !over {
-		if o.answers, fits = packet.AppendLimit(o.answers, c.version, ack, c.maxPacket, true); fits {
+		o.answers, fits = packet.AppendLimit(o.answers, c.version, ack, c.maxPacket, true)
+		if fits {
 			o.connackDue, o.attachment = false, c.attachment
 			c.m.count.sent[packet.TypeConnack].inc(c.version, packet.Success)
 		}
@@ -142,7 +143,8 @@ func (c *conn) appendOutput(b []byte, mayWait bool) ([]byte, netio.Next) {
 	used := 0 // of s.outs
 	defer func() {
 		clear(s.outs[:used])
-		s.buf, s.payload, s.pub = nil, nil, packet.Publish{}
+		s.buf, s.payload = nil, nil
+		s.pub = packet.Publish{}
 		scratchPool.Put(s)
 	}()
 	att, reason := c.gatherAnswers(s)
@@ -205,7 +207,8 @@ func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	s.buf = append(s.buf, o.answers...)
-	if o.answers = o.answers[:0]; cap(o.answers) > 512 {
+	o.answers = o.answers[:0]
+	if cap(o.answers) > 512 {
 		o.answers = nil
 	}
 	o.encodedAcks = ackCount{}
@@ -221,7 +224,8 @@ func (c *conn) gatherAnswers(s *scratch) (*queue.Attachment, *closeReason) {
 		a.reset()
 		c.m.ackSlots.Put(a)
 	}
-	if o.acks = o.acks[n:]; len(o.acks) == 0 {
+	o.acks = o.acks[n:]
+	if len(o.acks) == 0 {
 		o.acks = nil
 	}
 	o.space.Broadcast()
@@ -275,8 +279,10 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	m := o.Message
 	p := &s.pub
 	*p = packet.Publish{}
-	p.Dup, p.Retain, p.QoS, p.PacketID, p.SubscriptionIDs = o.Dup, o.Retain, o.QoS, o.PacketID, o.SubscriptionIDs
-	p.Topic, p.Payload, p.Properties = m.Topic, m.Payload, m.Properties
+	p.Dup, p.PacketID = o.Dup, o.PacketID
+	p.QoS, p.Retain = o.QoS, o.Retain
+	p.Topic, p.Payload = m.Topic, m.Payload
+	p.Properties, p.SubscriptionIDs = m.Properties, o.SubscriptionIDs
 	if o.Attempt > 0 && c.version == packet.V5 {
 		p.Properties = addAttempt(m.Properties, o.Attempt)
 	}
@@ -285,8 +291,11 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 		if expires := m.AnnouncedExpiry(p.Retain); expires != 0 {
 			p.Expiry, p.HasExpiry = uint32(max(expires-now+999, 1000)/1000), true
 		}
-		// A bridge takes 0 for a message that has expired.
-		if isInternal := c.listener.Internal != nil; isInternal && m.Expired(now) || !isInternal && m.IsImmediate {
+		hasNoTimeLeft := m.IsImmediate
+		if c.listener.Internal != nil { // a bridge takes 0 for a message that has expired
+			hasNoTimeLeft = m.Expired(now)
+		}
+		if hasNoTimeLeft {
 			p.Expiry, p.HasExpiry = 0, true
 		}
 	}
@@ -342,5 +351,6 @@ func (c *conn) applyDeliverHooks(p *packet.Publish, m *message.Message) {
 		Expiry: p.Expiry, HasExpiry: p.HasExpiry, SubscriptionIDs: p.SubscriptionIDs,
 	}
 	c.listener.Chain.OnDeliver(c.ctx, d)
-	p.Topic, p.Payload, p.Properties = d.Topic, d.Payload, d.Properties
+	p.Topic, p.Payload = d.Topic, d.Payload
+	p.Properties = d.Properties
 }

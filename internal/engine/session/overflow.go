@@ -51,8 +51,10 @@ type heldPublish struct {
 
 // publishOrHold routes a QoS 1 or 2 message, at once if there is room.
 func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot) {
-	slot.full, o.Full, o.MayOverdraw = nil, &slot.full, c.mayOverdraw
-	if c.m.cfg.Router.Publish(m, o, slot.routedFn); slot.full == nil {
+	slot.full, o.Full = nil, &slot.full
+	o.MayOverdraw = c.mayOverdraw
+	c.m.cfg.Router.Publish(m, o, slot.routedFn)
+	if slot.full == nil {
 		return
 	}
 	c.m.count.overflowDelayed.Inc()
@@ -100,7 +102,8 @@ func (c *conn) publishHeld(d *deferredPackets) {
 	}
 	// A worker may acknowledge its job only after it has published the next one. With MQTT 3 it cannot be told to give up.
 	if c.version != packet.V5 {
-		if c.mayOverdraw, h.options.MayOverdraw = true, true; c.retryPublish(h) {
+		c.mayOverdraw, h.options.MayOverdraw = true, true
+		if c.retryPublish(h) {
 			d.fullSince = time.Time{}
 			return
 		}
@@ -128,7 +131,8 @@ func (c *conn) awaitRoom(h *heldPublish, deadline time.Time) bool {
 				leave()
 				return true
 			}
-			if cadence.Pause(ctx, pause); h.full.Destination != name {
+			cadence.Pause(ctx, pause)
+			if h.full.Destination != name {
 				break
 			}
 		}
@@ -138,7 +142,8 @@ func (c *conn) awaitRoom(h *heldPublish, deadline time.Time) bool {
 }
 
 func (c *conn) retryPublish(h *heldPublish) bool {
-	if c.m.awaitPublishHold(c.ctx, c.settings); c.closed.Load() {
+	c.m.awaitPublishHold(c.ctx, c.settings)
+	if c.closed.Load() {
 		return false
 	}
 	h.full, h.options.Full = nil, &h.full
@@ -179,7 +184,8 @@ func (ls *lines) addWaiters(name string, n int) *line {
 		l = &line{turn: make(chan struct{}, 1)}
 		ls.byName[name] = l
 	}
-	if l.waiters += n; l.waiters == 0 {
+	l.waiters += n
+	if l.waiters == 0 {
 		delete(ls.byName, name)
 	}
 	return l

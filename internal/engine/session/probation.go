@@ -93,7 +93,8 @@ func (c *conn) hasPassedProbation(p *probation) bool {
 func (c *conn) onProbationTimeout() {
 	hasFailed := false
 	c.m.probations.update(c, func(p *probation) bool {
-		if hasFailed = !c.hasPassedProbation(p); hasFailed {
+		hasFailed = !c.hasPassedProbation(p)
+		if hasFailed {
 			p.state = probationFailed
 		}
 		return !hasFailed

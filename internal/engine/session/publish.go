@@ -50,7 +50,8 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 			kind = packet.TypePubrec
 		}
 		slot = c.openAck(kind, p.PacketID)
-		if slot.repeated = p.Dup; p.QoS == 2 {
+		slot.repeated = p.Dup
+		if p.QoS == 2 {
 			slot.sum = c.attachment.HashContent(p.Topic, p.Payload)
 		}
 	}
@@ -101,7 +102,8 @@ func (c *conn) resolveAlias(p *packet.Publish) bool {
 		c.inboundAliases[p.TopicAlias] = p.Topic
 		return true
 	}
-	if p.Topic = c.inboundAliases[p.TopicAlias]; p.Topic == "" {
+	p.Topic = c.inboundAliases[p.TopicAlias]
+	if p.Topic == "" {
 		return c.fail(packet.ProtocolError, "topic alias has not been assigned to a topic")
 	}
 	return true

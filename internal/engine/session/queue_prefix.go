@@ -41,7 +41,8 @@ func (c *conn) expandStoredQueues() {
 func (c *conn) expandUnsubscribed(filters []string) []string {
 	expanded := slices.Clone(filters)
 	for i, filter := range filters {
-		if expanded[i] = topic.ExpandQueue(filter); expanded[i] == filter {
+		expanded[i] = topic.ExpandQueue(filter)
+		if expanded[i] == filter {
 			continue
 		}
 		if _, isStored := c.m.cfg.Router.Subscription(c.client.ID, filter); isStored {

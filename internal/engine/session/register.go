@@ -123,7 +123,9 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	})
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
-		c.onResetSeen, c.stamp, c.expectsInbound = registration.OnResetSeen, registration.Stamp, registration.ExpectsInbound
+		c.onResetSeen = registration.OnResetSeen
+		c.stamp = registration.Stamp
+		c.expectsInbound = registration.ExpectsInbound
 		c.m.addRegistered(c, registration.Epoch)
 	}
 	return registration, err
@@ -133,7 +135,8 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 // have session present = 0.
 func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool) (isNew bool, res hook.Result) {
 	if registration.Present {
-		if isNew, res = c.authorizeResumed(registration, checkSubscriptions); !res.Allowed() {
+		isNew, res = c.authorizeResumed(registration, checkSubscriptions)
+		if !res.Allowed() {
 			registration.Queue.SetOfflineSince(c.m.cfg.Clock.Now())
 			return false, res
 		}

@@ -48,7 +48,8 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	if err := m.countRequest(client, settings); err != nil {
 		return err
 	}
-	if m.awaitPublishHold(ctx, settings); ctx.Err() != nil {
+	m.awaitPublishHold(ctx, settings)
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	p := r.Publish

@@ -82,7 +82,8 @@ func (c *conn) updatePermissions() {
 		isSuspended := func(s message.Subscription) bool { return !r.suspended[s.Filter].IsZero() }
 		p = newPermissions(slices.DeleteFunc(slices.Clone(c.m.cfg.Router.Subscriptions(c.client.ID)), isSuspended))
 	}
-	p.client, p.denials, r.denials = &c.client, denials, denials
+	p.client, p.denials = &c.client, denials
+	r.denials = denials
 	r.attachment.Restrict(p)
 }
 

@@ -16,7 +16,8 @@ import (
 // wantsRetained reports whether a new subscription gets retained messages, which depends on its
 // retain handling [MQTT-3.3.1-9]. Shared subscriptions get none.
 func wantsRetained(sub message.Subscription, existed bool) bool {
-	return !topic.IsShared(sub.Filter) && (sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed)
+	isRequested := sub.RetainHandling == 0 || sub.RetainHandling == 1 && !existed
+	return !topic.IsShared(sub.Filter) && isRequested
 }
 
 // maxFeedBytes limits the subscriptions whose retained messages wait for room in the queue. Each counts with its filter and
@@ -91,7 +92,8 @@ func (r *retainedDelivery) deliver() {
 	late.Add(1)
 	r.c.spawn(func() {
 		defer late.Done()
-		if r.c.m.cfg.Router.AwaitRetained(r.c.ctx); r.c.ctx.Err() == nil {
+		r.c.m.cfg.Router.AwaitRetained(r.c.ctx)
+		if r.c.ctx.Err() == nil {
 			r.deliverAvailable()
 		}
 	})
@@ -112,7 +114,8 @@ func (r *retainedDelivery) deliverAvailable() {
 			continue
 		}
 		waiting, size := tasks.feedBytes.Load(), int64(len(sub.Filter)+feedOverhead)
-		if c.settings.MaxOnline != 0 && waiting < maxFeedBytes && (waiting > 0 || !c.queue.HasRoom(list...)) {
+		mayFeed := c.settings.MaxOnline != 0 && waiting < maxFeedBytes
+		if mayFeed && (waiting > 0 || !c.queue.HasRoom(list...)) {
 			tasks.feedBytes.Add(size)
 			tasks.feeds.Add(func() {
 				defer tasks.feedBytes.Add(-size)

@@ -90,7 +90,8 @@ func (m *Manager) lockSession(ctx context.Context, id message.SessionID, c *conn
 
 // removeLockCaller is called when a caller has released the lock, or has given up. m.mu is held.
 func (m *Manager) removeLockCaller(id message.SessionID, s *slot) {
-	if s.lock.callers--; s.lock.callers == 0 {
+	s.lock.callers--
+	if s.lock.callers == 0 {
 		s.lock = nil
 		m.deleteIfVacant(id, s)
 	}

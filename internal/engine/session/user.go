@@ -38,7 +38,8 @@ func (c *conn) authorizeResumed(registration *Registration, check bool) (isNew b
 	if !res.Allowed() {
 		return false, res
 	}
-	if isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved; isNew {
+	isNew = hasRemoved || registration.OtherUser && registration.SubscriptionsRemoved
+	if isNew {
 		if err := registration.Queue.ResetInFlight(); err != nil {
 			c.m.log.Error("a client's permissions have changed, and the broker failed to reset the client's in-flight messages",
 				"client", c.client.ID.String(), "error", err)
@@ -128,7 +129,8 @@ func (m *Manager) reauthorizeSubscriptions(
 	subs := m.cfg.Router.Subscriptions(s.ID)
 	decisions := make([]decision, len(subs))
 	for i, old := range subs {
-		if decisions[i] = authorizeSubscription(ctx, chain, client, old); decisions[i].err != nil {
+		decisions[i] = authorizeSubscription(ctx, chain, client, old)
+		if decisions[i].err != nil {
 			return nil, nil, decisions[i].err
 		}
 	}

@@ -39,7 +39,8 @@ var unusedTxs = sync.Pool{New: func() any { return new(Tx) }}
 // Begin starts a transaction. Commit has to follow.
 func (m *Manager) Begin(w wake.Waker) *Tx {
 	tx := unusedTxs.Get().(*Tx)
-	if tx.m, tx.Waker = m, w; tx.onStored == nil {
+	tx.m, tx.Waker = m, w
+	if tx.onStored == nil {
 		tx.onStored = func(err error) { tx.m.onStored(tx, err) }
 	}
 	m.mu.Lock()

@@ -245,10 +245,12 @@ func (p *Pool) Choose(r Request) *Worker {
 }
 
 func (p *Pool) applyPolicy(r Request, local, remote *Worker) *Worker {
-	switch {
-	case remote == nil:
+	if remote == nil {
 		return local
-	case r.Policy == Random && (local == nil || remote.turn < local.turn), local == nil && (p.OnlineLocal == 0 || r.HasWaited):
+	}
+	isTurnOfRemote := r.Policy == Random && (local == nil || remote.turn < local.turn)
+	hasGivenUpOnLocal := local == nil && (p.OnlineLocal == 0 || r.HasWaited)
+	if isTurnOfRemote || hasGivenUpOnLocal {
 		return remote
 	}
 	return local
@@ -273,7 +275,8 @@ func (p *Pool) FindByTopic(topic uint64, refusers []uint64) (chosen *Worker) {
 		return w
 	}
 	for _, w := range p.members {
-		if w.IsOnline && !slices.Contains(refusers, w.hash) && (chosen == nil || Weight(w.hash, topic) > Weight(chosen.hash, topic)) {
+		isEligible := w.IsOnline && !slices.Contains(refusers, w.hash)
+		if isEligible && (chosen == nil || Weight(w.hash, topic) > Weight(chosen.hash, topic)) {
 			chosen = w
 		}
 	}

@@ -73,7 +73,8 @@ func (w *window) review(held int, now ticket.Time) {
 func (w *window) recordCompletion(job Job, held int, now, boundWork ticket.Time) {
 	r := &w.round
 	if elapsed(w.progressAt, now) > w.patience() { // the earlier jobs would hide that this one was slow
-		r.completed, r.busyTime, r.totalTime = 0, 0, 0
+		r.completed = 0
+		r.busyTime, r.totalTime = 0, 0
 	}
 	r.completed++
 	r.busyTime += elapsed(w.progressAt, now)
