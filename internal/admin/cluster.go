@@ -133,8 +133,8 @@ func (c clusterService) warnOfNetsplitSettings(ctx context.Context) []string {
 		view = c.s.cfg.Cluster.Show()
 		c.askFigures(ctx, view)
 		allOn, notAllOn := readiness.SortByNetsplitSettings(view)
-		isSettled := allOn == nil || notAllOn == nil || time.Since(began) >= settingsTimeout
-		if isSettled || !cadence.Pause(ctx, readiness.PollInterval) {
+		isDecided := allOn == nil || notAllOn == nil || time.Since(began) >= settingsTimeout
+		if isDecided || !cadence.Pause(ctx, readiness.PollInterval) {
 			break
 		}
 	}

@@ -22,7 +22,7 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 		status.NumSubscriptions, err = n.countOwnSubscriptions(ctx)
 	}
 	if req.GetRuleWarnings() && n.s.cfg.Access != nil {
-		status.RuleWarnings = n.s.cfg.Access.ListRuleDoubts()
+		status.RuleWarnings = n.s.cfg.Access.ListRuleMistakes()
 	}
 	return status, err
 }

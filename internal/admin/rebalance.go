@@ -22,9 +22,9 @@ import (
 const (
 	defaultTolerance = 5 // percent
 	maxRounds        = 10
-	settlePoll       = 250 * time.Millisecond
-	// settleTimeout is how long a round waits while no further client returns.
-	settleTimeout = 10 * time.Second
+	returnPoll       = 250 * time.Millisecond
+	// returnTimeout is how long a round waits while no further client returns.
+	returnTimeout = 10 * time.Second
 )
 
 // move is the number of clients that should go from one node to another. Both are indexes of nodes.
@@ -205,12 +205,12 @@ func (r *rebalance) countClients(ctx context.Context) ([]uint64, error) {
 // awaitReturn waits until the nodes have the expected number of clients again, or that number has stopped growing.
 func (r *rebalance) awaitReturn(ctx context.Context, expected uint64) ([]uint64, error) {
 	var most uint64
-	for grown := time.Now(); cadence.Pause(ctx, settlePoll); {
+	for grown := time.Now(); cadence.Pause(ctx, returnPoll); {
 		counts, err := r.countClients(ctx)
 		if total := sumOf(counts); total > most {
 			most, grown = total, time.Now()
 		}
-		if err != nil || most >= expected || time.Since(grown) >= settleTimeout {
+		if err != nil || most >= expected || time.Since(grown) >= returnTimeout {
 			return counts, err
 		}
 	}
@@ -219,7 +219,7 @@ func (r *rebalance) awaitReturn(ctx context.Context, expected uint64) ([]uint64,
 
 func (r *rebalance) moveBetween(ctx context.Context, m move) (uint64, error) {
 	// MinAge is too low by the time that the step needs to reach its node, so no client may return that soon after the start.
-	cadence.Pause(ctx, settlePoll-time.Since(r.started))
+	cadence.Pause(ctx, returnPoll-time.Since(r.started))
 	step := &pb.RebalanceStep{Count: m.count, MinAge: durationpb.New(time.Since(r.started))}
 	for _, to := range r.req.GetRedirects() {
 		if to.GetNode() == r.nodes[m.to].GetNode() {

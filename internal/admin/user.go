@@ -33,8 +33,8 @@ type Users interface {
 
 // AccessChecker examines the rules of the cluster and the ACL file.
 type AccessChecker interface {
-	// ListRuleDoubts describes the rules that probably do not have the intended effect.
-	ListRuleDoubts() []string
+	// ListRuleMistakes describes the rules that probably do not have the intended effect.
+	ListRuleMistakes() []string
 	// CheckAccess finds the rule that lets a client publish to a topic or, without write, subscribe to it.
 	CheckAccess(c *hook.Client, write bool, topic string) *pb.CheckAccessResponse
 }

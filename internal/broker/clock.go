@@ -50,11 +50,11 @@ func (b *Broker) openClock() {
 	b.clock, b.clockKeeper = steady.New(k.saved, b.sys.WallClock, b.log.With("part", "clock")), k
 }
 
-// settle gives the other members the chance to tell this node how long it was down. Nothing may expire before it returns.
-func (k *clockKeeper) settle(ctx context.Context) (waited time.Duration) {
+// confirm gives the other members the chance to tell this node how long it was down. Nothing may expire before it returns.
+func (k *clockKeeper) confirm(ctx context.Context) (waited time.Duration) {
 	clock, began := k.b.clock, time.Now()
-	defer clock.Settle()
-	if clock.IsSettled() || len(k.b.meta.Members()) <= 1 {
+	defer clock.Confirm()
+	if clock.IsConfirmed() || len(k.b.meta.Members()) <= 1 {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
@@ -63,7 +63,7 @@ func (k *clockKeeper) settle(ctx context.Context) (waited time.Duration) {
 		defer cancel()
 		k.b.cluster.CompareClocks(ctx)
 	})
-	for !clock.IsSettled() && cadence.Pause(ctx, time.Millisecond) {
+	for !clock.IsConfirmed() && cadence.Pause(ctx, time.Millisecond) {
 	}
 	cancel()
 	comparing.Wait()

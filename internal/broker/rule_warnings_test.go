@@ -10,7 +10,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-func TestDoubtfulRulesGetTheSameWarningEverywhere(t *testing.T) {
+func TestSuspiciousRulesGetTheSameWarningEverywhere(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vmq.acl")
 	b := serveBroker(t, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+path)
 	runAdmin(t, b, "", "acl", "add", "user=zoe", "topic=$SYS/#", "access=read")
@@ -43,7 +43,7 @@ func TestConflictWithStoredRuleGetsAWarning(t *testing.T) {
 	_, got["import"] = runAdmin(t, b, "user zoe\ndeny topic write a/#", "user", "import", "acl-file=-", "--dry-run")
 	_, got["apply"] = runAdmin(t, b, "rules: [{user: zoe, topic: a/#, access: deny-write}]", "apply", "-f", "-", "--dry-run")
 	_, got["command"] = runAdmin(t, b, "", "acl", "add", "user=zoe", "topic=a/#", "access=deny-write")
-	got["doctor"] = strings.Join(b.users.ListRuleDoubts(), "\n")
+	got["doctor"] = strings.Join(b.users.ListRuleMistakes(), "\n")
 	for source, warnings := range got {
 		if strings.Count(warnings, `rule "a/b" of user "zoe": the rule on "a/b" has no effect`) != 1 {
 			t.Errorf("%s: got the warnings %q", source, warnings)
@@ -55,7 +55,7 @@ func TestConflictWithStoredRuleGetsAWarning(t *testing.T) {
 	}
 }
 
-func TestDoctorReportsDoubtfulRules(t *testing.T) {
+func TestDoctorReportsSuspiciousRules(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vmq.acl")
 	writeFile(t, path, "pattern deny a/%u\nuser ann\ntopic a/#\ntopic deny plant/*\n")
 	b := serveBroker(t, "plugins.vmq_acl = on", "vmq_acl.acl_file = "+path)

@@ -31,7 +31,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { return b.cluster.Run(serve) })
 	group.Go(func() error { b.replica.Run(serve); return nil })
 	group.Go(func() error { b.holder.Run(serve); return nil })
-	clockWait := b.clockKeeper.settle(ctx)
+	clockWait := b.clockKeeper.confirm(ctx)
 	group.Go(func() error { b.clockKeeper.watch(serve); return nil })
 	group.Go(func() error { b.clockKeeper.compare(serve); return nil })
 	group.Go(func() error { b.standIns.Run(serve); return nil })

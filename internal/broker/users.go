@@ -86,10 +86,10 @@ func (u *clusterUsers) RuleWarnings() []string {
 	return nil
 }
 
-// ListRuleDoubts implements admin.AccessChecker.
-func (u *clusterUsers) ListRuleDoubts() (warnings []string) {
+// ListRuleMistakes implements admin.AccessChecker.
+func (u *clusterUsers) ListRuleMistakes() (warnings []string) {
 	if acl := findRunning[*authfile.ACL](u.b); acl != nil {
-		warnings = acl.ListDoubts()
+		warnings = acl.ListMistakes()
 	}
 	if u.b.plugins.has(users.Name) {
 		t, _ := u.b.meta.Accounts()

@@ -38,5 +38,5 @@ func (c *Cluster) yieldClock() (settle func()) {
 		return func() {}
 	}
 	c.cfg.Clock.Yield()
-	return c.cfg.Clock.Settle
+	return c.cfg.Clock.Confirm
 }

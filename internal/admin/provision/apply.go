@@ -45,7 +45,7 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 	if !r.GetDryRun() && m.Settings != nil {
 		s.Node.ApplySettings()
 	}
-	report.Warnings = append(report.Warnings, findManifestDoubts(m)...)
+	report.Warnings = append(report.Warnings, findManifestMistakes(m)...)
 	resp.Report = report
 	return resp, nil
 }

@@ -23,7 +23,7 @@ const (
 
 // ImportUsers adds the entries of a password file and an ACL file.
 func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*pb.ChangeReport, error) {
-	var aboutUsers, aboutRules doubts
+	var aboutUsers, aboutRules mistakes
 	accounts, err := readPasswordFile(r.GetPasswordFile(), &aboutUsers)
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (s *Service) findWarnings(hasUsers, hasRules bool) (warnings []string) {
 func isSCRAM(u account.User) bool { return strings.HasPrefix(u.Hash, authfile.SCRAMMethod+"$") }
 
 // readPasswordFile returns the users by name. Of two entries for one user the last applies, as in the file.
-func readPasswordFile(data []byte, d *doubts) ([]account.User, error) {
+func readPasswordFile(data []byte, d *mistakes) ([]account.User, error) {
 	lines, err := authfile.ParsePasswords(passwordFile, data)
 	if err != nil {
 		return nil, convertParseError(err)
@@ -85,7 +85,7 @@ func readPasswordFile(data []byte, d *doubts) ([]account.User, error) {
 }
 
 // readACLFile returns the rules by key. The lines for one user and filter become one rule.
-func readACLFile(data []byte, d *doubts) ([]account.Rule, error) {
+func readACLFile(data []byte, d *mistakes) ([]account.Rule, error) {
 	lines, err := authfile.ParseACL(aclFile, data)
 	if err != nil {
 		return nil, convertParseError(err)

@@ -215,7 +215,7 @@ func (p *plan) putRule(r account.Rule) action {
 	former := p.view.Accounts().Access(r.User, r.Topic)
 	a := chooseAction(former != 0, former == r.Access)
 	if len(p.report.Warnings) < authfile.MaxWarnings {
-		p.report.Warnings = append(p.report.Warnings, findReplacementDoubts(r, former)...)
+		p.report.Warnings = append(p.report.Warnings, findReplacementMistakes(r, former)...)
 	}
 	if p.count(p.report.GetRules(), a) {
 		p.command.Rules = append(p.command.Rules, state.RuleToPB(r))

@@ -19,7 +19,7 @@ type Review struct {
 	table   *account.Table
 	next    string // the key from which the rules are unchecked
 	checked int
-	found   doubts
+	found   mistakes
 }
 
 // ListWarnings returns the warnings about the rules of t.
@@ -27,7 +27,7 @@ func (v *Review) ListWarnings(t *account.Table) []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.table != t {
-		v.table, v.next, v.checked, v.found = t, "", 0, doubts{}
+		v.table, v.next, v.checked, v.found = t, "", 0, mistakes{}
 	}
 	common := slices.DeleteFunc(t.RulesOf(""), func(r account.Rule) bool { return r.Access.Denied() == 0 })
 	for began := time.Now(); v.checked < t.RuleCount(); {
@@ -51,7 +51,7 @@ func (v *Review) checkNextUser(common []account.Rule) {
 	if user == "" {
 		common = nil
 	}
-	for i, texts := range findDoubtsByRule(slices.Concat(own, common))[:len(own)] {
+	for i, texts := range findMistakesByRule(slices.Concat(own, common))[:len(own)] {
 		v.found.addRule(own[i], texts)
 	}
 	v.next, v.checked = user+"\x01", v.checked+len(own) // after all keys of the user

@@ -35,7 +35,7 @@ func (s *Service) SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.Change
 		return nil, invalidArgument(errors.New("the client id pattern is missing; to allow all client ids, use *"))
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
-		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternDoubts(r.GetClientId())...)
+		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternMistakes(r.GetClientId())...)
 		u := p.view.Accounts().User(r.GetName())
 		if u.Hash == "" {
 			return unknownUser(u.Name)
@@ -60,7 +60,7 @@ func (s *Service) putPassword(ctx context.Context, name, password, clientID stri
 		return nil, invalidArgument(fmt.Errorf("the password must have 1 to %d bytes", maxString))
 	}
 	return s.change(ctx, dryRun, func(p *plan) error {
-		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternDoubts(clientID)...)
+		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternMistakes(clientID)...)
 		former := p.view.Accounts().User(name)
 		pattern := account.NewIDPattern(cmp.Or(clientID, string(former.ClientID)))
 		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
@@ -109,7 +109,7 @@ func (s *Service) AddRule(ctx context.Context, r *pb.AddRuleRequest) (*pb.Change
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Rules, p.report.Warnings = &pb.ChangeCount{}, s.Node.RuleWarnings()
-		p.report.Warnings = append(p.report.Warnings, findRuleDoubts(rule)...)
+		p.report.Warnings = append(p.report.Warnings, findRuleMistakes(rule)...)
 		p.report.Warnings = append(p.report.Warnings, p.findConflicts([]account.Rule{rule})...)
 		if p.putRule(rule) == actionAdd && rule.User != "" && p.view.Accounts().Hash(rule.User) == "" {
 			p.report.Warnings = append(p.report.Warnings,

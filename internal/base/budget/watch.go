@@ -19,9 +19,9 @@ const (
 	queuesPercent = 5
 )
 
-// settleTime is how long a level lasts after the memory was last that high. Shedding itself lowers the use, which
+// lingerTime is how long a level lasts after the memory was last that high. Shedding itself lowers the use, which
 // therefore does not show that the overload has ended.
-const settleTime = 5 * time.Second
+const lingerTime = 5 * time.Second
 
 // Heap is the memory of the process.
 type Heap interface {
@@ -120,12 +120,12 @@ func (w *watcher) shedMemory(used int64) (int64, Pressure) {
 	return used, Shedding
 }
 
-// setPressure raises the pressure at once, and lowers it after settleTime. Refusals end without that delay.
+// setPressure raises the pressure at once, and lowers it after lingerTime. Refusals end without that delay.
 func (w *watcher) setPressure(next Pressure) {
 	former := w.Pressure()
 	if former == Exhausted {
 		next = max(next, Shedding)
-	} else if next < former && time.Since(w.reachedAt) < settleTime {
+	} else if next < former && time.Since(w.reachedAt) < lingerTime {
 		return
 	}
 	if w.reachedAt = time.Now(); next == former {

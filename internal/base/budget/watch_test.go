@@ -42,7 +42,7 @@ func TestPressure(t *testing.T) {
 			{"its own success does not end it", time.Second, 150, 500, 500, Shedding},
 			{"queues keep a minimum", 0, 1100, 500, 50, Exhausted},
 			{"refusals end at once", 0, 100, 50, 50, Shedding},
-			{"the overload is over", settleTime, 100, 50, 50, Normal},
+			{"the overload is over", lingerTime, 100, 50, 50, Normal},
 		} {
 			time.Sleep(step.after)
 			n.fixed, n.queued = step.fixed, step.queued

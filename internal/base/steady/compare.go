@@ -17,10 +17,10 @@ const anyOrigin Origin = math.MaxUint64
 type Reading struct {
 	Time   int64 // Unix nanoseconds
 	Origin Origin
-	// Resumes is 0 once the clock is settled. Until then Time is an estimate, and the node takes the time of any settled clock
+	// Resumes is 0 once the clock is confirmed. Until then Time is an estimate, and the node takes the time of any confirmed clock
 	// with this Origin, because that clock has measured how long the node was down.
 	Resumes Origin
-	// SetBack is the sum of the corrections that clocks of the cluster have made after they were settled.
+	// SetBack is the sum of the corrections that clocks of the cluster have made after they were confirmed.
 	SetBack time.Duration
 }
 
@@ -98,10 +98,10 @@ func (c *Clock) adjust(node string, by time.Duration) {
 	}
 }
 
-// Settle ends the time in which the clock may be set forward. It has to precede the first use of the clock for a time that is stored.
-func (c *Clock) Settle() { c.setResumes(0) }
+// Confirm ends the time in which the clock may be set forward. It has to precede the first use of the clock for a time that is stored.
+func (c *Clock) Confirm() { c.setResumes(0) }
 
-// Yield makes the clock take the time of the next member that it is compared with, until Settle is called. It is for a node that
+// Yield makes the clock take the time of the next member that it is compared with, until Confirm is called. It is for a node that
 // joins a cluster and has no stored times, so that its wrong clock does not set the cluster back.
 func (c *Clock) Yield() { c.setResumes(anyOrigin) }
 
@@ -111,5 +111,5 @@ func (c *Clock) setResumes(o Origin) {
 	c.resumes = o
 }
 
-// IsSettled reports whether the clock can no longer be set forward.
-func (c *Clock) IsSettled() bool { return c.Read().Resumes == 0 }
+// IsConfirmed reports whether the clock can no longer be set forward.
+func (c *Clock) IsConfirmed() bool { return c.Read().Resumes == 0 }

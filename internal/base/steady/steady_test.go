@@ -100,11 +100,11 @@ func TestCompare(t *testing.T) {
 		"returns behind": {func(_, b *host) { b.restart(-day) }, 0},
 		"has served alone behind": {func(_, b *host) {
 			b.restart(-day)
-			b.Settle()
+			b.Confirm()
 		}, -time.Hour},
 		"returns to a node that has restarted ahead": {func(a, b *host) {
 			a.restart(10 * time.Minute)
-			a.Settle()
+			a.Confirm()
 			b.restart(0)
 		}, 0},
 		"joins empty": {func(_, b *host) {
@@ -128,7 +128,7 @@ func TestCompare(t *testing.T) {
 					a.greet(b)
 					a.expectError(t, tc.want)
 					b.expectError(t, tc.want)
-					if ra, rb := a.Read(), b.Read(); ra.Origin != rb.Origin || !a.IsSettled() || !b.IsSettled() {
+					if ra, rb := a.Read(), b.Read(); ra.Origin != rb.Origin || !a.IsConfirmed() || !b.IsConfirmed() {
 						t.Errorf("the readings are %+v and %+v", ra, rb)
 					}
 				})

@@ -21,8 +21,8 @@ import (
 // Bounds of how long changes are gathered before files are read again: an
 // editor or a tool that renews certificates writes several in a row.
 const (
-	settleTime = 200 * time.Millisecond
-	settleMost = 2 * time.Second
+	debounceTime = 200 * time.Millisecond
+	maxDebounce  = 2 * time.Second
 )
 
 // maxLinks is how many symbolic links may stand between a path and its file.
@@ -39,13 +39,13 @@ type Source struct {
 // without notifications, intervals and SIGHUP still work.
 type Watcher struct {
 	// sources returns the files to watch. It is called again after each change.
-	sources func() []Source
-	log     *slog.Logger
-	fs      *fsnotify.Watcher
-	dirs    map[string]bool     // watched directories
-	seen    map[string]fileMark // each file at the last reload of its source
-	settle  time.Duration
-	others  chan struct{} // signals that sources returns another list
+	sources  func() []Source
+	log      *slog.Logger
+	fs       *fsnotify.Watcher
+	dirs     map[string]bool     // watched directories
+	seen     map[string]fileMark // each file at the last reload of its source
+	debounce time.Duration
+	others   chan struct{} // signals that sources returns another list
 }
 
 // fileMark identifies the content of a file without reading it.
@@ -67,7 +67,7 @@ func (m fileMark) is(o fileMark) bool {
 // New notes how the files are now. Without the system's help, which it
 // logs, files are read again at their intervals only.
 func New(sources func() []Source, log *slog.Logger) *Watcher {
-	w := &Watcher{sources: sources, log: log, dirs: map[string]bool{}, seen: map[string]fileMark{}, settle: settleTime, others: make(chan struct{}, 1)}
+	w := &Watcher{sources: sources, log: log, dirs: map[string]bool{}, seen: map[string]fileMark{}, debounce: debounceTime, others: make(chan struct{}, 1)}
 	var err error
 	if w.fs, err = fsnotify.NewWatcher(); err != nil {
 		w.log.Warn("cannot watch files for changes; the files are reloaded only periodically and on SIGHUP", "error", err)
@@ -83,7 +83,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		return
 	}
 	defer func() { _ = w.fs.Close() }()
-	var settled <-chan time.Time
+	var reload <-chan time.Time
 	var first time.Time
 	for {
 		select {
@@ -93,24 +93,24 @@ func (w *Watcher) Run(ctx context.Context) {
 			if !ok {
 				return
 			}
-			if settled == nil {
+			if reload == nil {
 				first = time.Now()
 			}
-			if wait := min(w.settle, settleMost-time.Since(first)); settled == nil || wait > 0 {
-				settled = time.After(wait)
+			if wait := min(w.debounce, maxDebounce-time.Since(first)); reload == nil || wait > 0 {
+				reload = time.After(wait)
 			}
 		case <-w.others:
-			settled, first = time.After(w.settle), time.Now()
+			reload, first = time.After(w.debounce), time.Now()
 		case err, ok := <-w.fs.Errors:
 			if !ok {
 				return
 			}
 			w.log.Warn("the file watcher may have missed changes; reloading the files", "error", err)
-			settled = time.After(w.settle)
-		case <-settled:
-			settled = nil
+			reload = time.After(w.debounce)
+		case <-reload:
+			reload = nil
 			if w.look(func(s Source) { s.Reload() }) {
-				settled, first = time.After(w.settle), time.Now()
+				reload, first = time.After(w.debounce), time.Now()
 			}
 		}
 	}

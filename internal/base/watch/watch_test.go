@@ -29,7 +29,7 @@ func startWatcher(t *testing.T, files ...string) <-chan string {
 	if w.fs == nil {
 		t.Skip("this system watches no files")
 	}
-	w.settle = 5 * time.Millisecond
+	w.debounce = 5 * time.Millisecond
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); w.Run(ctx) }()

@@ -89,7 +89,7 @@ type List struct {
 	bytes         int64
 	isOnDisk      bool // the store has a header for the list
 	sweep         sweep
-	held          int // the size of its items that count in memory
+	charged       int // the size of its items that count in memory
 	turn          turn
 
 	incoming []*Item // the first unread items, while their messages are being read
@@ -130,8 +130,8 @@ func (l *List) Front() []*Item { return l.front.All() }
 
 func (l *List) isFull() bool { return l.front.Len() >= maxLoaded || l.frontBytes >= maxLoadedBytes }
 
-// HeldBytes returns the size of the items that are in memory, or are being read into it.
-func (l *List) HeldBytes() int { return l.held }
+// ChargedBytes returns the size of the items that are in memory, or are being read into it.
+func (l *List) ChargedBytes() int { return l.charged }
 
 // Append adds an item, and stores it if IsStored is set. If the front or the Memory has no room, it calls Spill instead.
 func (l *List) Append(tx *txn.Tx, it *Item) {

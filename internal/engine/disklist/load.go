@@ -52,7 +52,7 @@ func (l *List) choosePageSize() int {
 		return 1
 	}
 	meanSize := itemBytes + int(l.bytes/int64(l.count))
-	return min(1+(l.memory.part()-l.held)/meanSize, PageSize)
+	return min(1+(l.memory.part()-l.charged)/meanSize, PageSize)
 }
 
 // Head describes the first item without reading its payload. It returns nil if there is none, or it is not durable yet. The caller must
@@ -104,7 +104,7 @@ func (l *List) unloadDownTo(bytes int) {
 	if l.IsFetching() { // the incoming items follow the present front
 		return
 	}
-	for l.held > bytes && l.front.Len() > 0 && l.canUnload(l.front.Back()) {
+	for l.charged > bytes && l.front.Len() > 0 && l.canUnload(l.front.Back()) {
 		it := l.front.PopBack()
 		if it.Seq < l.position { // the items in between were taken, and the store may still have them
 			l.skipped.Add(ticket.Span{After: ticket.Time(it.Seq), Until: ticket.Time(l.position)})

@@ -21,10 +21,10 @@ type Memory struct {
 	// takesTurns: a list waits for room before it reads. Otherwise it may always read one item.
 	takesTurns bool
 
-	bytes   int // its part of the pool, which the Memory of another store may use too
-	holders int // lists that have items in memory
-	loaded  int // items that were read from the disk
-	shared  map[message.ID]*sharedMessage
+	bytes        int // its part of the pool, which the Memory of another store may use too
+	chargedLists int // lists that have items in memory
+	loaded       int // items that were read from the disk
+	shared       map[message.ID]*sharedMessage
 
 	// line has the lists that wait for room. Those that begin with the same message share one place, so that they read and send it together.
 	line            fifo.Queue[*place]
@@ -109,7 +109,7 @@ func (m *Memory) limit() int64 {
 
 // part returns the size up to which one list reads.
 func (m *Memory) part() int {
-	return int(min(m.limit()/2/int64(max(m.holders+m.waiting+m.called, 1)), maxLoadedBytes))
+	return int(min(m.limit()/2/int64(max(m.chargedLists+m.waiting+m.called, 1)), maxLoadedBytes))
 }
 
 func (m *Memory) isFull() bool { return m.pool.Used() >= m.limit() }
@@ -139,10 +139,10 @@ func (l *List) chargeItem(it *Item, why charge) {
 	if why == chargedAsLoaded {
 		m.loaded++
 	}
-	if l.held == 0 {
-		m.holders++
+	if l.charged == 0 {
+		m.chargedLists++
 	}
-	l.held += itemBytes + it.size
+	l.charged += itemBytes + it.size
 	m.addBytes(itemBytes + m.addReference(it))
 }
 
@@ -172,9 +172,9 @@ func (l *List) Release(it *Item) {
 		m.loaded--
 	}
 	it.charge = notCharged
-	l.held -= itemBytes + it.size
-	if l.held == 0 {
-		m.holders--
+	l.charged -= itemBytes + it.size
+	if l.charged == 0 {
+		m.chargedLists--
 	}
 	m.addBytes(-itemBytes - m.removeReference(it))
 }
@@ -195,7 +195,7 @@ func (m *Memory) removeReference(it *Item) int {
 }
 
 // IsBelowItsPart reports whether the list could read more without having to give it back.
-func (l *List) IsBelowItsPart() bool { return l.held < l.memory.part() && !l.memory.isTight() }
+func (l *List) IsBelowItsPart() bool { return l.charged < l.memory.part() && !l.memory.isTight() }
 
 // takeTurn reports whether the list may read now. If it may not, and has no item whose deletion would make its owner try again, it
 // joins the line.
@@ -204,7 +204,7 @@ func (l *List) takeTurn() (bool, error) {
 	switch {
 	case !m.takesTurns, l.turn == called:
 		return true, nil
-	case l.held > 0:
+	case l.charged > 0:
 		return l.IsBelowItsPart(), nil
 	case m.waiting+m.called == 0 && m.hasRoomToRead():
 		return true, nil

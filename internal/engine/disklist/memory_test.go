@@ -113,7 +113,7 @@ func TestListsTakeTurnsWithinOneLimit(t *testing.T) {
 						t.Errorf("message %d was sent in %d rounds", id, n)
 					}
 				}
-				if b.Outboxes.Used() != 0 || memory.holders+memory.loaded+memory.waiting+memory.called+len(memory.shared) != 0 {
+				if b.Outboxes.Used() != 0 || memory.chargedLists+memory.loaded+memory.waiting+memory.called+len(memory.shared) != 0 {
 					t.Errorf("left: %+v", memory)
 				}
 			})
@@ -256,8 +256,8 @@ func TestPayloadsAreReadOutsideOfTheLock(t *testing.T) {
 		load(nil) // the lock is free meanwhile
 		store.results <- msgstore.ErrUnavailable
 		synctest.Wait()
-		if load(msgstore.ErrUnavailable); r.HeldBytes() != 0 {
-			t.Errorf("the failed read holds %d bytes", r.HeldBytes())
+		if load(msgstore.ErrUnavailable); r.ChargedBytes() != 0 {
+			t.Errorf("the failed read holds %d bytes", r.ChargedBytes())
 		}
 		load(nil)
 		store.results <- nil

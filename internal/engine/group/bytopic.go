@@ -19,9 +19,9 @@ func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == di
 func (p *partition) isBlocked(f *flow, since ticket.Time, w *dispatch.Worker) bool {
 	isStrict := p.declared != nil && p.declared.HasRetries()
 	isHere := w.Node == p.m.cfg.Self
-	return slices.ContainsFunc(f.held, func(h heldJob) bool {
-		isWithSameMember := isHere && h.member == w.Hash()
-		return h.since < since && (isStrict || !isWithSameMember)
+	return slices.ContainsFunc(f.inFlight, func(job inFlightJob) bool {
+		isWithSameMember := isHere && job.member == w.Hash()
+		return job.since < since && (isStrict || !isWithSameMember)
 	}) || slices.ContainsFunc(f.claims, func(c *claim) bool {
 		return c.first < since && (isStrict || c.worker != w)
 	})

@@ -58,20 +58,20 @@ func (p *partition) addClaim(w *dispatch.Worker, job *msgstore.Stored, wasAttemp
 	return c
 }
 
-// recordHeld records a job that has reached a member on this node.
-func (p *partition) recordHeld(tx *txn.Tx, dispatcher message.NodeID, topic uint64, h heldJob) {
+// recordInFlight records a job that has reached a member on this node.
+func (p *partition) recordInFlight(tx *txn.Tx, dispatcher message.NodeID, topic uint64, job inFlightJob) {
 	f := p.topics.openFlow(topic)
-	f.held = append(f.held, h)
+	f.inFlight = append(f.inFlight, job)
 	if dispatcher == p.m.cfg.Self { // the flow itself shows where the job is from now on
-		p.applyReport(tx, f, h.member, h.dispatchID, noJob)
+		p.applyReport(tx, f, job.member, job.dispatchID, noJob)
 	} else if p.m.cfg.AreAllUpgraded() {
-		f.addClaimant(claimant{node: dispatcher, member: h.member, dispatchID: h.dispatchID, last: h.since})
+		f.addClaimant(claimant{node: dispatcher, member: job.member, dispatchID: job.dispatchID, last: job.since})
 	}
 }
 
-func (p *partition) forgetHeld(tx *txn.Tx, topic uint64, dispatchID ticket.ID) {
+func (p *partition) forgetInFlight(tx *txn.Tx, topic uint64, dispatchID ticket.ID) {
 	if f := p.topics.flows[topic]; f != nil {
-		f.held = slices.DeleteFunc(f.held, func(h heldJob) bool { return h.dispatchID == dispatchID })
+		f.inFlight = slices.DeleteFunc(f.inFlight, func(job inFlightJob) bool { return job.dispatchID == dispatchID })
 		p.topics.markChanged(f)
 		p.schedule(tx)
 	}
@@ -93,8 +93,8 @@ func (f *flow) findOldest(dispatchID ticket.ID) ticket.Time {
 	if len(f.attempted) > 0 {
 		oldest = f.attempted[0].since
 	}
-	for _, h := range f.held {
-		oldest = min(oldest, h.since)
+	for _, job := range f.inFlight {
+		oldest = min(oldest, job.since)
 	}
 	for _, c := range f.claims {
 		if c.wasAttempted && c.dispatchID.Time > dispatchID.Time { // an earlier claim may be the one that waits for the asking node

@@ -93,7 +93,8 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	}
 	isNew := a.Open(d.Job.DispatchID, dispatched)
 	if isNew && dispatched.Topic != 0 {
-		m.findPartition(a.key).recordHeld(tx, dispatcher, dispatched.Topic, heldJob{dispatchID: d.Job.DispatchID, member: dispatch.Hash(id.ClientID), since: d.Job.Since})
+		job := inFlightJob{dispatchID: d.Job.DispatchID, member: dispatch.Hash(id.ClientID), since: d.Job.Since}
+		m.findPartition(a.key).recordInFlight(tx, dispatcher, dispatched.Topic, job)
 	}
 	d.Job.ShowsAttempt = a.declared != nil && a.declared.HasRetries()
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
@@ -121,7 +122,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, bool) {
 	dispatched, ok := a.Close(id)
 	if dispatched.Topic != 0 {
-		m.findPartition(a.key).forgetHeld(tx, dispatched.Topic, id)
+		m.findPartition(a.key).forgetInFlight(tx, dispatched.Topic, id)
 	}
 	return dispatched, ok
 }

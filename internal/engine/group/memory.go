@@ -30,10 +30,10 @@ func (s *segment) readJobs(tx *txn.Tx, limit int) bool {
 	if !s.CanLoad() || !s.p.mayRead(tx) {
 		return false
 	}
-	before := s.HeldBytes()
+	before := s.ChargedBytes()
 	hasRead, err := s.LoadAtMost(limit)
 	s.logRead(err)
-	s.p.m.readBytes += s.HeldBytes() - before
+	s.p.m.readBytes += s.ChargedBytes() - before
 	return hasRead
 }
 

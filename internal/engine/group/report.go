@@ -11,9 +11,9 @@ import (
 
 // survey collects the reports of a node. Its cost depends on the groups, the members and their windows, but not on the backlog.
 type survey struct {
-	m       *Manager
-	reports map[Key]*groupinfo.Report
-	held    map[membership]int
+	m        *Manager
+	reports  map[Key]*groupinfo.Report
+	inFlight map[membership]int
 }
 
 type membership struct {
@@ -37,7 +37,7 @@ func (m *Manager) Reports() []groupinfo.Report {
 		m.cfg.Queues.CountJobs(func(id message.SessionID, name, filter string) {
 			k := Key{Mountpoint: id.Mountpoint, Name: name, Filter: filter}
 			s.findReport(k).InFlight++
-			s.held[membership{k, id.ClientID}]++
+			s.inFlight[membership{k, id.ClientID}]++
 		})
 		for _, p := range m.partitions {
 			s.addPartition(tx, p)
@@ -119,7 +119,7 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 	}
 	c := s.m.cfg.Queues.Capacity(&a.place, id, k.Name, k.Filter)
 	r.Window = a.Window(a.limitsOf(c))
-	r.InFlight = s.held[membership{k, r.ClientID}]
+	r.InFlight = s.inFlight[membership{k, r.ClientID}]
 	r.IsPublishing = c.IsPublishing
 	r.Completed, r.LastAck = a.completed, a.lastAck
 	if r.InFlight == 0 {

@@ -29,8 +29,8 @@ type flow struct {
 	attempted, fresh []jobRef
 	// refusers are those of the first job, once it has been read.
 	refusers []uint64
-	// held has the jobs of the members on this node.
-	held      []heldJob
+	// inFlight has the jobs of the members on this node.
+	inFlight  []inFlightJob
 	claims    []*claim
 	claimants []claimant
 
@@ -44,7 +44,7 @@ type jobRef struct {
 	since   ticket.Time
 }
 
-type heldJob struct {
+type inFlightJob struct {
 	dispatchID ticket.ID
 	member     uint64
 	since      ticket.Time
@@ -74,7 +74,7 @@ func (x *topicIndex) markChanged(f *flow) {
 }
 
 func (x *topicIndex) deleteIfUnused(f *flow) {
-	if len(f.attempted)+len(f.fresh)+len(f.held)+len(f.claims)+len(f.claimants) == 0 && !f.isChanged && x.flows[f.topic] == f {
+	if len(f.attempted)+len(f.fresh)+len(f.inFlight)+len(f.claims)+len(f.claimants) == 0 && !f.isChanged && x.flows[f.topic] == f {
 		delete(x.flows, f.topic)
 	}
 	if len(x.flows) == 0 {

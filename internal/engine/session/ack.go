@@ -181,7 +181,7 @@ func (s *ackSlot) onRouted(res PublishResult) {
 		c.m.count.overflowRefused.Inc()
 	}
 	s.setResult(reason, "", silent, res.Waker)
-	c.closeIfUnanswered(silent && !isFull) // publishHeld first lets the client acknowledge its own messages
+	c.closeIfUnanswered(silent && !isFull) // publishDelayed first lets the client acknowledge its own messages
 }
 
 // onFormerRouted completes the slot of a repeated PUBLISH whose message a former connection was

@@ -26,12 +26,12 @@ type deferredPackets struct {
 	done latch.Latch // closed when no packet is left, or the connection has ended
 	// hasOthers: not all packets have been SUBSCRIBE or UNSUBSCRIBE. Only the reader uses it.
 	hasOthers bool
-	// held is a PUBLISH that precedes data and waits for room, or nil.
-	held    atomic.Pointer[heldPublish]
-	hasHeld bool // held has ever been set; guarded by packetsLock
+	// delayed is a PUBLISH that precedes data and waits for room, or nil.
+	delayed    atomic.Pointer[delayedPublish]
+	hasDelayed bool // delayed has ever been set; guarded by packetsLock
 	// isAwaited: the reader waits for all packets, so it would not notice an acknowledgement or the end of the connection.
 	isAwaited atomic.Bool
-	// fullSince is the time since which no held PUBLISH has found room. Only the goroutine uses it.
+	// fullSince is the time since which no delayed PUBLISH has found room. Only the goroutine uses it.
 	fullSince time.Time
 	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
 	lacksIdentifiers bool
@@ -72,7 +72,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.isHeldBy(c.m.publishHold.Load(), c.settings) || !c.hasIdentifiersFor(p)
+		return d != nil || c.m.isPausedBy(c.m.publishPause.Load(), c.settings) || !c.hasIdentifiersFor(p)
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
@@ -146,16 +146,16 @@ func (c *conn) awaitDeferred() {
 func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 	defer d.done.Close()
 	for {
-		c.publishHeld(d)
+		c.publishDelayed(d)
 		changes, finished := c.handleReady(d, dec)
 		switch {
 		case finished:
 			return
-		case d.held.Load() != nil:
+		case d.delayed.Load() != nil:
 		case d.lacksIdentifiers:
 			c.awaitIdentifiers(d)
 		case len(changes) == 0:
-			c.m.awaitPublishHold(c.ctx, c.settings)
+			c.m.awaitPublishPause(c.ctx, c.settings)
 		default:
 			if p, ok := changes[0].(*packet.Unsubscribe); ok {
 				c.processUnsubscribe(p)
@@ -168,7 +168,7 @@ func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 
 // handleReady handles deferred packets up to the next one that has to wait. It returns an UNSUBSCRIBE or consecutive
 // SUBSCRIBEs, which share one command of the cluster; the caller applies them without the lock. Without any, a
-// PUBLISH is held. finished: no packet is left, or the connection has ended.
+// PUBLISH is delayed. finished: no packet is left, or the connection has ended.
 func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []packet.Packet, finished bool) {
 	d.lock()
 	defer d.unlock()
@@ -177,7 +177,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 		if finished {
 			d.data = nil // d stays until the next packet
 		}
-		if finished && d.hasHeld && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
+		if finished && d.hasDelayed && c.intake.Load() == intakeOpen { // a connection that is about to be closed would lose its jobs
 			c.attachment.SetPublishing(false)
 		}
 	}()
@@ -185,7 +185,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 	defer c.releaseBatch()
 	defer c.round.Flush()
 	var share netio.Share
-	for handled := 0; len(d.data) > 0 && !c.closed.Load() && d.held.Load() == nil; {
+	for handled := 0; len(d.data) > 0 && !c.closed.Load() && d.delayed.Load() == nil; {
 		p, n, err := dec.Decode(d.data)
 		if err != nil || p == nil { // impossible, since the reader could decode it
 			c.fail(packet.UnspecifiedError, "")
@@ -207,7 +207,7 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			return changes, false
 		}
 		if p, ok := p.(*packet.Publish); ok {
-			if c.m.isHeldBy(c.m.publishHold.Load(), c.settings) {
+			if c.m.isPausedBy(c.m.publishPause.Load(), c.settings) {
 				return nil, false
 			}
 			if p.QoS == 2 {
@@ -227,46 +227,46 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			handled = 0
 		}
 	}
-	return changes, (len(changes) == 0 || c.closed.Load()) && d.held.Load() == nil
+	return changes, (len(changes) == 0 || c.closed.Load()) && d.delayed.Load() == nil
 }
 
-// publishHold delays the PUBLISHes of clients; they wait as deferredPackets.
-type publishHold struct {
+// publishPause stops the PUBLISHes of clients; they wait as deferredPackets.
+type publishPause struct {
 	ended chan struct{}
 	all   bool // includes clients that may publish without quorum
 }
 
-// HoldPublishes delays the PUBLISHes of clients, or ends the delay. The cluster calls it while this node may
+// HoldPublishes pauses the PUBLISHes of clients, or ends the pause. The cluster calls it while this node may
 // lack subscriptions that other nodes have acknowledged. Without all, clients that may publish
 // without quorum are exempt.
 func (m *Manager) HoldPublishes(on, all bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	old := m.publishHold.Load()
+	old := m.publishPause.Load()
 	isInEffect := old != nil && (old.all || !all)
 	if on && isInEffect {
 		return
 	}
-	var hold *publishHold
+	var pause *publishPause
 	if on {
-		hold = &publishHold{make(chan struct{}), all}
+		pause = &publishPause{make(chan struct{}), all}
 	}
-	m.publishHold.Store(hold)
+	m.publishPause.Store(pause)
 	if old != nil {
 		close(old.ended)
 	}
 }
 
-// isHeldBy reports whether the PUBLISHes of a client with these settings are delayed. h may be nil.
-func (m *Manager) isHeldBy(h *publishHold, s *Settings) bool {
-	return h != nil && (h.all || !m.mayPublishAlone(s))
+// isPausedBy reports whether the PUBLISHes of a client with these settings are paused. pause may be nil.
+func (m *Manager) isPausedBy(pause *publishPause, s *Settings) bool {
+	return pause != nil && (pause.all || !m.mayPublishAlone(s))
 }
 
-// awaitPublishHold returns when a client with these settings may publish, or ctx has ended.
-func (m *Manager) awaitPublishHold(ctx context.Context, s *Settings) {
-	for h := m.publishHold.Load(); m.isHeldBy(h, s); h = m.publishHold.Load() {
+// awaitPublishPause returns when a client with these settings may publish, or ctx has ended.
+func (m *Manager) awaitPublishPause(ctx context.Context, s *Settings) {
+	for pause := m.publishPause.Load(); m.isPausedBy(pause, s); pause = m.publishPause.Load() {
 		select {
-		case <-h.ended:
+		case <-pause.ended:
 		case <-ctx.Done():
 			return
 		}

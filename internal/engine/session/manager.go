@@ -159,8 +159,8 @@ type Manager struct {
 	users        userRates
 	requestRates userRates // max_message_rate of clients without a connection
 
-	lines       lines
-	publishHold atomic.Pointer[publishHold] // nil while clients may publish, see HoldPublishes; mu serializes changes
+	lines        lines
+	publishPause atomic.Pointer[publishPause] // nil while clients may publish, see HoldPublishes; mu serializes changes
 
 	// Observation by operators.
 	tracer        atomic.Pointer[Tracer]

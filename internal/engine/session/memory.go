@@ -48,12 +48,12 @@ func (m *Manager) checkMemory(msg *message.Message) error {
 }
 
 // chargeAck counts the message of an acknowledgement that waits for its result. While such messages take too much memory, it
-// pauses the reader until this client's own are answered. Only the answer of a held PUBLISH can depend on further packets of a client.
+// pauses the reader until this client's own are answered. Only the answer of a delayed PUBLISH can depend on further packets of a client.
 // c.out.mu is held.
 func (c *conn) chargeAck(s *ackSlot) {
 	pool := &c.m.cfg.Budget.Incoming
 	pool.Add(s.size)
-	if !pool.IsFull() || c.deferred != nil && c.deferred.held.Load() != nil {
+	if !pool.IsFull() || c.deferred != nil && c.deferred.delayed.Load() != nil {
 		return
 	}
 	c.m.count.pausedForMemory.Inc()

@@ -15,7 +15,7 @@ func (m *Manager) PublishAs(ctx context.Context, id message.SessionID, p *packet
 	if err := checkRequestMessage(p, settings); err != nil || dryRun {
 		return err
 	}
-	m.awaitPublishHold(ctx, settings)
+	m.awaitPublishPause(ctx, settings)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file slows a publisher down while a destination is full. Its PUBLISH is held before it is accepted, and its later ones are
+// This file slows a publisher down while a destination is full. Its PUBLISH is delayed before it is accepted, and its later ones are
 // deferred. Acknowledgements and PINGREQ are still handled, because the client may be the one that has to make room.
 
 // ErrFull is the reason for refusing a message because of the limit of a shared group or a queue.
@@ -42,15 +42,15 @@ const (
 	maxDeferredForConsumer = 8 << 20
 )
 
-type heldPublish struct {
+type delayedPublish struct {
 	msg     *message.Message
 	options PublishOptions
 	slot    *ackSlot
 	full    *FullError
 }
 
-// publishOrHold routes a QoS 1 or 2 message, at once if there is room.
-func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot) {
+// publishOrDelay routes a QoS 1 or 2 message, at once if there is room.
+func (c *conn) publishOrDelay(m *message.Message, o PublishOptions, slot *ackSlot) {
 	slot.full, o.Full = nil, &slot.full
 	o.MayOverdraw = c.mayOverdraw
 	c.m.cfg.Router.Publish(m, o, slot.routedFn)
@@ -60,8 +60,8 @@ func (c *conn) publishOrHold(m *message.Message, o PublishOptions, slot *ackSlot
 	c.m.count.overflowDelayed.Inc()
 	o.Waker = wake.Waker{}
 	d := c.startDeferring()
-	d.hasOthers, d.hasHeld = true, true
-	d.held.Store(&heldPublish{m, o, slot, slot.full})
+	d.hasOthers, d.hasDelayed = true, true
+	d.delayed.Store(&delayedPublish{m, o, slot, slot.full})
 	c.attachment.SetPublishing(!c.isMemberOf(slot.full))
 }
 
@@ -71,25 +71,25 @@ func (c *conn) isMemberOf(full *FullError) bool {
 	return ok
 }
 
-// mustReadOn reports whether acknowledgements that would make room may be behind the packets of a held publisher.
+// mustReadOn reports whether acknowledgements that would make room may be behind the packets of a delayed publisher.
 func (c *conn) mustReadOn(d *deferredPackets) bool {
-	return d.hasHeld && len(d.data) < maxDeferredForConsumer && c.m.cfg.Budget.Pressure() == budget.Normal &&
+	return d.hasDelayed && len(d.data) < maxDeferredForConsumer && c.m.cfg.Budget.Pressure() == budget.Normal &&
 		c.m.cfg.Router.CountSubscriptions(c.client.ID) > 0
 }
 
-// publishHeld routes or refuses the held PUBLISH, if there is one. The packets that have waited with a refused one do not wait again.
-func (c *conn) publishHeld(d *deferredPackets) {
-	h := d.held.Load()
-	if h == nil {
+// publishDelayed routes or refuses the delayed PUBLISH, if there is one. The packets that have waited with a refused one do not wait again.
+func (c *conn) publishDelayed(d *deferredPackets) {
+	delayed := d.delayed.Load()
+	if delayed == nil {
 		return
 	}
-	defer d.held.Store(nil)
+	defer d.delayed.Store(nil)
 	if d.fullSince.IsZero() {
 		d.fullSince = time.Now()
 	}
-	isRouted := c.awaitRoom(h, d.fullSince.Add(c.m.cfg.Settings().OverflowWait))
-	for !isRouted && !d.isAwaited.Load() && c.isWorking(h) {
-		isRouted = c.awaitRoom(h, time.Now().Add(workerPoll))
+	isRouted := c.awaitRoom(delayed, d.fullSince.Add(c.m.cfg.Settings().OverflowWait))
+	for !isRouted && !d.isAwaited.Load() && c.isWorking(delayed) {
+		isRouted = c.awaitRoom(delayed, time.Now().Add(workerPoll))
 	}
 	if isRouted {
 		d.fullSince = time.Time{}
@@ -97,42 +97,42 @@ func (c *conn) publishHeld(d *deferredPackets) {
 	}
 	if c.closed.Load() || c.m.shuttingDown.Load() {
 		c.intake.Store(intakeIgnoring)
-		h.slot.routedFn(PublishResult{Err: h.full})
+		delayed.slot.routedFn(PublishResult{Err: delayed.full})
 		return
 	}
 	// A worker may acknowledge its job only after it has published the next one. With MQTT 3 it cannot be told to give up.
 	if c.version != packet.V5 {
-		c.mayOverdraw, h.options.MayOverdraw = true, true
-		if c.retryPublish(h) {
+		c.mayOverdraw, delayed.options.MayOverdraw = true, true
+		if c.retryPublish(delayed) {
 			d.fullSince = time.Time{}
 			return
 		}
 		c.intake.Store(intakeIgnoring) // no later message may overtake this one
-		time.AfterFunc(refusalGrace, func() { c.fail(packet.ServerBusy, h.full.Error()) })
+		time.AfterFunc(refusalGrace, func() { c.fail(packet.ServerBusy, delayed.full.Error()) })
 	}
-	h.options.Full = nil
-	c.m.cfg.Router.Publish(h.msg, h.options, h.slot.routedFn)
+	delayed.options.Full = nil
+	c.m.cfg.Router.Publish(delayed.msg, delayed.options, delayed.slot.routedFn)
 }
 
-// isWorking reports whether a held PUBLISH may be the result of a job that the client still holds. A refusal would fail that job.
-func (c *conn) isWorking(h *heldPublish) bool {
-	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HoldsJobs() && !c.isMemberOf(h.full)
+// isWorking reports whether a delayed PUBLISH may be the result of a job that the client still holds. A refusal would fail that job.
+func (c *conn) isWorking(delayed *delayedPublish) bool {
+	return c.ctx.Err() == nil && !c.m.shuttingDown.Load() && c.attachment.HoldsJobs() && !c.isMemberOf(delayed.full)
 }
 
 // awaitRoom reports whether the router has taken the message before the deadline.
-func (c *conn) awaitRoom(h *heldPublish, deadline time.Time) bool {
+func (c *conn) awaitRoom(delayed *delayedPublish, deadline time.Time) bool {
 	ctx, cancel := context.WithDeadline(c.ctx, deadline)
 	defer cancel()
 	for ctx.Err() == nil && !c.m.shuttingDown.Load() {
-		name := h.full.Destination
+		name := delayed.full.Destination
 		leave := c.m.lines.awaitTurn(ctx, name)
 		for pause := firstRoomPoll; ctx.Err() == nil && !c.m.shuttingDown.Load(); pause = min(2*pause, maxRoomPoll) {
-			if c.retryPublish(h) {
+			if c.retryPublish(delayed) {
 				leave()
 				return true
 			}
 			cadence.Pause(ctx, pause)
-			if h.full.Destination != name {
+			if delayed.full.Destination != name {
 				break
 			}
 		}
@@ -141,14 +141,14 @@ func (c *conn) awaitRoom(h *heldPublish, deadline time.Time) bool {
 	return false
 }
 
-func (c *conn) retryPublish(h *heldPublish) bool {
-	c.m.awaitPublishHold(c.ctx, c.settings)
+func (c *conn) retryPublish(delayed *delayedPublish) bool {
+	c.m.awaitPublishPause(c.ctx, c.settings)
 	if c.closed.Load() {
 		return false
 	}
-	h.full, h.options.Full = nil, &h.full
-	c.m.cfg.Router.Publish(h.msg, h.options, h.slot.routedFn)
-	return h.full == nil
+	delayed.full, delayed.options.Full = nil, &delayed.full
+	c.m.cfg.Router.Publish(delayed.msg, delayed.options, delayed.slot.routedFn)
+	return delayed.full == nil
 }
 
 // lines lets the publishers that wait for one destination take turns, so that only one of them polls it.

@@ -154,7 +154,7 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot) {
 		if err := c.m.checkMemory(m); err != nil {
 			done(PublishResult{Err: err})
 		} else if slot != nil {
-			c.publishOrHold(m, o, slot)
+			c.publishOrDelay(m, o, slot)
 		} else {
 			c.m.cfg.Router.Publish(m, o, done)
 		}
@@ -205,7 +205,7 @@ func (c *conn) routeQoS2(m *message.Message, o PublishOptions, slot *ackSlot) {
 	if c.queue.IsStored() {
 		o.Inbound = slot
 	}
-	c.publishOrHold(m, o, slot)
+	c.publishOrDelay(m, o, slot)
 }
 
 // StoreInbound implements PublishOptions.Inbound.

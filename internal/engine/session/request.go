@@ -48,7 +48,7 @@ func (m *Manager) PublishRequest(ctx context.Context, r Request) error {
 	if err := m.countRequest(client, settings); err != nil {
 		return err
 	}
-	m.awaitPublishHold(ctx, settings)
+	m.awaitPublishPause(ctx, settings)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -22,8 +22,8 @@ type ACLLine struct {
 	Deny bool
 	// IsPattern reports whether the levels %u, %c and %m of the filter are substituted.
 	IsPattern bool
-	// Doubts are the reasons why the line may not have the intended effect.
-	Doubts []string
+	// Mistakes are the reasons why the line may not have the intended effect.
+	Mistakes []string
 	// Difference describes what the line would do in mosquitto, if that is something else. The line may well be intended.
 	Difference string
 }
@@ -97,7 +97,7 @@ func ParseACL(path string, data []byte) ([]ACLLine, error) {
 		return nil
 	})
 	addDifferences(lines)
-	AddRuleDoubts(lines)
+	AddRuleMistakes(lines)
 	return lines, err
 }
 
@@ -132,7 +132,7 @@ func parseRuleLine(line, user string) (ACLLine, error) {
 	if err != nil {
 		return ACLLine{}, fmt.Errorf("%s: %w", keyword, err)
 	}
-	l.Doubts = l.findSyntaxDoubts(user, rest)
+	l.Mistakes = l.findSyntaxMistakes(user, rest)
 	return l, nil
 }
 

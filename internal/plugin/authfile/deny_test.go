@@ -76,7 +76,7 @@ func TestDenyPrefix(t *testing.T) {
 	}
 }
 
-func TestOneWayDenyDoubts(t *testing.T) {
+func TestOneWayDenyMistakes(t *testing.T) {
 	for text, want := range map[string]string{
 		"topic deny write a":                             `"deny topic write FILTER"`,
 		"topic deny-read a":                              `"deny topic write FILTER"`,

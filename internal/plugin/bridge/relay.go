@@ -198,7 +198,7 @@ func (r *relay) handle(e *end, p packet.Packet, now time.Time) error {
 func (r *relay) advance() {
 	r.mu.Lock()
 	now := time.Now()
-	if len(r.unreleased.doubtful) > 0 && !r.isAhead(now, r.unreleased.until) {
+	if len(r.unreleased.unrepeated) > 0 && !r.isAhead(now, r.unreleased.until) {
 		r.unreleased.releaseAll(now)
 	}
 	r.checkBacklog(now)
@@ -226,7 +226,7 @@ func (r *relay) showState() {
 	switch {
 	case r.out.isStalled() || r.in.isStalled():
 		state = Stalled
-	case !r.isStarted, r.state == "" && (r.subscribing != nil || r.missing > 0 && !r.unreleased.isSettled()):
+	case !r.isStarted, r.state == "" && (r.subscribing != nil || r.missing > 0 && !r.unreleased.isEmpty()):
 		return
 	}
 	if state == r.state {

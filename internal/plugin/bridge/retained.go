@@ -163,7 +163,7 @@ func (r *relay) checkBacklog(now time.Time) {
 // first, because they may be newer.
 func (r *relay) sendRetained(now time.Time) {
 	s, f := &r.retained, r.out
-	if len(s.due) == 0 || !r.isBacklogSent || r.subscribing != nil || !r.unreleased.isSettled() {
+	if len(s.due) == 0 || !r.isBacklogSent || r.subscribing != nil || !r.unreleased.isEmpty() {
 		return
 	}
 	if len(s.pending) > 0 && slices.ContainsFunc(r.subscriptions, func(s *subscription) bool { return s.isTwoWay }) && r.isAhead(now, r.replay.endsAt()) {

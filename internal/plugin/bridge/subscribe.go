@@ -50,7 +50,7 @@ func (r *relay) resetSubscriptions() {
 
 // subscribeNext sends the next SUBSCRIBE that is due, unless one awaits its answer.
 func (r *relay) subscribeNext(now time.Time) {
-	if r.subscribing != nil || r.missing == 0 || !r.unreleased.isSettled() {
+	if r.subscribing != nil || r.missing == 0 || !r.unreleased.isEmpty() {
 		return
 	}
 	for _, s := range r.subscriptions {

@@ -15,29 +15,29 @@ const repeatTime = 3 * time.Second
 // Session Present does not suffice: MQTT 3.1 lacks it, a CONNACK may be lost, and a broker may restart with an older
 // copy of its data. But a session that goes on repeats PUBLISH or PUBREL for each identifier at once [MQTT-4.4.0-1].
 type unreleased struct {
-	local     *end
-	doubtful  map[uint16]bool // not repeated yet
-	releasing map[uint16]bool // released by the bridge; PUBCOMP is not for the remote broker
-	until     time.Time       // when the doubtful ones are released
+	local      *end
+	unrepeated map[uint16]bool // the remote broker has not used them on this connection yet
+	releasing  map[uint16]bool // released by the bridge; PUBCOMP is not for the remote broker
+	until      time.Time       // when the unrepeated ones are released
 }
 
 func newUnreleased(local *end, ids []uint16, now time.Time) unreleased {
-	u := unreleased{local: local, doubtful: map[uint16]bool{}, releasing: map[uint16]bool{}, until: now.Add(repeatTime)}
+	u := unreleased{local: local, unrepeated: map[uint16]bool{}, releasing: map[uint16]bool{}, until: now.Add(repeatTime)}
 	for _, id := range ids {
-		u.doubtful[id] = true
+		u.unrepeated[id] = true
 	}
 	return u
 }
 
-// isSettled reports whether new messages may be asked for.
-func (u *unreleased) isSettled() bool { return len(u.doubtful)+len(u.releasing) == 0 }
+// isEmpty reports whether no identifier is left, so that new messages may be asked for.
+func (u *unreleased) isEmpty() bool { return len(u.unrepeated)+len(u.releasing) == 0 }
 
 // onUsed records that the remote broker has sent a packet with the identifier.
 func (u *unreleased) onUsed(id uint16, isRepetition bool, now time.Time) {
-	if !u.doubtful[id] {
+	if !u.unrepeated[id] {
 		return
 	}
-	delete(u.doubtful, id)
+	delete(u.unrepeated, id)
 	if isRepetition {
 		u.until = now.Add(repeatTime)
 		return
@@ -48,7 +48,7 @@ func (u *unreleased) onUsed(id uint16, isRepetition bool, now time.Time) {
 
 // releaseAll releases the identifiers that were not repeated.
 func (u *unreleased) releaseAll(now time.Time) {
-	for id := range u.doubtful {
+	for id := range u.unrepeated {
 		u.onUsed(id, false, now)
 	}
 }

@@ -99,16 +99,16 @@ func findDecoy(t *account.Table, name string) *authfile.Password {
 // awaitTable returns the users, and whether they may be used for a login. It waits during an election, and while
 // the node catches up.
 func (p *Plugin) awaitTable(ctx context.Context) (t *account.Table, isUsable bool) {
-	isSettled := func() bool {
+	isDecided := func() bool {
 		isCatchingUp := p.cfg.IsCatchingUp() // first, so that the table has the changes if it is false
 		t, isUsable = p.cfg.Metadata.Accounts()
 		isUsable = !isCatchingUp && (isUsable || p.cfg.AllowStale())
 		return isUsable || !isCatchingUp && p.cfg.Metadata.IsIsolated()
 	}
-	if !isSettled() {
+	if !isDecided() {
 		ctx, cancel := context.WithTimeout(ctx, maxCatchUpWait)
 		defer cancel()
-		cadence.Await(ctx, catchUpInterval, isSettled)
+		cadence.Await(ctx, catchUpInterval, isDecided)
 	}
 	return t, isUsable
 }

@@ -32,10 +32,10 @@ type Account struct {
 }
 
 type dispatcher struct {
-	node   message.NodeID
-	held   int
-	last   ticket.ID
-	lastAt ticket.Time
+	node     message.NodeID
+	inFlight int
+	last     ticket.ID
+	lastAt   ticket.Time
 	// credit is the unused part of the partition's last Credit.
 	credit   places
 	hasAsked bool
@@ -71,7 +71,7 @@ func (a *Account) Open(id ticket.ID, job Job) bool {
 		a.jobs = map[ticket.ID]Job{}
 	}
 	d := a.findDispatcher(job.Dispatcher)
-	d.held++
+	d.inFlight++
 	d.credit = d.credit.takeOne()
 	d.last, d.lastAt = id, job.Since
 	a.window.recordArrival(job, len(a.jobs))
@@ -86,7 +86,7 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 	if ok {
 		delete(a.jobs, id)
 		a.bytes -= int64(job.Bytes)
-		a.findDispatcher(job.Dispatcher).held--
+		a.findDispatcher(job.Dispatcher).inFlight--
 	}
 	return job, ok
 }
@@ -141,12 +141,12 @@ func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeI
 	for i := range a.dispatchers {
 		d, sharers := &a.dispatchers[i], 1
 		for k, other := range a.dispatchers {
-			if k != i && (other.held > 0 || other.lastAt+activeTime > now) {
+			if k != i && (other.inFlight > 0 || other.lastAt+activeTime > now) {
 				sharers++
 			}
 		}
-		room := max(min(max(size/sharers, 1)-d.held, free), 0)
-		if room == 0 && d.held == 0 && d.credit.room > 0 && size > 0 && !limits.IsStalled {
+		room := max(min(max(size/sharers, 1)-d.inFlight, free), 0)
+		if room == 0 && d.inFlight == 0 && d.credit.room > 0 && size > 0 && !limits.IsStalled {
 			room = 1 // otherwise the nearest partition would take each free place first, and the others would starve
 		}
 		if c := a.ratePlaces(room, limits); c != d.credit || d.hasAsked {

@@ -50,27 +50,27 @@ func (w *window) patience() ticket.Time { return 2 * (w.jobTime + reserve) }
 
 func elapsed(since, now ticket.Time) ticket.Time { return now - min(since, now) }
 
-func (w *window) recordArrival(job Job, held int) {
-	if held == 0 {
+func (w *window) recordArrival(job Job, inFlight int) {
+	if inFlight == 0 {
 		w.progressAt = job.Since
 	}
-	w.round.wasShared = w.round.wasShared || held > 0
+	w.round.wasShared = w.round.wasShared || inFlight > 0
 	w.round.wasFull = w.round.wasFull || !job.LeavesRoom
 }
 
 // review shrinks the window without waiting for a completion: at once if a job takes far too long, and step by step if a fast member
 // is idle, because its next jobs may be slow ones.
-func (w *window) review(held int, now ticket.Time) {
+func (w *window) review(inFlight int, now ticket.Time) {
 	switch silence := elapsed(w.progressAt, now); {
-	case held > 0 && silence > w.patience():
+	case inFlight > 0 && silence > w.patience():
 		w.extra, w.trial = 0, 0
-	case held == 0 && silence >= activeTime && !w.isSlow():
+	case inFlight == 0 && silence >= activeTime && !w.isSlow():
 		w.extra, w.progressAt = w.extra/2, now
 	}
 }
 
-// recordCompletion ends the round after a full window, or as soon as the jobs have become slow. held excludes the completed job.
-func (w *window) recordCompletion(job Job, held int, now, boundWork ticket.Time) {
+// recordCompletion ends the round after a full window, or as soon as the jobs have become slow. inFlight excludes the completed job.
+func (w *window) recordCompletion(job Job, inFlight int, now, boundWork ticket.Time) {
 	r := &w.round
 	if elapsed(w.progressAt, now) > w.patience() { // the earlier jobs would hide that this one was slow
 		r.completed = 0
@@ -86,7 +86,7 @@ func (w *window) recordCompletion(job Job, held int, now, boundWork ticket.Time)
 	w.measureJobTime()
 	// A trial would bind a second job to a member that may need as long for it, and may lose both.
 	w.resize(boundWork <= reserve)
-	w.round = round{wasShared: held > 0}
+	w.round = round{wasShared: inFlight > 0}
 }
 
 // measureJobTime lets the time rise only in a round in which no job has waited for another. One quick job lowers it by half at most.

@@ -18,8 +18,8 @@ var (
 	foreignPlaceholder = regexp.MustCompile(`\$\{+[\w.-]+\}+`)
 )
 
-// DoubtAboutName describes a character in a name or topic that its author probably cannot see. It returns "" if there is none.
-func DoubtAboutName(name string) string {
+// DescribeNameMistake describes a character in a name or topic that its author probably cannot see. It returns "" if there is none.
+func DescribeNameMistake(name string) string {
 	for _, r := range name {
 		if r > unicode.MaxASCII && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r)) {
 			return fmt.Sprintf("%.100q contains the invisible character %U, which clients must send too", name, r)
@@ -31,8 +31,8 @@ func DoubtAboutName(name string) string {
 	return ""
 }
 
-// doubtAboutFilter describes a likely mistake in the filter of a rule. It returns "" if there is none.
-func doubtAboutFilter(filter string) string {
+// describeFilterMistake describes a likely mistake in the filter of a rule. It returns "" if there is none.
+func describeFilterMistake(filter string) string {
 	if found := foreignPlaceholder.FindString(filter); found != "" {
 		return fmt.Sprintf("%.100s is literal text; the placeholders are %%u, %%c and %%m", found)
 	}
@@ -47,49 +47,49 @@ func doubtAboutFilter(filter string) string {
 	if len(filter) > 1 && strings.ContainsAny(filter[:1], `"'`) && filter[0] == filter[len(filter)-1] {
 		return "the quotes are part of the topic filter"
 	}
-	return DoubtAboutName(filter)
+	return DescribeNameMistake(filter)
 }
 
-// findSyntaxDoubts returns the likely mistakes in the notation of a line. user is that of the last user line, and text
+// findSyntaxMistakes returns the likely mistakes in the notation of a line. user is that of the last user line, and text
 // follows the keyword.
-func (l *ACLLine) findSyntaxDoubts(user, text string) (doubts []string) {
+func (l *ACLLine) findSyntaxMistakes(user, text string) (mistakes []string) {
 	word, rest := cutWord(cutComment(text))
 	if rest != "" && !isAccessWord(word) && !strings.Contains(word, "/") {
-		doubts = append(doubts, fmt.Sprintf("%.40q is not read, write, readwrite or deny, so it is part of the topic filter", word))
+		mistakes = append(mistakes, fmt.Sprintf("%.40q is not read, write, readwrite or deny, so it is part of the topic filter", word))
 	}
 	if oneWayDenial.MatchString(text) {
-		doubts = append(doubts, `to deny only reading or only writing, begin the line with deny, as in "deny topic write FILTER"`)
+		mistakes = append(mistakes, `to deny only reading or only writing, begin the line with deny, as in "deny topic write FILTER"`)
 	}
 	hasPlaceholder := placeholder.MatchString(l.Filter)
 	if l.IsPattern && user != "" && !hasPlaceholder {
-		doubts = append(doubts, fmt.Sprintf("a pattern line applies to all clients, not only to user %.100q; for one user, write topic instead of pattern", user))
+		mistakes = append(mistakes, fmt.Sprintf("a pattern line applies to all clients, not only to user %.100q; for one user, write topic instead of pattern", user))
 	}
 	if !l.IsPattern && hasPlaceholder {
-		doubts = append(doubts, "%u, %c and %m are literal text in a topic line; for placeholders, write pattern instead of topic")
+		mistakes = append(mistakes, "%u, %c and %m are literal text in a topic line; for placeholders, write pattern instead of topic")
 	}
 	if strings.Contains(l.User, " #") || strings.Contains(l.User, "\t#") {
-		doubts = append(doubts, fmt.Sprintf("the line applies to the user %.100q; to begin a comment, put a space after the #", l.User))
+		mistakes = append(mistakes, fmt.Sprintf("the line applies to the user %.100q; to begin a comment, put a space after the #", l.User))
 	}
-	return doubts
+	return mistakes
 }
 
 // MaxWarnings limits the warnings about one file, in which a generator may have repeated a mistake for each user.
 const MaxWarnings = 20
 
-// Warnings collects the doubts about the lines of a file. The zero value is empty.
+// Warnings collects the likely mistakes in the lines of a file. The zero value is empty.
 type Warnings struct {
 	texts   []string
 	omitted int
 }
 
-// Add adds doubts about a line, and ignores empty ones. file is the kind of the file, such as "ACL file".
-func (w *Warnings) Add(file string, line int, doubts ...string) {
-	w.AddAt(func() string { return fmt.Sprintf("line %d of the %s", line, file) }, doubts...)
+// Add adds the likely mistakes in a line, and ignores empty ones. file is the kind of the file, such as "ACL file".
+func (w *Warnings) Add(file string, line int, mistakes ...string) {
+	w.AddAt(func() string { return fmt.Sprintf("line %d of the %s", line, file) }, mistakes...)
 }
 
-// AddAt is Add for any place. It calls namePlace only for the doubts that it keeps.
-func (w *Warnings) AddAt(namePlace func() string, doubts ...string) {
-	for _, text := range doubts {
+// AddAt is Add for any place. It calls namePlace only for the mistakes that it keeps.
+func (w *Warnings) AddAt(namePlace func() string, mistakes ...string) {
+	for _, text := range mistakes {
 		switch {
 		case text == "":
 		case len(w.texts) == MaxWarnings:
@@ -108,22 +108,22 @@ func (w *Warnings) List() []string {
 	return append(slices.Clip(w.texts), fmt.Sprintf("further warnings that are not shown: %d", w.omitted))
 }
 
-// listWarnings describes the doubtful lines.
+// listWarnings describes the lines with likely mistakes.
 func (r *rules) listWarnings() []string {
 	var w Warnings
 	for _, l := range r.lines {
 		w.Add("ACL file", l.Number, l.Difference)
-		w.Add("ACL file", l.Number, l.Doubts...)
+		w.Add("ACL file", l.Number, l.Mistakes...)
 	}
 	return w.List()
 }
 
-// ListDoubts describes the likely mistakes in the loaded file. Unlike the log, it leaves out mere differences from mosquitto.
-func (a *ACL) ListDoubts() []string {
+// ListMistakes describes the likely mistakes in the loaded file. Unlike the log, it leaves out mere differences from mosquitto.
+func (a *ACL) ListMistakes() []string {
 	var w Warnings
 	if r := a.file.good.Load(); r != nil {
 		for _, l := range r.lines {
-			w.Add("ACL file", l.Number, l.Doubts...)
+			w.Add("ACL file", l.Number, l.Mistakes...)
 		}
 	}
 	return w.List()

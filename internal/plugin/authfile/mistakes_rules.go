@@ -14,30 +14,30 @@ import (
 // This file finds the likely mistakes in rules that do not depend on their notation. It serves ACL files, imports,
 // manifests and commands alike.
 
-// AddRuleDoubts appends the likely mistakes in each rule, and in their combination, to the Doubts of the lines.
-func AddRuleDoubts(lines []ACLLine) {
+// AddRuleMistakes appends the likely mistakes in each rule, and in their combination, to the Mistakes of the lines.
+func AddRuleMistakes(lines []ACLLine) {
 	for i := range lines {
 		l := &lines[i]
-		l.Doubts = append(l.Doubts, l.FindRuleDoubts()...)
+		l.Mistakes = append(l.Mistakes, l.FindRuleMistakes()...)
 	}
-	AddOverrideDoubts(lines)
+	AddOverrideMistakes(lines)
 }
 
-// FindRuleDoubts returns the likely mistakes in one rule.
-func (l *ACLLine) FindRuleDoubts() []string {
-	doubts := []string{doubtAboutAccessWord(l.Filter), doubtAboutFilter(l.Filter), DoubtAboutName(l.User)}
+// FindRuleMistakes returns the likely mistakes in one rule.
+func (l *ACLLine) FindRuleMistakes() []string {
+	mistakes := []string{describeAccessWordMistake(l.Filter), describeFilterMistake(l.Filter), DescribeNameMistake(l.User)}
 	if l.Deny && !l.Read && topic.IsShared(topic.ExpandQueue(l.Filter)) {
-		doubts = append(doubts, fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))
+		mistakes = append(mistakes, fmt.Sprintf("denying only writing on %.100q has no effect, because clients publish to the topic without the group's prefix", l.Filter))
 	}
 	if l.Deny && l.Read && l.Write && l.User == "" && l.Filter == "#" {
-		doubts = append(doubts, "this rule denies all topics to all clients, including those with a user name, and no other rule can allow them; "+
+		mistakes = append(mistakes, "this rule denies all topics to all clients, including those with a user name, and no other rule can allow them; "+
 			"a topic that no rule allows is closed without it")
 	}
-	return slices.DeleteFunc(doubts, func(text string) bool { return text == "" })
+	return slices.DeleteFunc(mistakes, func(text string) bool { return text == "" })
 }
 
-// doubtAboutAccessWord describes a word such as deny that has slipped into a filter. It returns "" if there is none.
-func doubtAboutAccessWord(filter string) string {
+// describeAccessWordMistake describes a word such as deny that has slipped into a filter. It returns "" if there is none.
+func describeAccessWordMistake(filter string) string {
 	if !strings.ContainsAny(filter, blanks) {
 		return ""
 	}
@@ -52,8 +52,8 @@ func doubtAboutAccessWord(filter string) string {
 	return ""
 }
 
-// AddOverrideDoubts marks the allowing rules that have no effect, because deny rules forbid all that they allow.
-func AddOverrideDoubts(lines []ACLLine) {
+// AddOverrideMistakes marks the allowing rules that have no effect, because deny rules forbid all that they allow.
+func AddOverrideMistakes(lines []ACLLine) {
 	var denials []ACLLine
 	for _, l := range lines {
 		if l.Deny {
@@ -71,7 +71,7 @@ func AddOverrideDoubts(lines []ACLLine) {
 		}
 		if read, write := all.findOverrides(l); read == l.Read && write == l.Write {
 			found++
-			l.Doubts = append(l.Doubts, describeOverride(l, denials))
+			l.Mistakes = append(l.Mistakes, describeOverride(l, denials))
 		}
 	}
 }

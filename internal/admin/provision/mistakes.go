@@ -11,46 +11,46 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/users"
 )
 
-// doubts collects warnings about lines that are valid, but may not have the intended effect.
-type doubts struct{ authfile.Warnings }
+// mistakes collects warnings about lines that are valid, but may not have the intended effect.
+type mistakes struct{ authfile.Warnings }
 
-func (d *doubts) addUser(file string, line int, name, hash string) {
-	d.Add(file, line, authfile.DoubtAboutName(name))
+func (d *mistakes) addUser(file string, line int, name, hash string) {
+	d.Add(file, line, authfile.DescribeNameMistake(name))
 	if authfile.IsHashShort(hash) {
 		d.Add(file, line, "the password hash is shorter than usual; the file may be truncated")
 	}
 }
 
-func (d *doubts) addACLLines(lines []authfile.ACLLine) {
+func (d *mistakes) addACLLines(lines []authfile.ACLLine) {
 	for i, l := range lines {
 		if !l.IsPattern && l.User == "" && (i == 0 || lines[i-1].IsPattern) {
 			d.Add(aclFile, l.Number, "the topic lines before the first user line apply to all clients, as in VerneMQ; mosquitto applies them only "+
 				`to clients without a user name; if the file is from mosquitto, remove these lines, or delete their rules with "acl delete --all-clients"`)
 		}
 		d.Add(aclFile, l.Number, l.Difference)
-		d.Add(aclFile, l.Number, l.Doubts...)
+		d.Add(aclFile, l.Number, l.Mistakes...)
 	}
 }
 
-// findIDPatternDoubts warns about the wildcards and lists of other notations.
-func findIDPatternDoubts(text string) []string {
+// findIDPatternMistakes warns about the wildcards and lists of other notations.
+func findIDPatternMistakes(text string) []string {
 	if strings.ContainsAny(text, "?+#%,|^$[") || strings.TrimSpace(text) != text {
 		return []string{fmt.Sprintf("in the client id pattern %.100q, only * is a wildcard; clients must send all other characters as they are", text)}
 	}
 	return nil
 }
 
-func findManifestDoubts(m *manifest.Manifest) []string {
-	var d doubts
+func findManifestMistakes(m *manifest.Manifest) []string {
+	var d mistakes
 	for _, u := range m.Users {
 		d.addUser(manifestFile, u.Line, u.Name, u.PasswordHash)
-		d.Add(manifestFile, u.Line, findIDPatternDoubts(u.ClientID)...)
+		d.Add(manifestFile, u.Line, findIDPatternMistakes(u.ClientID)...)
 	}
-	for i, doubts := range findDoubtsByRule(listManifestRules(m)) {
-		d.Add(manifestFile, m.Rules[i].Line, doubts...)
+	for i, mistakes := range findMistakesByRule(listManifestRules(m)) {
+		d.Add(manifestFile, m.Rules[i].Line, mistakes...)
 	}
 	for _, b := range m.Bans {
-		d.Add(manifestFile, b.Line, authfile.DoubtAboutName(b.ClientID+b.User), authfile.DoubtAboutName(b.Mountpoint))
+		d.Add(manifestFile, b.Line, authfile.DescribeNameMistake(b.ClientID+b.User), authfile.DescribeNameMistake(b.Mountpoint))
 	}
 	return d.List()
 }
@@ -65,13 +65,13 @@ func listManifestRules(m *manifest.Manifest) []account.Rule {
 	return rules
 }
 
-// findDoubtsByRule returns the likely mistakes in each of the rules, and in their combination.
-func findDoubtsByRule(rules []account.Rule) [][]string {
+// findMistakesByRule returns the likely mistakes in each of the rules, and in their combination.
+func findMistakesByRule(rules []account.Rule) [][]string {
 	lines := users.ConvertRules(rules)
-	authfile.AddRuleDoubts(lines)
+	authfile.AddRuleMistakes(lines)
 	byRule := make([][]string, len(rules))
 	for _, l := range lines {
-		for _, text := range l.Doubts {
+		for _, text := range l.Mistakes {
 			if !slices.Contains(byRule[l.Number], text) { // a rule can have two lines
 				byRule[l.Number] = append(byRule[l.Number], text)
 			}
@@ -80,11 +80,11 @@ func findDoubtsByRule(rules []account.Rule) [][]string {
 	return byRule
 }
 
-// findRuleDoubts returns the likely mistakes in one rule.
-func findRuleDoubts(rule account.Rule) []string { return findDoubtsByRule([]account.Rule{rule})[0] }
+// findRuleMistakes returns the likely mistakes in one rule.
+func findRuleMistakes(rule account.Rule) []string { return findMistakesByRule([]account.Rule{rule})[0] }
 
-// findReplacementDoubts warns if a rule takes away a part of the former one that it does not mention.
-func findReplacementDoubts(r account.Rule, former account.Access) []string {
+// findReplacementMistakes warns if a rule takes away a part of the former one that it does not mention.
+func findReplacementMistakes(r account.Rule, former account.Access) []string {
 	a := r.Access
 	both := account.Combine(a.Allowed()|former.Allowed(), a.Denied())
 	switch {
@@ -101,14 +101,14 @@ func findReplacementDoubts(r account.Rule, former account.Access) []string {
 // rules of the same users and of all clients. The rules of other users can be too many for one command, so doctor checks them.
 func (p *plan) findConflicts(requested []account.Rule) []string {
 	stored := p.listKeptRules(requested)
-	var d doubts
+	var d mistakes
 	for _, pair := range [][2][]account.Rule{{requested, stored}, {stored, requested}} {
 		allowing := slices.DeleteFunc(users.ConvertRules(pair[0]), func(l authfile.ACLLine) bool { return l.Deny })
 		denying := slices.DeleteFunc(users.ConvertRules(pair[1]), func(l authfile.ACLLine) bool { return !l.Deny })
 		lines := slices.Concat(allowing, denying)
-		authfile.AddOverrideDoubts(lines)
+		authfile.AddOverrideMistakes(lines)
 		for _, l := range lines {
-			d.addRule(users.ConvertLine(l), l.Doubts)
+			d.addRule(users.ConvertLine(l), l.Mistakes)
 		}
 	}
 	return d.List()
@@ -133,8 +133,8 @@ func (p *plan) listKeptRules(requested []account.Rule) (kept []account.Rule) {
 	return kept
 }
 
-// addRule adds doubts about a rule that is in no file.
-func (d *doubts) addRule(r account.Rule, texts []string) {
+// addRule adds the likely mistakes in a rule that is in no file.
+func (d *mistakes) addRule(r account.Rule, texts []string) {
 	d.AddAt(func() string {
 		if r.User == "" {
 			return fmt.Sprintf("rule %.100q of all clients", r.Topic)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDoubtfulACLLines(t *testing.T) {
+func TestSuspiciousACLLines(t *testing.T) {
 	for text, want := range map[string]string{
 		"user admin\npattern readwrite #":           "line 2 of the ACL file: a pattern line applies to all clients",
 		"pattern write dev-%u/#":                    "whole topic level",
