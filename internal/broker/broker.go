@@ -4,6 +4,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -44,7 +45,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -112,7 +112,6 @@ type Broker struct {
 	replica   *replica.Owner
 	holder    *replica.Holder
 	presence  *presence.Announcer
-	mixed     *mixed.Adapter
 	standIns  *standin.Service
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
@@ -381,8 +380,9 @@ func (b *Broker) openEngine() (err error) {
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Withdraw(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable,
-		StoresWillAuthors:  b.meta.KeepsWillAuthors,
-		CheckReservation:   b.newReservationCheck(),
+		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
+			return b.cluster.CheckReservation(ctx, id, u)
+		},
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.groupMonitor = b.newGroupMonitor()
@@ -392,7 +392,7 @@ func (b *Broker) openEngine() (err error) {
 		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, Records: b.store, Router: b.router,
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
-		StandIns: b.mixed.WrapStandIns(b.standIns), NewTransferClient: b.mixed.NewTransferClient, StoreID: uint64(b.store.Lineage().Store),
+		StandIns: b.standIns, StoreID: uint64(b.store.Lineage().Store),
 		CountCopy:     b.standIns.CountCopy,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
 		EnqueueTimeout: b.enqueueTimeout, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
@@ -403,7 +403,7 @@ func (b *Broker) openEngine() (err error) {
 		Stop:   func() { b.stop.Do(func() { close(b.stopped) }) },
 		Clock:  b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
-	b.port.SetReceiver(b.mixed)
+	b.port.SetReceiver(b.router)
 	b.followSettings()
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
 	b.gate.router.Store(b.router)

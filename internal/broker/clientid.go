@@ -39,5 +39,20 @@ func (k *clientIDCheck) CheckClientID(c *hook.Client) hook.Result {
 
 // checkMembersMatchIDs returns an error if the version of a member lacks client_id_pattern.
 func (b *Broker) checkMembersMatchIDs() error {
-	return b.checkMemberLevels(state.LevelFineLimits, "lets users choose any client id")
+	for _, m := range b.meta.Members() {
+		if m.Level < state.LevelFineLimits {
+			return fmt.Errorf("%s runs version %s, which lets users choose any client id; upgrade all nodes first", m.Name, m.Version)
+		}
+	}
+	return nil
+}
+
+// checkSettingsChange rejects a change of settings that would not have its effect.
+func (b *Broker) checkSettingsChange(before, after *config.Config) error {
+	if pattern := after.String(config.ClientIDPattern); pattern != "" && pattern != before.String(config.ClientIDPattern) {
+		if err := b.checkMembersMatchIDs(); err != nil {
+			return fmt.Errorf("%s was not changed: %w", config.ClientIDPattern, err)
+		}
+	}
+	return b.checkPluginChange(before, after)
 }

@@ -9,24 +9,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/legacy/mixed"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // openDelivery opens the outboxes and the shared groups, and connects them to the queues and the router.
 func (b *Broker) openDelivery() (err error) {
-	b.mixed = mixed.New(mixed.Config{
-		Self: b.id.node, Port: b.port, Meta: b.meta, Router: b.router, Txns: b.txns, Queues: b.queues, Losses: b.losses, Logger: b.log.With("part", "group"),
-		NewID: func() message.ID { return b.nextIDs(1) }, Settings: b.routing.Load, SeparateOverlapping: b.cfg.Enum("overlapping_subscriptions") == "separate",
-		DropCopied: func(ctx context.Context, id message.SessionID, positions map[uint64]uint64) error {
-			return b.remnants.DropCopied(ctx, id, positions)
-		},
-	})
 	b.outboxes, err = outbox.New(outbox.Config{
-		Txns: b.txns, Store: b.store, Network: b.mixed, Budget: b.budget, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		OnJobUndelivered:  b.mixed.TakeBack,
+		Txns: b.txns, Store: b.store, Network: b.router, Budget: b.budget, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
+		OnJobUndelivered: func(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+			b.groups.OnUndelivered(tx, kind, job, mayHaveArrived)
+		},
 		IsEmptyingReplica: func(node message.NodeID) bool { return b.cluster.IsEmptyingReplica(node) },
 		Drops:             b.dropsWhenSpoolIsFull,
 		Losses:            b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
@@ -35,7 +31,7 @@ func (b *Broker) openDelivery() (err error) {
 		return err
 	}
 	b.groups, err = group.New(group.Config{
-		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.mixed, Budget: b.budget,
+		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router, Budget: b.budget,
 		Limits:           func() queue.Options { return b.settings.load().Options },
 		Settings:         func() group.Settings { return b.routing.Load().Groups },
 		OnlineOnlyTopic:  b.onlineOnly.match,
@@ -50,7 +46,7 @@ func (b *Broker) openDelivery() (err error) {
 		return err
 	}
 	b.queues.SetGroups(b.groups)
-	b.mixed.Attach(b.outboxes, b.groups)
+	b.router.Attach(b.outboxes, b.groups)
 	b.remnants, err = upgrade.OpenRemnants(b.store, b.queues, b.groups)
 	return err
 }

@@ -65,9 +65,6 @@ func (b *Broker) openClusterPort() error {
 			return b.sys.Dial(ctx, "tcp", address)
 		},
 		OnLink: func(node message.NodeID, up bool) {
-			if !up {
-				b.mixed.OnLinkDown(node)
-			}
 			if b.cluster.OnLink(node, up); b.sys.OnLink != nil {
 				b.sys.OnLink(node, up)
 			}
@@ -197,15 +194,13 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	if err != nil {
 		return err
 	}
-	oldCalls := b.mixed.NewServer(b.cluster.TransferServer())
 	g := grpc.NewServer(append(append(srv.ServerOptions(), peer.ServerOptions()...), grpc.MaxRecvMsgSize(64<<20),
 		grpc.ConnectionTimeout(prefaceTimeout), // Stop waits for connections that have not begun
-		grpc.ChainUnaryInterceptor(b.recoverUnary, oldCalls.Intercept), grpc.ChainStreamInterceptor(b.recoverStream))...)
+		grpc.ChainUnaryInterceptor(b.recoverUnary), grpc.ChainStreamInterceptor(b.recoverStream))...)
 	b.meta.RegisterGRPC(g)
 	b.cluster.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
 	b.newRotator().RegisterGRPC(g)
-	oldCalls.RegisterGRPC(g)
 	b.holder.RegisterGRPC(g)
 	srv.Register(g)
 	group.Go(func() error {

@@ -46,7 +46,7 @@ func (b *Broker) openReplicas() (err error) {
 
 func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
-		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.mixed, Txns: b.txns, Groups: b.groups,
+		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: newConverter(b), Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
 	})
 }

@@ -8,12 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -27,8 +23,6 @@ const (
 	// catchUpPoll is the time between two questions while clients wait, and idleCatchUpPoll while none does.
 	catchUpPoll     = 10 * time.Millisecond
 	idleCatchUpPoll = 250 * time.Millisecond
-	// oldMergeTime is how long the merge of a member is assumed to take if its version cannot be asked.
-	oldMergeTime = 2 * time.Second
 )
 
 // catchUp is the state of watchJournals.
@@ -290,10 +284,7 @@ func (c *Cluster) askForJournal(node message.NodeID) *clusterpb.DescribeJournalR
 	}
 	ctx, cancel := c.cfg.Port.WhileUp(c.ctx, node)
 	defer cancel()
-	r, err := c.restartClientOf(node).DescribeJournal(ctx, &clusterpb.DescribeJournalRequest{})
-	if since := c.quorumSince.Load(); status.Code(err) == codes.Unimplemented && since != 0 {
-		return &clusterpb.DescribeJournalResponse{Quorum: true, Merged: monotonic.Now().Sub(since) >= oldMergeTime}
-	}
+	r, _ := c.restartClientOf(node).DescribeJournal(ctx, &clusterpb.DescribeJournalRequest{})
 	// In a busy cluster each further answer would have a higher index.
 	cadence.Await(ctx, catchUpPoll, func() bool {
 		return !r.GetMerged() || r.GetApplied() <= c.cfg.Meta.Applied() || !c.cfg.Meta.Status().Quorum

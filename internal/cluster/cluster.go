@@ -28,7 +28,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
@@ -120,8 +119,6 @@ type Config struct {
 	Stalls                 *stall.Detector
 	// CountCopy is standin.Service.CountCopy.
 	CountCopy func(message.NodeID) (*clusterpb.CountCopyResponse, error)
-	// NewTransferClient returns the client for a member. If it is nil, the generated client is used.
-	NewTransferClient func(message.NodeID, grpc.ClientConnInterface) clusterpb.TransferServiceClient
 	// RegistersAlone returns allow_register_during_netsplit.
 	RegistersAlone func() bool
 	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.

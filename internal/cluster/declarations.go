@@ -58,7 +58,7 @@ func (g *Declarations) SupportsRetries() bool { return g.Meta.SupportsRetries() 
 func checkGroupLevel(v *state.View, d *groupinfo.Declaration) error {
 	var feature string
 	switch {
-	case v.Level() < state.LevelSeals:
+	case v.Level() < state.LevelOfPreviousRelease:
 		feature = "declared groups"
 	case v.Level() < state.LevelOfGroup(state.DeclarationToPB(d)):
 		feature = "retry_delay, max_retry_delay, on_reject=retry and unconfirmed=dead"

@@ -212,9 +212,7 @@ func (c *Cluster) IsEmptyingReplica(node message.NodeID) bool {
 // ListPartitionNodes is group.Config.ListNodes.
 func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
 	for _, m := range c.cfg.Meta.Members() {
-		if c.hasPartitions(m.ID) {
-			nodes = append(nodes, m.ID)
-		}
+		nodes = append(nodes, m.ID)
 	}
 	for _, r := range c.cfg.Meta.Replicas() {
 		if c.IsEmptyingReplica(r.Node) {
@@ -224,29 +222,23 @@ func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
 	return nodes
 }
 
-// findHeir returns a member that can take this node's jobs, or 0. It prefers a member with partitions, and among those a member
-// whose replica this node holds. If that member fails, this node can look up in the replica which jobs have arrived.
+// findHeir returns a member that can take this node's jobs, or 0. It prefers a member whose replica this node holds.
+// If that member fails, this node can look up in the replica which jobs have arrived.
 func (c *Cluster) findHeir() (heir message.NodeID) {
 	for _, node := range c.cfg.Port.Linked() {
 		r, _ := c.cfg.Meta.Replica(node)
-		if c.CanDispatchTo(node) && (!c.hasPartitions(heir) || c.hasPartitions(node) && r.Holder == c.cfg.Self) {
+		if c.CanDispatchTo(node) && (heir == 0 || r.Holder == c.cfg.Self) {
 			heir = node
 		}
 	}
 	return heir
 }
 
-// hasPartitions reports whether a member runs a version that can store waiting jobs, and lend them from a replica.
-func (c *Cluster) hasPartitions(node message.NodeID) bool {
-	m, ok := c.cfg.Meta.Member(node)
-	return ok && m.Level >= state.LevelSeals
-}
-
 // finishJobs precedes a planned stop. If no holder will lend the jobs of this node, they go to another member.
 func (c *Cluster) finishJobs(ctx context.Context) {
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
-	hasTakeover := len(c.cfg.Meta.Members()) > 2 && c.hasPartitions(r.Holder) || c.cfg.RegistersAlone() && c.cfg.Meta.SupportsSeals()
-	if heir := c.findHeir(); c.hasPartitions(heir) && !(hasTakeover && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder)) {
+	hasTakeover := len(c.cfg.Meta.Members()) > 2 || c.cfg.RegistersAlone() && !c.cfg.Meta.HasLegacyLevel()
+	if heir := c.findHeir(); heir != 0 && !(hasTakeover && c.hasReplica(c.cfg.Self) && !c.isStopping(r.Holder)) {
 		if err := c.cfg.Groups.PassOn(ctx, heir, true); err != nil {
 			c.log.Warn("some messages of shared subscriptions stay on this node until it starts again", "reason", err)
 		}

@@ -193,7 +193,7 @@ func describeCluster(ctx context.Context, client clusterpb.ClusterServiceClient,
 func (c *Cluster) checkMembers(ctx context.Context, other *clusterpb.DescribeResponse) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, m := range other.GetMembers() {
-		if !m.GetRunning() && m.GetId() != other.GetSelf().GetId() { // nodes of older versions do not report who runs
+		if !m.GetRunning() && m.GetId() != other.GetSelf().GetId() {
 			continue
 		}
 		g.Go(func() error {

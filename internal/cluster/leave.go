@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -347,9 +345,6 @@ func (c *Cluster) cancelLeave(ctx context.Context, target *state.Member) error {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, target.Name+" cannot be reached; it will accept connections as soon as it is started")
 	}
 	_, err := c.node.ClientOf(target.ID).Resume(ctx, &clusterpb.ResumeRequest{})
-	if status.Code(err) == codes.Unimplemented {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, target.Name+" runs an older version, which must be restarted to accept connections again: broker restart")
-	}
 	return local.FromStatus(target.Name, err)
 }
 

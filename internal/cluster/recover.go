@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -182,9 +180,6 @@ func (c *Cluster) findMostRecent(ctx context.Context, members []*state.Member) (
 			continue
 		}
 		r, err := c.askStanding(ctx, c.node.ClientOf(m.ID))
-		if status.Code(err) == codes.Unimplemented {
-			return 0, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot recover a cluster without a majority; upgrade it first")
-		}
 		if err != nil {
 			return 0, fmt.Errorf("could not get the position of the metadata log from node %s: %w", m.Name, local.FromStatus(m.Name, err))
 		}

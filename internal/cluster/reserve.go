@@ -9,14 +9,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-var errUnknownLogin = errors.New("the session is connected to another node, and was opened while a node ran an older version")
+var errUnknownLogin = errors.New("the session is connected to another node, and was opened before the upgrade of the cluster was complete")
 
 // CheckReservation returns session.ErrReserved if a session belongs to a user other than u.
 func (c *Cluster) CheckReservation(ctx context.Context, id message.SessionID, u message.User) error {
 	if err := c.awaitSessionKnown(ctx, id); err != nil {
 		return err
 	}
-	if c.checkLogin(id, u) == nil && c.cfg.Meta.KeepsLogins() { // the registration checks it again
+	if c.checkLogin(id, u) == nil && !c.cfg.Meta.HasLegacyLevel() { // the registration checks it again
 		return nil
 	}
 	if err := c.cfg.Meta.Sync(ctx); err != nil && !errors.Is(err, meta.ErrNoQuorum) { // the session may just have begun or ended

@@ -22,8 +22,8 @@ import (
 
 // service answers the calls of other nodes.
 type service struct {
-	clusterpb.UnimplementedClusterServiceServer // package legacy/mixed answers Pull and Mark
-	c                                           *Cluster
+	clusterpb.UnsafeClusterServiceServer
+	c *Cluster
 }
 
 // RegisterGRPC adds the cluster's calls to the server of the cluster port.
@@ -32,7 +32,7 @@ func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	clusterpb.RegisterClusterServiceServer(r, s)
 	clusterpb.RegisterRestartServiceServer(r, restartService{service: s})
 	clusterpb.RegisterReplacementServiceServer(r, replacementService{c: c})
-	clusterpb.RegisterTransferServiceServer(r, c.TransferServer())
+	clusterpb.RegisterTransferServiceServer(r, transferService{c: c})
 }
 
 func (s *service) Describe(context.Context, *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {

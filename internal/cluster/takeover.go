@@ -17,7 +17,7 @@ import (
 
 // isSurvivor reports whether this node is one of two members, and has given up the search for a leader.
 func (c *Cluster) isSurvivor() bool {
-	return len(c.cfg.Meta.Members()) == 2 && !c.cfg.Meta.Status().NetsplitSince.IsZero() && c.cfg.Meta.SupportsSeals() && !c.cfg.Meta.IsGivenUp() &&
+	return len(c.cfg.Meta.Members()) == 2 && !c.cfg.Meta.Status().NetsplitSince.IsZero() && !c.cfg.Meta.HasLegacyLevel() && !c.cfg.Meta.IsGivenUp() &&
 		!c.catchUp.isAside.Load()
 }
 

@@ -23,15 +23,7 @@ type transferService struct {
 	c *Cluster
 }
 
-// TransferServer returns the service that hands the queues of this node over.
-func (c *Cluster) TransferServer() clusterpb.TransferServiceServer {
-	return transferService{c: c}
-}
-
 func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServiceClient {
-	if c.cfg.NewTransferClient != nil {
-		return c.cfg.NewTransferClient(node, c.node.ConnTo(node))
-	}
 	return clusterpb.NewTransferServiceClient(c.node.ConnTo(node))
 }
 

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -166,17 +165,13 @@ func (s *Service) prepareNode(ctx context.Context, m *state.Member, first *clust
 	var resp *clusterpb.SnapshotResponse
 	stream, err := client.Snapshot(ctx)
 	if err == nil {
-		first.HasTickets = true
-		_ = stream.Send(first) // Recv reports a failure
+		first.HasTickets = true // release e86dd4ae requires it
+		_ = stream.Send(first)  // Recv reports a failure
 		resp, err = stream.Recv()
 	}
 	switch {
-	case err == nil && !resp.GetHasTickets():
-		err = fmt.Errorf("the node runs version %s, which stores messages in an older format; upgrade the node first", m.Version)
 	case err == nil:
 		return &snapshotClient{id: m.ID, name: m.Name, stream: stream, cancel: cancel}, resp.GetCurrent(), nil
-	case status.Code(err) == codes.Unimplemented:
-		err = fmt.Errorf("the node runs version %s, which does not support backups; upgrade the node first", m.Version)
 	case ctx.Err() != nil:
 		err = errors.New("it does not answer")
 	}

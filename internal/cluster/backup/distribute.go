@@ -172,9 +172,7 @@ func (d *distributor) sendQueued(q backupfile.Queued) error {
 	c := d.findOwner(q.Session)
 	if k := groupOf(q); q.WithoutSession || d.groups[k] {
 		m := d.members[maphash.Comparable(d.seed, k)%uint64(len(d.members))]
-		if c, q.WithoutSession = d.clients[m.ID], true; m.Level < state.LevelSeals { // it has no partitions
-			c = d.clients[d.s.cfg.Self]
-		}
+		c, q.WithoutSession = d.clients[m.ID], true
 	}
 	if c == nil {
 		return nil

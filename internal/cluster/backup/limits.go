@@ -41,10 +41,5 @@ func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 			"the backup has groups with retry_delay, max_retry_delay, on_reject=retry or unconfirmed=dead, "+
 				"which a node of this cluster would ignore; upgrade all nodes first")
 	}
-	if file.GetFormat() < backupfile.FormatWithLimits || target.Level() >= state.LevelSeals {
-		return nil
-	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"the backup has declared groups, dead letters, deny rules, client id patterns or reserve_sessions, "+
-			"which a node of this cluster would ignore; upgrade all nodes first")
+	return nil
 }

@@ -115,14 +115,14 @@ func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 	}
 	view := s.cfg.Meta.View()
 	for _, m := range view.Members() {
-		if m.Level < state.LevelRestores {
-			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-				fmt.Sprintf("%s runs version %s, which cannot restore a backup", m.Name, m.Version), "node", m.Name)
-		}
 		if m.ID != s.cfg.Self && !s.cfg.Port.IsUp(m.ID) {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
 				fmt.Sprintf("%s is unreachable, but a restore needs every node; start that node or remove it from the cluster", m.Name), "node", m.Name)
 		}
+	}
+	if s.cfg.Meta.HasLegacyLevel() {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
+			"the cluster has not yet recorded that all nodes are upgraded; repeat the command in a few seconds")
 	}
 	return view, nil
 }

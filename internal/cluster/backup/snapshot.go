@@ -54,8 +54,6 @@ type snapshotSender struct {
 	snapshot *msgstore.Snapshot
 	next     *clusterpb.SnapshotResponse // the response that is being filled
 	pacer    pacer
-	// hasTickets: the coordinator can read the records.
-	hasTickets bool
 }
 
 func (d *snapshotSender) closeSnapshot() {
@@ -66,11 +64,8 @@ func (d *snapshotSender) closeSnapshot() {
 }
 
 func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.SnapshotRequest) error {
-	d.hasTickets = d.hasTickets || req.GetHasTickets()
-	d.next.HasTickets = true
+	d.next.HasTickets = true // release e86dd4ae requires it
 	switch step := req.GetStep(); {
-	case !d.hasTickets:
-		return status.Error(codes.FailedPrecondition, "the node stores messages in a newer format; upgrade all nodes first")
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY:
 		return d.openCopy(message.NodeID(req.GetCopyOf()))
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE:
@@ -104,7 +99,7 @@ func (s *Service) isCurrent() bool {
 	select {
 	case <-s.cfg.Reconciled:
 		st := s.cfg.Meta.Status()
-		return st.Quorum && !st.Provisional && !st.Joining && !st.Merging
+		return st.IsCurrent()
 	default:
 		return false
 	}

@@ -1249,553 +1249,6 @@ func (x *AdoptResponse) GetMessages() uint64 {
 	return 0
 }
 
-type PullRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Session *SessionID             `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	// Raft index of the caller's registration: an older caller is refused.
-	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The caller has stored all messages before this sequence; 0 at the beginning.
-	Confirmed uint64 `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	Limit     uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// For each message store, the position up to which the messages were fetched from its replica. The called node
-	// deletes these messages instead of returning them.
-	Copied map[uint64]uint64 `protobuf:"bytes,5,rep,name=copied,proto3" json:"copied,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The epochs of the session's stays on the called node, as far as the caller knows them. The called node refuses the
-	// request if it knows another stay, because confirmed does not apply to the messages of that stay.
-	Stays         []uint64 `protobuf:"varint,6,rep,packed,name=stays,proto3" json:"stays,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PullRequest) Reset() {
-	*x = PullRequest{}
-	mi := &file_cluster_proto_msgTypes[20]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PullRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PullRequest) ProtoMessage() {}
-
-func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[20]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
-func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{20}
-}
-
-func (x *PullRequest) GetSession() *SessionID {
-	if x != nil {
-		return x.Session
-	}
-	return nil
-}
-
-func (x *PullRequest) GetEpoch() uint64 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
-func (x *PullRequest) GetConfirmed() uint64 {
-	if x != nil {
-		return x.Confirmed
-	}
-	return 0
-}
-
-func (x *PullRequest) GetLimit() uint32 {
-	if x != nil {
-		return x.Limit
-	}
-	return 0
-}
-
-func (x *PullRequest) GetCopied() map[uint64]uint64 {
-	if x != nil {
-		return x.Copied
-	}
-	return nil
-}
-
-func (x *PullRequest) GetStays() []uint64 {
-	if x != nil {
-		return x.Stays
-	}
-	return nil
-}
-
-type PullResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Entries []*Entry               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	// There were no entries behind these.
-	Last bool `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
-	// First sequence of the next part, to be confirmed once these entries are stored.
-	Next uint64 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`
-	// QoS 2 packet ids received from the client and not yet released, with the
-	// encoded id of their message. A byte may follow: 1 if every destination has
-	// the message, so that it must not be routed again. Sent with the first part.
-	Inbound map[uint32][]byte `protobuf:"bytes,3,rep,name=inbound,proto3" json:"inbound,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Unreachable members that may still send messages for the session. The source
-	// must not be struck while there are any.
-	Absent []string `protobuf:"bytes,5,rep,name=absent,proto3" json:"absent,omitempty"`
-	// There are no entries now, but reachable members may still send some: pull again.
-	Unfinished bool `protobuf:"varint,6,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	// QoS 2 messages that were delivered to the session on this or earlier nodes, so
-	// that the new owner drops repetitions. Sent with the first and the last part.
-	Given []*Given `protobuf:"bytes,7,rep,name=given,proto3" json:"given,omitempty"`
-	// The client had ended the session here before it connected to the caller,
-	// although the metadata has the two events in the opposite order.
-	Ended bool `protobuf:"varint,8,opt,name=ended,proto3" json:"ended,omitempty"`
-	// Sequences of the entries that a former owner may also hold or have delivered.
-	// The new owner withholds them until it has asked all sources.
-	Unsure []uint64 `protobuf:"varint,9,rep,packed,name=unsure,proto3" json:"unsure,omitempty"`
-	// Statistics of the session for operators.
-	History       *History `protobuf:"bytes,10,opt,name=history,proto3" json:"history,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PullResponse) Reset() {
-	*x = PullResponse{}
-	mi := &file_cluster_proto_msgTypes[21]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PullResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PullResponse) ProtoMessage() {}
-
-func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[21]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
-func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21}
-}
-
-func (x *PullResponse) GetEntries() []*Entry {
-	if x != nil {
-		return x.Entries
-	}
-	return nil
-}
-
-func (x *PullResponse) GetLast() bool {
-	if x != nil {
-		return x.Last
-	}
-	return false
-}
-
-func (x *PullResponse) GetNext() uint64 {
-	if x != nil {
-		return x.Next
-	}
-	return 0
-}
-
-func (x *PullResponse) GetInbound() map[uint32][]byte {
-	if x != nil {
-		return x.Inbound
-	}
-	return nil
-}
-
-func (x *PullResponse) GetAbsent() []string {
-	if x != nil {
-		return x.Absent
-	}
-	return nil
-}
-
-func (x *PullResponse) GetUnfinished() bool {
-	if x != nil {
-		return x.Unfinished
-	}
-	return false
-}
-
-func (x *PullResponse) GetGiven() []*Given {
-	if x != nil {
-		return x.Given
-	}
-	return nil
-}
-
-func (x *PullResponse) GetEnded() bool {
-	if x != nil {
-		return x.Ended
-	}
-	return false
-}
-
-func (x *PullResponse) GetUnsure() []uint64 {
-	if x != nil {
-		return x.Unsure
-	}
-	return nil
-}
-
-func (x *PullResponse) GetHistory() *History {
-	if x != nil {
-		return x.History
-	}
-	return nil
-}
-
-type History struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Messages that limits of the queue have dropped so far, on all nodes.
-	Dropped uint64 `protobuf:"varint,1,opt,name=dropped,proto3" json:"dropped,omitempty"`
-	// When and why the last connection ended, in Unix milliseconds; 0 while the client
-	// is connected.
-	OfflineSince  int64  `protobuf:"varint,2,opt,name=offline_since,json=offlineSince,proto3" json:"offline_since,omitempty"`
-	OfflineReason string `protobuf:"bytes,3,opt,name=offline_reason,json=offlineReason,proto3" json:"offline_reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *History) Reset() {
-	*x = History{}
-	mi := &file_cluster_proto_msgTypes[22]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *History) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*History) ProtoMessage() {}
-
-func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[22]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use History.ProtoReflect.Descriptor instead.
-func (*History) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{22}
-}
-
-func (x *History) GetDropped() uint64 {
-	if x != nil {
-		return x.Dropped
-	}
-	return 0
-}
-
-func (x *History) GetOfflineSince() int64 {
-	if x != nil {
-		return x.OfflineSince
-	}
-	return 0
-}
-
-func (x *History) GetOfflineReason() string {
-	if x != nil {
-		return x.OfflineReason
-	}
-	return ""
-}
-
-// Given names messages of one incarnation of a node, the oldest first.
-type Given struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Origin      uint64                 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
-	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The sequence of each message, combined with the subscription through which it
-	// was delivered.
-	Marks         []uint64 `protobuf:"fixed64,3,rep,packed,name=marks,proto3" json:"marks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Given) Reset() {
-	*x = Given{}
-	mi := &file_cluster_proto_msgTypes[23]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Given) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Given) ProtoMessage() {}
-
-func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[23]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Given.ProtoReflect.Descriptor instead.
-func (*Given) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23}
-}
-
-func (x *Given) GetOrigin() uint64 {
-	if x != nil {
-		return x.Origin
-	}
-	return 0
-}
-
-func (x *Given) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
-func (x *Given) GetMarks() []uint64 {
-	if x != nil {
-		return x.Marks
-	}
-	return nil
-}
-
-type MarkRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MarkRequest) Reset() {
-	*x = MarkRequest{}
-	mi := &file_cluster_proto_msgTypes[24]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MarkRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MarkRequest) ProtoMessage() {}
-
-func (x *MarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[24]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MarkRequest.ProtoReflect.Descriptor instead.
-func (*MarkRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{24}
-}
-
-func (x *MarkRequest) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-type MarkResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MarkResponse) Reset() {
-	*x = MarkResponse{}
-	mi := &file_cluster_proto_msgTypes[25]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MarkResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MarkResponse) ProtoMessage() {}
-
-func (x *MarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[25]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MarkResponse.ProtoReflect.Descriptor instead.
-func (*MarkResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{25}
-}
-
-type Entry struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Record of internal/mqtt/message.
-	Message         []byte   `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	Qos             uint32   `protobuf:"varint,3,opt,name=qos,proto3" json:"qos,omitempty"`
-	Retain          bool     `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
-	SubscriptionIds []uint32 `protobuf:"varint,5,rep,packed,name=subscription_ids,json=subscriptionIds,proto3" json:"subscription_ids,omitempty"`
-	PacketId        uint32   `protobuf:"varint,6,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// State of internal/storage/msgstore.
-	State uint32 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`
-	// The shared subscription that chose the session; empty otherwise.
-	Group  string `protobuf:"bytes,8,opt,name=group,proto3" json:"group,omitempty"`
-	Filter string `protobuf:"bytes,9,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Order of its PUBREC among those of the session; PUBRELs are sent in this order.
-	Order         uint64 `protobuf:"varint,10,opt,name=order,proto3" json:"order,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Entry) Reset() {
-	*x = Entry{}
-	mi := &file_cluster_proto_msgTypes[26]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Entry) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Entry) ProtoMessage() {}
-
-func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[26]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Entry.ProtoReflect.Descriptor instead.
-func (*Entry) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26}
-}
-
-func (x *Entry) GetSequence() uint64 {
-	if x != nil {
-		return x.Sequence
-	}
-	return 0
-}
-
-func (x *Entry) GetMessage() []byte {
-	if x != nil {
-		return x.Message
-	}
-	return nil
-}
-
-func (x *Entry) GetQos() uint32 {
-	if x != nil {
-		return x.Qos
-	}
-	return 0
-}
-
-func (x *Entry) GetRetain() bool {
-	if x != nil {
-		return x.Retain
-	}
-	return false
-}
-
-func (x *Entry) GetSubscriptionIds() []uint32 {
-	if x != nil {
-		return x.SubscriptionIds
-	}
-	return nil
-}
-
-func (x *Entry) GetPacketId() uint32 {
-	if x != nil {
-		return x.PacketId
-	}
-	return 0
-}
-
-func (x *Entry) GetState() uint32 {
-	if x != nil {
-		return x.State
-	}
-	return 0
-}
-
-func (x *Entry) GetGroup() string {
-	if x != nil {
-		return x.Group
-	}
-	return ""
-}
-
-func (x *Entry) GetFilter() string {
-	if x != nil {
-		return x.Filter
-	}
-	return ""
-}
-
-func (x *Entry) GetOrder() uint64 {
-	if x != nil {
-		return x.Order
-	}
-	return 0
-}
-
 var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
@@ -1878,57 +1331,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\"+\n" +
 	"\rAdoptResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"\xa6\x02\n" +
-	"\vPullRequest\x127\n" +
-	"\asession\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\asession\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tconfirmed\x18\x03 \x01(\x04R\tconfirmed\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\x12C\n" +
-	"\x06copied\x18\x05 \x03(\v2+.mqadmin.cluster.v1.PullRequest.CopiedEntryR\x06copied\x12\x14\n" +
-	"\x05stays\x18\x06 \x03(\x04R\x05stays\x1a9\n" +
-	"\vCopiedEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbe\x03\n" +
-	"\fPullResponse\x123\n" +
-	"\aentries\x18\x01 \x03(\v2\x19.mqadmin.cluster.v1.EntryR\aentries\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\bR\x04last\x12\x12\n" +
-	"\x04next\x18\x04 \x01(\x04R\x04next\x12G\n" +
-	"\ainbound\x18\x03 \x03(\v2-.mqadmin.cluster.v1.PullResponse.InboundEntryR\ainbound\x12\x16\n" +
-	"\x06absent\x18\x05 \x03(\tR\x06absent\x12\x1e\n" +
-	"\n" +
-	"unfinished\x18\x06 \x01(\bR\n" +
-	"unfinished\x12/\n" +
-	"\x05given\x18\a \x03(\v2\x19.mqadmin.cluster.v1.GivenR\x05given\x12\x14\n" +
-	"\x05ended\x18\b \x01(\bR\x05ended\x12\x16\n" +
-	"\x06unsure\x18\t \x03(\x04R\x06unsure\x125\n" +
-	"\ahistory\x18\n" +
-	" \x01(\v2\x1b.mqadmin.cluster.v1.HistoryR\ahistory\x1a:\n" +
-	"\fInboundEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"o\n" +
-	"\aHistory\x12\x18\n" +
-	"\adropped\x18\x01 \x01(\x04R\adropped\x12#\n" +
-	"\roffline_since\x18\x02 \x01(\x03R\fofflineSince\x12%\n" +
-	"\x0eoffline_reason\x18\x03 \x01(\tR\rofflineReason\"W\n" +
-	"\x05Given\x12\x16\n" +
-	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x14\n" +
-	"\x05marks\x18\x03 \x03(\x06R\x05marks\"#\n" +
-	"\vMarkRequest\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\x0e\n" +
-	"\fMarkResponse\"\x89\x02\n" +
-	"\x05Entry\x12\x1a\n" +
-	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\fR\amessage\x12\x10\n" +
-	"\x03qos\x18\x03 \x01(\rR\x03qos\x12\x16\n" +
-	"\x06retain\x18\x04 \x01(\bR\x06retain\x12)\n" +
-	"\x10subscription_ids\x18\x05 \x03(\rR\x0fsubscriptionIds\x12\x1b\n" +
-	"\tpacket_id\x18\x06 \x01(\rR\bpacketId\x12\x14\n" +
-	"\x05state\x18\a \x01(\rR\x05state\x12\x14\n" +
-	"\x05group\x18\b \x01(\tR\x05group\x12\x16\n" +
-	"\x06filter\x18\t \x01(\tR\x06filter\x12\x14\n" +
-	"\x05order\x18\n" +
-	" \x01(\x04R\x05order*z\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages*z\n" +
 	"\bStanding\x12\x18\n" +
 	"\x14STANDING_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTANDING_SAME\x10\x01\x12\x15\n" +
@@ -1941,15 +1344,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\x12LEAVE_PHASE_CORDON\x10\x01\x12\x15\n" +
 	"\x11LEAVE_PHASE_DRAIN\x10\x02\x12\x17\n" +
 	"\x13LEAVE_PHASE_MIGRATE\x10\x03\x12\x16\n" +
-	"\x12LEAVE_PHASE_REMOVE\x10\x042\x90\a\n" +
+	"\x12LEAVE_PHASE_REMOVE\x10\x042\xfa\x05\n" +
 	"\x0eClusterService\x12U\n" +
 	"\bDescribe\x12#.mqadmin.cluster.v1.DescribeRequest\x1a$.mqadmin.cluster.v1.DescribeResponse\x12L\n" +
 	"\x05Admit\x12 .mqadmin.cluster.v1.AdmitRequest\x1a!.mqadmin.cluster.v1.AdmitResponse\x12U\n" +
 	"\bWithdraw\x12#.mqadmin.cluster.v1.WithdrawRequest\x1a$.mqadmin.cluster.v1.WithdrawResponse\x12N\n" +
 	"\x05Leave\x12 .mqadmin.cluster.v1.LeaveRequest\x1a!.mqadmin.cluster.v1.LeaveResponse0\x01\x12L\n" +
-	"\x05Adopt\x12 .mqadmin.cluster.v1.AdoptRequest\x1a!.mqadmin.cluster.v1.AdoptResponse\x12I\n" +
-	"\x04Pull\x12\x1f.mqadmin.cluster.v1.PullRequest\x1a .mqadmin.cluster.v1.PullResponse\x12I\n" +
-	"\x04Mark\x12\x1f.mqadmin.cluster.v1.MarkRequest\x1a .mqadmin.cluster.v1.MarkResponse\x12O\n" +
+	"\x05Adopt\x12 .mqadmin.cluster.v1.AdoptRequest\x1a!.mqadmin.cluster.v1.AdoptResponse\x12O\n" +
 	"\x06Resume\x12!.mqadmin.cluster.v1.ResumeRequest\x1a\".mqadmin.cluster.v1.ResumeResponse\x12X\n" +
 	"\tRecognize\x12$.mqadmin.cluster.v1.RecognizeRequest\x1a%.mqadmin.cluster.v1.RecognizeResponse\x12R\n" +
 	"\aRecover\x12\".mqadmin.cluster.v1.RecoverRequest\x1a!.mqadmin.cluster.v1.LeaveResponse0\x01\x12O\n" +
@@ -1968,7 +1369,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_cluster_proto_goTypes = []any{
 	(Standing)(0),             // 0: mqadmin.cluster.v1.Standing
 	(LeavePhase)(0),           // 1: mqadmin.cluster.v1.LeavePhase
@@ -1992,15 +1393,6 @@ var file_cluster_proto_goTypes = []any{
 	(*SessionID)(nil),         // 19: mqadmin.cluster.v1.SessionID
 	(*AdoptRequest)(nil),      // 20: mqadmin.cluster.v1.AdoptRequest
 	(*AdoptResponse)(nil),     // 21: mqadmin.cluster.v1.AdoptResponse
-	(*PullRequest)(nil),       // 22: mqadmin.cluster.v1.PullRequest
-	(*PullResponse)(nil),      // 23: mqadmin.cluster.v1.PullResponse
-	(*History)(nil),           // 24: mqadmin.cluster.v1.History
-	(*Given)(nil),             // 25: mqadmin.cluster.v1.Given
-	(*MarkRequest)(nil),       // 26: mqadmin.cluster.v1.MarkRequest
-	(*MarkResponse)(nil),      // 27: mqadmin.cluster.v1.MarkResponse
-	(*Entry)(nil),             // 28: mqadmin.cluster.v1.Entry
-	nil,                       // 29: mqadmin.cluster.v1.PullRequest.CopiedEntry
-	nil,                       // 30: mqadmin.cluster.v1.PullResponse.InboundEntry
 }
 var file_cluster_proto_depIdxs = []int32{
 	3,  // 0: mqadmin.cluster.v1.RecognizeRequest.applied:type_name -> mqadmin.cluster.v1.Position
@@ -2012,39 +1404,29 @@ var file_cluster_proto_depIdxs = []int32{
 	8,  // 6: mqadmin.cluster.v1.AdmitRequest.member:type_name -> mqadmin.cluster.v1.Member
 	1,  // 7: mqadmin.cluster.v1.LeaveResponse.phase:type_name -> mqadmin.cluster.v1.LeavePhase
 	19, // 8: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
-	19, // 9: mqadmin.cluster.v1.PullRequest.session:type_name -> mqadmin.cluster.v1.SessionID
-	29, // 10: mqadmin.cluster.v1.PullRequest.copied:type_name -> mqadmin.cluster.v1.PullRequest.CopiedEntry
-	28, // 11: mqadmin.cluster.v1.PullResponse.entries:type_name -> mqadmin.cluster.v1.Entry
-	30, // 12: mqadmin.cluster.v1.PullResponse.inbound:type_name -> mqadmin.cluster.v1.PullResponse.InboundEntry
-	25, // 13: mqadmin.cluster.v1.PullResponse.given:type_name -> mqadmin.cluster.v1.Given
-	24, // 14: mqadmin.cluster.v1.PullResponse.history:type_name -> mqadmin.cluster.v1.History
-	9,  // 15: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
-	13, // 16: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
-	15, // 17: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
-	17, // 18: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
-	20, // 19: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
-	22, // 20: mqadmin.cluster.v1.ClusterService.Pull:input_type -> mqadmin.cluster.v1.PullRequest
-	26, // 21: mqadmin.cluster.v1.ClusterService.Mark:input_type -> mqadmin.cluster.v1.MarkRequest
-	6,  // 22: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
-	4,  // 23: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
-	2,  // 24: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
-	11, // 25: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
-	10, // 26: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
-	14, // 27: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
-	16, // 28: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
-	18, // 29: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
-	21, // 30: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
-	23, // 31: mqadmin.cluster.v1.ClusterService.Pull:output_type -> mqadmin.cluster.v1.PullResponse
-	27, // 32: mqadmin.cluster.v1.ClusterService.Mark:output_type -> mqadmin.cluster.v1.MarkResponse
-	7,  // 33: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
-	5,  // 34: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
-	18, // 35: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
-	12, // 36: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
-	26, // [26:37] is the sub-list for method output_type
-	15, // [15:26] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	9,  // 9: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
+	13, // 10: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
+	15, // 11: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
+	17, // 12: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
+	20, // 13: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
+	6,  // 14: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
+	4,  // 15: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
+	2,  // 16: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
+	11, // 17: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
+	10, // 18: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
+	14, // 19: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
+	16, // 20: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
+	18, // 21: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
+	21, // 22: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
+	7,  // 23: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
+	5,  // 24: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
+	18, // 25: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
+	12, // 26: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
+	18, // [18:27] is the sub-list for method output_type
+	9,  // [9:18] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_cluster_proto_init() }
@@ -2058,7 +1440,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,8 +28,6 @@ const (
 	ClusterService_Withdraw_FullMethodName  = "/mqadmin.cluster.v1.ClusterService/Withdraw"
 	ClusterService_Leave_FullMethodName     = "/mqadmin.cluster.v1.ClusterService/Leave"
 	ClusterService_Adopt_FullMethodName     = "/mqadmin.cluster.v1.ClusterService/Adopt"
-	ClusterService_Pull_FullMethodName      = "/mqadmin.cluster.v1.ClusterService/Pull"
-	ClusterService_Mark_FullMethodName      = "/mqadmin.cluster.v1.ClusterService/Mark"
 	ClusterService_Resume_FullMethodName    = "/mqadmin.cluster.v1.ClusterService/Resume"
 	ClusterService_Recognize_FullMethodName = "/mqadmin.cluster.v1.ClusterService/Recognize"
 	ClusterService_Recover_FullMethodName   = "/mqadmin.cluster.v1.ClusterService/Recover"
@@ -39,6 +37,8 @@ const (
 // ClusterServiceClient is the client API for ClusterService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// The names Pull and Mark belonged to calls of earlier releases, and must not be used again.
 type ClusterServiceClient interface {
 	// Describe returns the cluster of the called node, for a node that wants to join.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
@@ -55,12 +55,6 @@ type ClusterServiceClient interface {
 	// Adopt makes the called node the owner of an offline session and has it
 	// pull the session's queue from its sources.
 	Adopt(ctx context.Context, in *AdoptRequest, opts ...grpc.CallOption) (*AdoptResponse, error)
-	// Pull returns the next part of a session's queue. The source deletes the messages
-	// that the caller has confirmed.
-	Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (*PullResponse, error)
-	// Mark makes the called node send a mark to the caller, behind all messages that
-	// it matched before the index.
-	Mark(ctx context.Context, in *MarkRequest, opts ...grpc.CallOption) (*MarkResponse, error)
 	// Resume reverts a leave of the called node: it accepts connections again.
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
 	// Recognize returns the standing of the calling node, which is of the same cluster
@@ -143,26 +137,6 @@ func (c *clusterServiceClient) Adopt(ctx context.Context, in *AdoptRequest, opts
 	return out, nil
 }
 
-func (c *clusterServiceClient) Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (*PullResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PullResponse)
-	err := c.cc.Invoke(ctx, ClusterService_Pull_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *clusterServiceClient) Mark(ctx context.Context, in *MarkRequest, opts ...grpc.CallOption) (*MarkResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(MarkResponse)
-	err := c.cc.Invoke(ctx, ClusterService_Mark_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *clusterServiceClient) Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ResumeResponse)
@@ -215,6 +189,8 @@ func (c *clusterServiceClient) Forget(ctx context.Context, in *ForgetRequest, op
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
+//
+// The names Pull and Mark belonged to calls of earlier releases, and must not be used again.
 type ClusterServiceServer interface {
 	// Describe returns the cluster of the called node, for a node that wants to join.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
@@ -231,12 +207,6 @@ type ClusterServiceServer interface {
 	// Adopt makes the called node the owner of an offline session and has it
 	// pull the session's queue from its sources.
 	Adopt(context.Context, *AdoptRequest) (*AdoptResponse, error)
-	// Pull returns the next part of a session's queue. The source deletes the messages
-	// that the caller has confirmed.
-	Pull(context.Context, *PullRequest) (*PullResponse, error)
-	// Mark makes the called node send a mark to the caller, behind all messages that
-	// it matched before the index.
-	Mark(context.Context, *MarkRequest) (*MarkResponse, error)
 	// Resume reverts a leave of the called node: it accepts connections again.
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
 	// Recognize returns the standing of the calling node, which is of the same cluster
@@ -274,12 +244,6 @@ func (UnimplementedClusterServiceServer) Leave(*LeaveRequest, grpc.ServerStreami
 }
 func (UnimplementedClusterServiceServer) Adopt(context.Context, *AdoptRequest) (*AdoptResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Adopt not implemented")
-}
-func (UnimplementedClusterServiceServer) Pull(context.Context, *PullRequest) (*PullResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Pull not implemented")
-}
-func (UnimplementedClusterServiceServer) Mark(context.Context, *MarkRequest) (*MarkResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Mark not implemented")
 }
 func (UnimplementedClusterServiceServer) Resume(context.Context, *ResumeRequest) (*ResumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Resume not implemented")
@@ -397,42 +361,6 @@ func _ClusterService_Adopt_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
-func _ClusterService_Pull_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PullRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServiceServer).Pull(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ClusterService_Pull_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).Pull(ctx, req.(*PullRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _ClusterService_Mark_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(MarkRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServiceServer).Mark(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: ClusterService_Mark_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServiceServer).Mark(ctx, req.(*MarkRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _ClusterService_Resume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ResumeRequest)
 	if err := dec(in); err != nil {
@@ -520,14 +448,6 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Adopt",
 			Handler:    _ClusterService_Adopt_Handler,
-		},
-		{
-			MethodName: "Pull",
-			Handler:    _ClusterService_Pull_Handler,
-		},
-		{
-			MethodName: "Mark",
-			Handler:    _ClusterService_Mark_Handler,
 		},
 		{
 			MethodName: "Resume",

@@ -586,351 +586,11 @@ func (x *FetchReplicaResponse) GetExact() bool {
 	return false
 }
 
-type PullCopyRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Source uint64                 `protobuf:"fixed64,1,opt,name=source,proto3" json:"source,omitempty"`
-	Pull   *PullRequest           `protobuf:"bytes,2,opt,name=pull,proto3" json:"pull,omitempty"`
-	// The value of the previous response, or 0 for the first part. Sequences are only valid for one stand-in.
-	StandIn       uint64 `protobuf:"fixed64,3,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PullCopyRequest) Reset() {
-	*x = PullCopyRequest{}
-	mi := &file_replica_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PullCopyRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PullCopyRequest) ProtoMessage() {}
-
-func (x *PullCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PullCopyRequest.ProtoReflect.Descriptor instead.
-func (*PullCopyRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *PullCopyRequest) GetSource() uint64 {
-	if x != nil {
-		return x.Source
-	}
-	return 0
-}
-
-func (x *PullCopyRequest) GetPull() *PullRequest {
-	if x != nil {
-		return x.Pull
-	}
-	return nil
-}
-
-func (x *PullCopyRequest) GetStandIn() uint64 {
-	if x != nil {
-		return x.StandIn
-	}
-	return 0
-}
-
-type PullCopyResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Part    *PullResponse          `protobuf:"bytes,1,opt,name=part,proto3" json:"part,omitempty"`
-	StandIn uint64                 `protobuf:"fixed64,2,opt,name=stand_in,json=standIn,proto3" json:"stand_in,omitempty"`
-	// The fields of state.CopiedQueue. They apply once the queue is empty.
-	Store         uint64            `protobuf:"fixed64,3,opt,name=store,proto3" json:"store,omitempty"`
-	Log           uint64            `protobuf:"fixed64,4,opt,name=log,proto3" json:"log,omitempty"`
-	Position      uint64            `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
-	Exact         bool              `protobuf:"varint,6,opt,name=exact,proto3" json:"exact,omitempty"`
-	Spools        map[uint64]uint64 `protobuf:"bytes,7,rep,name=spools,proto3" json:"spools,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *PullCopyResponse) Reset() {
-	*x = PullCopyResponse{}
-	mi := &file_replica_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *PullCopyResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*PullCopyResponse) ProtoMessage() {}
-
-func (x *PullCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use PullCopyResponse.ProtoReflect.Descriptor instead.
-func (*PullCopyResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *PullCopyResponse) GetPart() *PullResponse {
-	if x != nil {
-		return x.Part
-	}
-	return nil
-}
-
-func (x *PullCopyResponse) GetStandIn() uint64 {
-	if x != nil {
-		return x.StandIn
-	}
-	return 0
-}
-
-func (x *PullCopyResponse) GetStore() uint64 {
-	if x != nil {
-		return x.Store
-	}
-	return 0
-}
-
-func (x *PullCopyResponse) GetLog() uint64 {
-	if x != nil {
-		return x.Log
-	}
-	return 0
-}
-
-func (x *PullCopyResponse) GetPosition() uint64 {
-	if x != nil {
-		return x.Position
-	}
-	return 0
-}
-
-func (x *PullCopyResponse) GetExact() bool {
-	if x != nil {
-		return x.Exact
-	}
-	return false
-}
-
-func (x *PullCopyResponse) GetSpools() map[uint64]uint64 {
-	if x != nil {
-		return x.Spools
-	}
-	return nil
-}
-
-type ReadSpoolRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node that is down.
-	Node uint64 `protobuf:"fixed64,1,opt,name=node,proto3" json:"node,omitempty"`
-	// The first sequence to return.
-	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
-	// The spool has to contain all messages that were matched before this metadata index.
-	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadSpoolRequest) Reset() {
-	*x = ReadSpoolRequest{}
-	mi := &file_replica_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadSpoolRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadSpoolRequest) ProtoMessage() {}
-
-func (x *ReadSpoolRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadSpoolRequest.ProtoReflect.Descriptor instead.
-func (*ReadSpoolRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *ReadSpoolRequest) GetNode() uint64 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *ReadSpoolRequest) GetFrom() uint64 {
-	if x != nil {
-		return x.From
-	}
-	return 0
-}
-
-func (x *ReadSpoolRequest) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-type ReadSpoolResponse struct {
-	state  protoimpl.MessageState     `protogen:"open.v1"`
-	Frames []*ReadSpoolResponse_Frame `protobuf:"bytes,1,rep,name=frames,proto3" json:"frames,omitempty"`
-	// Further frames follow.
-	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// The spool contains all messages that were matched before this index.
-	Complete uint64 `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
-	// No frame was matched after this index.
-	Applied       uint64 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadSpoolResponse) Reset() {
-	*x = ReadSpoolResponse{}
-	mi := &file_replica_proto_msgTypes[14]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadSpoolResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadSpoolResponse) ProtoMessage() {}
-
-func (x *ReadSpoolResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[14]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadSpoolResponse.ProtoReflect.Descriptor instead.
-func (*ReadSpoolResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *ReadSpoolResponse) GetFrames() []*ReadSpoolResponse_Frame {
-	if x != nil {
-		return x.Frames
-	}
-	return nil
-}
-
-func (x *ReadSpoolResponse) GetMore() bool {
-	if x != nil {
-		return x.More
-	}
-	return false
-}
-
-func (x *ReadSpoolResponse) GetComplete() uint64 {
-	if x != nil {
-		return x.Complete
-	}
-	return 0
-}
-
-func (x *ReadSpoolResponse) GetApplied() uint64 {
-	if x != nil {
-		return x.Applied
-	}
-	return 0
-}
-
-type ReadSpoolResponse_Frame struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Frame         []byte                 `protobuf:"bytes,2,opt,name=frame,proto3" json:"frame,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ReadSpoolResponse_Frame) Reset() {
-	*x = ReadSpoolResponse_Frame{}
-	mi := &file_replica_proto_msgTypes[16]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ReadSpoolResponse_Frame) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ReadSpoolResponse_Frame) ProtoMessage() {}
-
-func (x *ReadSpoolResponse_Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[16]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ReadSpoolResponse_Frame.ProtoReflect.Descriptor instead.
-func (*ReadSpoolResponse_Frame) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{14, 0}
-}
-
-func (x *ReadSpoolResponse_Frame) GetSequence() uint64 {
-	if x != nil {
-		return x.Sequence
-	}
-	return 0
-}
-
-func (x *ReadSpoolResponse_Frame) GetFrame() []byte {
-	if x != nil {
-		return x.Frame
-	}
-	return nil
-}
-
 var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"5\n" +
+	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"5\n" +
 	"\x05Fence\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\"#\n" +
@@ -961,43 +621,13 @@ const file_replica_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x14\n" +
-	"\x05exact\x18\x02 \x01(\bR\x05exact\"y\n" +
-	"\x0fPullCopyRequest\x12\x16\n" +
-	"\x06source\x18\x01 \x01(\x06R\x06source\x123\n" +
-	"\x04pull\x18\x02 \x01(\v2\x1f.mqadmin.cluster.v1.PullRequestR\x04pull\x12\x19\n" +
-	"\bstand_in\x18\x03 \x01(\x06R\astandIn\"\xc2\x02\n" +
-	"\x10PullCopyResponse\x124\n" +
-	"\x04part\x18\x01 \x01(\v2 .mqadmin.cluster.v1.PullResponseR\x04part\x12\x19\n" +
-	"\bstand_in\x18\x02 \x01(\x06R\astandIn\x12\x14\n" +
-	"\x05store\x18\x03 \x01(\x06R\x05store\x12\x10\n" +
-	"\x03log\x18\x04 \x01(\x06R\x03log\x12\x1a\n" +
-	"\bposition\x18\x05 \x01(\x04R\bposition\x12\x14\n" +
-	"\x05exact\x18\x06 \x01(\bR\x05exact\x12H\n" +
-	"\x06spools\x18\a \x03(\v20.mqadmin.cluster.v1.PullCopyResponse.SpoolsEntryR\x06spools\x1a9\n" +
-	"\vSpoolsEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"P\n" +
-	"\x10ReadSpoolRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\x06R\x04node\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\xdd\x01\n" +
-	"\x11ReadSpoolResponse\x12C\n" +
-	"\x06frames\x18\x01 \x03(\v2+.mqadmin.cluster.v1.ReadSpoolResponse.FrameR\x06frames\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1a\n" +
-	"\bcomplete\x18\x03 \x01(\x04R\bcomplete\x12\x18\n" +
-	"\aapplied\x18\x04 \x01(\x04R\aapplied\x1a9\n" +
-	"\x05Frame\x12\x1a\n" +
-	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x14\n" +
-	"\x05frame\x18\x02 \x01(\fR\x05frame2\xda\x03\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact2\xda\x03\n" +
 	"\x0eReplicaService\x12g\n" +
 	"\x0eDescribeHolder\x12).mqadmin.cluster.v1.DescribeHolderRequest\x1a*.mqadmin.cluster.v1.DescribeHolderResponse\x12I\n" +
 	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse\x12c\n" +
 	"\fFetchReplica\x12'.mqadmin.cluster.v1.FetchReplicaRequest\x1a(.mqadmin.cluster.v1.FetchReplicaResponse0\x01\x12U\n" +
 	"\bLeaveLog\x12#.mqadmin.cluster.v1.LeaveLogRequest\x1a$.mqadmin.cluster.v1.LeaveLogResponse\x12X\n" +
-	"\tFetchTail\x12$.mqadmin.cluster.v1.FetchTailRequest\x1a%.mqadmin.cluster.v1.FetchTailResponse2\xc1\x01\n" +
-	"\x0eStandInService\x12U\n" +
-	"\bPullCopy\x12#.mqadmin.cluster.v1.PullCopyRequest\x1a$.mqadmin.cluster.v1.PullCopyResponse\x12X\n" +
-	"\tReadSpool\x12$.mqadmin.cluster.v1.ReadSpoolRequest\x1a%.mqadmin.cluster.v1.ReadSpoolResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
+	"\tFetchTail\x12$.mqadmin.cluster.v1.FetchTailRequest\x1a%.mqadmin.cluster.v1.FetchTailResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
 var (
 	file_replica_proto_rawDescOnce sync.Once
@@ -1011,56 +641,40 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_replica_proto_goTypes = []any{
-	(*Fence)(nil),                   // 0: mqadmin.cluster.v1.Fence
-	(*LeaveLogRequest)(nil),         // 1: mqadmin.cluster.v1.LeaveLogRequest
-	(*LeaveLogResponse)(nil),        // 2: mqadmin.cluster.v1.LeaveLogResponse
-	(*FetchTailRequest)(nil),        // 3: mqadmin.cluster.v1.FetchTailRequest
-	(*FetchTailResponse)(nil),       // 4: mqadmin.cluster.v1.FetchTailResponse
-	(*DescribeHolderRequest)(nil),   // 5: mqadmin.cluster.v1.DescribeHolderRequest
-	(*DescribeHolderResponse)(nil),  // 6: mqadmin.cluster.v1.DescribeHolderResponse
-	(*HoldRequest)(nil),             // 7: mqadmin.cluster.v1.HoldRequest
-	(*HoldResponse)(nil),            // 8: mqadmin.cluster.v1.HoldResponse
-	(*FetchReplicaRequest)(nil),     // 9: mqadmin.cluster.v1.FetchReplicaRequest
-	(*FetchReplicaResponse)(nil),    // 10: mqadmin.cluster.v1.FetchReplicaResponse
-	(*PullCopyRequest)(nil),         // 11: mqadmin.cluster.v1.PullCopyRequest
-	(*PullCopyResponse)(nil),        // 12: mqadmin.cluster.v1.PullCopyResponse
-	(*ReadSpoolRequest)(nil),        // 13: mqadmin.cluster.v1.ReadSpoolRequest
-	(*ReadSpoolResponse)(nil),       // 14: mqadmin.cluster.v1.ReadSpoolResponse
-	nil,                             // 15: mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	(*ReadSpoolResponse_Frame)(nil), // 16: mqadmin.cluster.v1.ReadSpoolResponse.Frame
-	(*PullRequest)(nil),             // 17: mqadmin.cluster.v1.PullRequest
-	(*PullResponse)(nil),            // 18: mqadmin.cluster.v1.PullResponse
+	(*Fence)(nil),                  // 0: mqadmin.cluster.v1.Fence
+	(*LeaveLogRequest)(nil),        // 1: mqadmin.cluster.v1.LeaveLogRequest
+	(*LeaveLogResponse)(nil),       // 2: mqadmin.cluster.v1.LeaveLogResponse
+	(*FetchTailRequest)(nil),       // 3: mqadmin.cluster.v1.FetchTailRequest
+	(*FetchTailResponse)(nil),      // 4: mqadmin.cluster.v1.FetchTailResponse
+	(*DescribeHolderRequest)(nil),  // 5: mqadmin.cluster.v1.DescribeHolderRequest
+	(*DescribeHolderResponse)(nil), // 6: mqadmin.cluster.v1.DescribeHolderResponse
+	(*HoldRequest)(nil),            // 7: mqadmin.cluster.v1.HoldRequest
+	(*HoldResponse)(nil),           // 8: mqadmin.cluster.v1.HoldResponse
+	(*FetchReplicaRequest)(nil),    // 9: mqadmin.cluster.v1.FetchReplicaRequest
+	(*FetchReplicaResponse)(nil),   // 10: mqadmin.cluster.v1.FetchReplicaResponse
 }
 var file_replica_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.LeaveLogResponse.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 1: mqadmin.cluster.v1.FetchTailRequest.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 2: mqadmin.cluster.v1.HoldResponse.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 3: mqadmin.cluster.v1.FetchReplicaRequest.fence:type_name -> mqadmin.cluster.v1.Fence
-	17, // 4: mqadmin.cluster.v1.PullCopyRequest.pull:type_name -> mqadmin.cluster.v1.PullRequest
-	18, // 5: mqadmin.cluster.v1.PullCopyResponse.part:type_name -> mqadmin.cluster.v1.PullResponse
-	15, // 6: mqadmin.cluster.v1.PullCopyResponse.spools:type_name -> mqadmin.cluster.v1.PullCopyResponse.SpoolsEntry
-	16, // 7: mqadmin.cluster.v1.ReadSpoolResponse.frames:type_name -> mqadmin.cluster.v1.ReadSpoolResponse.Frame
-	5,  // 8: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
-	7,  // 9: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
-	9,  // 10: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
-	1,  // 11: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
-	3,  // 12: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
-	11, // 13: mqadmin.cluster.v1.StandInService.PullCopy:input_type -> mqadmin.cluster.v1.PullCopyRequest
-	13, // 14: mqadmin.cluster.v1.StandInService.ReadSpool:input_type -> mqadmin.cluster.v1.ReadSpoolRequest
-	6,  // 15: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
-	8,  // 16: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
-	10, // 17: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
-	2,  // 18: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
-	4,  // 19: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
-	12, // 20: mqadmin.cluster.v1.StandInService.PullCopy:output_type -> mqadmin.cluster.v1.PullCopyResponse
-	14, // 21: mqadmin.cluster.v1.StandInService.ReadSpool:output_type -> mqadmin.cluster.v1.ReadSpoolResponse
-	15, // [15:22] is the sub-list for method output_type
-	8,  // [8:15] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	5,  // 4: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
+	7,  // 5: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
+	9,  // 6: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
+	1,  // 7: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
+	3,  // 8: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
+	6,  // 9: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
+	8,  // 10: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
+	10, // 11: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
+	2,  // 12: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
+	4,  // 13: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
+	9,  // [9:14] is the sub-list for method output_type
+	4,  // [4:9] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_replica_proto_init() }
@@ -1068,16 +682,15 @@ func file_replica_proto_init() {
 	if File_replica_proto != nil {
 		return
 	}
-	file_cluster_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   11,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   1,
 		},
 		GoTypes:           file_replica_proto_goTypes,
 		DependencyIndexes: file_replica_proto_depIdxs,

@@ -205,7 +205,7 @@ func (s *Store) endAbandoned(o *op, r state.Result) {
 	if reg == nil || r.Registration == nil {
 		return
 	}
-	if w := reg.GetWill(); w != nil && s.KeepsWills() { // a client without CONNACK has no will
+	if w := reg.GetWill(); w != nil { // a client without CONNACK has no will
 		s.enqueue(&metapb.DropWill{Mountpoint: reg.GetMountpoint(), Client: reg.GetClient(), Token: w.GetToken()}, Options{WithoutQuorum: true})
 	}
 	s.enqueue(&metapb.Release{

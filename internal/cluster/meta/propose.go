@@ -123,7 +123,7 @@ type RegisterRequest struct {
 	// User is the user of the client, which a durable session keeps. Nil stands for an unknown
 	// user.
 	User *message.User
-	// Will has token and data of the will of the connection; nil for none. See KeepsWills.
+	// Will has token and data of the will of the connection; nil for none. See HasLegacyLevel.
 	Will *state.Will
 	// IfEpoch, unless zero, makes the registration fail with ErrSuperseded if the session has another epoch. It has no
 	// effect below state.LevelWills.

@@ -36,13 +36,6 @@ func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
 // IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
 func (s *Store) IsIsolated() bool { return s.isNetsplit() }
 
-// KeepsLogins reports whether registrations record their users, and apply RegisterRequest.IfSameUser.
-func (s *Store) KeepsLogins() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= state.LevelSeals
-}
-
 // SupportsRetries reports whether all nodes can read the records and notes of state.LevelRetries.
 func (s *Store) SupportsRetries() bool {
 	s.mu.RLock()

@@ -60,11 +60,6 @@ func (s *Store) beginRecovery(g message.Generation, gone []message.NodeID) error
 	case old == nil:
 		return ErrClosed
 	}
-	for _, m := range s.Members() {
-		if m.ID != s.self() && m.Level < state.LevelGenerations && !slices.Contains(gone, m.ID) {
-			return fmt.Errorf("%s: %w", m.Name, state.ErrOldMember)
-		}
-	}
 	s.endLeaderSession()
 	s.applyMu.Lock()
 	s.keepView()

@@ -64,14 +64,12 @@ func (r *Repair) fetchLog(ctx context.Context, addresses []string, d *newDirecto
 		}
 		defer conn.Close()
 		s := logSource{address: address, client: metapb.NewRepairClient(conn)}
-		switch s.DescribeLogResponse, err = s.client.DescribeLog(ctx, &metapb.DescribeLogRequest{}); {
-		case status.Code(err) == codes.Unimplemented:
-			failures = append(failures, fmt.Errorf("the member at %s runs a version that cannot send its metadata; upgrade it", address))
-		case err != nil:
+		s.DescribeLogResponse, err = s.client.DescribeLog(ctx, &metapb.DescribeLogRequest{})
+		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %s", address, status.Convert(err).Message()))
-		default:
-			answers[node], term = s, max(term, s.GetCurrentTerm())
+			continue
 		}
+		answers[node], term = s, max(term, s.GetCurrentTerm())
 	}
 	source, ok := chooseSource(r.Self.ID, answers)
 	if !ok {

@@ -8,12 +8,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// SupportsReplicas reports whether every member can hold a replica, and whether that was so when the cluster was created.
-func (s *Store) SupportsReplicas() (now, fromStart bool) {
+// WasCreatedWithReplicas reports whether the release that created the cluster had replicas.
+func (s *Store) WasCreatedWithReplicas() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	st := s.activeState()
-	return st.Level() >= state.LevelReplicas, st.WasCreatedWithReplicas()
+	return s.activeState().WasCreatedWithReplicas()
 }
 
 // WasMember reports whether a node is or has ever been a member of this cluster.

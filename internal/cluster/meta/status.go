@@ -192,3 +192,9 @@ type Status struct {
 	// Overlay is the number of commands in the journal.
 	Overlay int
 }
+
+// IsConfirmed reports whether the node has contact with a leader, and reads a state that a leader has confirmed.
+func (st Status) IsConfirmed() bool { return st.Quorum && !st.Provisional }
+
+// IsCurrent reports whether the state is confirmed and complete: no join is still carrying sessions over into it.
+func (st Status) IsCurrent() bool { return st.IsConfirmed() && !st.Merging }

@@ -4,16 +4,8 @@ import (
 	"context"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
-
-// SupportsSeals reports whether every member knows sealed replicas, and the takeover by a survivor.
-func (s *Store) SupportsSeals() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= state.LevelSeals
-}
 
 // NodeDownHere is NodeDown for a node without a quorum. It applies to the view of this node, until the netsplit ends.
 func (s *Store) NodeDownHere(ctx context.Context, node message.NodeID, incarnation uint32) (index uint64, err error) {

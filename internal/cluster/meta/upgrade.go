@@ -7,6 +7,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
+// HasLegacyLevel reports whether the metadata still has the level of a release from which no rolling upgrade is supported. That is
+// so after all nodes were stopped for an upgrade, until each member has started again or has been removed. Meanwhile the cluster
+// refuses the commands of state.LevelSeals with state.ErrOldMember, and ignores the fields of that level.
+func (s *Store) HasLegacyLevel() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Level() < state.LevelOfPreviousRelease
+}
+
 // checkLevel refuses a state with a higher level than this version knows.
 func (s *Store) checkLevel(st *state.State) error {
 	if st.Level() > s.cfg.level {

@@ -8,20 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// KeepsWills reports whether every member can store the will of a registration.
-func (s *Store) KeepsWills() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= state.LevelWills
-}
-
-// KeepsWillAuthors reports whether all members can decode a will that names its user.
-func (s *Store) KeepsWillAuthors() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= state.LevelSeals
-}
-
 // Will returns the will of a session's last connection, if it has not been published or withdrawn.
 func (s *Store) Will(id message.SessionID) (*state.Will, bool) {
 	s.mu.RLock()

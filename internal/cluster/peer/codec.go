@@ -9,21 +9,12 @@ import (
 
 // This file encodes each Frame.
 
-// Bits of the options of typeDirect and typeAddressed. Older versions also set 0x20 and 0x40.
+// Bits of the options of typeDirect. typeAddressed has no options any more.
 const (
-	optionQoS             = 0x03
-	optionRefuseIfOffline = 0x04
-	optionClean           = 0x08
-	optionSpooled         = 0x10
+	optionQoS = 0x03
+	// optionOnlineOnly is always set. Without it, a node of release e86dd4ae may queue the message for an offline client.
+	optionOnlineOnly = 0x04
 )
-
-// optionIf returns option if isSet, and 0 otherwise.
-func optionIf(isSet bool, option byte) byte {
-	if isSet {
-		return option
-	}
-	return 0
-}
 
 // queuedFrame is a frame that waits to be written or answered.
 type queuedFrame struct {
@@ -31,7 +22,6 @@ type queuedFrame struct {
 	applied    uint64
 	msg        *message.Message
 	frameType  byte
-	options    byte        // of typeAddressed
 	owned      bool        // see Publish.Owned
 	keepsPlace bool        // see Envelope.KeepsPlace
 	mayWait    bool        // the frame may be queued while the link is down
@@ -48,7 +38,7 @@ const frameOverhead = 64
 func (f *Publish) toQueued() queuedFrame {
 	e := queuedFrame{applied: f.Applied, msg: f.Message, frameType: typePublish, owned: f.Owned, size: frameOverhead + f.Message.Size()}
 	if f.Addressed {
-		e.frameType, e.recipients, e.options = typeAddressed, f.Recipients, optionIf(f.Spooled, optionSpooled)
+		e.frameType, e.recipients = typeAddressed, f.Recipients
 		for _, r := range f.Recipients {
 			e.size += len(r.ClientID) + binary.MaxVarintLen16 + binary.MaxVarintLen64
 		}
@@ -58,7 +48,7 @@ func (f *Publish) toQueued() queuedFrame {
 
 func (f *Direct) toQueued() queuedFrame {
 	b := fields.AppendStrings(make([]byte, 0, 128), f.Session.Mountpoint, f.Session.ClientID)
-	b = append(b, f.QoS&optionQoS|optionIf(f.RefuseIfOffline, optionRefuseIfOffline)|optionIf(f.Clean, optionClean)|optionIf(f.Spooled, optionSpooled))
+	b = append(b, f.QoS&optionQoS|optionOnlineOnly)
 	b = binary.AppendUvarint(fields.AppendStrings(b, f.Group, f.Filter), uint64(len(f.SubscriptionIDs)))
 	for _, id := range f.SubscriptionIDs {
 		b = binary.AppendUvarint(b, uint64(id))
@@ -79,7 +69,7 @@ func (e *queuedFrame) appendTo(b []byte) []byte {
 		b = append(binary.AppendUvarint(b, uint64(len(e.header))), e.header...)
 		return finishFrame(appendReference(b, e.msg), at)
 	case typeAddressed:
-		b = binary.AppendUvarint(append(b, e.options), uint64(len(e.recipients)))
+		b = fields.AppendNumbers(b, 0, uint64(len(e.recipients)))
 		for _, r := range e.recipients {
 			b = binary.AppendUvarint(fields.AppendStrings(b, r.ClientID), r.Stamp)
 		}
@@ -124,7 +114,8 @@ func (d *frameDecoder) decodeMessage(r *fields.Reader) (*message.Message, error)
 }
 
 func (f *Publish) decodeRecipients(r *fields.Reader) {
-	f.Addressed, f.Spooled = true, r.Number()&optionSpooled != 0
+	f.Addressed = true
+	r.Number() // the options
 	if n := r.Count(); n > 0 {
 		f.Recipients = make([]Recipient, n)
 	}
@@ -136,9 +127,7 @@ func (f *Publish) decodeRecipients(r *fields.Reader) {
 // decodeDirect decodes a frame of typeDirect.
 func (d *frameDecoder) decodeDirect(r *fields.Reader) (_ Frame, err error) {
 	f := &Direct{Applied: r.Number(), Session: message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}}
-	options := byte(r.Number())
-	f.QoS, f.RefuseIfOffline = options&optionQoS, options&optionRefuseIfOffline != 0
-	f.Clean, f.Spooled = options&optionClean != 0, options&optionSpooled != 0
+	f.QoS = byte(r.Number()) & optionQoS
 	f.Group, f.Filter = r.Text(), r.Text()
 	if n := r.Count(); n > 0 {
 		f.SubscriptionIDs = make([]uint32, n)

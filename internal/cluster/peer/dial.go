@@ -144,7 +144,7 @@ func (p *Port) dialHandshake(ctx context.Context, t *tls.Conn, secret Secret, ow
 // has agreed.
 func checkAcceptor(own, h hello) status {
 	switch {
-	case !h.versions.overlaps(own.versions), h.isTooOld():
+	case !h.versions.overlaps(own.versions):
 		return statusVersion
 	case own.target != 0 && h.id.Node != own.target:
 		return statusNode

@@ -347,6 +347,6 @@ func topicOf(f Frame) string { return f.toQueued().msg.Topic }
 func direct(topic string) *Direct {
 	return &Direct{
 		Applied: 8, Message: &message.Message{Topic: topic, QoS: 2},
-		Session: message.SessionID{ClientID: "c"}, QoS: 1, Group: "g", Filter: "a/#", SubscriptionIDs: []uint32{1, 300}, RefuseIfOffline: true,
+		Session: message.SessionID{ClientID: "c"}, QoS: 1, Group: "g", Filter: "a/#", SubscriptionIDs: []uint32{1, 300},
 	}
 }

@@ -19,7 +19,6 @@ func TestFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	d, p := direct("a/b"), publish("a/c", 2)
-	d.Clean = true
 	addressed := *p
 	addressed.Addressed, addressed.Recipients = true, []Recipient{{"c", 300}}
 	for _, c := range []struct {
@@ -32,7 +31,7 @@ func TestFormats(t *testing.T) {
 			record.Bytes(),
 		},
 		{
-			"direct", "0000002e0205080001630d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
+			"direct", "0000002e02050800016305016703612f230201ac02010200000000000000000000000000000000000000000003612f620000",
 			appendFrame(nil, 5, d),
 		},
 		{
@@ -54,15 +53,10 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// Older versions mark repeated and relayed frames, which makes no difference to this one.
-func TestOldMarksAreIgnored(t *testing.T) {
-	for text, want := range map[string]Frame{
-		"050607010200000000000000000000000000000000000000000003612f6300077061796c6f6164":               publish("a/c", 2),
-		"02050800016365016703612f230201ac02010200000000000000000000000000000000000000000003612f620000": direct("a/b"),
-	} {
-		b, _ := hex.DecodeString(text)
-		if got, err := decodeFrame(b[0], b[2:]); err != nil || !bytes.Equal(appendFrame(nil, 1, got), appendFrame(nil, 1, want)) {
-			t.Errorf("got %+v, %v; want %+v", got, err, want)
-		}
+// Release e86dd4ae sets a further option in a Direct for a clean session.
+func TestUnknownOptionIsIgnored(t *testing.T) {
+	b, _ := hex.DecodeString("0205080001630d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000")
+	if got, err := decodeFrame(b[0], b[2:]); err != nil || !bytes.Equal(appendFrame(nil, 1, got), appendFrame(nil, 1, direct("a/b"))) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

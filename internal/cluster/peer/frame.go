@@ -7,8 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// Frame is one message from one node to another: an *Envelope, *Publish or *Direct. codec.go has their
-// encodings. The fields marked as legacy matter only to package legacy/mixed.
+// Frame is one message from one node to another: an *Envelope, *Publish or *Direct. codec.go has their encodings.
 type Frame interface {
 	// toQueued returns the frame in the form in which a link keeps it.
 	toQueued() queuedFrame
@@ -20,12 +19,10 @@ type Publish struct {
 	Applied uint64
 	// Message is a note from one router to another if it has no topic, which no client can produce.
 	Message *message.Message
-	// Addressed reports that only the durable sessions in Recipients get the message. This release sets it except for notes.
+	// Addressed reports that only the durable sessions in Recipients get the message. It is set except for notes.
 	Addressed bool
 	// Recipients are in the mountpoint of the message, and ordered by client id. Nobody changes the slice.
 	Recipients []Recipient
-	// Spooled reports that the frame may have arrived before. It is transferred only if the frame is Addressed.
-	Spooled bool
 	// Owned: when Forward has returned, nothing but the link refers to Message, so its memory can be used again
 	// after the member has acknowledged it. It is not transferred.
 	Owned bool
@@ -53,12 +50,6 @@ type Direct struct {
 	// Group and Filter name the shared subscription.
 	Group, Filter   string
 	SubscriptionIDs []uint32
-	// RefuseIfOffline (legacy) requests CodeOffline instead of queueing while the client is offline.
-	RefuseIfOffline bool
-	// Clean (legacy) reports that the session ends with its connection.
-	Clean bool
-	// Spooled (legacy) obliges the receiver to store the message, because the sender ignores a refusal.
-	Spooled bool
 	// Waker belongs to the goroutine that receives the frame; see Publish.
 	Waker wake.Waker
 }
@@ -89,12 +80,10 @@ func (fn ReplyFunc) Answer(code Code, err error, _ wake.Waker) {
 // Code is the receiver's answer to one frame.
 type Code byte
 
-// The answers. Numbers are on the wire.
+// The answers. Numbers are on the wire, and 1 is no longer used.
 const (
 	// CodeAccepted: the receiver has the message, for durable sessions on disk.
 	CodeAccepted Code = 0
-	// CodeOffline: the client of the session is offline, and the frame was RefuseIfOffline.
-	CodeOffline Code = 1
 	// CodeNoSession: the receiver does not own the session.
 	CodeNoSession Code = 2
 	// CodeFull: the session's queue is full.
@@ -106,13 +95,13 @@ const (
 )
 
 var codeNames = [...]string{
-	CodeAccepted: "accepted", CodeOffline: "offline", CodeNoSession: "no session", CodeFull: "full", CodeError: "error",
+	CodeAccepted: "accepted", CodeNoSession: "no session", CodeFull: "full", CodeError: "error",
 	CodeNoPayload: "no payload",
 }
 
 // String returns the code's name for logs.
 func (c Code) String() string {
-	if int(c) < len(codeNames) {
+	if int(c) < len(codeNames) && codeNames[c] != "" {
 		return codeNames[c]
 	}
 	return "unknown"

@@ -56,9 +56,6 @@ const flagAnyCluster = 0x01
 // max when frames change, and min when support for an old format ends.
 type versionRange struct{ Min, Max uint16 }
 
-// supportedVersions includes version 1, which has no Envelope; see Port.ProtocolOf.
-func supportedVersions() versionRange { return versionRange{1, referenceProtocol} }
-
 // overlaps reports whether there is a version in both ranges.
 func (v versionRange) overlaps(o versionRange) bool { return v.Min <= o.Max && o.Min <= v.Max }
 
@@ -76,7 +73,7 @@ type hello struct {
 	versions   versionRange
 	target     message.NodeID // expected at the other end, 0 when unknown
 	id         Identity
-	process    uint64         // Port.start of the sender, 0 from versions that do not send it
+	process    uint64         // Port.start of the sender; 0 from a node that is too old
 	clock      steady.Reading // follows process; zero from versions that do not send it
 }
 

@@ -43,11 +43,11 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{4, 5} }, want: ErrVersion, reason: "version",
-			says: []string{"node2@test", "versions 4 to 5", "versions 1 to 3", "upgrade"},
+			says: []string{"node2@test", "versions 4 to 5", "versions 2 to 3", "upgrade"},
 		},
 		{
-			name: "before 6d3c8042", kind: KindRaft, after: func(one, _ *Port) { one.start, one.versions.Max = 0, 1 }, want: ErrVersion, reason: "version",
-			says: []string{upgradeAdvice, "supports version 3"},
+			name: "too old", kind: KindRaft, after: func(one, _ *Port) { one.versions = versionRange{1, 1} }, want: ErrVersion, reason: "version",
+			says: []string{UpgradeAdvice, "supports versions 2 to 3"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",
@@ -367,8 +367,8 @@ func FuzzHandshake(f *testing.F) {
 
 func TestDialerRefusesANodeThatIsTooOld(t *testing.T) {
 	f := newFabric()
-	startPort(t, f, 2, nil).start = 0
-	if _, err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), upgradeAdvice) {
+	startPort(t, f, 2, nil).versions = versionRange{1, 1}
+	if _, err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), UpgradeAdvice) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -111,7 +111,7 @@ func (in *inboundLink) readFrames() error {
 			return fmt.Errorf("a message from another node has no sequence number: %w", ErrProtocol)
 		}
 		switch typ {
-		case typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope, typeReference:
+		case typePublish, typeAddressed, typeDirect, typeEnvelope, typeReference:
 			if err := in.acceptFrame(typ, n, f.Rest); err != nil {
 				return err
 			}

@@ -43,7 +43,7 @@ type link struct {
 
 	label           metrics.Label         // of the member in metrics
 	otherGeneration atomic.Bool           // in the last handshake; see Port.OtherGeneration
-	protocol        atomic.Uint32         // see Port.ProtocolOf
+	protocol        atomic.Uint32         // of the last connection
 	isRefused       atomic.Bool           // see Port.IsRefusing
 	lastFailure     atomic.Pointer[error] // see Port.ExplainLink
 	isConnected     atomic.Bool           // changed with mu held; routing reads it for each message

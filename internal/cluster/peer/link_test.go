@@ -89,7 +89,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		synctest.Wait()
 		dones["3"](CodeAccepted)
 		dones["2"](CodeError)
-		dones["d"](CodeOffline)
+		dones["d"](CodeNoSession)
 		synctest.Wait()
 		if d := cmp.Diff(map[string]string{"2": "error", "d": "offline"}, out.v); d != "" {
 			t.Error(d)
@@ -397,13 +397,13 @@ func TestProtocolFollowsTheRunningProcess(t *testing.T) {
 		f := newFabric()
 		one := startPort(t, f, 1, func(c *testConfig) { c.Receiver = newInbox() })
 		one.SetMembers([]Member{member(1), member(2)})
-		for _, version := range []uint16{1, 2, 1} {
+		for _, version := range []uint16{2, 3, 2} {
 			synctest.Wait()
 			two := startPort(t, f, 2, func(c *testConfig) { c.Receiver = newInbox() })
 			two.versions.Max = version
 			two.SetMembers([]Member{member(1), member(2)})
-			if pass(5 * time.Second); one.ProtocolOf(2) != version {
-				t.Errorf("version %d, want %d", one.ProtocolOf(2), version)
+			if pass(5 * time.Second); one.link(2).protocol.Load() != uint32(version) {
+				t.Errorf("version %d, want %d", one.link(2).protocol.Load(), version)
 			}
 			two.Close()
 		}

@@ -38,7 +38,7 @@ func checkDialer(own Identity, versions versionRange, h hello, member bool) stat
 		return statusKind
 	case h.id.Node == own.Node:
 		return statusSelf
-	case !h.versions.overlaps(versions), h.isTooOld():
+	case !h.versions.overlaps(versions):
 		return statusVersion
 	case h.target != 0 && h.target != own.Node:
 		return statusNode

@@ -1,29 +1,23 @@
 package peer
 
-import (
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+// A rolling upgrade is supported from the previous release only. The handshake refuses older nodes.
+
+const (
+	// PreviousRelease is the oldest release that can run in one cluster with this one.
+	PreviousRelease = "e86dd4ae"
+	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have version 1.
+	previousProtocol = 2
+	// UpgradeAdvice is the remedy for a node that is older than PreviousRelease.
+	UpgradeAdvice = "upgrade the nodes one at a time to release " + PreviousRelease + " first, or stop all nodes and upgrade them together"
 )
 
-// ProtocolOf returns the version of the cluster protocol on the last connection of the link to a member, or 0 before the first.
-func (p *Port) ProtocolOf(node message.NodeID) uint16 {
-	if l := p.link(node); l != nil {
-		return uint16(l.protocol.Load())
-	}
-	return 0
-}
+func supportedVersions() versionRange { return versionRange{previousProtocol, referenceProtocol} }
 
-// upgradeAdvice is the remedy for a node for which isTooOld is true.
-const upgradeAdvice = "upgrade all nodes to release 6d3c8042 first, or stop all nodes and upgrade them together"
-
-// isTooOld recognizes the releases before 6d3c8042. They report the same protocol version, but no process.
-func (h hello) isTooOld() bool { return h.process == 0 }
+func (h hello) isTooOld() bool { return h.versions.Max < previousProtocol }
 
 func newTooOldError(h hello) error {
-	return newRefusal(ErrVersion, "node %s runs version %s, which is too old to work with this node: %s", h.id.Name, h.id.Version, upgradeAdvice)
+	return newRefusal(ErrVersion, "node %s runs version %s, which is too old to work with this node: %s", h.id.Name, h.id.Version, UpgradeAdvice)
 }
 
-// addUpgradeAdvice changes the refusal for a node that is too old. That node logs the version and the protocol range in it.
-func (h *hello) addUpgradeAdvice() {
-	h.versions.Min = h.versions.Max
-	h.id.Version += "; " + upgradeAdvice
-}
+// addUpgradeAdvice changes the refusal for a node that is too old. The version is the only text of it that this node logs.
+func (h *hello) addUpgradeAdvice() { h.id.Version += "; " + UpgradeAdvice }

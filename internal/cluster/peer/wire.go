@@ -18,13 +18,12 @@ import (
 // Integers are uvarints; strings have their length in front.
 const headerSize = 4
 
-// Types of frame.
+// Types of frame. Type 5 is no longer used.
 const (
 	typePublish   byte = 1 // sequence, applied index, message
 	typeDirect    byte = 2 // sequence, applied index, session, options, message
 	typeHello     byte = 3 // start id of the sender, last sequence acknowledged to it
 	typePing      byte = 4 // last sequence acknowledged to the sender (0 from the receiver)
-	typeRepeat    byte = 5 // as typePublish; only older versions send it
 	typeAddressed byte = 6 // sequence, applied index, options, recipients, message
 	typeEnvelope  byte = 7 // sequence, 0, header, message
 	typeReference byte = 8 // sequence, 0, header, size of the payload, message without its payload

@@ -144,7 +144,7 @@ func FuzzFrames(f *testing.F) {
 			decodeNumbers(body, &n, &v) //nolint:errcheck // must not panic
 			fs := fields.Reader{Rest: body}
 			fs.Number()
-			if !slices.Contains([]byte{typePublish, typeRepeat, typeAddressed, typeDirect, typeEnvelope, typeReference}, typ) {
+			if !slices.Contains([]byte{typePublish, typeAddressed, typeDirect, typeEnvelope, typeReference}, typ) {
 				continue
 			}
 			if fr, err := decodeFrame(typ, fs.Rest); err == nil {

@@ -22,8 +22,7 @@ func (o *Owner) inStepPath() string { return o.cfg.FS.PathJoin(o.cfg.Dir, inStep
 
 // markInStep writes inStepFile. The gate is closed, and the holder has all groups that were answered without it.
 func (o *Owner) markInStep() {
-	// Until every member supports seals, this node may be rolled back to a version that would not delete the file.
-	if o.inStepLog == o.stream.id || !o.cfg.Metadata.SupportsSeals() {
+	if o.inStepLog == o.stream.id {
 		return
 	}
 	o.sentLog, o.isUnmarked = o.stream.id, false

@@ -88,7 +88,7 @@ func (h *held) describeFence() *clusterpb.Fence {
 func (h *held) recordFence() error {
 	m := h.cfg.Metadata
 	record, ok := m.Replica(h.node)
-	if !ok || record.MayGoAlone || record.Fenced != 0 || !h.cfg.isMember(h.node) || !m.SupportsSeals() ||
+	if !ok || record.MayGoAlone || record.Fenced != 0 || !h.cfg.isMember(h.node) || m.HasLegacyLevel() ||
 		h.cfg.Settings().ServesAlone && !m.Status().Quorum {
 		return nil
 	}

@@ -204,10 +204,11 @@ func (o *Owner) update(ctx context.Context) {
 }
 
 func (o *Owner) isCopyWanted() bool {
-	isSupported, fromStart := o.cfg.Metadata.SupportsReplicas()
-	copies := o.cfg.Settings().Copies
-	return isSupported && (copies == 2 || copies == 0 && fromStart) && len(o.cfg.Metadata.Members()) > 1 &&
-		o.cfg.isMember(o.cfg.Self) && !o.isLeaving.Load()
+	m, copies := o.cfg.Metadata, o.cfg.Settings().Copies
+	_, hasRecord := m.Replica(o.cfg.Self)
+	canRecord := hasRecord || !m.HasLegacyLevel()
+	isConfigured := copies == 2 || copies == 0 && m.WasCreatedWithReplicas()
+	return canRecord && isConfigured && len(m.Members()) > 1 && o.cfg.isMember(o.cfg.Self) && !o.isLeaving.Load()
 }
 
 // giveUpReplica returns to one copy.

@@ -22,7 +22,7 @@ func (o *Owner) AwaitCurrent(ctx context.Context) error {
 		record, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 		s := o.gate.state().stream
 		switch {
-		case !ok || !o.cfg.Metadata.SupportsSeals():
+		case !ok || o.cfg.Metadata.HasLegacyLevel():
 			return ErrNoCopy
 		case !o.cfg.Port.IsUp(record.Holder):
 			return fmt.Errorf("node %s: %w", o.cfg.nameOf(record.Holder), errHolderDown)

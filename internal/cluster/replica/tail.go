@@ -48,7 +48,7 @@ func (o *Owner) checkFence(record state.Replica) bool {
 // precedesFence reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder
 // that has just reported the fence is sure to have the rest.
 func (o *Owner) precedesFence(record state.Replica, f *clusterpb.Fence) bool {
-	return !o.isUnmarked && record.Fenced == 0 && record.Log == f.GetLog() && uint64(o.firstPosition) < f.GetPosition() && o.cfg.Metadata.SupportsSeals()
+	return !o.isUnmarked && record.Fenced == 0 && record.Log == f.GetLog() && uint64(o.firstPosition) < f.GetPosition() && !o.cfg.Metadata.HasLegacyLevel()
 }
 
 // matchFence prepares the store for the next opening, and ends this one. The next process compares the positions again, so

@@ -50,7 +50,6 @@ func (d *directSend) sendToNode(id message.SessionID, m *candidate, w wake.Waker
 	d.r.counters.matchesRemote.Inc()
 	f := &peer.Direct{
 		Message: d.message, Session: id, QoS: m.QoS, SubscriptionIDs: m.SubscriptionIDs, Group: d.group.key.Name, Filter: d.group.key.Filter,
-		RefuseIfOffline: true, Clean: !m.IsDurable,
 	}
 	var reply peer.ReplyFunc = func(code peer.Code, err error) {
 		switch {

@@ -21,7 +21,7 @@ func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame
 		if f.Message.Topic == "" {
 			r.answerFrame(from.Name, done, r.receiveNote(from.Node, f.Message.Payload))
 		} else {
-			r.receivePublish(from.Name, f, done)
+			r.receivePublish(from.Name, f, false, done)
 		}
 	case *peer.Envelope:
 		r.receiveEnvelope(from, f, done)
@@ -31,12 +31,13 @@ func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame
 }
 
 // receivePublish delivers a message to the matching clean sessions of this node, and QoS 0 to the recipients of the frame.
-func (r *Router) receivePublish(from string, f *peer.Publish, done func(peer.Code)) {
+// mayRepeat says that a previous process may have delivered the message.
+func (r *Router) receivePublish(from string, f *peer.Publish, mayRepeat bool, done func(peer.Code)) {
 	recent := r.matches.Get().(*recentMatches)
 	defer r.matches.Put(recent)
 	s := r.findDestinations(recent, f.Message, forThisNode)
 	hits := s.hits
-	if f.Spooled {
+	if mayRepeat {
 		hits = slices.DeleteFunc(slices.Clone(hits), func(h hit) bool { return r.hasBegunSince(h.id, f.Applied) })
 	}
 	p := r.newPending()

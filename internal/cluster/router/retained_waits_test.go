@@ -107,7 +107,7 @@ func TestAwaitRetainedGivesUp(t *testing.T) {
 			synctest.Wait() // no goroutine uses the links any more
 		}
 		w.links.down[other] = true
-		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return peer.CodeOffline, nil }
+		w.links.answer = func(message.NodeID, sentFrame) (peer.Code, error) { return peer.CodeNoSession, nil }
 		began := time.Now()
 		w.AwaitRetained(t.Context())
 		if d := time.Since(began); d != linkCheckInterval {

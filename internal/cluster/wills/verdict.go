@@ -36,7 +36,7 @@ func (p *Publisher) OnTakenOver(e state.WillTakenOver) {
 
 // judgeWill returns the next step for a will that is due. isLate: it has waited.
 func (p *Publisher) judgeWill(id message.SessionID, w *queue.Will, isLate bool) verdict {
-	if w.Token == 0 || !p.node.Meta.KeepsWills() {
+	if w.Token == 0 {
 		return p.judgeLocalWill(id, w, isLate)
 	}
 	stored := p.findCopy(id, w)

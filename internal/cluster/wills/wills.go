@@ -78,7 +78,7 @@ func (p *Publisher) Resume() { p.isSuspended.Store(false) }
 // Replicate returns the copy of a will for a registration, and gives w its token. It returns nil if w is nil or
 // has to stay on this node's disk.
 func (p *Publisher) Replicate(w *queue.Will) *state.Will {
-	if w == nil || w.Message.Size() > meta.MaxRetainedSize/2 || !p.node.Meta.KeepsWills() {
+	if w == nil || w.Message.Size() > meta.MaxRetainedSize/2 || p.node.Meta.HasLegacyLevel() {
 		return nil
 	}
 	if w.Token == 0 {

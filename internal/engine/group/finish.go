@@ -108,8 +108,15 @@ func (p *partition) countUnconfirmed(tx *txn.Tx) {
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat.
 func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.QoS) != 1 }
 
+// legacyRun is the run in the address of a job that e86dd4ae has sent to a node of the release before it. Such a job can still be in
+// an outbox. The run of a process is always odd.
+const legacyRun = 2
+
 // OnUndelivered is outbox.Config.OnJobUndelivered.
 func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+	if kind == outbox.ToGroups && job.Entry.To.Stamp == legacyRun {
+		mayHaveArrived = false // that node did not settle its jobs when it stopped, so a repetition is better than a loss
+	}
 	mayBeInDurableQueue := kind == outbox.ToSession && mayHaveArrived
 	isProbe := kind == outbox.ToGroups && IsProbe(job.Entry.To)
 	needsProbe := mayBeInDurableQueue || isProbe

@@ -127,7 +127,7 @@ func TestBlockedMessagesHaveTheirOwnLimit(t *testing.T) {
 }
 
 func TestWillAuthorIsStored(t *testing.T) {
-	a := &WillAuthor{User: message.User{Name: "ann", Named: true}, NeedsRule: true, Plugins: []string{"x", "y"}, IsStored: true}
+	a := &WillAuthor{User: message.User{Name: "ann", Named: true}, NeedsRule: true, Plugins: []string{"x", "y"}}
 	w := Will{Message: &message.Message{Topic: "t"}, Author: a}
 	b := w.AppendBinary(nil)
 	if got, err := DecodeWill(b); err != nil || !cmp.Equal(got.Author, a) {
@@ -138,7 +138,7 @@ func TestWillAuthorIsStored(t *testing.T) {
 			t.Errorf("%d bytes were accepted", n)
 		}
 	}
-	if a.IsStored = false; w.AppendBinary(nil)[0] != formatWill {
-		t.Error("an older version cannot read the will")
+	if w.Author = nil; w.AppendBinary(nil)[0] != formatWill {
+		t.Error("a will without an author has another format")
 	}
 }

@@ -14,8 +14,6 @@ type WillAuthor struct {
 	NeedsRule bool
 	// Plugins are the authz_plugins of the listener; empty for all.
 	Plugins []string
-	// IsStored says that the author is part of the stored will, which older versions then cannot read.
-	IsStored bool
 }
 
 // formatWillAuthor begins an author, which is followed by a will in formatWill.
@@ -27,7 +25,7 @@ const (
 )
 
 func (a *WillAuthor) appendBinary(b []byte) []byte {
-	if a == nil || !a.IsStored {
+	if a == nil {
 		return b
 	}
 	b = fields.AppendNumbers(b, formatWillAuthor, fields.Flag(a.User.Named)*authorNamed|fields.Flag(a.NeedsRule)*authorNeedsRule)
@@ -38,6 +36,6 @@ func readWillAuthor(r *fields.Reader) *WillAuthor {
 	flags := r.Number()
 	return &WillAuthor{
 		User: message.User{Name: r.Text(), Named: flags&authorNamed != 0}, NeedsRule: flags&authorNeedsRule != 0,
-		Plugins: strings.Fields(r.Text()), IsStored: true,
+		Plugins: strings.Fields(r.Text()),
 	}
 }

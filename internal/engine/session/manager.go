@@ -120,8 +120,6 @@ type Config struct {
 	WithdrawWill func(id message.SessionID, w *queue.Will)
 	// CheckReservation returns ErrReserved if a session belongs to another user. It is required with Settings.ReserveSessions.
 	CheckReservation func(ctx context.Context, id message.SessionID, u message.User) error
-	// StoresWillAuthors reports whether all nodes can read a will with its author; may be nil.
-	StoresWillAuthors func() bool
 	// Notifier notifies plugins of published wills; may be nil.
 	Notifier *hook.Notifier
 	// OnPanic receives a panic of a connection. That connection is closed.

@@ -17,7 +17,7 @@ func (c *conn) newWillAuthor(topic string) *queue.WillAuthor {
 		return nil
 	}
 	chain := c.listener.Chain
-	a := &queue.WillAuthor{User: c.user(), Plugins: chain.AuthzPlugins(), IsStored: c.m.cfg.StoresWillAuthors != nil && c.m.cfg.StoresWillAuthors()}
+	a := &queue.WillAuthor{User: c.user(), Plugins: chain.AuthzPlugins()}
 	a.NeedsRule, _ = chain.HasWriteRule(a.Plugins, &c.client, topic) // without rules, another plugin has allowed the will
 	return a
 }

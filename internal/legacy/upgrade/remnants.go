@@ -37,7 +37,7 @@ type Remnants struct {
 	queues  Queues
 	groups  Groups
 	highest map[process]uint64 // see metaReceipts
-	dropped sync.Map           // has the last position of dropUpTo for each session
+	dropped sync.Map           // has the last position of DropRecorded for each session
 }
 
 // OpenRemnants continues the deletions of a previous process. It has to precede the release of the jobs.
@@ -77,18 +77,10 @@ func findCopied(s *state.Session, store *msgstore.Store) (upTo msgstore.Position
 	return upTo
 }
 
-// DropRecorded is DropCopied with the positions in the metadata.
+// DropRecorded deletes the entries and jobs of a session that an older version has fetched from the replica of this node,
+// according to the metadata. A queue that is being exported keeps its entries.
 func (r *Remnants) DropRecorded(ctx context.Context, s *state.Session) error {
-	return r.dropUpTo(ctx, s.ID, findCopied(s, r.store))
-}
-
-// DropCopied deletes the entries and jobs of a session that an older version has fetched from the replica of this node.
-// positions has the position of each store. A queue that is being exported keeps its entries.
-func (r *Remnants) DropCopied(ctx context.Context, id message.SessionID, positions map[uint64]uint64) error {
-	return r.dropUpTo(ctx, id, msgstore.Position(positions[uint64(r.store.Lineage().Store)]))
-}
-
-func (r *Remnants) dropUpTo(ctx context.Context, id message.SessionID, upTo msgstore.Position) error {
+	id, upTo := s.ID, findCopied(s, r.store)
 	if upTo == 0 {
 		return nil
 	}

@@ -39,6 +39,9 @@ const (
 	LevelFineLimits
 	// Level is the highest level that this version knows.
 	Level = LevelFineLimits
+	// LevelOfPreviousRelease is the lowest level that a running member can have, because the handshake refuses older nodes.
+	// The lower levels remain for stored logs and snapshots, which have to be applied as their release did.
+	LevelOfPreviousRelease = LevelSeals
 )
 
 // LevelOf returns the level that a command belongs to.
