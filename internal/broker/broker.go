@@ -109,7 +109,7 @@ type Broker struct {
 	sessions  *session.Manager
 	cluster   *cluster.Cluster
 	backups   *backup.Service
-	replica   *replica.Owner
+	replica   *replica.Primary
 	holder    *replica.Holder
 	presence  *presence.Announcer
 	standIns  *standin.Service

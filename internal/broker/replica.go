@@ -24,20 +24,13 @@ func (b *Broker) replicasPath() string {
 func (b *Broker) openReplicas() (err error) {
 	cfg := replica.Config{
 		Self: b.id.node, Zone: b.cfg.String("cluster.zone"), Dir: b.replicasPath(),
-		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Settings: b.replicaSettings, Stalls: &b.stalls,
-		OnCopyUsed: func() {
-			b.outboxes.DoubtEntries()
-			b.cluster.HoldJobs()
-		},
-		OnFetched: b.onReplicaFetched, OnDiverged: func(holder string) { b.fail(b.divergedStoreError(holder)) },
-		RescueTail:       func(dir string, after msgstore.Position) error { return b.standIns.RescueTail(dir, after) },
-		OnSuperseded:     func() { b.fail(ErrCopyUsed) },
+		FS: b.sys.Disk.FS(), Store: b.store, Metadata: b.meta, Port: b.port, Stalls: &b.stalls, Host: replicaHost{b},
 		KeepDamagedBytes: b.cfg.Bytes("disk.max_damaged_bytes"), Metrics: b.metrics, Logger: b.log.With("part", "replica"),
 	}
 	if b.holder, err = replica.NewHolder(cfg); err != nil {
 		return err
 	}
-	b.replica = replica.NewOwner(cfg)
+	b.replica = replica.NewPrimary(cfg)
 	if b.cfg.Enum("message_store.copies") == "2" && b.cfg.Enum("message_store.sync") != "always" {
 		b.log.Warn("this node keeps only one copy of its messages, because message_store.copies = 2 requires message_store.sync = always")
 	}
@@ -49,6 +42,23 @@ func (b *Broker) openStandIns() {
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: newConverter(b), Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
 	})
+}
+
+// replicaHost implements replica.Host.
+type replicaHost struct{ b *Broker }
+
+func (h replicaHost) Settings() replica.Settings { return h.b.replicaSettings() }
+func (h replicaHost) OnSuperseded()              { h.b.fail(ErrCopyUsed) }
+func (h replicaHost) OnFetched(isExact bool)     { h.b.onReplicaFetched(isExact) }
+func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreError(holder)) }
+
+func (h replicaHost) OnTakeover(replica.Takeover) {
+	h.b.outboxes.DoubtEntries()
+	h.b.cluster.HoldJobs()
+}
+
+func (h replicaHost) RescueTail(dir string, after msgstore.Position) error {
+	return h.b.standIns.RescueTail(dir, after)
 }
 
 func (b *Broker) replicaSettings() replica.Settings {

@@ -125,7 +125,7 @@ type Parts struct {
 	Node     message.NodeID
 	Cluster  *cluster.Cluster
 	Backups  *backup.Service
-	Replica  *replica.Owner
+	Replica  *replica.Primary
 	StandIns *standin.Service
 	Meta     *meta.Store
 	Store    *msgstore.Store

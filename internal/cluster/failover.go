@@ -15,7 +15,7 @@ import (
 // This file keeps the sessions of a node that is down in service when its message store has a replica. A client that
 // reconnects needs none of it, because its new owner fetches the queue by itself.
 
-// Replicas maintains the replica of this node's message store. Implemented by replica.Owner.
+// Replicas maintains the replica of this node's message store. Implemented by replica.Primary.
 type Replicas interface {
 	// Wake reports that a link has changed.
 	Wake()

@@ -23,11 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Fence says that a replica was used, and follows its log no further than a position.
+// Fence is the record of a takeover: a replica was used, and follows its log no further than a position.
 type Fence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Log           uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
-	Position      uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Log      uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	Position uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	// Counts the takeovers of the store on its holder. The previous release sends 0.
+	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -72,6 +74,13 @@ func (x *Fence) GetLog() uint64 {
 func (x *Fence) GetPosition() uint64 {
 	if x != nil {
 		return x.Position
+	}
+	return 0
+}
+
+func (x *Fence) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
 	}
 	return 0
 }
@@ -590,10 +599,11 @@ var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"5\n" +
+	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"M\n" +
 	"\x05Fence\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x1a\n" +
-	"\bposition\x18\x02 \x01(\x04R\bposition\"#\n" +
+	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"#\n" +
 	"\x0fLeaveLogRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\"C\n" +
 	"\x10LeaveLogResponse\x12/\n" +

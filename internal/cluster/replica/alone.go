@@ -18,10 +18,10 @@ import (
 // store without it may have been alone, like that of an older version, so it never drops a write.
 const inStepFile = "in-step"
 
-func (o *Owner) inStepPath() string { return o.cfg.FS.PathJoin(o.cfg.Dir, inStepFile) }
+func (o *Primary) inStepPath() string { return o.cfg.FS.PathJoin(o.cfg.Dir, inStepFile) }
 
 // markInStep writes inStepFile. The gate is closed, and the holder has all groups that were answered without it.
-func (o *Owner) markInStep() {
+func (o *Primary) markInStep() {
 	if o.inStepLog == o.stream.id {
 		return
 	}
@@ -32,7 +32,7 @@ func (o *Owner) markInStep() {
 }
 
 // unmarkInStep reports whether inStepFile is gone from the disk.
-func (o *Owner) unmarkInStep() bool {
+func (o *Primary) unmarkInStep() bool {
 	if !o.isUnmarked {
 		err := o.cfg.FS.Remove(o.inStepPath())
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -45,13 +45,13 @@ func (o *Owner) unmarkInStep() bool {
 
 // mayGoAlone reports whether this node has to answer batches even if it can reach neither the holder nor a majority. Of two
 // members, neither has a majority without the other.
-func (o *Owner) mayGoAlone() bool {
-	return o.cfg.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
+func (o *Primary) mayGoAlone() bool {
+	return o.cfg.Host.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
 }
 
 // leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
 // case the metadata has any fence, and refuses Behind until this node has seen it.
-func (o *Owner) leaveLog(ctx context.Context, record state.Replica) bool {
+func (o *Primary) leaveLog(ctx context.Context, record state.Replica) bool {
 	mayGoAlone := o.mayGoAlone()
 	if o.inStepLog != 0 && (mayGoAlone || record.MayGoAlone) && (!o.askHolder(ctx, record.Holder) || !o.checkFence(record)) {
 		return false
@@ -66,7 +66,7 @@ func (o *Owner) leaveLog(ctx context.Context, record state.Replica) bool {
 const stallMemory = 15 * time.Second
 
 // noticeStall reports whether the process has stalled since the last call, or has disconnected because its disk hangs.
-func (o *Owner) noticeStall() bool {
+func (o *Primary) noticeStall() bool {
 	n := o.cfg.Stalls.Count()
 	if n == o.stalls && !o.cfg.Port.IsIsolated() {
 		return false
@@ -77,8 +77,8 @@ func (o *Owner) noticeStall() bool {
 
 // askHolder tells the holder that this node is about to go alone, and learns of a fence. It reports whether the attempt
 // counts: a failure says nothing about the holder if this process has stalled meanwhile, or is stopping.
-func (o *Owner) askHolder(ctx context.Context, holder message.NodeID) bool {
-	limit := min(o.cfg.Settings().Timeout/4, callTimeout) // clients are waiting, and the holder has probably failed
+func (o *Primary) askHolder(ctx context.Context, holder message.NodeID) bool {
+	limit := min(o.cfg.Host.Settings().Timeout/4, callTimeout) // clients are waiting, and the holder has probably failed
 	if o.noticeStall(); time.Since(o.stalledAt) < stallMemory {
 		limit = requestTimeout
 	}
@@ -89,7 +89,7 @@ func (o *Owner) askHolder(ctx context.Context, holder message.NodeID) bool {
 }
 
 // callLeaveLog returns nil if there is no fence or no answer. It makes a new connection, because an old one may fail for a reason that has passed.
-func (o *Owner) callLeaveLog(ctx context.Context, holder message.NodeID) *clusterpb.Fence {
+func (o *Primary) callLeaveLog(ctx context.Context, holder message.NodeID) *clusterpb.Fence {
 	address, ok := o.cfg.Port.Address(holder)
 	if !ok {
 		return nil
@@ -103,29 +103,15 @@ func (o *Owner) callLeaveLog(ctx context.Context, holder message.NodeID) *cluste
 	return resp.GetFence()
 }
 
-// LeaveLog returns the fence of the caller's replica. A replica without one is no longer recent, so it does not get one.
-func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
-	h, err := s.findCallersReplica(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer lock(h.control)()
-	if f := h.follower.Load(); f != nil && f.id == req.GetLog() {
-		h.stopFollower() // the next Hold restores the contact
-		h.contact.Store(nil)
-	}
-	return &clusterpb.LeaveLogResponse{Fence: h.describeFence()}, nil
-}
-
 // goAlone opens the gate although the store has a replica.
-func (o *Owner) goAlone() {
+func (o *Primary) goAlone() {
 	if (o.isLatest || o.markUncompared()) && o.unmarkInStep() {
 		o.gate.open()
 	}
 }
 
 // openWithoutReplica opens the gate of a store for which the metadata has no record. Outdated metadata may get one later.
-func (o *Owner) openWithoutReplica() {
+func (o *Primary) openWithoutReplica() {
 	if !o.isLatest && len(o.cfg.Metadata.Members()) > 1 {
 		o.markUncompared()
 	}

@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"net"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 	"github.com/mqadmin/mqadmin/internal/storage/quarantine"
 )
 
-// A damaged replica counts as missing, so its owner sends a snapshot. Its files stay until then. Their readable records are
-// used only if the owner's store is lost too: an owner that returns deletes the messages that the replica should have had.
+// A damaged replica counts as missing, so its primary sends a snapshot. Its files stay until then. Their readable records are
+// used only if the primary's store is lost too: a primary that returns deletes the messages that the replica should have had.
 
 // Copy is a replica that this node holds.
 type Copy struct {
@@ -73,7 +73,7 @@ func (h *Holder) ReportFailure(node message.NodeID, err error) {
 	replica := h.find(node)
 	defer lock(replica.control)()
 	if f := replica.follower.Load(); f != nil && f.last.Load() > 0 { // otherwise it may be receiving the snapshot
-		replica.stopFollower()
+		replica.notify(protocol.FollowerFailed{})
 	}
 	defer lock(replica.disk)()
 	if replica.replica != nil {
@@ -102,21 +102,12 @@ func (h *held) setDamagedAside() {
 	}
 }
 
-// Salvage is Freeze for a damaged replica. The result has neither a log nor a position. It returns ErrNoReplica for an intact one.
-func (h *Holder) Salvage(node message.NodeID) (Frozen, error) {
-	replica := h.find(node)
-	defer lock(replica.control)()
-	defer lock(replica.disk)()
-	switch {
-	case replica.isClosed:
-		return Frozen{}, net.ErrClosed
-	case replica.damage == nil:
-		return Frozen{}, ErrNoReplica
-	}
-	dir := temporaryPath(&h.cfg, "standin")
-	isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(&h.cfg, node), dir, h.cfg.Logger)
+// salvage copies the readable records of a damaged replica to a new directory. disk is held.
+func (h *held) salvage() (dir string, isIncomplete bool, err error) {
+	dir = temporaryPath(h.cfg, "standin")
+	isComplete, err := msgstore.Rebuild(h.cfg.FS, replicaPath(h.cfg, h.node), dir, h.cfg.Logger)
 	if err != nil {
-		return Frozen{}, errors.Join(err, h.cfg.FS.RemoveAll(dir))
+		return "", false, errors.Join(err, h.cfg.FS.RemoveAll(dir))
 	}
-	return Frozen{Dir: dir, Ended: replica.thawed.Next(), IsIncomplete: !isComplete}, nil
+	return dir, !isComplete, nil
 }

@@ -19,7 +19,7 @@ type follower struct {
 	stopped   latch.Latch
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
-	// copied is the Lineage.Copied that the owner has reported when the log began.
+	// copied is the Lineage.Copied that the primary has reported when the log began.
 	copied msgstore.Position
 }
 
@@ -78,7 +78,7 @@ func (f *follower) applyEntries(req *raft.AppendEntriesRequest) bool {
 
 // installSnapshot replaces the replica. The former one stays in place until the new one is complete.
 func (f *follower) installSnapshot(index uint64, archive *io.LimitedReader) error {
-	defer io.Copy(io.Discard, archive) //nolint:errcheck // the owner reads the answer only when it has sent everything
+	defer io.Copy(io.Discard, archive) //nolint:errcheck // the primary reads the answer only when it has sent everything
 	if index < f.last.Load() {
 		return errors.New("the snapshot is older than the replica")
 	}

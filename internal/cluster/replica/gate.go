@@ -14,10 +14,10 @@ import (
 // queue.ErrClosed, so its sender keeps it.
 var errStopping = fmt.Errorf("the node stops before its replica has the batch: %w", queue.ErrClosed)
 
-// gate is the msgstore.Log of the owner. While it is closed, a group is answered only when the holder has it. While it
+// gate is the msgstore.Log of the primary. While it is closed, a group is answered only when the holder has it. While it
 // is open, the local disk is enough.
 type gate struct {
-	// wake asks the Owner to look at the state. It does not block.
+	// wake asks the Primary to look at the state. It does not block.
 	wake func()
 
 	mu       sync.Mutex // guards the fields below

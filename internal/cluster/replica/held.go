@@ -6,14 +6,13 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"math"
 	"net"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -23,24 +22,19 @@ type held struct {
 	cfg  *Config
 	node message.NodeID
 
-	// control orders the starts and stops of followers. It is taken before disk, which a follower takes for each write.
+	// control orders the events of the state machine with their actions. It is taken before disk, which a follower takes for each write.
 	control  *semaphore.Weighted
 	follower atomic.Pointer[follower]
-	// At the last fence, the follower had endedLog and the replica had fencedLog; they differ during a snapshot. thawed is woken
-	// when another log begins. control guards them.
-	endedLog, fencedLog uint64
-	thawed              latch.Broadcast
-	rescuedLog          uint64 // see rescueTail; control guards it
+	thawed   latch.Broadcast // see Frozen.Ended; control guards it
+	// isRemoved: the replica was deleted, and no log has begun since.
+	isRemoved atomic.Bool
 
-	disk     *semaphore.Weighted
+	disk     *semaphore.Weighted // guards the fields below
+	state    protocol.Holder
+	isLoaded bool              // state has the takeover of former processes
 	isClosed bool              // this node stops, so the replica is not opened again
 	damage   error             // why the replica cannot be opened until it is replaced
 	replica  *msgstore.Replica // nil while it is not open
-	// reopenedAt is the position of the replica when its node last started. A seal at this position has been broken.
-	reopenedAt msgstore.Position
-	contact    atomic.Pointer[contact] // the last one
-	// isRemoved: the replica was deleted, and no log has begun since.
-	isRemoved atomic.Bool
 }
 
 // lock takes a semaphore that is held while the disk works, and returns the function that releases it.
@@ -92,56 +86,15 @@ func (h *held) describe() (msgstore.StoreID, msgstore.Progress, error) {
 	return h.replica.Store(), h.replica.Progress(), nil
 }
 
-// hold answers a HoldRequest of the replica's node.
-func (h *held) hold(req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
-	defer lock(h.control)()
-	fence := h.describeFence()
-	store, progress, err := h.describe()
-	copied := msgstore.Position(req.GetCopied())
-	switch {
-	case err != nil:
-		return nil, err
-	case progress.Copied > 0 && uint64(store) != req.GetStore():
-		return &clusterpb.HoldResponse{Required: math.MaxUint64}, nil
-	case copied < progress.Copied:
-		return &clusterpb.HoldResponse{Required: uint64(progress.Copied)}, nil
-	case req.GetLog() == 0:
-		h.breakSeal()
-		return &clusterpb.HoldResponse{Fence: fence}, nil
-	case req.GetLog() == h.endedLog || req.GetLog() == h.fencedLog || h.isFenced(req.GetLog()):
-		return &clusterpb.HoldResponse{LogEnded: true, Fence: fence}, nil
-	}
-	if err := cmp.Or(h.cfg.Store.Err(), h.rescueTail(req, fence)); err != nil {
-		return nil, err
-	}
-	h.thawed.Wake()
-	h.stopFollower()
-	if err := h.followSeal(req); err != nil {
-		return nil, err
-	}
-	if _, progress, err = h.describe(); err != nil { // the former follower may have advanced meanwhile
-		return nil, err
-	}
-	if progress.Log == req.GetLog() {
-		h.recordContact(progress.Log)
-	} else {
-		progress.Index = 0
-	}
-	h.follower.Store(startFollower(h, req.GetLog(), progress.Index, copied))
-	h.isRemoved.Store(false)
-	return &clusterpb.HoldResponse{Fence: fence}, nil
-}
-
-// stopFollower stops the follower, if there is one. control is held.
-func (h *held) stopFollower() {
-	if f := h.follower.Swap(nil); f != nil {
-		f.stop()
-	}
-}
+// errNotFollowing fails a request that has reached a follower while it was being stopped.
+var errNotFollowing = errors.New("the replica no longer follows this log")
 
 // apply writes the changes of a log up to index to the replica.
 func (h *held) apply(list []msgstore.Changes, log, index uint64) (err error) {
 	defer lock(h.disk)()
+	if !h.state.Follows(log) {
+		return errNotFollowing
+	}
 	defer func() { h.reportFailure(err) }()
 	if err := errors.Join(h.cfg.Store.Err(), h.open()); err != nil {
 		return err
@@ -165,50 +118,23 @@ func (h *held) install(dir string, p msgstore.Progress) error {
 		return err
 	}
 	defer lock(h.disk)()
+	if !h.state.Follows(p.Log) {
+		return errNotFollowing
+	}
 	h.closeReplica()
 	h.setDamagedAside()
 	if err := replaceDirectory(h.cfg, replicaPath(h.cfg, h.node), dir); err != nil {
 		return err
 	}
-	h.recordContact(p.Log)
+	h.state, _ = h.state.Step(protocol.HolderView{Stalls: h.cfg.Stalls.Count()}, protocol.SnapshotInstalled{Log: p.Log})
 	return h.open()
 }
 
-// reportFailure logs an error of this node's disk. The owner logs a connection that has ended.
+// reportFailure logs an error of this node's disk. The primary logs a connection that has ended.
 func (h *held) reportFailure(err error) {
-	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errNotFollowing) {
 		h.cfg.Logger.Warn("could not write the second copy of another node's message store", "node", h.cfg.nameOf(h.node), "error", err)
 	}
-}
-
-// Frozen is a checkpoint of a replica that no longer follows its log.
-type Frozen struct {
-	// Dir can be opened as a message store. The caller deletes it.
-	Dir string
-	// Log is the last log that the replica has followed, up to Position.
-	Log      uint64
-	Position msgstore.Position
-	// Ended is closed when the node has returned and begins another log, or the replica is deleted.
-	Ended <-chan struct{}
-	// IsIncomplete: the replica was damaged, and has lost records.
-	IsIncomplete bool
-}
-
-// ErrNoReplica means that this node has no usable replica of a store.
-var ErrNoReplica = errors.New("this node has no current copy of the message store")
-
-// freeze calls fence, and takes a checkpoint before another log can begin.
-func (h *held) freeze(fence func() error) (Frozen, error) {
-	defer lock(h.control)()
-	if err := fence(); err != nil {
-		return Frozen{}, err
-	}
-	defer lock(h.disk)()
-	if err := h.open(); err != nil {
-		return Frozen{}, err
-	}
-	dir, err := h.checkpoint("standin")
-	return Frozen{Dir: dir, Log: h.replica.Progress().Log, Position: h.replica.Position(), Ended: h.thawed.Next()}, err
 }
 
 // checkpointStore is checkpoint for a replica that has to be that of a certain store.
@@ -232,8 +158,7 @@ func (h *held) checkpoint(purpose string) (string, error) {
 // close stops the follower and closes the replica for good.
 func (h *held) close() {
 	defer lock(h.control)()
-	h.thawed.Wake()
-	h.stopFollower()
+	h.notify(protocol.Released{})
 	defer lock(h.disk)()
 	h.closeReplica()
 	h.isClosed = true
@@ -245,11 +170,10 @@ func (h *held) removeIf(isUnused func() bool) error {
 	if !isUnused() {
 		return nil
 	}
-	h.thawed.Wake()
-	h.stopFollower()
+	h.notify(protocol.Released{})
 	defer lock(h.disk)()
 	h.closeReplica()
-	_ = h.cfg.FS.Remove(h.fencePath()) // if it stays, it names a log that has ended
+	h.deleteTakeover()
 	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))
 	h.isRemoved.Store(err == nil)
 	h.damage = nil

@@ -21,8 +21,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // cleanInterval is the time between two searches for replicas that are no longer needed.
@@ -67,15 +69,8 @@ func (h *Holder) list() []*held {
 	return slices.Collect(maps.Values(h.held))
 }
 
-// Freeze ends the log of a node's replica, and returns a checkpoint of the replica. It returns ErrNoReplica if there is none,
-// or if accept returns false.
-func (h *Holder) Freeze(node message.NodeID, accept func(Contents) bool) (Frozen, error) {
-	replica := h.find(node)
-	return replica.freeze(func() error { return replica.fenceForUse(accept) })
-}
-
 // Checkpoint copies the replica of a node's store to a directory that can be opened as a message store, and that the caller
-// deletes. Unlike Freeze, it does not end the log of the replica. It returns ErrNoReplica for the replica of another store.
+// deletes. It needs no takeover, so no message may be delivered from it. It returns ErrNoReplica for the replica of another store.
 func (h *Holder) Checkpoint(node message.NodeID, store uint64) (dir string, err error) {
 	return h.find(node).checkpointStore(store, "backup")
 }
@@ -101,6 +96,22 @@ func (h *Holder) Run(ctx context.Context) {
 		replica.close()
 	}
 	wg.Wait()
+}
+
+// watchStalls runs until ctx ends.
+func (h *Holder) watchStalls(ctx context.Context) {
+	for ctx.Err() == nil {
+		stalled := h.cfg.Stalls.Next()
+		for _, replica := range h.list() {
+			unlock := lock(replica.control)
+			replica.notify(protocol.Stalled{})
+			unlock()
+		}
+		select {
+		case <-stalled:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // dispatchConn passes a connection to the follower of the log that it names.
@@ -147,7 +158,7 @@ func (h *Holder) isUnused(replica *held) bool {
 	return err == nil && slices.ContainsFunc(h.cfg.Metadata.Replicas(), func(r state.Replica) bool { return r.Store == uint64(store) && !r.Behind })
 }
 
-// RegisterGRPC adds the calls of owners to the server of the cluster port.
+// RegisterGRPC adds the calls of primaries to the server of the cluster port.
 func (h *Holder) RegisterGRPC(r grpc.ServiceRegistrar) {
 	clusterpb.RegisterReplicaServiceServer(r, service{h: h})
 }
@@ -175,7 +186,26 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if !cadence.Await(ctx, commitPoll, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
-	return h.hold(req)
+	defer lock(h.control)()
+	answer, err := h.handle(protocol.HoldRequested{
+		Store: msgstore.StoreID(req.GetStore()), Copied: msgstore.Position(req.GetCopied()), Log: req.GetLog(),
+		After: msgstore.Position(req.GetSeal()), FirstPosition: msgstore.Position(req.GetFirstPosition()), SentLog: req.GetSentLog(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &clusterpb.HoldResponse{Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover)}, nil
+}
+
+// LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.
+func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
+	h, err := s.findCallersReplica(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer lock(h.control)()
+	answer, err := h.handle(protocol.LeaveRequested{Log: req.GetLog()})
+	return &clusterpb.LeaveLogResponse{Fence: takeoverToPB(answer.Takeover)}, err
 }
 
 // findCallersReplica returns the replica of the member that has made a call.

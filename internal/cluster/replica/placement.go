@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// placement chooses the holder of this node's replica. Only Owner.Run uses it.
+// placement chooses the holder of this node's replica. Only Primary.Run uses it.
 type placement struct {
 	cfg *Config
 	// zones are those of the members, as they have reported them since their last start.
@@ -92,7 +92,7 @@ func (p *placement) hasFailed(holder message.NodeID, s *stream) bool {
 	if p.failing != holder {
 		p.failing, p.failingSince = holder, time.Now()
 	}
-	return time.Since(p.failingSince) >= p.cfg.Settings().ReplaceAfter
+	return time.Since(p.failingSince) >= p.cfg.Host.Settings().ReplaceAfter
 }
 
 // listCandidates returns the other members that can be reached.

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -33,7 +34,7 @@ const fetchRetry = 2 * time.Second
 
 // checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
 // cannot be reached, only the metadata can show that the store is outdated, and the node then waits for the holder.
-func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
+func (o *Primary) checkStore(ctx context.Context, record state.Replica) bool {
 	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
 	if !isOutdated && o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
 		var err error
@@ -53,7 +54,7 @@ func (o *Owner) checkStore(ctx context.Context, record state.Replica) bool {
 }
 
 // markOutdated keeps the store and its spools from having any effect until they are replaced.
-func (o *Owner) markOutdated() {
+func (o *Primary) markOutdated() {
 	o.gate.close()
 	o.cfg.Port.StopSending()
 	o.isOutdated.Store(true)
@@ -61,7 +62,7 @@ func (o *Owner) markOutdated() {
 
 // compareStore asks a holder whether the store is outdated. It waits for the answer, however slow the holder is, or until the
 // connection fails. Only the first comparison is made without a link, which has had no time to come up then.
-func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
+func (o *Primary) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
 	wasUp := o.cfg.Port.IsUp(holder)
 	if o.checked.IsClosed() && !wasUp {
 		return false, errHolderDown
@@ -78,7 +79,7 @@ func (o *Owner) compareStore(ctx context.Context, holder message.NodeID) (bool, 
 }
 
 // callHold adds the lineage of the store to a request. isOutdated says that the replica has messages that the store has lost.
-func (o *Owner) callHold(ctx context.Context, holder message.NodeID, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, isOutdated bool, err error) {
+func (o *Primary) callHold(ctx context.Context, holder message.NodeID, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, isOutdated bool, err error) {
 	conn, err := o.awaitConn(ctx, holder)
 	if err != nil {
 		return nil, false, err
@@ -91,7 +92,7 @@ func (o *Owner) callHold(ctx context.Context, holder message.NodeID, req *cluste
 }
 
 // awaitConn is Port.Conn for a node that may be starting, whose port has not learned the members yet.
-func (o *Owner) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
+func (o *Primary) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
 	cadence.Await(ctx, commitPoll, func() bool {
 		conn, err = o.cfg.Port.Conn(ctx, holder)
 		return !errors.Is(err, peer.ErrUnknownNode) || !o.cfg.isMember(holder)
@@ -101,7 +102,7 @@ func (o *Owner) awaitConn(ctx context.Context, holder message.NodeID) (conn *grp
 
 // compareWithHolders is compareStore for a record. After a start during a change of holder, the new holder may have
 // nothing to compare with, so the former one is asked too.
-func (o *Owner) compareWithHolders(ctx context.Context, record state.Replica) (bool, error) {
+func (o *Primary) compareWithHolders(ctx context.Context, record state.Replica) (bool, error) {
 	isOutdated, err := o.compareStore(ctx, record.Holder)
 	if err != nil || isOutdated || record.FormerHolder == 0 || o.isVerified.Load() {
 		return isOutdated, err
@@ -110,7 +111,7 @@ func (o *Owner) compareWithHolders(ctx context.Context, record state.Replica) (b
 }
 
 // markUncompared reports whether uncomparedFile is on the disk. If it cannot be written, neither can a batch.
-func (o *Owner) markUncompared() bool {
+func (o *Primary) markUncompared() bool {
 	if !o.isUncompared {
 		err := atomicfile.MkdirAll(o.cfg.FS, o.cfg.Dir, 0o750)
 		o.isUncompared = err == nil && atomicfile.Replace(o.cfg.FS, o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile), nil) == nil
@@ -119,7 +120,7 @@ func (o *Owner) markUncompared() bool {
 }
 
 // unmarkUncompared ignores errors, because a file that stays only makes a later recovery ask for the operator.
-func (o *Owner) unmarkUncompared() {
+func (o *Primary) unmarkUncompared() {
 	if o.isUncompared {
 		_ = o.cfg.FS.Remove(o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile))
 		_ = atomicfile.SyncDir(o.cfg.FS, o.cfg.Dir)
@@ -128,11 +129,11 @@ func (o *Owner) unmarkUncompared() {
 }
 
 // IsRecovering reports whether the store has lost messages, and is therefore about to be replaced.
-func (o *Owner) IsRecovering() bool { return o.isOutdated.Load() }
+func (o *Primary) IsRecovering() bool { return o.isOutdated.Load() }
 
 // recoverStore fetches the replica in place of an outdated store, unless the store has messages of its own. It tries until
 // ctx ends, because the holder has the only copy of some messages.
-func (o *Owner) recoverStore(ctx context.Context) {
+func (o *Primary) recoverStore(ctx context.Context) {
 	if o.stopStream(); o.unmatched != nil {
 		o.matchFence(ctx)
 		return
@@ -144,7 +145,7 @@ func (o *Owner) recoverStore(ctx context.Context) {
 	holder := o.cfg.nameOf(record.Holder)
 	if !o.cfg.Store.NeedsRepair() && o.mayHaveOwnMessages(record) {
 		o.markUncompared() // the next process has to refuse too
-		o.cfg.OnDiverged(holder)
+		o.cfg.Host.OnDiverged(holder)
 		return
 	}
 	o.cfg.Logger.Warn("the message store is damaged, empty or older than its second copy; replacing it with the copy", "holder", holder)
@@ -153,12 +154,12 @@ func (o *Owner) recoverStore(ctx context.Context) {
 		isExact, err = o.fetchFrom(ctx, record.FormerHolder)
 	}
 	if err == nil || errors.Is(err, ErrNoReplica) { // without a replica, the next start continues with what the store has
-		o.cfg.OnFetched(isExact)
+		o.cfg.Host.OnFetched(isExact)
 	}
 }
 
 // fetchFrom repeats fetchReplica until it succeeds, ctx ends, or the result is ErrNoReplica.
-func (o *Owner) fetchFrom(ctx context.Context, holder message.NodeID) (isExact bool, err error) {
+func (o *Primary) fetchFrom(ctx context.Context, holder message.NodeID) (isExact bool, err error) {
 	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
 		pause := fetchRetry
 		switch isExact, err := fetchReplica(ctx, &o.cfg, holder, nil); {
@@ -180,7 +181,7 @@ func (o *Owner) fetchFrom(ctx context.Context, holder message.NodeID) (isExact b
 
 // mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An
 // earlier state of the same store has none, unless it has been used since it was put back.
-func (o *Owner) mayHaveOwnMessages(record state.Replica) bool {
+func (o *Primary) mayHaveOwnMessages(record state.Replica) bool {
 	isUnchanged := !o.isUncompared && !o.isLatest
 	if isUnchanged && record.Store == uint64(o.cfg.Store.Lineage().Store) {
 		return false
@@ -251,7 +252,7 @@ func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream cluster
 	if err != nil {
 		return err
 	}
-	frozen, err := s.h.freezeForOwner(h, req.GetFence())
+	frozen, err := h.freezeForPrimary(req.GetFence())
 	if errors.Is(err, ErrNoReplica) {
 		return status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
@@ -262,7 +263,7 @@ func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream cluster
 	if err != nil {
 		return err
 	}
-	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Settings), cfg.FS, frozen.Dir, headers); err != nil {
+	if err := writeArchive(limitRate(stream.Context(), fetchWriter{stream}, cfg.Host.Settings), cfg.FS, frozen.Dir, headers); err != nil {
 		s.h.ReportFailure(h.node, err)
 		return err
 	}
@@ -270,13 +271,10 @@ func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream cluster
 	return stream.Send(&clusterpb.FetchReplicaResponse{Exact: cfg.hasCurrentMetadata() && r.Log == frozen.Log && !r.Behind && !r.MayGoAlone})
 }
 
-// freezeForOwner returns the checkpoint for FetchReplica. An owner that names no fence has lost its store, and takes whatever is left.
-func (h *Holder) freezeForOwner(replica *held, fence *clusterpb.Fence) (Frozen, error) {
-	f, err := replica.freeze(func() error { return replica.fence(func(Contents) bool { return true }) })
-	switch {
-	case fence == nil && errors.Is(err, ErrNoReplica):
-		return h.Salvage(replica.node)
-	case fence != nil && err == nil && !isAtFence(fence, f.Log, f.Position):
+// freezeForPrimary returns the checkpoint for FetchReplica. A primary that names no takeover has lost its store, and takes whatever is left.
+func (h *held) freezeForPrimary(fence *clusterpb.Fence) (Frozen, error) {
+	f, err := h.freeze(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary})
+	if fence != nil && err == nil && !isAtFence(fence, f.Log, f.Position) {
 		return Frozen{}, errors.Join(ErrNoReplica, h.cfg.FS.RemoveAll(f.Dir))
 	}
 	return f, err

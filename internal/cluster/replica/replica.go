@@ -1,15 +1,15 @@
 // Package replica keeps a second copy of each node's message store on another node, the holder.
 //
-// Each node runs an Owner for its own store and a Holder for the stores of other nodes. The Owner sends the changes of its
+// Each node runs a Primary for its own store and a Holder for the stores of other nodes. The Primary sends the changes of its
 // store as a log, and lets the store answer a batch only when the holder has it too,
 // or when the metadata says that the replica is behind. Package standin serves the queues of a node that is down from its
 // replica. DESIGN.md has the rules.
 //
-//	owner.go, placement.go   which node holds the replica, and what the metadata says about it
+//	primary.go, placement.go which node holds the replica, and what the metadata says about it
 //	gate.go, alone.go        when a batch is answered
-//	stream.go, transport.go  how the owner sends the log, with log.go and snapshot.go
+//	stream.go, transport.go  how the primary sends the log, with log.go and snapshot.go
 //	holder.go, follower.go   the other side, with directory.go
-//	seal.go, fence.go        a planned restart, and whether a replica may be used
+//	seal.go, takeover.go     a planned restart, and whether a replica may be used
 //	tail.go                  the store continues from a replica that was used
 //	recover.go               an empty, outdated or damaged store is replaced by its replica
 //	damage.go                a damaged replica is replaced by a snapshot
@@ -47,7 +47,26 @@ type Settings struct {
 	MaxLogBytes int64
 }
 
-// Config holds the settings and dependencies of an Owner and a Holder.
+// Host is the node in which a Primary and a Holder run.
+type Host interface {
+	// Settings returns the present settings.
+	Settings() Settings
+	// OnTakeover is called once for each takeover of this node's store that this process learns of. If the gate is closed, it
+	// stays so until the call returns, so the method must not wait for a batch.
+	OnTakeover(Takeover)
+	// OnSuperseded is called when the node has to be opened again to continue from a replica that was taken over. All unanswered
+	// batches then fail with queue.ErrClosed. No acknowledged write is lost.
+	OnSuperseded()
+	// OnFetched is called when the replica has been fetched because the store has lost messages. The node has to be opened again
+	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.
+	OnFetched(isExact bool)
+	// OnDiverged is called when the store and its replica each may have messages that the other lacks. The process has to end.
+	OnDiverged(holder string)
+	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
+	RescueTail(dir string, after msgstore.Position) error
+}
+
+// Config holds the settings and dependencies of a Primary and a Holder.
 type Config struct {
 	Self message.NodeID
 	Zone string
@@ -58,20 +77,7 @@ type Config struct {
 	Metadata *meta.Store
 	Port     *peer.Port
 	Stalls   *stall.Detector
-	Settings func() Settings
-	// OnFetched is called when the replica has been fetched because Store has lost messages. The node has to be opened again
-	// with FetchedDir as the replacement of its store. Unless isExact is set, the replica may lack messages too.
-	OnFetched func(isExact bool)
-	// OnCopyUsed is called when this process learns that its replica was fenced, once for each fence. If the gate is closed, it
-	// stays so until the call returns, so the function must not wait for a batch.
-	OnCopyUsed func()
-	// OnSuperseded is called when the node has to be opened again to continue from its fenced replica. All unanswered
-	// batches then fail with queue.ErrClosed. No acknowledged write is lost.
-	OnSuperseded func()
-	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
-	RescueTail func(dir string, after msgstore.Position) error
-	// OnDiverged is called when Store and its replica each may have messages that the other lacks. The process has to end.
-	OnDiverged func(holder string)
+	Host     Host
 	// KeepDamagedBytes limits the damaged files that are kept.
 	KeepDamagedBytes int64
 	Metrics          *metrics.Registry

@@ -6,9 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // This file ends a log at a planned stop, and continues it after the restart.
@@ -17,7 +15,7 @@ import (
 var ErrNoCopy = errors.New("the message store has no second copy")
 
 // AwaitCurrent waits until the replica is current. It fails if the holder does not follow the log.
-func (o *Owner) AwaitCurrent(ctx context.Context) error {
+func (o *Primary) AwaitCurrent(ctx context.Context) error {
 	for {
 		record, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 		s := o.gate.state().stream
@@ -35,7 +33,7 @@ func (o *Owner) AwaitCurrent(ctx context.Context) error {
 }
 
 // Seal ends all writes to the store, and returns when the holder knows that its replica is final.
-func (o *Owner) Seal(ctx context.Context) error {
+func (o *Primary) Seal(ctx context.Context) error {
 	if err := o.cfg.Store.Seal(ctx); err != nil {
 		return err
 	}
@@ -54,39 +52,8 @@ func (o *Owner) Seal(ctx context.Context) error {
 // continueLog begins a log that follows the last group of the previous process. It collects all changes until beginLog has
 // recorded it, so a holder that has the same group needs no snapshot. A store that is neither sealed nor in step may have been
 // repaired, or written by an older version.
-func (o *Owner) continueLog(holder message.NodeID) {
+func (o *Primary) continueLog(holder message.NodeID) {
 	if at := o.cfg.Store.OpenedAt(); at != 0 && (o.inStepLog != 0 || o.cfg.Store.SealedAt() != 0) {
 		o.startStream(holder, newLogID(), at)
 	}
 }
-
-// followSeal lets a replica follow a log that begins at its position. control is held.
-func (h *held) followSeal(req *clusterpb.HoldRequest) error {
-	defer lock(h.disk)()
-	r := h.replica
-	if r == nil || r.Progress().Log == req.GetLog() || uint64(r.Store()) != req.GetStore() || uint64(r.Position()) != req.GetSeal() || !r.IsComplete() {
-		return nil
-	}
-	return r.Apply(nil, msgstore.Progress{Log: req.GetLog(), Index: 1, Copied: r.Progress().Copied})
-}
-
-// isSealed reports whether the replica is final, as far as this node knows. An unreadable seal does not count.
-func (h *held) isSealed() bool {
-	defer lock(h.disk)()
-	if h.replica == nil || h.reopenedAt == h.replica.Position() {
-		return false
-	}
-	isSealed, err := h.replica.IsSealed()
-	return isSealed && err == nil
-}
-
-// breakSeal records that the node runs again, and may acknowledge messages that the replica lacks.
-func (h *held) breakSeal() {
-	defer lock(h.disk)()
-	if h.replica != nil {
-		h.reopenedAt = h.replica.Position()
-	}
-}
-
-// IsSealed reports whether a node has sealed its replica here, and has not been heard of since.
-func (h *Holder) IsSealed(node message.NodeID) bool { return h.find(node).isSealed() }

@@ -31,12 +31,12 @@ const (
 
 // stream sends one log to one holder. It ends when the process does, when the holder changes, or when changes are missing.
 type stream struct {
-	o      *Owner
+	o      *Primary
 	id     uint64 // of the log
 	holder message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
 	seal    msgstore.Position
-	sentLog uint64 // Owner.sentLog when the log began
+	sentLog uint64 // Primary.sentLog when the log began
 	// isRecorded: the metadata names the log, so the holder accepts it.
 	isRecorded atomic.Bool
 
@@ -61,10 +61,10 @@ type stream struct {
 }
 
 // startStream begins a log, and connects it to the gate.
-func (o *Owner) startStream(holder message.NodeID, id uint64, seal msgstore.Position) {
+func (o *Primary) startStream(holder message.NodeID, id uint64, seal msgstore.Position) {
 	cfg := &o.cfg
 	s := &stream{o: o, id: id, holder: holder, seal: seal, last: seal, sentLog: o.sentLog, appended: make(chan struct{}, 1), log: changeLog{
-		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Settings().MaxLogBytes }, logger: cfg.Logger,
+		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Host.Settings().MaxLogBytes }, logger: cfg.Logger,
 		start: mark{1, seal}, isKeeping: seal != 0,
 	}}
 	s.transport = newTransport(s.dial, cfg.Logger)
@@ -74,7 +74,7 @@ func (o *Owner) startStream(holder message.NodeID, id uint64, seal msgstore.Posi
 }
 
 // stopStream ends the log, if there is one.
-func (o *Owner) stopStream() {
+func (o *Primary) stopStream() {
 	if s := o.stream; s != nil {
 		o.gate.update(func() { o.gate.stream = nil })
 		s.transport.stop()
@@ -210,11 +210,11 @@ func (s *stream) sendSnapshot(ctx context.Context) error {
 	r, w := io.Pipe()
 	var archiving sync.WaitGroup
 	archiving.Go(func() {
-		err := writeArchive(limitRate(ctx, w, cfg.Settings), cfg.FS, dir, headers)
+		err := writeArchive(limitRate(ctx, w, cfg.Host.Settings), cfg.FS, dir, headers)
 		w.CloseWithError(err)
 		cfg.Store.ReportFailure(err)
 	})
-	err = s.transport.sendSnapshot(end.index, r, size, cfg.Settings().Rate)
+	err = s.transport.sendSnapshot(end.index, r, size, cfg.Host.Settings().Rate)
 	_ = r.Close() // ends the archive if the node has not read all of it
 	if archiving.Wait(); err != nil {
 		return fmt.Errorf("the node did not receive the message store: %w", err)

@@ -17,14 +17,14 @@ import (
 // This file makes the store equal to a replica that was fenced. Clients may have repeated their unanswered requests on other
 // nodes, so the store must have exactly those requests that the replica had.
 
-func (o *Owner) recordFence(f *clusterpb.Fence) {
+func (o *Primary) recordFence(f *clusterpb.Fence) {
 	if f != nil {
 		o.reportedFence.Store(f)
 	}
 }
 
 // checkFence reports whether this process may continue with its store, as far as the known fences show.
-func (o *Owner) checkFence(record state.Replica) bool {
+func (o *Primary) checkFence(record state.Replica) bool {
 	f := o.reportedFence.Swap(nil)
 	if record.Fenced != 0 {
 		f = &clusterpb.Fence{Log: record.Log, Position: record.Fenced}
@@ -33,7 +33,7 @@ func (o *Owner) checkFence(record state.Replica) bool {
 		return true
 	}
 	o.usedLog = f.GetLog()
-	o.cfg.OnCopyUsed()
+	o.cfg.Host.OnTakeover(takeoverFromPB(f))
 	switch at := msgstore.Position(f.GetPosition()); {
 	case f.GetLog() != o.inStepLog && !o.precedesFence(record, f): // the store may have been alone
 	case at < max(o.cfg.Store.Lineage().Copied, o.gate.state().accepted): // the holder has lost groups that it had confirmed
@@ -47,13 +47,13 @@ func (o *Owner) checkFence(record state.Replica) bool {
 
 // precedesFence reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder
 // that has just reported the fence is sure to have the rest.
-func (o *Owner) precedesFence(record state.Replica, f *clusterpb.Fence) bool {
+func (o *Primary) precedesFence(record state.Replica, f *clusterpb.Fence) bool {
 	return !o.isUnmarked && record.Fenced == 0 && record.Log == f.GetLog() && uint64(o.firstPosition) < f.GetPosition() && !o.cfg.Metadata.HasLegacyLevel()
 }
 
 // matchFence prepares the store for the next opening, and ends this one. The next process compares the positions again, so
 // a step that fails here is repeated there.
-func (o *Owner) matchFence(ctx context.Context) {
+func (o *Primary) matchFence(ctx context.Context) {
 	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
 	o.cfg.Logger.Warn("the second copy of the message store was used while this node was unreachable; continuing from the state of the copy",
 		"holder", o.cfg.nameOf(record.Holder))
@@ -64,14 +64,14 @@ func (o *Owner) matchFence(ctx context.Context) {
 	} else if !o.fetchFenced(ctx, record.Holder) {
 		return
 	}
-	o.cfg.OnSuperseded()
+	o.cfg.Host.OnSuperseded()
 	o.cfg.Store.Halt(errStopping)
 	o.gate.update(func() { o.gate.isStopping = true })
 }
 
 // fetchFenced fetches the tail of the replica, or all of it if that is not enough. If the replica is lost, the store stays as
 // it is. It returns false if ctx has ended.
-func (o *Owner) fetchFenced(ctx context.Context, holder message.NodeID) bool {
+func (o *Primary) fetchFenced(ctx context.Context, holder message.NodeID) bool {
 	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
 		err := o.replaceTail(ctx, holder)
 		if errors.Is(err, msgstore.ErrOtherBase) {
@@ -98,7 +98,7 @@ func (o *Owner) fetchFenced(ctx context.Context, holder message.NodeID) bool {
 }
 
 // replaceTail asks the holder only if the store cannot go back to the fence by itself.
-func (o *Owner) replaceTail(ctx context.Context, holder message.NodeID) error {
+func (o *Primary) replaceTail(ctx context.Context, holder message.NodeID) error {
 	if o.cfg.Store.DropTail(msgstore.Position(o.unmatched.GetPosition())) == nil {
 		return nil
 	}
@@ -134,27 +134,4 @@ func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest)
 
 func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {
 	return f.GetLog() == log && f.GetPosition() == uint64(p)
-}
-
-// rescueTail precedes the log that replaces a fenced replica. The replica can have a group that never reached the disk of its node, and
-// a publisher may have been acknowledged from it. A node that has gone on alone keeps its store, so this node has to take those
-// messages. control is held.
-func (h *held) rescueTail(req *clusterpb.HoldRequest, f *clusterpb.Fence) error {
-	after, first := req.GetCopied(), req.GetFirstPosition()
-	switch {
-	case f == nil || f.GetLog() == h.rescuedLog || f.GetLog() == req.GetSentLog() || first == 0:
-		return nil
-	case first < f.GetPosition():
-		after = first
-	case first <= f.GetPosition()+1 || after >= f.GetPosition(): // the groups of a later process would have higher positions
-		return nil
-	}
-	dir, err := h.checkpointStore(req.GetStore(), "tail")
-	if err == nil {
-		err = errors.Join(h.cfg.RescueTail(dir, msgstore.Position(after)), h.cfg.FS.RemoveAll(dir))
-	}
-	if err == nil || errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) { // only a snapshot helps then
-		h.rescuedLog = f.GetLog()
-	}
-	return err
 }

@@ -17,15 +17,15 @@ import (
 // A log travels in the requests of Raft's network transport. It has one writer for its whole life, so it needs no Raft instance, and
 // its servers and its term are constants.
 const (
-	ownerID  = "owner"
-	holderID = "holder"
-	term     = 2
+	primaryID = "owner"
+	holderID  = "holder"
+	term      = 2
 )
 
 // requestTimeout limits one request to the holder. The transport extends it for a snapshot.
 const requestTimeout = 10 * time.Second
 
-// transport is one end of a log, and the raft.StreamLayer below it. Only the owner dials.
+// transport is one end of a log, and the raft.StreamLayer below it. Only the primary dials.
 type transport struct {
 	raft     *raft.NetworkTransport
 	ctx      context.Context // ends with stop, and closes all connections
@@ -44,7 +44,7 @@ func newTransport(dial func(context.Context) (net.Conn, error), logger *slog.Log
 func (t *transport) stop() { _ = t.raft.Close() } // calls Close, which cannot fail
 
 func newHeader() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(ownerID), Addr: []byte(ownerID)}
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(primaryID), Addr: []byte(primaryID)}
 }
 
 // errGap means that the holder needs a snapshot.
@@ -72,7 +72,7 @@ func (t *transport) sendSnapshot(index uint64, archive io.Reader, size, bytesPer
 	if t.raft.TimeoutScale = raft.DefaultTimeoutScale; bytesPerSecond > 0 {
 		t.raft.TimeoutScale = int(min(float64(bytesPerSecond)*requestTimeout.Seconds()/4, raft.DefaultTimeoutScale))
 	}
-	servers := []raft.Server{{ID: ownerID, Address: ownerID}, {ID: holderID, Address: holderID, Suffrage: raft.Nonvoter}}
+	servers := []raft.Server{{ID: primaryID, Address: primaryID}, {ID: holderID, Address: holderID, Suffrage: raft.Nonvoter}}
 	return t.raft.InstallSnapshot(holderID, holderID, &raft.InstallSnapshotRequest{
 		RPCHeader: newHeader(), SnapshotVersion: raft.SnapshotVersionMax, Term: term, LastLogIndex: index, LastLogTerm: term,
 		Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: servers}), ConfigurationIndex: 1, Size: size,

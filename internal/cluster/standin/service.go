@@ -150,7 +150,7 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 		return nil, err
 	}
 	resp.Store, resp.Log = record.Store, record.Log // no position; see state.CopiedQueue
-	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.IsSealed(node))
+	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.Describe(node).IsSealed)
 	return resp, nil
 }
 
@@ -176,9 +176,10 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 		in.end()
 		<-in.closed
 	}
-	frozen, err := s.cfg.Holder.Freeze(node, isUsable(record, isMember))
-	if errors.Is(err, replica.ErrNoReplica) && !isMember {
-		frozen, err = s.cfg.Holder.Salvage(node)
+	var frozen replica.Frozen
+	takeover, err := s.cfg.Holder.TakeOver(replica.TakeoverRequest{Node: node})
+	if err == nil {
+		frozen, err = s.cfg.Holder.Freeze(node, takeover)
 	}
 	if errors.Is(err, replica.ErrNoReplica) {
 		return nil, record, errNoReplica
@@ -192,18 +193,11 @@ func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, stat
 	return in, record, err
 }
 
-// isUsable returns the test of a replica against its record.
-func isUsable(record state.Replica, isMember bool) func(replica.Contents) bool {
-	return func(c replica.Contents) bool {
-		return c.Store == record.Store && (!isMember || c.Log == record.Log && (c.IsRecent || !record.MayGoAlone))
-	}
-}
-
 // Fence reports whether this node has a usable replica of a member that is down. If so, the replica stays usable until the
 // member returns.
 func (s *Service) Fence(node message.NodeID) bool {
-	record, ok := s.cfg.Meta.Replica(node)
-	return ok && record.Holder == s.cfg.Self && !record.Behind && s.cfg.Holder.Fence(node, isUsable(record, true)) == nil
+	_, err := s.cfg.Holder.TakeOver(replica.TakeoverRequest{Node: node})
+	return err == nil
 }
 
 // errNoReplica has the code by which the owner of a session knows that asking again is of no use.

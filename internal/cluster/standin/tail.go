@@ -14,7 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// RescueTail is replica.Config.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
+// RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
 func (s *Service) RescueTail(dir string, after msgstore.Position) (failure error) {
 	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
 	if err != nil {

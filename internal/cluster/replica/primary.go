@@ -17,11 +17,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// updateInterval is the time between two updates when nothing wakes the Owner.
+// updateInterval is the time between two updates when nothing wakes the Primary.
 const updateInterval = 500 * time.Millisecond
 
-// Owner keeps a replica of this node's message store on another node. Its exported methods may be called from any goroutine.
-type Owner struct {
+// Primary keeps a replica of this node's message store on another node. Its exported methods may be called from any goroutine.
+type Primary struct {
 	cfg       Config
 	gate      gate
 	woken     chan struct{}
@@ -68,10 +68,10 @@ type Owner struct {
 	placement         placement
 }
 
-// NewOwner returns an Owner. If the store has a replica, it answers no batch from now on until Run allows it.
-func NewOwner(cfg Config) *Owner {
-	o := &Owner{cfg: cfg, woken: make(chan struct{}, 1), firstPosition: cfg.Store.Lineage().Position}
-	o.gate.timeout, o.gate.wake = cfg.Settings().Timeout, o.Wake
+// NewPrimary returns a Primary. If the store has a replica, it answers no batch from now on until Run allows it.
+func NewPrimary(cfg Config) *Primary {
+	o := &Primary{cfg: cfg, woken: make(chan struct{}, 1), firstPosition: cfg.Store.Lineage().Position}
+	o.gate.timeout, o.gate.wake = cfg.Host.Settings().Timeout, o.Wake
 	if cfg.Store.NeedsRepair() {
 		o.markOutdated()
 	}
@@ -101,11 +101,11 @@ func NewOwner(cfg Config) *Owner {
 	return o
 }
 
-// Wake makes the Owner look at the links and the metadata now. It does not block.
-func (o *Owner) Wake() { latch.Signal(o.woken) }
+// Wake makes the Primary look at the links and the metadata now. It does not block.
+func (o *Primary) Wake() { latch.Signal(o.woken) }
 
 // IsCurrent reports whether everything that this node has acknowledged is on the disk of the holder too.
-func (o *Owner) IsCurrent() bool {
+func (o *Primary) IsCurrent() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 	g := o.gate.state()
 	return ok && !r.Behind && !g.isOpen && g.stream != nil && g.stream.id == r.Log // a previous process may have gone on alone
@@ -113,7 +113,7 @@ func (o *Owner) IsCurrent() bool {
 
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
 // late or refuses messages without one, and a store that may be outdated is about to be replaced.
-func (o *Owner) AcceptsMessages() bool {
+func (o *Primary) AcceptsMessages() bool {
 	r, ok := o.cfg.Metadata.Replica(o.cfg.Self)
 	isAboutToCompare := ok && !o.isVerified.Load() && o.cfg.Port.IsUp(r.Holder)
 	return o.checked.IsClosed() && !o.isOutdated.Load() && !isAboutToCompare && !o.gate.isObstructing()
@@ -121,7 +121,7 @@ func (o *Owner) AcceptsMessages() bool {
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
 // that a queue is empty, because the replica would then never be asked.
-func (o *Owner) AwaitChecked(ctx context.Context) error {
+func (o *Primary) AwaitChecked(ctx context.Context) error {
 	select {
 	case <-o.checked.Done():
 		return nil
@@ -132,7 +132,7 @@ func (o *Owner) AwaitChecked(ctx context.Context) error {
 
 // Release gives up the replica of a node that is about to leave the cluster with an empty store. Otherwise the holder
 // would deliver whatever an outdated replica still has. resume undoes that after a failed leave.
-func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
+func (o *Primary) Release(ctx context.Context) (resume func(), err error) {
 	o.isLeaving.Store(true)
 	o.Wake()
 	isReleased := func() bool {
@@ -146,7 +146,7 @@ func (o *Owner) Release(ctx context.Context) (resume func(), err error) {
 }
 
 // Run maintains the replica until ctx ends. The log continues until Close, for the last writes of the process.
-func (o *Owner) Run(ctx context.Context) {
+func (o *Primary) Run(ctx context.Context) {
 	defer o.gate.update(func() { o.gate.isStopping = true })
 	for {
 		o.noticeStall()
@@ -166,13 +166,13 @@ func (o *Owner) Run(ctx context.Context) {
 }
 
 // Close ends the log. Run must have returned, if it was called.
-func (o *Owner) Close() {
+func (o *Primary) Close() {
 	o.gate.update(func() { o.gate.isStopping = true })
 	o.stopStream()
 }
 
 // update takes the next step towards a current replica.
-func (o *Owner) update(ctx context.Context) {
+func (o *Primary) update(ctx context.Context) {
 	isCurrent := o.cfg.hasCurrentMetadata()
 	record, hasRecord := o.cfg.Metadata.Replica(o.cfg.Self)
 	if o.isOutdated.Load() || o.isSealed.Load() || hasRecord && (!o.checkStore(ctx, record) || !o.checkFence(record)) {
@@ -186,7 +186,7 @@ func (o *Owner) update(ctx context.Context) {
 		o.openWithoutReplica()
 	}
 	o.checked.Close()
-	isWanted, settings := o.isCopyWanted(), o.cfg.Settings()
+	isWanted, settings := o.isCopyWanted(), o.cfg.Host.Settings()
 	o.gate.update(func() { o.gate.refuses, o.gate.timeout = isWanted && settings.Refuses, settings.Timeout })
 	if !isWanted {
 		o.giveUpReplica(ctx, record, hasRecord)
@@ -203,8 +203,8 @@ func (o *Owner) update(ctx context.Context) {
 	}
 }
 
-func (o *Owner) isCopyWanted() bool {
-	m, copies := o.cfg.Metadata, o.cfg.Settings().Copies
+func (o *Primary) isCopyWanted() bool {
+	m, copies := o.cfg.Metadata, o.cfg.Host.Settings().Copies
 	_, hasRecord := m.Replica(o.cfg.Self)
 	canRecord := hasRecord || !m.HasLegacyLevel()
 	isConfigured := copies == 2 || copies == 0 && m.WasCreatedWithReplicas()
@@ -212,7 +212,7 @@ func (o *Owner) isCopyWanted() bool {
 }
 
 // giveUpReplica returns to one copy.
-func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasRecord bool) {
+func (o *Primary) giveUpReplica(ctx context.Context, record state.Replica, hasRecord bool) {
 	if hasRecord {
 		if o.leaveLog(ctx, record) && o.commit(ctx, func(ctx context.Context) error { return o.cfg.Metadata.DropReplica(ctx, record) }) {
 			o.Wake()
@@ -227,7 +227,7 @@ func (o *Owner) giveUpReplica(ctx context.Context, record state.Replica, hasReco
 }
 
 // beginLog replaces the log. The holder keeps its replica until it has the snapshot of the new log.
-func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder message.NodeID) {
+func (o *Primary) beginLog(ctx context.Context, record state.Replica, holder message.NodeID) {
 	if !o.leaveLog(ctx, record) {
 		return
 	}
@@ -251,7 +251,7 @@ func (o *Owner) beginLog(ctx context.Context, record state.Replica, holder messa
 func newLogID() uint64 { return rand.Uint64() | 1 }
 
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
-func (o *Owner) followLog(ctx context.Context, record state.Replica) {
+func (o *Primary) followLog(ctx context.Context, record state.Replica) {
 	g, err := o.gate.state(), o.stream.err()
 	if err == nil && g.isLate {
 		err = errors.New("the node has not answered within message_store.copy_timeout")
@@ -281,13 +281,13 @@ func (o *Owner) followLog(ctx context.Context, record state.Replica) {
 }
 
 // isCaughtUp reports whether the holder is so close that batches can wait for it again.
-func (o *Owner) isCaughtUp(ctx context.Context, g gateState) bool {
+func (o *Primary) isCaughtUp(ctx context.Context, g gateState) bool {
 	return o.awaitAccepted(ctx, g.appended) && o.stream.log.isShort()
 }
 
 // awaitAccepted reports whether the holder accepts the groups up to p within the timeout.
-func (o *Owner) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
-	timeout := time.After(o.cfg.Settings().Timeout)
+func (o *Primary) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
+	timeout := time.After(o.cfg.Host.Settings().Timeout)
 	for g := o.gate.state(); g.accepted < p; g = o.gate.state() {
 		if !o.stream.isWorking() {
 			return false
@@ -305,7 +305,7 @@ func (o *Owner) awaitAccepted(ctx context.Context, p msgstore.Position) bool {
 
 // recordBehind records that the replica is behind, and then opens the gate. In this order nobody takes the replica for exact
 // after a message was acknowledged without it.
-func (o *Owner) recordBehind(ctx context.Context, record state.Replica) bool {
+func (o *Primary) recordBehind(ctx context.Context, record state.Replica) bool {
 	record.Behind = true
 	if o.isBehind = o.putRecord(ctx, record); o.isBehind {
 		o.goAlone()
@@ -314,7 +314,7 @@ func (o *Owner) recordBehind(ctx context.Context, record state.Replica) bool {
 }
 
 // recordCurrent records that the replica is current, once it has the groups that were answered without it. The gate is closed.
-func (o *Owner) recordCurrent(ctx context.Context, record state.Replica) {
+func (o *Primary) recordCurrent(ctx context.Context, record state.Replica) {
 	if !o.awaitAccepted(ctx, o.aloneUntil) {
 		return
 	}
@@ -326,7 +326,7 @@ func (o *Owner) recordCurrent(ctx context.Context, record state.Replica) {
 	}
 }
 
-func (o *Owner) putRecord(ctx context.Context, record state.Replica) bool {
+func (o *Primary) putRecord(ctx context.Context, record state.Replica) bool {
 	l := o.cfg.Store.Lineage()
 	record.Store, record.Copied, record.MayGoAlone = uint64(l.Store), uint64(l.Copied), o.mayGoAlone()
 	return o.commit(ctx, func(ctx context.Context) error {
@@ -340,7 +340,7 @@ const commitPoll = 20 * time.Millisecond
 
 // commit reports whether a change of the metadata was applied. A change that was not may still be applied later, but not after
 // the next one.
-func (o *Owner) commit(ctx context.Context, propose func(context.Context) error) bool {
+func (o *Primary) commit(ctx context.Context, propose func(context.Context) error) bool {
 	ctx, cancel := context.WithTimeout(ctx, updateInterval)
 	defer cancel()
 	if !o.cfg.hasCurrentMetadata() { // then the record may be outdated too, so the caller has to read it again
@@ -357,14 +357,14 @@ func (o *Owner) commit(ctx context.Context, propose func(context.Context) error)
 	return err == nil
 }
 
-func (o *Owner) attach() {
+func (o *Primary) attach() {
 	o.cfg.Store.SetLog(&o.gate)
 	o.isAttached = true
 }
 
 // flushPosition writes one empty group when the store has become idle. Each group tells the holder what was on the disk
 // before it, so without one the holder could not tell that a store lacks the last messages.
-func (o *Owner) flushPosition() {
+func (o *Primary) flushPosition() {
 	g := o.gate.state()
 	switch {
 	case o.stream == nil || !o.stream.isRecorded.Load():
@@ -378,5 +378,5 @@ func (o *Owner) flushPosition() {
 	o.idleAt = g.appended
 }
 
-// writeEmptyGroup does not wait, because the store may be waiting for the Owner.
-func (o *Owner) writeEmptyGroup() { o.cfg.Store.Commit(o.cfg.Store.NewBatch(), nil) }
+// writeEmptyGroup does not wait, because the store may be waiting for the Primary.
+func (o *Primary) writeEmptyGroup() { o.cfg.Store.Commit(o.cfg.Store.NewBatch(), nil) }

@@ -1,0 +1,334 @@
+package protocol
+
+import (
+	"math"
+
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Holder is the state of one replica in the process of its holder. A process begins with the zero value.
+type Holder struct {
+	// following is the log whose entries may change the replica, or 0.
+	following uint64
+	contact   contact
+	// takeover is the last one, which need not be in force.
+	takeover Takeover
+	stage    takeoverStage
+	// endedLog is the log that a takeover has interrupted. During a snapshot it differs from that of the replica.
+	endedLog uint64
+	// rescuedLog is the last log whose tail was rescued.
+	rescuedLog uint64
+	// brokenSeal is the position of the replica when the primary last started. A seal at this position no longer applies.
+	brokenSeal msgstore.Position
+}
+
+// contact says that this process has followed a log after a number of stalls.
+type contact struct{ log, stalls uint64 }
+
+// takeoverStage says how far a takeover has come. Its log has ended in all stages.
+type takeoverStage uint8
+
+const (
+	takeoverBegun   takeoverStage = iota // a restart may forget it
+	takeoverStored                       // a restart keeps it
+	takeoverGranted                      // stand-ins may be opened
+)
+
+// State says whether a replica may be used.
+type State uint8
+
+// The states of a replica.
+const (
+	// StateNone means that this node has no readable replica of the store.
+	StateNone State = iota
+	// StateDamaged means that the readable records are used only after the primary was removed.
+	StateDamaged
+	// StateBehind means that the replica is known to lack messages. It is used only after the primary was removed.
+	StateBehind
+	// StateStale means that the replica is not known to be recent: the primary may have gone on alone unnoticed.
+	StateStale
+	// StateCurrent means that the replica is exact, or that this node was following the log when it last heard of the primary.
+	StateCurrent
+	// StateSealed means that the primary has stopped in order, and has not been heard of since.
+	StateSealed
+	// StateTakenOver means that a takeover is in force.
+	StateTakenOver
+)
+
+// String returns the name of the state.
+func (s State) String() string {
+	return [...]string{"none", "damaged", "behind", "stale", "current", "sealed", "taken over"}[s]
+}
+
+// State returns the state of the replica.
+func (h Holder) State(v HolderView) State {
+	isRecorded := v.Record.Store == uint64(v.Replica.Store) && v.Record.Log == v.Replica.Log && !v.Record.Behind
+	switch {
+	case v.Replica.Condition == Damaged:
+		return StateDamaged
+	case v.Replica.Condition != Intact:
+		return StateNone
+	case h.InForce(v).PermitsStandIn() && (isRecorded || !v.IsMember):
+		return StateTakenOver
+	case !isRecorded:
+		return StateBehind
+	case h.IsSealed(v):
+		return StateSealed
+	case h.isInContact(v, v.Replica.Log) || !v.Record.MayGoAlone:
+		return StateCurrent
+	}
+	return StateStale
+}
+
+// InForce returns the takeover of the replica, or the zero value.
+func (h Holder) InForce(v HolderView) Takeover {
+	t := h.takeover
+	isSalvaged := v.Replica.Condition == Damaged && t.Basis == BasisDamaged
+	if !isSalvaged && (t.Log == 0 || t.Log != v.Replica.Log) {
+		return Takeover{}
+	}
+	t.Position = v.Replica.Position
+	return t
+}
+
+// IsSealed reports whether the replica is final, as far as this node knows.
+func (h Holder) IsSealed(v HolderView) bool {
+	return v.Replica.EndsWithSeal && v.Replica.Position != h.brokenSeal
+}
+
+// Follows reports whether the entries and snapshots of a log may change the replica.
+func (h Holder) Follows(log uint64) bool { return h.following == log }
+
+func (h Holder) isInContact(v HolderView, log uint64) bool {
+	return h.contact == contact{log, v.Stalls}
+}
+
+// Step handles an event. The replica must not change between the reading of the view and the end of the call.
+func (h Holder) Step(v HolderView, event HolderEvent) (Holder, []HolderAction) {
+	s := holderStep{Holder: h, v: v}
+	switch e := event.(type) {
+	case TakeoverLoaded:
+		s.loadTakeover(e)
+	case HoldRequested:
+		s.answerHold(e)
+	case TailRescued:
+		s.rescuedLog = s.takeover.Log
+		s.answerHold(e.Request)
+	case LeaveRequested:
+		s.answerLeave(e.Log)
+	case SnapshotInstalled:
+		s.contact = contact{e.Log, v.Stalls}
+	case TakeoverRequested:
+		s.takeOver(e.Purpose)
+	case TakeoverStored:
+		s.stage = takeoverStored
+		s.takeOver(e.Purpose)
+	case TakeoverMirrored:
+		s.grantTakeover()
+	case CheckpointRequested:
+		s.answerCheckpoint(e.Takeover)
+	case Stalled:
+		s.dropStaleFollower()
+	case FollowerFailed:
+		s.stopFollowing()
+	case Released:
+		s.closeStandIns()
+		s.stopFollowing()
+		s.stage = takeoverBegun // the record is deleted with the replica
+	}
+	return s.Holder, s.actions
+}
+
+// holderStep is a call of Holder.Step.
+type holderStep struct {
+	Holder
+	v       HolderView
+	actions []HolderAction
+}
+
+func (s *holderStep) do(a HolderAction) { s.actions = append(s.actions, a) }
+
+func (s *holderStep) loadTakeover(e TakeoverLoaded) {
+	s.takeover = e.Takeover
+	if e.IsComplete {
+		s.stage = takeoverStored
+	}
+}
+
+func (s *holderStep) stopFollowing() {
+	if s.following != 0 {
+		s.following = 0
+		s.do(StopFollower{})
+	}
+}
+
+func (s *holderStep) closeStandIns() {
+	s.stage = min(s.stage, takeoverStored)
+	s.do(CloseStandIns{})
+}
+
+// reportTakeover returns the takeover that the primary has to learn of. That of a damaged replica has no position to go back to.
+func (s *holderStep) reportTakeover() Takeover {
+	if s.v.Replica.Condition != Intact {
+		return Takeover{}
+	}
+	return s.InForce(s.v)
+}
+
+// answerHold never lets a store replace a replica that has messages which the store has lost.
+func (s *holderStep) answerHold(req HoldRequested) {
+	r, t := s.v.Replica, s.reportTakeover()
+	switch {
+	case r.Condition == Unreadable:
+		s.do(Answer{Refusal: RefusedDisk})
+	case r.Copied > 0 && r.Store != req.Store:
+		s.do(Answer{Required: math.MaxUint64})
+	case req.Copied < r.Copied:
+		s.do(Answer{Required: r.Copied})
+	case req.Log == 0:
+		s.brokenSeal = r.Position
+		s.do(Answer{Takeover: t})
+	case req.Log == s.endedLog || req.Log == s.takeover.Log:
+		s.do(Answer{Takeover: t, HasLogEnded: true})
+	case s.v.IsDiskFailing:
+		s.do(Answer{Refusal: RefusedDisk})
+	default:
+		if after, lacksTail := s.findLostTail(req, t); lacksTail {
+			s.do(RescueTail{after, req})
+			return
+		}
+		s.followLog(req)
+		s.do(Answer{Takeover: t})
+	}
+}
+
+// findLostTail precedes the log that replaces a replica that was taken over. The replica can have a group that never reached the
+// disk of the primary, and a publisher may have been acknowledged from it. A primary that has gone on alone keeps its store, so
+// this node has to take those messages.
+func (s *holderStep) findLostTail(req HoldRequested, t Takeover) (after msgstore.Position, lacksTail bool) {
+	switch {
+	case t.Log == 0 || t.Log == s.rescuedLog:
+		return 0, false
+	case t.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the group has also written it
+		return 0, false
+	case req.FirstPosition < t.Position:
+		return req.FirstPosition, true
+	}
+	// Each process skips a position, so a higher one was written by a process after the takeover, and says nothing about the group.
+	hasRestartedSince := req.FirstPosition > t.Position+1
+	return req.Copied, hasRestartedSince && req.Copied < t.Position
+}
+
+func (s *holderStep) followLog(req HoldRequested) {
+	r := s.v.Replica
+	s.closeStandIns()
+	s.stopFollowing()
+	isAtBeginning := r.IsComplete && r.Store == req.Store && r.Position == req.After
+	if r.Log != req.Log && isAtBeginning {
+		s.do(AdoptLog{req.Log})
+	}
+	if r.Log == req.Log || isAtBeginning {
+		s.contact = contact{req.Log, s.v.Stalls}
+	}
+	s.following = req.Log
+	s.do(StartFollower{req.Log, req.Copied})
+}
+
+// answerLeave reports the takeover. A replica without one is no longer recent, until the next Hold restores the contact.
+func (s *holderStep) answerLeave(log uint64) {
+	if s.following == log {
+		s.stopFollowing()
+	}
+	if s.contact.log == log {
+		s.contact = contact{}
+	}
+	s.do(Answer{Takeover: s.reportTakeover()})
+}
+
+// dropStaleFollower makes the primary call Hold again after a stall. Entries that have waited in a socket meanwhile do not show
+// that the primary is still waiting for this node.
+func (s *holderStep) dropStaleFollower() {
+	if s.contact.log == s.following && !s.isInContact(s.v, s.following) {
+		s.stopFollowing()
+	}
+}
+
+// takeOver ends the log, and takes the next step that the use of the replica requires.
+func (s *holderStep) takeOver(purpose Purpose) {
+	if s.v.Replica.Condition == Unreadable {
+		s.do(Answer{Refusal: RefusedDisk})
+		return
+	}
+	basis := s.findBasis(purpose)
+	if basis == 0 {
+		s.do(Answer{Refusal: RefusedUnusable})
+		return
+	}
+	if s.following != 0 {
+		s.endedLog = s.following
+	}
+	s.stopFollowing()
+	if basis != s.InForce(s.v).Basis {
+		s.takeover = Takeover{Number: s.takeover.Number + 1, Log: s.v.Replica.Log, Position: s.v.Replica.Position, Basis: basis}
+		s.stage = takeoverBegun
+	}
+	switch t := s.InForce(s.v); {
+	case s.stage == takeoverBegun:
+		s.do(StoreTakeover{t, purpose})
+	case purpose == RestorePrimary:
+		s.do(Answer{Takeover: t})
+	case s.needsMirror():
+		s.do(MirrorTakeover{t})
+	default:
+		s.grantTakeover()
+	}
+}
+
+// findBasis returns the basis on which the replica may be used for a purpose, or 0. A replica that is behind is used only after
+// the primary was removed: until then it may return, and its messages then arrive once and in order.
+func (s *holderStep) findBasis(purpose Purpose) Basis {
+	r, inForce := s.v.Replica, s.InForce(s.v)
+	isLastCopy := purpose == RestorePrimary || !s.v.IsMember
+	switch state := s.State(s.v); {
+	case state == StateNone:
+		return 0
+	case state == StateDamaged && isLastCopy:
+		return BasisDamaged
+	case purpose == RestorePrimary && inForce.Basis != 0:
+		return inForce.Basis
+	case purpose != RestorePrimary && s.v.Record.Store != uint64(r.Store):
+		return 0
+	case state == StateTakenOver:
+		return inForce.Basis
+	case state == StateCurrent || state == StateSealed:
+		return BasisCurrent
+	case purpose == RestorePrimary:
+		return BasisFetched
+	case isLastCopy, state == StateStale && purpose == ServeEvenIfStale:
+		return BasisStale
+	}
+	return 0
+}
+
+// needsMirror is true for a primary that needs a majority to go alone. Either it learns of the takeover from the metadata before
+// it answers a batch alone, or it has recorded Behind first, and the replica is not used.
+func (s *holderStep) needsMirror() bool {
+	needsMajority := s.v.IsMember && !s.v.Record.MayGoAlone
+	return needsMajority && s.v.Record.Fenced == 0 && !s.v.SkipsMirror
+}
+
+func (s *holderStep) grantTakeover() {
+	s.stage = takeoverGranted
+	s.do(Answer{Takeover: s.InForce(s.v)})
+}
+
+func (s *holderStep) answerCheckpoint(t Takeover) {
+	switch {
+	case s.v.Replica.Condition == Unreadable:
+		s.do(Answer{Refusal: RefusedDisk})
+	case s.stage != takeoverGranted || t.Number == 0 || t != s.InForce(s.v):
+		s.do(Answer{Refusal: RefusedEnded})
+	default:
+		s.do(Answer{Takeover: t})
+	}
+}

@@ -1,0 +1,40 @@
+// Package protocol takes the decisions of package replica. The primary is the node that writes a message store, and the holder
+// is the node with its replica.
+//
+// Each side is a value with a Step method, which takes an event and a view of the surroundings, and returns the next value and
+// a list of actions. The caller performs the actions in order. Only the last one can have a result, which is the next event. The
+// package has no locks, clock or I/O, so its tests can visit every state of a small cluster.
+package protocol
+
+import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
+
+// Takeover records that a holder has ended the log of a replica in order to use it. It is in force until the replica follows
+// another log. The zero value means that there is none.
+type Takeover struct {
+	// Number counts the takeovers of the store on this holder, from 1. A primary sees 0 if it has the record from the
+	// metadata, or from a holder of the previous release.
+	Number uint64
+	// Log is the last log that the replica has followed, up to Position. Both are 0 for a damaged replica.
+	Log      uint64
+	Position msgstore.Position
+	// Basis is known to the holder only.
+	Basis Basis
+}
+
+// Basis says what the holder knew about a replica when the takeover began. The values are stored.
+type Basis uint8
+
+// The bases of a takeover.
+const (
+	// BasisCurrent means that the replica was exact or recent.
+	BasisCurrent Basis = iota + 1
+	// BasisStale means that the primary may have gone on alone. It was removed, or has been down for too long.
+	BasisStale
+	// BasisFetched means that the primary has fetched a replica that was not recent. This permits no other use.
+	BasisFetched
+	// BasisDamaged means that the replica is damaged and the store is lost, so the readable records are all that is left.
+	BasisDamaged
+)
+
+// PermitsStandIn reports whether the holder may serve the queues of an intact replica under this takeover.
+func (t Takeover) PermitsStandIn() bool { return t.Basis == BasisCurrent || t.Basis == BasisStale }

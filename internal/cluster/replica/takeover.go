@@ -1,0 +1,175 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Takeover is the record that precedes each use of a replica.
+type Takeover = protocol.Takeover
+
+// Errors of a takeover.
+var (
+	// ErrNoReplica means that this node has no usable replica of a store.
+	ErrNoReplica = errors.New("this node has no current copy of the message store")
+	// ErrTakeoverEnded means that the replica has changed since Holder.TakeOver, usually because its node has returned.
+	ErrTakeoverEnded = errors.New("the takeover of the second copy has ended")
+)
+
+// TakeoverRequest names the replica of a node that is down or was removed.
+type TakeoverRequest struct {
+	Node message.NodeID
+	// AcceptsStale permits the use of a replica that is not known to be recent. Nothing is lost if the node has gone on alone
+	// and returns, but messages may then be delivered twice.
+	AcceptsStale bool
+}
+
+// TakeOver returns the takeover that is in force for a replica, or begins one. The replica then accepts no further entry of its
+// log, and stays usable until its node returns, even if this node stalls or restarts. The error is ErrNoReplica if the metadata
+// names another holder, or the state of the replica does not permit a takeover.
+func (h *Holder) TakeOver(req TakeoverRequest) (Takeover, error) {
+	purpose := protocol.ServeIfCurrent
+	if req.AcceptsStale {
+		purpose = protocol.ServeEvenIfStale
+	}
+	replica := h.find(req.Node)
+	defer lock(replica.control)()
+	answer, err := replica.handle(protocol.TakeoverRequested{Purpose: purpose})
+	return answer.Takeover, err
+}
+
+// Status describes a replica on its holder.
+type Status struct {
+	State protocol.State
+	// Takeover is set in protocol.StateTakenOver.
+	Takeover Takeover
+	// IsSealed: the node has stopped in order, and has not been heard of since. It stays set during a takeover.
+	IsSealed bool
+}
+
+// Describe returns the status of a node's replica. It changes nothing, and waits for one write to the replica at most.
+func (h *Holder) Describe(node message.NodeID) Status {
+	replica := h.find(node)
+	defer lock(replica.disk)()
+	view, _ := replica.readView() // an unreadable replica is in StateNone
+	status := Status{State: replica.state.State(view), IsSealed: replica.state.IsSealed(view)}
+	if status.State == protocol.StateTakenOver {
+		status.Takeover = replica.state.InForce(view)
+	}
+	return status
+}
+
+// Frozen is a checkpoint of a replica that was taken over.
+type Frozen struct {
+	Takeover
+	// Dir can be opened as a message store. The caller deletes it.
+	Dir string
+	// Ended is closed when the node has returned and begins another log, or the replica is deleted.
+	Ended <-chan struct{}
+	// IsIncomplete: the replica was damaged, and has lost records.
+	IsIncomplete bool
+}
+
+// Freeze returns a checkpoint of a replica, or the readable records of a damaged one. t must be a result of TakeOver.
+func (h *Holder) Freeze(node message.NodeID, t Takeover) (Frozen, error) {
+	return h.find(node).freeze(protocol.CheckpointRequested{Takeover: t})
+}
+
+// freeze handles a request that is answered with a takeover, and takes a checkpoint before another log can begin.
+func (h *held) freeze(request protocol.HolderEvent) (Frozen, error) {
+	defer lock(h.control)()
+	answer, err := h.handle(request)
+	if err != nil {
+		return Frozen{}, err
+	}
+	defer lock(h.disk)()
+	frozen := Frozen{Takeover: answer.Takeover, Ended: h.thawed.Next()}
+	if frozen.Basis == protocol.BasisDamaged {
+		frozen.Dir, frozen.IsIncomplete, err = h.salvage()
+	} else if err = h.open(); err == nil {
+		frozen.Dir, err = h.checkpoint("standin")
+	}
+	return frozen, err
+}
+
+// mirrorTakeover commits a takeover to the metadata.
+func (h *held) mirrorTakeover(t Takeover) error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	err := h.cfg.Metadata.FenceReplica(ctx, state.Replica{Node: h.node, Log: t.Log, Fenced: uint64(t.Position)})
+	if errors.Is(err, state.ErrSuperseded) {
+		return ErrNoReplica
+	}
+	return err
+}
+
+// Two files beside a replica record its last takeover. Neither has the position, which is that of the replica.
+const (
+	// takeoverSuffix is for the file with the number, the log and the basis.
+	takeoverSuffix = ".takeover"
+	takeoverBytes  = 17
+	// fencedSuffix is for the file that names the log of a takeover that permits a stand-in. The previous release has only this
+	// file, and accepts no other content.
+	fencedSuffix = ".fenced"
+)
+
+func (h *held) storeTakeover(t Takeover) error {
+	path := replicaPath(h.cfg, h.node)
+	content := binary.BigEndian.AppendUint64(nil, t.Number)
+	content = binary.BigEndian.AppendUint64(content, t.Log)
+	err := atomicfile.Replace(h.cfg.FS, path+takeoverSuffix, append(content, byte(t.Basis)))
+	if err == nil && t.PermitsStandIn() {
+		err = writeLogID(h.cfg.FS, path+fencedSuffix, t.Log)
+	}
+	if err != nil {
+		return fmt.Errorf("could not record the takeover of the second copy of node %s: %w", h.cfg.nameOf(h.node), err)
+	}
+	return nil
+}
+
+// loadTakeover reads the last takeover of a replica that has followed a log.
+func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
+	path := replicaPath(h.cfg, h.node)
+	content, err := atomicfile.Read(h.cfg.FS, path+takeoverSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return protocol.TakeoverLoaded{}, err
+	}
+	var t Takeover
+	if len(content) == takeoverBytes {
+		t = Takeover{Number: binary.BigEndian.Uint64(content), Log: binary.BigEndian.Uint64(content[8:]), Basis: protocol.Basis(content[16])}
+	}
+	isFenced := log != 0 && readLogID(h.cfg.FS, path+fencedSuffix) == log
+	if isFenced && (t.Log != log || !t.PermitsStandIn()) { // the previous release has written it
+		t = Takeover{Number: t.Number + 1, Log: log, Basis: protocol.BasisCurrent}
+	}
+	return protocol.TakeoverLoaded{Takeover: t, IsComplete: isFenced || !t.PermitsStandIn()}, nil
+}
+
+// deleteTakeover ignores errors, because a file that stays names a log that has ended.
+func (h *held) deleteTakeover() {
+	path := replicaPath(h.cfg, h.node)
+	_ = h.cfg.FS.Remove(path + takeoverSuffix)
+	_ = h.cfg.FS.Remove(path + fencedSuffix)
+}
+
+// takeoverToPB returns nil for the zero value.
+func takeoverToPB(t Takeover) *clusterpb.Fence {
+	if t.Log == 0 {
+		return nil
+	}
+	return &clusterpb.Fence{Number: t.Number, Log: t.Log, Position: uint64(t.Position)}
+}
+
+func takeoverFromPB(f *clusterpb.Fence) Takeover {
+	return Takeover{Number: f.GetNumber(), Log: f.GetLog(), Position: msgstore.Position(f.GetPosition())}
+}
