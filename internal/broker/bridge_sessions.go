@@ -36,7 +36,7 @@ func newBridgeSessions(b *Broker) *bridgeSessions {
 	return &bridgeSessions{b: b, losses: bridge.NewLosses(b.losses), opened: make(chan struct{}, 1), unusedSince: map[message.SessionID]time.Time{}}
 }
 
-// adjustOptions implements queue.Config.BridgeOptions. Of the limits for clients only those on memory apply.
+// adjustOptions implements queue.LiveSettings.BridgeOptions. Of the limits for clients only those on memory apply.
 func (s *bridgeSessions) adjustOptions(id message.SessionID, o queue.Options) queue.Options {
 	s.mu.Lock()
 	s.unusedSince[id] = time.Time{}

@@ -38,7 +38,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -47,7 +46,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -327,30 +325,8 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Budget:        b.budget,
-		Defaults:      func() queue.Options { return b.settings.load().Options },
-		MayExpire:     func(id message.SessionID) bool { return b.cluster.MayExpire(id) },
-		HasMoved:      func(id message.SessionID) bool { return b.cluster.HasMoved(id) },
-		HadSplitBrain: func(id message.SessionID) bool { return b.cluster.HadSplitBrain(id) },
-		IsSettled:     func(id message.SessionID, exceptSources bool) bool { return b.cluster.IsSettledHere(id, exceptSources) },
-		WasFetched:    func(job ticket.ID) bool { return b.cluster.WasFetched(job) },
-		OnExpired: func(id message.SessionID, epoch message.Epoch) {
-			b.notifier.SessionExpired(id, func() []message.Subscription { return b.router.Subscriptions(id) })
-			b.cluster.OnSessionExpired(id, epoch)
-		},
-		Txns:       b.txns,
-		OnAccepted: b.sys.OnQueued, OnMerged: b.sys.OnMerged,
-		OnDropped: func(id message.SessionID, m *message.Message, qos byte, reason string) {
-			b.notifier.MessageDrop(id, m, qos, reason)
-			b.sessions.OnMessageDropped(id, reason)
-		},
-		BridgeOptions:   b.bridgeSessions.adjustOptions,
-		OnStored:        b.notifier.OfflineMessage,
-		Refuses:         func() bool { return b.routing.Load().QueuesRefuse },
-		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return b.groups.FindDeclaration(job) },
-		OnlineOnlyTopic: b.onlineOnly.match,
-		OfflineRules:    session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
-		PublishWill:     func(id message.SessionID, w queue.Will, done func(error)) { b.cluster.Wills.Publish(id, w, done) },
+		Txns: b.txns, Budget: b.budget, Settings: liveSettings{b}, Observer: queueObserver{b}, Tracer: b.sys.Tracer,
+		OfflineRules: session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
 	})
 	return err
 }
@@ -395,14 +371,15 @@ func (b *Broker) openEngine() (err error) {
 		StandIns: b.standIns, StoreID: uint64(b.store.Lineage().Store),
 		CountCopy:     b.standIns.CountCopy,
 		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
-		EnqueueTimeout: b.enqueueTimeout, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
-		QueueOptions: func() queue.Options { return b.settings.load().Options }, DownAfter: cfg.Duration("netsplit_grace"),
-		Seeds: seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
-		DropCopied: b.remnants.DropRecorded, WasSealed: b.store.SealedAt() != 0,
+		Settings: liveSettings{b}, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
+		DownAfter: cfg.Duration("netsplit_grace"),
+		Seeds:     seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
+		Remnants: b.remnants, WasSealed: b.store.SealedAt() != 0,
 		OnLeft: func() { b.leave.Do(func() { close(b.left) }) },
 		Stop:   func() { b.stop.Do(func() { close(b.stopped) }) },
 		Clock:  b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
+	b.connectDelivery()
 	b.port.SetReceiver(b.router)
 	b.followSettings()
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
@@ -412,8 +389,4 @@ func (b *Broker) openEngine() (err error) {
 	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence}
 	b.gate.attach(append(observers, b.sys.Observers...)...)
 	return nil
-}
-
-func (b *Broker) enqueueTimeout() time.Duration {
-	return b.live.Config().Duration("remote_enqueue_timeout")
 }

@@ -8,51 +8,57 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // openDelivery opens the outboxes and the shared groups, and connects them to the queues and the router.
 func (b *Broker) openDelivery() (err error) {
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.router, Budget: b.budget, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		OnJobUndelivered: func(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-			b.groups.OnUndelivered(tx, kind, job, mayHaveArrived)
-		},
-		IsEmptyingReplica: func(node message.NodeID) bool { return b.cluster.IsEmptyingReplica(node) },
-		Drops:             b.dropsWhenSpoolIsFull,
-		Losses:            b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
+		Settings: liveSettings{b}, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	if err != nil {
 		return err
 	}
 	b.groups, err = group.New(group.Config{
 		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router, Budget: b.budget,
-		Limits:           func() queue.Options { return b.settings.load().Options },
-		Settings:         func() group.Settings { return b.routing.Load().Groups },
-		OnlineOnlyTopic:  b.onlineOnly.match,
-		AreAllUpgraded:   b.meta.SupportsRetries,
-		OnDispatched:     b.sys.OnDispatched,
-		OnRefused:        b.sys.OnRefused,
-		ListNodes:        func() []message.NodeID { return b.cluster.ListPartitionNodes() },
-		OnForeignSettled: func(node message.NodeID, id ticket.ID) { b.standIns.Settle(node, id) },
-		Losses:           b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
+		Versions: b.meta, Settings: liveSettings{b}, Tracer: b.sys.Tracer, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
 	})
 	if err != nil {
 		return err
 	}
 	b.queues.SetGroups(b.groups)
+	b.outboxes.SetGroups(b.groups)
 	b.router.Attach(b.outboxes, b.groups)
 	b.remnants, err = upgrade.OpenRemnants(b.store, b.queues, b.groups)
 	return err
 }
 
-func (b *Broker) dropsWhenSpoolIsFull() bool {
-	return b.live.Config().Enum("cluster_spool_full") == "drop"
+// connectDelivery closes the cycle of calls: the cluster uses the queues, outboxes and groups, and they ask it in turn.
+func (b *Broker) connectDelivery() {
+	b.queues.SetCluster(b.cluster)
+	b.queues.SetWills(b.cluster.Wills)
+	b.queues.SetFailover(b.cluster)
+	b.outboxes.SetFailover(b.cluster)
+	b.groups.SetFailover(b.cluster)
+	b.groups.SetStandIns(b.standIns)
+}
+
+// queueObserver implements queue.Observer.
+type queueObserver struct{ b *Broker }
+
+func (o queueObserver) OnStored(id message.SessionID, m *message.Message, qos byte) {
+	o.b.notifier.OfflineMessage(id, m, qos)
+}
+
+func (o queueObserver) OnDropped(id message.SessionID, m *message.Message, qos byte, reason string) {
+	o.b.notifier.MessageDrop(id, m, qos, reason)
+	o.b.sessions.OnMessageDropped(id, reason)
+}
+
+func (o queueObserver) OnExpired(id message.SessionID) {
+	o.b.notifier.SessionExpired(id, func() []message.Subscription { return o.b.router.Subscriptions(id) })
 }
 
 // runDelivery sends the outboxes and dispatches the jobs until ctx ends. It first waits for a batch, because the store may still have to

@@ -22,7 +22,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
-	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -71,14 +70,16 @@ type System struct {
 	Watch bool
 	// Observers see each change of the metadata after the parts of the broker. Tests record the moves of sessions with them.
 	Observers []meta.Observer
-	// OnMerged is queue.Config.OnMerged.
-	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
-	// OnDispatched and OnRefused are as in group.Config.
-	OnDispatched, OnRefused func(dispatch.Member, *message.Message)
+	// Tracer lets tests record the path of each message. It may be nil.
+	Tracer Tracer
 	// OnLink is as in peer.Config; it may be nil.
 	OnLink func(node message.NodeID, up bool)
-	// OnQueued lets tests record the path of each message; see queue.Config.OnAccepted. It may be nil.
-	OnQueued func(message.SessionID, *message.Message)
+}
+
+// Tracer follows messages through the queues and the shared groups.
+type Tracer interface {
+	queue.Tracer
+	group.Tracer
 }
 
 // operatingSystem returns the System of a real process.

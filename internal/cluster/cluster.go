@@ -37,7 +37,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/wills"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -48,7 +47,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -112,7 +110,8 @@ type Config struct {
 	Txns                   *txn.Manager
 	Outboxes               *outbox.Manager
 	Groups                 *group.Manager
-	DropCopied             func(context.Context, *state.Session) error // see handover.Config
+	Remnants               handover.Remnants // may be nil
+	Settings               handover.LiveSettings
 	Listeners              Listeners
 	Replicas               Replicas
 	StandIns               StandIns
@@ -123,15 +122,10 @@ type Config struct {
 	RegistersAlone func() bool
 	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.
 	ReassignAfter func() time.Duration
-	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the queue on the
-	// former owner.
-	EnqueueTimeout func() time.Duration
 	// TransferBytes is handover.Config.MemoryBytes.
 	TransferBytes int64
 	// JoinTimeout (max_joining_time) limits a join.
 	JoinTimeout time.Duration
-	// QueueOptions returns the options for the queue of a session without a connection.
-	QueueOptions func() queue.Options
 	// StoreID identifies the message store, as in state.Replica.
 	StoreID uint64
 	// DownAfter is how long a link must be down before the leader declares the node down.
@@ -225,19 +219,6 @@ func New(cfg Config) *Cluster {
 		c.keepJobs()
 	}
 	return c
-}
-
-func (c *Cluster) initHandover() {
-	cfg := handover.Config{
-		Self: c.cfg.Self, Queues: c.cfg.Queues, Metadata: c.cfg.Meta, IsUp: c.cfg.Port.IsUp, Client: c.transferClientOf,
-		Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Ending: &c.ending, NameOf: c.node.NameOf, FormerTickets: c.cfg.Groups.FormerTickets,
-		StandIns: c.cfg.StandIns, AwaitSteady: c.awaitSteady, DropCopied: c.cfg.DropCopied,
-		HasAddress:   func(node message.NodeID) bool { _, ok := c.cfg.Port.Address(node); return ok },
-		QueueOptions: c.cfg.QueueOptions, Timeout: c.cfg.EnqueueTimeout, PageEntries: queue.PageEntries, MayHaveSources: c.holdsOldMessages, IsProvisional: func() bool { return c.cfg.Meta.Status().Provisional },
-		Go: c.node.Go, Schedule: c.node.AddTask, MemoryBytes: c.cfg.TransferBytes,
-		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
-	}
-	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)
 }
 
 // Run runs the cluster until ctx ends.

@@ -45,7 +45,7 @@ func (c *Cluster) hasReplica(node message.NodeID) bool {
 	return ok && (r.Holder == c.cfg.Self || c.cfg.Port.IsUp(r.Holder))
 }
 
-// HasForked reports whether a session was fetched from a replica of this node's store that may have been outdated.
+// HadSplitBrain reports whether a session was fetched from a replica of this node's store that may have been outdated.
 func (c *Cluster) HadSplitBrain(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	if !ok {
@@ -55,7 +55,7 @@ func (c *Cluster) HadSplitBrain(id message.SessionID) bool {
 	return isCopied && (!q.Exact || c.catchUp.hasAcceptedAlone.Load())
 }
 
-// WasFetched is queue.Config.WasFetched.
+// WasFetched implements queue.Failover.
 func (c *Cluster) WasFetched(job ticket.ID) bool {
 	r, _ := c.cfg.Meta.Replica(c.cfg.Self)
 	return r.FetchedJobs.Has(job)

@@ -306,8 +306,8 @@ func startAt(t *testing.T, name, cookie string, announced func(listens string) s
 	n.Cluster = New(Config{
 		Self: id, Name: name, Address: address, Version: "test", Meta: n.meta, Port: n.port, Sessions: n.sessions,
 		Queues: n.queues.Manager, Txns: n.queues.txns, Outboxes: outboxes, Groups: groups, StandIns: noStandIns{},
-		Records: n.queues, Router: fakeRouter{}, Listeners: fakeListeners{}, EnqueueTimeout: func() time.Duration { return time.Duration(n.timeout.Load()) }, JoinTimeout: 20 * time.Second,
-		QueueOptions: unlimited, DownAfter: time.Second,
+		Records: n.queues, Router: fakeRouter{}, Listeners: fakeListeners{}, JoinTimeout: 20 * time.Second,
+		Settings: n, DownAfter: time.Second,
 		OnLeft: sync.OnceFunc(func() { close(n.left) }), Stop: func() { n.isStopped.Store(true) }, Metrics: reg, Logger: log,
 		RemoveExpired: func(context.Context, time.Time) error { return nil },
 		Replicas:      noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
@@ -385,3 +385,6 @@ func (noReplica) Wake()                                   {}
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }
+
+func (*node) QueueOptions() queue.Options     { return unlimited() }
+func (n *node) EnqueueTimeout() time.Duration { return time.Duration(n.timeout.Load()) }

@@ -48,8 +48,8 @@ func (c *Cluster) CanDispatchTo(node message.NodeID) bool {
 	return c.cfg.Port.IsUp(node) && !c.isStopping(node)
 }
 
-// IsSettledHere is queue.Config.IsSettled.
-func (c *Cluster) IsSettledHere(id message.SessionID, exceptSources bool) bool {
+// HasLatestState implements queue.Failover.
+func (c *Cluster) HasLatestState(id message.SessionID, exceptSources bool) bool {
 	return !c.HasMoved(id) && !c.IsCatchingUp() && (exceptSources || !c.holdsOldMessages() && !c.awaitsSource(id))
 }
 
@@ -195,7 +195,7 @@ func (c *Cluster) collectTaken(holder message.NodeID) bool {
 		return false
 	}
 	for s := range c.cfg.Meta.View().ClientSessions {
-		if c.cfg.DropCopied != nil && c.cfg.DropCopied(c.ctx, s) != nil {
+		if c.cfg.Remnants != nil && c.cfg.Remnants.DropRecorded(c.ctx, s) != nil {
 			return false
 		}
 	}
@@ -203,14 +203,14 @@ func (c *Cluster) collectTaken(holder message.NodeID) bool {
 	return true
 }
 
-// IsEmptyingReplica is outbox.Config.IsEmptyingReplica.
+// IsEmptyingReplica implements outbox.Failover.
 func (c *Cluster) IsEmptyingReplica(node message.NodeID) bool {
 	r, _ := c.cfg.Meta.Replica(node)
 	return r.Holder == c.cfg.Self && c.isBeingEmptied(node)
 }
 
-// ListPartitionNodes is group.Config.ListNodes.
-func (c *Cluster) ListPartitionNodes() (nodes []message.NodeID) {
+// ListNodes implements group.Failover.
+func (c *Cluster) ListNodes() (nodes []message.NodeID) {
 	for _, m := range c.cfg.Meta.Members() {
 		nodes = append(nodes, m.ID)
 	}

@@ -30,3 +30,9 @@ func (c *Cluster) releaseOldMessages() {
 		c.node.AddTask(c.receiver.EndDoubts)
 	}
 }
+
+// MayHaveSources implements handover.Failover.
+func (c *Cluster) MayHaveSources() bool { return c.holdsOldMessages() }
+
+// IsProvisional implements handover.Failover.
+func (c *Cluster) IsProvisional() bool { return c.cfg.Meta.Status().Provisional }

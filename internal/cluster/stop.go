@@ -46,8 +46,8 @@ func (c *Cluster) hasEnded(node message.NodeID) bool {
 	return !c.cfg.Port.IsUp(node) && !c.cfg.Port.IsHeard(node) && (c.isStopping(node) || c.cfg.Port.IsRefusing(node))
 }
 
-// awaitSteady implements handover.Config.AwaitSteady.
-func (c *Cluster) awaitSteady(ctx context.Context, source message.NodeID) handover.Situation {
+// AwaitSteady implements handover.Failover.
+func (c *Cluster) AwaitSteady(ctx context.Context, source message.NodeID) handover.Situation {
 	cadence.Await(ctx, stopPoll, func() bool { return !c.isStopping(source) || !c.cfg.Port.IsUp(source) })
 	_ = c.AwaitCaughtUp(ctx) // the caller notices the end of ctx
 	return handover.Situation{IsSourceUp: c.cfg.Port.IsUp(source), CatchUps: c.catchUp.finished.Load()}

@@ -102,10 +102,10 @@ func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) 
 // encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a dispatcher
 // that had no answer may have offered them to the new owner too.
 func (s *Sender) encodeEnded(id message.SessionID) []byte {
-	if s.cfg.FormerTickets == nil {
+	if s.cfg.Groups == nil {
 		return nil
 	}
-	seen := s.cfg.FormerTickets(id)
+	seen := s.cfg.Groups.FormerTickets(id)
 	return EncodePage(&queue.Page{Span: ticket.Span{Until: seen.Latest()}, Seen: seen, IsLast: true})
 }
 

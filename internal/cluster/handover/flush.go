@@ -12,11 +12,11 @@ import (
 )
 
 // flushOutboxes asks the reachable members for the entries that wait there for a session, so that the client gets them in the order
-// of their tickets. The returned function waits for the answers, for at most Config.Timeout. Only the order depends on them.
+// of their tickets. The returned function waits for the answers, for at most remote_enqueue_timeout. Only the order depends on them.
 //
 // A member without a backlog for this node is not asked again until a link changes or a session moves here.
 func (r *Receiver) flushOutboxes(ctx context.Context, s *state.Session) (await func()) {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout())
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Settings.EnqueueTimeout())
 	r.mu.Lock()
 	flushed := r.flushed
 	nodes := slices.DeleteFunc(slices.Clone(r.cfg.Metadata.Members()), func(m *state.Member) bool {
@@ -42,13 +42,13 @@ func (r *Receiver) flushOutboxes(ctx context.Context, s *state.Session) (await f
 
 // flushOn reports whether the node has no backlog for this one.
 func (r *Receiver) flushOn(ctx context.Context, node message.NodeID, s *state.Session) bool {
-	if !r.cfg.IsUp(node) {
+	if !r.cfg.Nodes.IsUp(node) {
 		return false
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go r.stopWhenDown(ctx, node, stop)
-	resp, err := r.cfg.Client(node).FlushOutbox(ctx, &clusterpb.FlushOutboxRequest{Claim: claimOf(s)})
+	resp, err := r.cfg.Nodes.TransferClient(node).FlushOutbox(ctx, &clusterpb.FlushOutboxRequest{Claim: claimOf(s)})
 	r.cfg.Txns.Observe(ticket.Time(resp.GetClock()))
 	return err == nil && !resp.GetHasBacklog()
 }

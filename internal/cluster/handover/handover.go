@@ -43,51 +43,91 @@ type Metadata interface {
 	SetHalf(ctx context.Context, id message.SessionID, e message.Epoch, upper, forgotten bool) (index uint64, err error)
 }
 
+// Nodes reaches the other nodes.
+type Nodes interface {
+	// IsUp reports whether calls to a member can succeed.
+	IsUp(node message.NodeID) bool
+	// HasAddress reports whether a node can be called at all. A removed node cannot until it returns.
+	HasAddress(node message.NodeID) bool
+	TransferClient(node message.NodeID) clusterpb.TransferServiceClient
+}
+
+// Failover says how far this node can trust its metadata and its store.
+type Failover interface {
+	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica
+	// can answer then.
+	AwaitSteady(ctx context.Context, source message.NodeID) Situation
+	// MayHaveSources returns queue.OpenRequest.MayHaveSources. EndDoubts has to follow its change to false.
+	MayHaveSources() bool
+	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
+	IsProvisional() bool
+}
+
+// Groups remembers the members of shared groups. Implemented by group.Manager.
+type Groups interface {
+	// FormerTickets returns the tickets of a member whose session has ended on this node.
+	FormerTickets(id message.SessionID) ticket.Set
+}
+
+// Remnants are the records that an older release has left in this node's store. Implemented by upgrade.Remnants.
+type Remnants interface {
+	// DropRecorded deletes the messages of a session that such a release has fetched from this node's replica.
+	DropRecorded(ctx context.Context, s *state.Session) error
+}
+
+// LiveSettings are the settings that can change at any time.
+type LiveSettings interface {
+	// QueueOptions returns the options for the queue of a session without a connection.
+	QueueOptions() queue.Options
+	// EnqueueTimeout (remote_enqueue_timeout) returns how long a CONNECT waits for the sources.
+	EnqueueTimeout() time.Duration
+}
+
+// Tasks runs functions in the background.
+type Tasks interface {
+	Go(fn func())
+	// AddTask keeps the order of its calls, and of the other work that follows changes of the metadata.
+	AddTask(fn func())
+}
+
 // Config holds the settings and dependencies of a Receiver and a Sender.
 type Config struct {
 	Self     message.NodeID
 	Queues   *queue.Manager
 	Txns     *txn.Manager
-	Metadata Metadata
 	Outboxes *outbox.Manager
+	Metadata Metadata
+	Ending   *EndingSessions
+	// Groups and Remnants are nil for a stand-in.
+	Groups   Groups
+	Remnants Remnants
+
+	// Only a Receiver needs the fields below.
+
+	Nodes    Nodes
+	Failover Failover
 	StandIns StandIns
-	// IsUp reports whether calls to a member can succeed, which Client makes.
-	IsUp   func(message.NodeID) bool
-	Client func(message.NodeID) clusterpb.TransferServiceClient
-	// HasAddress reports whether a node can be called at all. A removed node cannot until it returns.
-	HasAddress func(message.NodeID) bool
-	// NameOf returns the name of a member, for operators.
-	NameOf func(message.NodeID) string
-	Ending *EndingSessions
-	// FormerTickets returns the tickets of a group member whose session has ended on this node. It may be nil.
-	FormerTickets func(message.SessionID) ticket.Set
-	// DropCopied deletes the messages of a session that an older version has fetched from this node's replica. It may be nil.
-	DropCopied func(context.Context, *state.Session) error
-	// MayHaveSources returns queue.OpenRequest.MayHaveSources. EndDoubts has to follow its change to false.
-	MayHaveSources func() bool
-	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
-	IsProvisional func() bool
+	Settings LiveSettings
+	Tasks    Tasks
 	// PageEntries is the number of messages in one page.
 	PageEntries int
 	// MemoryBytes limits the memory of all transfers from one node; 0 is no limit.
 	MemoryBytes int64
-	// AwaitSteady waits while a source is stopping, and while this node is catching up. Neither the source nor its replica
-	// can answer then.
-	AwaitSteady func(ctx context.Context, source message.NodeID) Situation
-	// QueueOptions returns the options for the queue of a session without a connection.
-	QueueOptions func() queue.Options
-	// Timeout (remote_enqueue_timeout) returns how long a CONNECT waits for the sources.
-	Timeout func() time.Duration
-	// Go runs a function in the background. Schedule does so too, in the order of the calls and of
-	// the other work that follows changes of the metadata.
-	Go, Schedule func(func())
-	Metrics      *metrics.Registry
-	Logger       *slog.Logger
+	Metrics     *metrics.Registry
+	Logger      *slog.Logger
+}
+
+// nameOf returns the name of a node for operators.
+func (c *Config) nameOf(node message.NodeID) string {
+	if m, ok := c.Metadata.Member(node); ok {
+		return m.Name
+	}
+	return node.String()
 }
 
 // isReachable reports whether a source can be asked. This node is a source of a session that has
 // returned to it.
-func (c *Config) isReachable(node message.NodeID) bool { return node == c.Self || c.IsUp(node) }
+func (c *Config) isReachable(node message.NodeID) bool { return node == c.Self || c.Nodes.IsUp(node) }
 
 // Situation changes when a source stops or returns. A request that has failed meanwhile is made again at once.
 type Situation struct {

@@ -578,10 +578,7 @@ func TestEndedSourceAccountsForItsJobs(t *testing.T) {
 	a, b := w.nodes[1], w.nodes[2]
 	a.connect()
 	job := ticket.Ticket{ID: ticket.ID{Run: 9, Time: 2}, Previous: 1}
-	a.sender.cfg.FormerTickets = func(message.SessionID) (seen ticket.Set) {
-		seen.Add(job)
-		return seen
-	}
+	a.formerTickets.Add(job)
 	s, _ := w.Session(sid)
 	a.sender.cfg.Ending.Begin(sid, s.Epoch)(true)
 	if _, err := b.receiver.Open(t.Context(), openRequest(), w.register(b)); !errors.Is(err, ErrEnded) || !b.receiver.cfg.Queues.HasSeen(sid, job.ID) {

@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -45,7 +46,7 @@ type world struct {
 	down    map[message.NodeID]bool
 }
 
-// node is a node of a world. It implements Metadata.
+// node is a node of a world. It implements the interfaces in Config.
 type node struct {
 	*world
 	id            message.NodeID
@@ -56,6 +57,7 @@ type node struct {
 	timeout       time.Duration
 	metrics       *metrics.Registry
 	isProvisional atomic.Bool
+	formerTickets ticket.Set
 	sentBytes     atomic.Int64 // in answers to ReadQueue
 	// missesDeletion makes DeleteQueue fail, and cannotRead ReadQueue.
 	missesDeletion, cannotRead atomic.Bool
@@ -66,7 +68,7 @@ type node struct {
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, nodes: map[message.NodeID]*node{}, down: map[message.NodeID]bool{}, index: 10}
 	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
+	var wg tasks
 	for id := range message.NodeID(4) {
 		n := &node{world: w, id: id + 1, timeout: 5 * time.Second}
 		w.nodes[n.id] = n
@@ -87,10 +89,8 @@ func newWorld(t *testing.T) *world {
 		n.queues.Start()
 		cfg := Config{
 			Self: n.id, Queues: n.queues, Txns: txns, Outboxes: outboxes, StandIns: noStandIns{}, Metadata: n,
-			IsUp: n.IsUp, HasAddress: n.IsUp, Client: n.client,
-			Ending: new(EndingSessions), NameOf: func(id message.NodeID) string { return fmt.Sprintf("n%d", id) }, QueueOptions: unlimited,
-			AwaitSteady: func(context.Context, message.NodeID) Situation { return Situation{} },
-			Timeout:     func() time.Duration { return n.timeout }, PageEntries: 2, MayHaveSources: func() bool { return false }, IsProvisional: n.isProvisional.Load, Go: wg.Go, Schedule: wg.Go, Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
+			Nodes: n, Failover: n, Groups: n, Settings: n, Tasks: &wg, Ending: new(EndingSessions), PageEntries: 2,
+			Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
 		t.Cleanup(func() {
@@ -191,13 +191,25 @@ func (n *node) IsUp(to message.NodeID) bool {
 	return !n.down[to]
 }
 
+func (n *node) HasAddress(to message.NodeID) bool                   { return n.IsUp(to) }
+func (*node) AwaitSteady(context.Context, message.NodeID) Situation { return Situation{} }
+func (*node) MayHaveSources() bool                                  { return false }
+func (n *node) IsProvisional() bool                                 { return n.isProvisional.Load() }
+func (n *node) FormerTickets(message.SessionID) ticket.Set          { return n.formerTickets }
+func (*node) QueueOptions() queue.Options                           { return unlimited() }
+func (n *node) EnqueueTimeout() time.Duration                       { return n.timeout }
+
+type tasks struct{ sync.WaitGroup }
+
+func (t *tasks) AddTask(fn func()) { t.Go(fn) }
+
 // calls are those of one node to another.
 type calls struct {
 	clusterpb.TransferServiceClient
 	from, to *node
 }
 
-func (n *node) client(to message.NodeID) clusterpb.TransferServiceClient {
+func (n *node) TransferClient(to message.NodeID) clusterpb.TransferServiceClient {
 	return calls{from: n, to: n.nodes[to]}
 }
 

@@ -25,7 +25,7 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 		r.mu.Unlock()
 		replica, hasReplica := FindReplica(r.cfg.Metadata, node)
 		return !hasInbound && !lastStay(s, node).Copied &&
-			(isAnswering && (hasReplica || r.cfg.IsUp(node)) || isUp(node) || hasReplica && replica.IsExact() && isUp(replica.Holder))
+			(isAnswering && (hasReplica || r.cfg.Nodes.IsUp(node)) || isUp(node) || hasReplica && replica.IsExact() && isUp(replica.Holder))
 	})
 }
 

@@ -27,7 +27,7 @@ type Result struct {
 
 // Open opens the queue of a session for a client that is connecting: it waits until the former owner has
 // closed its connection, and fetches the messages. It returns when every source was asked, at the latest
-// after Config.Timeout; the transfer then continues in the background. See openQueue for o.
+// after remote_enqueue_timeout; the transfer then continues in the background. See openQueue for o.
 func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Registration) (result Result, err error) {
 	result.Queue, err = r.openQueue(o, reg)
 	if err == nil && reg.Previous != 0 && reg.Previous != r.cfg.Self && reg.Connected {
@@ -53,9 +53,9 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state.Registration) error {
 	began := time.Now()
 	t := r.Start(result.Queue.ID(), reg.Epoch)
-	answers, err := r.awaitSources(ctx, t, time.After(r.cfg.Timeout()))
+	answers, err := r.awaitSources(ctx, t, time.After(r.cfg.Settings.EnqueueTimeout()))
 	if err == nil && answers.storeErr != nil { // the transfer continues as soon as the store works again
-		waiting, cancel := context.WithTimeout(ctx, r.cfg.Timeout()-time.Since(began))
+		waiting, cancel := context.WithTimeout(ctx, r.cfg.Settings.EnqueueTimeout()-time.Since(began))
 		defer cancel()
 		cadence.Await(waiting, storePoll, func() bool { return len(t.listMissing()) == 0 })
 		t.releaseDoubtful() // the transfer may still be waiting for a source whose replica is merged
@@ -110,7 +110,7 @@ func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
 // nodes keep their entries for the session until then.
 func (r *Receiver) Expect(id message.SessionID) {
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.Durable && (len(s.Sources) > 0 || !r.cfg.Queues.HasQueue(id)) && !r.isRegistering(id) {
-		r.cfg.Schedule(func() { r.openExpected(id) })
+		r.cfg.Tasks.AddTask(func() { r.openExpected(id) })
 	}
 }
 
@@ -173,14 +173,14 @@ func (r *Receiver) openExpected(id message.SessionID) {
 		}
 		return
 	}
-	if r.cfg.IsProvisional() && s.Epoch.Index < state.OverlayIndex(0) { // nobody would fetch the queue if the registration is dropped
+	if r.cfg.Failover.IsProvisional() && s.Epoch.Index < state.OverlayIndex(0) { // nobody would fetch the queue if the registration is dropped
 		return
 	}
 	if err := r.openOffline(s); err != nil {
 		r.cfg.Logger.Error("could not open the queue of a session that moved to this node; retrying", "client", id.String(), "error", err)
-		r.cfg.Go(func() {
+		r.cfg.Tasks.Go(func() {
 			if cadence.Pause(r.ctx, reopenPause) {
-				r.cfg.Schedule(func() { r.openExpected(id) })
+				r.cfg.Tasks.AddTask(func() { r.openExpected(id) })
 			}
 		})
 		return
@@ -190,7 +190,7 @@ func (r *Receiver) openExpected(id message.SessionID) {
 
 // openOffline opens the queue of a session without a connection.
 func (r *Receiver) openOffline(s *state.Session) error {
-	o := queue.OpenRequest{ID: s.ID, Durable: true, Expiry: s.Expiry, Options: r.cfg.QueueOptions()}
+	o := queue.OpenRequest{ID: s.ID, Durable: true, Expiry: s.Expiry, Options: r.cfg.Settings.QueueOptions()}
 	reg := state.Registration{Session: *s}
 	reg.Present, reg.Previous = true, 0
 	q, err := r.openQueue(o, reg)
@@ -213,12 +213,12 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	o.SourcesUntil = findSourcesUntil(reg.Sources, r.cfg.Self)
 	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
-	o.MayHaveSources = r.cfg.MayHaveSources()
-	if !reg.Present && o.Durable && (reg.CleanStartStamp == 0 || reg.WithoutQuorum) && r.cfg.FormerTickets != nil {
-		o.Done = r.cfg.FormerTickets(o.ID) // without a tombstone, dispatchers take the session for its predecessor
+	o.MayHaveSources = r.cfg.Failover.MayHaveSources()
+	if !reg.Present && o.Durable && (reg.CleanStartStamp == 0 || reg.WithoutQuorum) && r.cfg.Groups != nil {
+		o.Done = r.cfg.Groups.FormerTickets(o.ID) // without a tombstone, dispatchers take the session for its predecessor
 	}
 	q, err := r.cfg.Queues.Open(o)
-	if o.MayHaveSources != r.cfg.MayHaveSources() { // EndDoubts may have come too early for this queue
+	if o.MayHaveSources != r.cfg.Failover.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)
 	}
 	if err == nil {

@@ -87,7 +87,7 @@ func (t *transfer) pullQueue(ctx context.Context, s *state.Session, node message
 		return ended, nil
 	}
 	t.markDrained(node)
-	if _, err := r.cfg.Client(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: q.token}); err != nil {
+	if _, err := r.cfg.Nodes.TransferClient(node).DeleteQueue(ctx, &clusterpb.DeleteQueueRequest{Claim: claimOf(s), Token: q.token}); err != nil {
 		return missing, err
 	}
 	return deleted, r.removeSource(ctx, s, node)
@@ -191,9 +191,9 @@ func (r *Receiver) requestPage(ctx context.Context, node message.NodeID, req *cl
 	if node == r.cfg.Self {
 		return r.cfg.StandIns.ReadQueue(ctx, node, req)
 	}
-	resp, err := r.cfg.Client(node).ReadQueue(ctx, req)
-	if status.Code(err) == codes.Unavailable && r.cfg.IsUp(node) {
-		return r.cfg.Client(node).ReadQueue(ctx, req)
+	resp, err := r.cfg.Nodes.TransferClient(node).ReadQueue(ctx, req)
+	if status.Code(err) == codes.Unavailable && r.cfg.Nodes.IsUp(node) {
+		return r.cfg.Nodes.TransferClient(node).ReadQueue(ctx, req)
 	}
 	return resp, err
 }

@@ -67,7 +67,7 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	}
 	answers, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
 	if i := slices.IndexFunc(answers.missing, r.cfg.isReachable); i >= 0 {
-		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.NameOf(answers.missing[i]), id)
+		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.nameOf(answers.missing[i]), id)
 	}
 	return err
 }
@@ -102,7 +102,7 @@ func (r *Receiver) Cancel(id message.SessionID) {
 	r.mu.Unlock()
 }
 
-// EndDoubts releases the messages that Config.MayHaveSources has held back, as soon as their sessions have no missing source.
+// EndDoubts releases the messages that Failover.MayHaveSources has held back, as soon as their sessions have no missing source.
 func (r *Receiver) EndDoubts() {
 	for s := range r.cfg.Metadata.Sessions {
 		if s.Owner == r.cfg.Self && r.cfg.Queues.IsIncomplete(s.ID) {

@@ -34,16 +34,16 @@ func (s *Sender) CheckClaim(ctx context.Context, owner message.NodeID, c *cluste
 	}
 	session, ok := s.cfg.Metadata.Session(SessionOf(c))
 	if !ok || session.Owner != owner {
-		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session", s.cfg.NameOf(owner))
+		return nil, status.Errorf(codes.FailedPrecondition, "node %s does not own the session", s.cfg.nameOf(owner))
 	}
 	return s.cfg.isCurrent(session), s.cfg.dropCopied(ctx, session)
 }
 
 func (c *Config) dropCopied(ctx context.Context, s *state.Session) error {
-	if c.DropCopied == nil {
+	if c.Remnants == nil {
 		return nil
 	}
-	return c.DropCopied(ctx, s)
+	return c.Remnants.DropRecorded(ctx, s)
 }
 
 // isCurrent returns a test that is true until the session has another registration.

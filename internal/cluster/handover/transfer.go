@@ -19,7 +19,7 @@ import (
 type transferState int
 
 const (
-	// fetching: the sources are being asked for the first time. A client that connects waits for at most Config.Timeout.
+	// fetching: the sources are being asked for the first time. A client that connects waits for at most remote_enqueue_timeout.
 	fetching transferState = iota
 	// incomplete: a source did not answer. It is asked again after a pause, or
 	// when a node is reachable again. The client is served.
@@ -109,7 +109,7 @@ func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 		r.transfers[id] = t
 	}
 	r.mu.Unlock()
-	r.cfg.Go(func() {
+	r.cfg.Tasks.Go(func() {
 		defer t.end()
 		t.run(ctx)
 	})
@@ -149,7 +149,7 @@ func (t *transfer) run(ctx context.Context) {
 		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
 		}
-		if t.becomeIncomplete(answers); slices.ContainsFunc(answers.missing, t.r.cfg.IsUp) {
+		if t.becomeIncomplete(answers); slices.ContainsFunc(answers.missing, t.r.cfg.Nodes.IsUp) {
 			pause = min(pause, 2*firstPause) // nothing announces that a disk works again
 		}
 		if answers.storeErr != nil && t.r.cfg.Txns.Admit() != nil { // new messages would overtake as soon as the store works again
@@ -244,7 +244,7 @@ func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool)
 	complete, a.onlyRemoved, a.onlyCopied = true, true, true
 	for i, node := range nodes {
 		isDone, isCopied := errs[i] == nil && results[i] == deleted, results[i] == copied
-		isRemoved := errors.Is(errs[i], errSourceRemoved) || isCopied && !r.isMember(node) && !r.cfg.HasAddress(node)
+		isRemoved := errors.Is(errs[i], errSourceRemoved) || isCopied && !r.isMember(node) && !r.cfg.Nodes.HasAddress(node)
 		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
 		a.onlyCopied, a.ended = a.onlyCopied && (isDone || isCopied), a.ended || results[i] == ended
 		if errors.Is(errs[i], msgstore.ErrUnavailable) {
@@ -263,14 +263,14 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 	t.recordAnswer(node, time.Time{})
 	defer func() { t.recordAnswer(node, time.Now()) }()
 	cfg := &t.r.cfg
-	before := cfg.AwaitSteady(ctx, node)
+	before := cfg.Failover.AwaitSteady(ctx, node)
 	result, err := t.askSource(ctx, s, node)
-	if err == nil || cfg.AwaitSteady(ctx, node) != before && t.outdate() {
+	if err == nil || cfg.Failover.AwaitSteady(ctx, node) != before && t.outdate() {
 		return result, err
 	}
 	if t.r.failures.Inc(); first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
 		cfg.Logger.Warn("some queued messages of a session cannot be fetched now from the node that previously owned the session; "+
-			"retrying", "client", t.id.String(), "node", cfg.NameOf(node), "error", err)
+			"retrying", "client", t.id.String(), "node", cfg.nameOf(node), "error", err)
 	}
 	return result, err
 }
@@ -298,7 +298,7 @@ func (t *transfer) removeOwnStays(ctx context.Context) error {
 // findKnownSession returns false if the session has another registration, or may have sources that the metadata lacks.
 func (t *transfer) findKnownSession() (*state.Session, bool) {
 	s, ok := t.r.cfg.Metadata.Session(t.id)
-	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.MayHaveSources()
+	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.Failover.MayHaveSources()
 }
 
 // listAwaited returns the missing stays on members, and on removed nodes with a replica.
@@ -318,19 +318,19 @@ var (
 // askSource fetches the messages of one source, or those in its replica.
 func (t *transfer) askSource(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
 	r := t.r
-	if r.cfg.IsUp(node) {
-		if last, err := t.pullWhileUp(ctx, s, node); err == nil || r.cfg.IsUp(node) || !r.hasReplica(node) {
+	if r.cfg.Nodes.IsUp(node) {
+		if last, err := t.pullWhileUp(ctx, s, node); err == nil || r.cfg.Nodes.IsUp(node) || !r.hasReplica(node) {
 			return last, err
 		}
 	}
 	switch err := r.askReplica(ctx, s.ID, node); {
 	case err == nil:
 		return copied, nil
-	case !errors.Is(err, errNoReplica) && !r.cfg.IsUp(node): // its link may have come up while the holder was asked
+	case !errors.Is(err, errNoReplica) && !r.cfg.Nodes.IsUp(node): // its link may have come up while the holder was asked
 		return missing, err
 	}
 	switch m, isMember := r.cfg.Metadata.Member(node); {
-	case !isMember && !r.cfg.HasAddress(node):
+	case !isMember && !r.cfg.Nodes.HasAddress(node):
 		return missing, errSourceRemoved
 	case isMember && !m.Up:
 		return missing, errSourceDown

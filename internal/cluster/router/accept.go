@@ -95,7 +95,7 @@ func (a *acceptance) commit() error {
 	}
 	for _, n := range a.nodes {
 		if a.spoolsClean && n.hasClean {
-			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Stamp: a.index}})
+			a.addToOutbox(tx, outbox.Target{Kind: outbox.ToCleanSessions, Node: n.id}, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(a.index)}})
 		}
 	}
 	for i := range a.jobs {
@@ -162,7 +162,7 @@ func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 	}
 	a.addToOutbox(tx, t, msgstore.Entry{
 		QoS: d.QoS, Retain: d.Retain, SubscriptionIDs: d.SubscriptionIDs,
-		To: msgstore.Address{ClientID: h.id.ClientID, Stamp: s.Stamp.Time, Cluster: r.ClusterID()},
+		To: msgstore.Address{ClientID: h.id.ClientID, Selector: msgstore.SelectByStamp(s.Stamp.Time), Cluster: r.ClusterID()},
 	})
 }
 

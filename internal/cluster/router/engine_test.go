@@ -51,7 +51,7 @@ func (w *world) openEngine(cfg Config) {
 	cfg.Queues = queues
 	w.Router = New(cfg)
 	deliverytest.Attach(w.t, w.Router, store, group.Config{
-		Self: cfg.Self, Txns: cfg.Txns, Queues: queues, Limits: unlimited, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
+		Self: cfg.Self, Txns: cfg.Txns, Queues: queues, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
 	})
 }
 

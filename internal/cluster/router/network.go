@@ -58,13 +58,13 @@ func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
 	if !isMember {
 		return r.cfg.Cluster.HasCurrentView()
 	}
-	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || group.IsProbe(to))
+	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || to.IsProbe())
 	return !m.Up && !isForPartition // clean sessions end when their node is declared down
 }
 
 // isLaterSession reports whether s has replaced the session for which an entry was made.
 func isLaterSession(s *state.Session, to msgstore.Address) bool {
-	return s.CleanStartStamp > to.Stamp || !s.Durable && !s.Present && s.Stamp.Time > to.Stamp
+	return s.CleanStartStamp > to.Stamp() || !s.Durable && !s.Present && s.Stamp.Time > to.Stamp()
 }
 
 // SendOffer implements outbox.Network.

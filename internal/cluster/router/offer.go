@@ -123,5 +123,5 @@ func (r *Router) receiveForClean(from message.NodeID, m *message.Message, e *out
 		return
 	}
 	mayRepeat := e.InDoubt || e.Ticket.Time < r.startedAt // a stand-in may have offered it to the previous process
-	r.receivePublish(from.String(), &peer.Publish{Message: m, Applied: e.To.Stamp, Waker: w}, mayRepeat, done)
+	r.receivePublish(from.String(), &peer.Publish{Message: m, Applied: e.To.Index(), Waker: w}, mayRepeat, done)
 }

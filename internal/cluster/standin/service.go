@@ -238,7 +238,7 @@ func (s *Service) FlushOutbox(ctx context.Context, id message.SessionID) {
 	})
 }
 
-// Settle is group.Config.OnForeignSettled.
+// Settle implements group.StandIns.
 func (s *Service) Settle(node message.NodeID, id ticket.ID) {
 	go s.eachOpen(func(in *standIn) { in.txns.Do(func(tx *txn.Tx) { in.outboxes.Settle(tx, node, id) }) })
 }

@@ -32,6 +32,8 @@ const (
 
 // standIn is the message store of a node that is down, opened from a checkpoint of its replica.
 type standIn struct {
+	queue.Standalone // its queues have no clients, so they ask only WasFetched
+
 	s        *Service
 	node     message.NodeID
 	frozen   replica.Frozen
@@ -70,11 +72,10 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 		in.recordLoss(name)
 	}
 	in.sender = handover.NewSender(handover.Config{
-		Self: node, Queues: in.queues, Txns: in.txns, Outboxes: in.outboxes, Ending: new(handover.EndingSessions),
-
-		Metadata: s.cfg.Meta, NameOf: message.NodeID.String,
+		Self: node, Queues: in.queues, Txns: in.txns, Outboxes: in.outboxes, Metadata: s.cfg.Meta, Ending: new(handover.EndingSessions),
 	})
 	s.open.Store(in, nil)
+	in.outboxes.SetGroups(in)
 	in.users.Go(func() { in.outboxes.Run(in.ctx) })
 	in.users.Add(1)
 	s.running.Go(func() {
@@ -106,15 +107,12 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 		return err
 	}
 	in.txns = txn.NewWithClock(in.store, cfg.Clock)
-	in.queues, err = queue.New(queue.Config{
-		Store: in.store, Txns: in.txns, WasFetched: in.wasFetched, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log,
-	})
+	in.queues, err = queue.New(queue.Config{Store: in.store, Txns: in.txns, Losses: cfg.Losses, Metrics: metrics.New(), Logger: log})
 	if err != nil {
 		return err
 	}
-	boxes := outbox.Config{
-		Txns: in.txns, Store: in.store, Network: cfg.Network, Budget: cfg.Budget, OnJobUndelivered: in.takeBack, Metrics: metrics.New(), Logger: log,
-	}
+	in.queues.SetFailover(in)
+	boxes := outbox.Config{Txns: in.txns, Store: in.store, Network: cfg.Network, Budget: cfg.Budget, Metrics: metrics.New(), Logger: log}
 	if in.isRemoved {
 		boxes.Losses = cfg.Losses
 		in.queues.SetGroups(heirs{cfg.Groups, cfg.Txns})
@@ -124,13 +122,14 @@ func (in *standIn) openQueues(log *slog.Logger) (err error) {
 	return err
 }
 
-func (in *standIn) wasFetched(job ticket.ID) bool {
+// WasFetched implements queue.Failover.
+func (in *standIn) WasFetched(job ticket.ID) bool {
 	r, _ := in.s.cfg.Meta.Replica(in.node)
 	return r.FetchedJobs.Has(job)
 }
 
-// takeBack handles a job whose member has ended. A QoS 2 job is left to the node, unless that was removed.
-func (in *standIn) takeBack(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stored, _ bool) {
+// OnUndelivered implements outbox.Groups. A QoS 2 job is left to the node, unless that was removed.
+func (in *standIn) OnUndelivered(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stored, _ bool) {
 	if cfg := &in.s.cfg; in.isRemoved || !group.IsBound(job) {
 		cfg.Txns.Do(func(tx *txn.Tx) { cfg.Groups.OnUndelivered(tx, kind, job, true) })
 	}

@@ -61,7 +61,8 @@ func (s *Service) rescueEntry(tx *txn.Tx, name message.SessionID, entry msgstore
 	target, isOutbox := outbox.ParseName(name)
 	if e := &entry.Entry; !isOutbox {
 		target = outbox.Target{Kind: outbox.ToSession, Session: queue.SessionOfStored(name)}
-		e.To = msgstore.Address{ClientID: target.Session.ClientID, Stamp: state.StampAt(int64(e.Ticket.Time / 1000)), Cluster: s.cfg.Meta.Cluster()}
+		stamp := state.StampAt(int64(e.Ticket.Time / 1000))
+		e.To = msgstore.Address{ClientID: target.Session.ClientID, Selector: msgstore.SelectByStamp(stamp), Cluster: s.cfg.Meta.Cluster()}
 	}
 	if entry.Entry.State != msgstore.Released { // otherwise the client has the message
 		s.cfg.Outboxes.AddInDoubt(tx, target, entry)

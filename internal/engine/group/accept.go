@@ -95,17 +95,16 @@ func (p *partition) lacksMember(a *Arrival) bool {
 	if p.pool.All == 0 || lacksLocalMember {
 		return true
 	}
-	onlineOnly := p.m.cfg.OnlineOnlyTopic
-	return p.pool.Online == 0 && onlineOnly != nil && onlineOnly(a.Message.Topic)
+	return p.pool.Online == 0 && p.m.cfg.Settings.IsOnlineOnly(a.Message.Topic)
 }
 
 func (p *partition) overflow() groupinfo.Overflow {
 	switch {
 	case p.declared != nil:
 		return p.declared.Overflow
-	case p.m.cfg.Settings().Refuses:
+	case p.m.cfg.Settings.GroupSettings().Refuses:
 		return groupinfo.Refuse
-	case p.m.cfg.Limits().LIFO:
+	case p.m.cfg.Settings.QueueOptions().LIFO:
 		return groupinfo.DropOld
 	}
 	return groupinfo.DropNew
@@ -131,7 +130,7 @@ func (p *partition) findLimits() (count, bytes int64) {
 	if d := p.declared; d != nil {
 		return cmp.Or(d.MaxMessages, -1), cmp.Or(d.MaxBytes, -1)
 	}
-	o, c := p.m.cfg.Limits(), p.pool.Census
+	o, c := p.m.cfg.Settings.QueueOptions(), p.pool.Census
 	offline := c.All - c.Online
 	count, bytes = -1, -1
 	limitsOnlineBytes := c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0)
@@ -228,7 +227,7 @@ func (m *Manager) RecordDrop(msg *message.Message, why loss.Reason) {
 // CountRefusal counts a member that has refused a QoS 0 message.
 func (m *Manager) CountRefusal(by dispatch.Member, msg *message.Message) {
 	m.returned.Inc()
-	if m.cfg.OnRefused != nil {
-		m.cfg.OnRefused(by, msg)
+	if m.cfg.Tracer != nil {
+		m.cfg.Tracer.OnRefused(by, msg)
 	}
 }

@@ -140,7 +140,7 @@ func (p *partition) countWanted(tx *txn.Tx, s *segment, mayDispatch, isShrinking
 // isWithheld reports whether a job must not arrive twice, although its node may be dispatching it too. It counts as waiting until that
 // node returns or is removed.
 func (s *segment) isWithheld(it *disklist.Item) bool {
-	return s.mayBeSplitBrain && it.Message.QoS == 0 && !s.p.m.cfg.Limits().UpgradeQoS
+	return s.mayBeSplitBrain && it.Message.QoS == 0 && !s.p.m.cfg.Settings.QueueOptions().UpgradeQoS
 }
 
 // maxPages limits the pages that one transaction reads from a segment.
@@ -193,7 +193,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	e := &job.Entry
 	e.QoS, e.SubscriptionIDs = w.QoS, w.SubscriptionIDs
 	e.Retain = it.Message.Retain && w.RetainAsPublished
-	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Stamp: w.Stamp}
+	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Selector: msgstore.SelectByStamp(w.Stamp)}
 	p.pool.RecordDispatch(w, e.Job.DispatchID)
 	e.Job.LeavesRoom = w.HasRoom()
 	var c *claim
@@ -203,8 +203,8 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	isKept := p.isKeptByMember(w, it.Message)
 	target := p.targetOf(w, isKept)
 	m.cfg.Cluster.CountDispatch(w.Node)
-	if m.cfg.OnDispatched != nil {
-		m.cfg.OnDispatched(w.Member, it.Message)
+	if m.cfg.Tracer != nil {
+		m.cfg.Tracer.OnDispatched(w.Member, it.Message)
 	}
 	if w.Node == m.cfg.Self && p.mayBypassOutbox(tx, target, it, isKept) {
 		d := queue.DeliveryOf(it.Message, e)
@@ -216,7 +216,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	e.To.Cluster = m.cfg.Cluster.ClusterID()
 	if !isKept {
-		e.To.Stamp = uint64(w.Run)
+		e.To.Selector = msgstore.SelectByRun(w.Run)
 	}
 	if it.IsStored {
 		tx.Answer(it.TakeDone())
@@ -234,7 +234,7 @@ func (p *partition) isKeptByMember(w *dispatch.Worker, job *message.Message) boo
 	if !w.IsDurable || w.QoS == 0 {
 		return false
 	}
-	return job.QoS > 0 || p.m.cfg.Limits().UpgradeQoS
+	return job.QoS > 0 || p.m.cfg.Settings.QueueOptions().UpgradeQoS
 }
 
 // mayBypassOutbox reports whether a job may go straight into the queue of a member on this node. It must not overtake the jobs in the

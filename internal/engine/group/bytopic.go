@@ -118,7 +118,7 @@ func (p *partition) isLookAheadFull() bool {
 	if p.topics.size == 0 {
 		return false
 	}
-	limit := p.m.cfg.Settings().LookAhead
+	limit := p.m.cfg.Settings.GroupSettings().LookAhead
 	return limit > 0 && p.topics.size >= limit
 }
 

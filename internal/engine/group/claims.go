@@ -44,7 +44,7 @@ const noJob ticket.Time = math.MaxInt64
 
 // addClaim records a dispatched job. It returns nil if the member's node could not report on it.
 func (p *partition) addClaim(w *dispatch.Worker, job *msgstore.Stored, wasAttempted bool) *claim {
-	if w.Node != p.m.cfg.Self && !p.m.cfg.AreAllUpgraded() {
+	if w.Node != p.m.cfg.Self && !p.m.areAllUpgraded() {
 		return nil
 	}
 	f, j := p.topics.openFlow(dispatch.HashTopic(job.Message.Topic)), &job.Entry.Job
@@ -64,7 +64,7 @@ func (p *partition) recordInFlight(tx *txn.Tx, dispatcher message.NodeID, topic 
 	f.inFlight = append(f.inFlight, job)
 	if dispatcher == p.m.cfg.Self { // the flow itself shows where the job is from now on
 		p.applyReport(tx, f, job.member, job.dispatchID, noJob)
-	} else if p.m.cfg.AreAllUpgraded() {
+	} else if p.m.areAllUpgraded() {
 		f.addClaimant(claimant{node: dispatcher, member: job.member, dispatchID: job.dispatchID, last: job.since})
 	}
 }

@@ -16,7 +16,7 @@ import (
 // bury makes a dead letter of a job that no other member may get.
 func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death) {
 	death.At = tx.WallTime()
-	if !p.m.cfg.AreAllUpgraded() {
+	if !p.m.areAllUpgraded() {
 		death.Code = 0
 	}
 	dead := *job
@@ -64,7 +64,7 @@ func (s *segment) hasOwnDead() bool { return s.isDead() && s.isOwn() }
 
 // keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
 func (p *partition) keepsAllDead() bool {
-	return p.overflow() == groupinfo.Refuse && p.m.cfg.Settings().MaxDeadLetters > 0
+	return p.overflow() == groupinfo.Refuse && p.m.cfg.Settings.GroupSettings().MaxDeadLetters > 0
 }
 
 // hasNoRoomForDead reports whether the members on this node have to stop, because each job that they fail would add a dead letter.
@@ -73,7 +73,7 @@ func (p *partition) hasNoRoomForDead() bool {
 	if dead.count == 0 || !p.keepsAllDead() {
 		return false
 	}
-	s := p.m.cfg.Settings()
+	s := p.m.cfg.Settings.GroupSettings()
 	return dead.count >= int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes >= s.MaxDeadLetterBytes
 }
 
@@ -81,7 +81,7 @@ func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
 	if p.isForgettable(tx) {
 		return true
 	}
-	dead, s := p.measure((*segment).hasOwnDead), p.m.cfg.Settings()
+	dead, s := p.measure((*segment).hasOwnDead), p.m.cfg.Settings.GroupSettings()
 	isOverLimit := dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
 	return isOverLimit && p.roster != nil && !p.keepsAllDead() // without a roster, the declaration may only be unknown
 }

@@ -18,7 +18,7 @@ func (m *Manager) findDeclaration(k Key) *groupinfo.Declaration {
 	return nil
 }
 
-// FindDeclaration is queue.Config.FindDeclaration.
+// FindDeclaration implements queue.Groups.
 func (m *Manager) FindDeclaration(job *msgstore.Stored) *groupinfo.Declaration {
 	return m.findDeclaration(keyOf(job))
 }

@@ -100,7 +100,7 @@ func (p *partition) takeBack(tx *txn.Tx, job *msgstore.Stored) {
 func (p *partition) countUnconfirmed(tx *txn.Tx) {
 	p.m.unconfirmed.Inc()
 	p.unloggedUnconfirmed++
-	if p.m.cfg.AreAllUpgraded() {
+	if p.m.areAllUpgraded() {
 		p.count(tx).Unconfirmed++
 	}
 }
@@ -112,18 +112,18 @@ func IsBound(job *msgstore.Stored) bool { return min(job.Entry.QoS, job.Message.
 // an outbox. The run of a process is always odd.
 const legacyRun = 2
 
-// OnUndelivered is outbox.Config.OnJobUndelivered.
+// OnUndelivered implements outbox.Groups.
 func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-	if kind == outbox.ToGroups && job.Entry.To.Stamp == legacyRun {
+	if kind == outbox.ToGroups && job.Entry.To.Run() == legacyRun {
 		mayHaveArrived = false // that node did not settle its jobs when it stopped, so a repetition is better than a loss
 	}
 	mayBeInDurableQueue := kind == outbox.ToSession && mayHaveArrived
-	isProbe := kind == outbox.ToGroups && IsProbe(job.Entry.To)
+	isProbe := kind == outbox.ToGroups && job.Entry.To.IsProbe()
 	needsProbe := mayBeInDurableQueue || isProbe
-	if !needsProbe || m.cfg.ListNodes == nil {
+	if !needsProbe {
 		m.TakeBack(tx, job, mayHaveArrived)
 	} else if !m.probeNodes(tx, *job) {
-		job.Entry.Job.Refusers = nil
+		job.Entry.AsProbe().End()
 		m.TakeBack(tx, job, true)
 	}
 }

@@ -55,28 +55,21 @@ func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
 	return seen
 }
 
-// IsProbe reports whether an entry for the groups of a node is a probe, which is a job that looks for its former member.
-// Its Job.DispatchID is the ticket that it had for that member.
-func IsProbe(to msgstore.Address) bool { return to.ClientID != "" && to.Stamp == probeStamp }
-
-// probeStamp is not the run of any process.
-const probeStamp = 0
-
-// probeNodes reports whether a job has reached its former member on this node, or has left for the next node. Job.Refusers has the nodes
-// that were probed. A job that may repeat does not wait for a node that is down.
+// probeNodes reports whether a job has reached its former member on this node, or has left for the next node. A job that may repeat does
+// not wait for a node that is down.
 func (m *Manager) probeNodes(tx *txn.Tx, job msgstore.Stored) bool {
-	j, id := &job.Entry.Job, message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
-	if !IsProbe(job.Entry.To) {
-		job.Entry.To.Stamp = probeStamp
-		j.DispatchID = job.Entry.Ticket.ID
-		j.Refusers = []uint64{uint64(m.cfg.Self)}
+	id := message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
+	if !job.Entry.To.IsProbe() {
+		job.Entry.BeginProbe(m.cfg.Self)
 	}
-	if m.cfg.Queues.HasSeen(id, j.DispatchID) || slices.ContainsFunc(m.former, func(f formerMember) bool { return f.id == id && f.seen.Has(j.DispatchID) }) {
+	probe := job.Entry.AsProbe()
+	hasSeen := func(f formerMember) bool { return f.id == id && f.seen.Has(probe.Ticket()) }
+	if m.cfg.Queues.HasSeen(id, probe.Ticket()) || slices.ContainsFunc(m.former, hasSeen) {
 		return true
 	}
-	for _, node := range m.cfg.ListNodes() {
-		if !slices.Contains(j.Refusers, uint64(node)) && (IsBound(&job) || m.cfg.Cluster.CanDispatchTo(node)) {
-			j.Refusers = append(slices.Clip(j.Refusers), uint64(node))
+	for _, node := range m.failover.ListNodes() {
+		if !probe.HasBeenOn(node) && (IsBound(&job) || m.cfg.Cluster.CanDispatchTo(node)) {
+			probe.AddNode(node)
 			m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
 			return true
 		}

@@ -5,24 +5,19 @@ package group
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
-	"github.com/mqadmin/mqadmin/internal/engine/outbox"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -71,39 +66,12 @@ type Settings struct {
 	LookAhead int
 }
 
-// Config has the dependencies and settings of a Manager.
-type Config struct {
-	Self     message.NodeID
-	Txns     *txn.Manager
-	Store    disklist.Store
-	Queues   *queue.Manager
-	Outboxes *outbox.Manager
-	Cluster  Cluster
-	// Budget limits the waiting jobs in memory. It may be nil.
-	Budget *budget.Budget
-	// Limits returns the default limits of a member's queue. A partition may hold the sum for all members.
-	Limits func() queue.Options
-	// Settings may be nil.
-	Settings func() Settings
-	// OnlineOnlyTopic is as in queue.Config.
-	OnlineOnlyTopic func(name string) bool
-	// ListNodes returns the nodes whose stores may have received a job. It may be nil.
-	ListNodes func() []message.NodeID
-	// AreAllUpgraded reports whether every node can read the notes and fields that release e86dd4ae lacks. It may be nil.
-	AreAllUpgraded func() bool
-	// OnDispatched and OnRefused let tests record the path of each message. They may be nil.
-	OnDispatched, OnRefused func(member dispatch.Member, job *message.Message)
-	// OnForeignSettled receives the settled jobs that are not in Outboxes, because a stand-in has offered them. It must not block.
-	OnForeignSettled func(node message.NodeID, id ticket.ID)
-	Losses           *loss.Ledger
-	Metrics          *metrics.Registry
-	Logger           *slog.Logger
-}
-
 // Manager has the partitions of a node, and the accounts of the members there. Methods without a transaction must be called
 // outside of one.
 type Manager struct {
-	cfg Config
+	cfg      Config
+	failover Failover
+	standIns StandIns
 	meters
 	woken chan struct{}
 	// linkEdition changes when the members on another node become reachable or unreachable.
@@ -137,15 +105,15 @@ type meters struct{ noMember, returned, lost, evicted, timeouts, retried, unconf
 // New returns a Manager with the partitions that a store has. Their jobs are held back until Release.
 func New(cfg Config) (*Manager, error) {
 	if cfg.Settings == nil {
-		cfg.Settings = func() Settings { return Settings{} }
+		cfg.Settings = standalone{}
 	}
-	if cfg.AreAllUpgraded == nil {
-		cfg.AreAllUpgraded = func() bool { return true }
+	if cfg.Versions == nil {
+		cfg.Versions = standalone{}
 	}
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
-		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget),
+		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{},
 	}
 	m.registerMetrics(cfg.Metrics)
 	if err := m.restore(); err != nil {

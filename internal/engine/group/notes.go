@@ -70,7 +70,7 @@ func (m *Manager) sendCredit(tx *txn.Tx, to message.NodeID, a *account, credit d
 	}
 	n := m.notesFor(tx, to)
 	kind := uint64(noteCredit)
-	if credit.Slow > 0 && m.cfg.AreAllUpgraded() {
+	if credit.Slow > 0 && m.areAllUpgraded() {
 		kind = noteSlowCredit
 	}
 	n.hints = appendMember(n.hints, kind, a.key, a.id.ClientID)
@@ -114,8 +114,8 @@ func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
 
 // RecordSettled deletes the dispatched job with a ticket, because a node is done with it.
 func (m *Manager) RecordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
-	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() && m.cfg.OnForeignSettled != nil {
-		m.cfg.OnForeignSettled(by, id)
+	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() {
+		m.standIns.Settle(by, id)
 	}
 }
 

@@ -90,7 +90,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 	switch {
 	case from == to || from.Mountpoint != to.Mountpoint:
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
-	case !m.cfg.AreAllUpgraded():
+	case !m.areAllUpgraded():
 		return n, groupinfo.ErrOldNode
 	}
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {

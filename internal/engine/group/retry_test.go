@@ -114,11 +114,15 @@ func TestJobThatIsTooLargeGoesToAnotherMember(t *testing.T) {
 	})
 }
 
+type oldNodes struct{}
+
+func (oldNodes) SupportsRetries() bool { return false }
+
 // A node with release e86dd4ae reads the replica of this one.
 func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
-			r.cfg.AreAllUpgraded = func() bool { return false }
+			r.cfg.Versions = oldNodes{}
 			for _, end := range []queue.JobEnd{{Outcome: queue.JobRejected, Code: 0x80}, {Outcome: queue.JobResumed}} {
 				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newDispatchedJob("worker")), end)
 			}

@@ -56,16 +56,13 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) start() {
 	txns, registry, log := txn.New(r.store), metrics.New(), slog.New(slog.DiscardHandler)
-	queues, err := queue.New(queue.Config{
-		Store: r.store, Txns: txns, Metrics: registry,
-		FindDeclaration: func(job *queue.Stored) *groupinfo.Declaration { return r.FindDeclaration(job) },
-	})
+	queues, err := queue.New(queue.Config{Store: r.store, Txns: txns, Metrics: registry})
 	r.must(err)
 	outboxes, err := outbox.New(outbox.Config{Store: r.store, Txns: txns, Metrics: registry, Logger: log})
 	r.must(err)
 	r.Manager, err = New(Config{
 		Self: self, Txns: txns, Store: r.store, Queues: queues, Outboxes: outboxes, Cluster: r.cluster, Metrics: registry, Logger: log,
-		Budget: r.budget, Limits: func() queue.Options { return queue.Options{} }, Settings: func() Settings { return r.settings },
+		Budget: r.budget, Settings: r,
 	})
 	r.must(err)
 	queues.SetGroups(r.Manager)
@@ -79,6 +76,10 @@ func (r *rig) start() {
 	}
 	rest()
 }
+
+func (r *rig) GroupSettings() Settings   { return r.settings }
+func (*rig) QueueOptions() queue.Options { return queue.Options{} }
+func (*rig) IsOnlineOnly(string) bool    { return false }
 
 // restart keeps only the store.
 func (r *rig) restart() {

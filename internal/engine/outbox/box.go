@@ -175,7 +175,7 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 		}
 		return false
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		if awaits := b.m.cfg.IsEmptyingReplica; b.target.Kind == ToGroups && awaits != nil && awaits(b.node) {
+		if b.target.Kind == ToGroups && b.m.failover.IsEmptyingReplica(b.node) {
 			return false
 		}
 		b.giveUp(tx, it)
@@ -203,7 +203,7 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 	} else if !b.settled.Has(it.Entry.Ticket.ID) {
 		// The holder of this node's replica may have offered a stored job. QoS 0 may be lost, but must not arrive twice.
 		isRisky := b.target.Kind == ToGroups && it.IsStored && it.Message.QoS == 0 && it.Entry.To.ClientID != ""
-		b.m.cfg.OnJobUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
+		b.m.groups.OnUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
 	}
 	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
 		tx.Sync()

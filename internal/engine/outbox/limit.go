@@ -72,7 +72,7 @@ func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	if b := m.boxes[t]; isReachable && (b == nil || !b.isStuck() && !b.list.HasUnread()) {
 		return nil
 	}
-	if m.checkFull(tx, node) && !m.cfg.Drops() {
+	if m.checkFull(tx, node) && !m.cfg.Settings.DropsWhenSpoolIsFull() {
 		m.refused.Inc()
 		return ErrFull
 	}

@@ -6,57 +6,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
-	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Network reaches the receivers. It is called inside a transaction. Implemented by router.Router.
-type Network interface {
-	// Locate returns the node that owns a target at present, which may be this one, or 0.
-	Locate(t Target) (node message.NodeID, isReachable bool)
-	// HasEnded reports whether it is certain that the receiver of an entry no longer exists.
-	HasEnded(t Target, to msgstore.Address) bool
-	// SendOffer keeps the order of its calls. Unless it returns false, answer is called once, by another goroutine.
-	SendOffer(node message.NodeID, o *Offer, w wake.Waker, answer func(Answer, wake.Waker)) bool
-}
-
-// Config has the dependencies and limits of a Manager.
-type Config struct {
-	Txns    *txn.Manager
-	Store   disklist.Store
-	Network Network
-	// Budget limits the entries in memory. It may be nil.
-	Budget *budget.Budget
-	// OnJobUndelivered takes back a job whose member no longer exists.
-	OnJobUndelivered func(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
-	// IsEmptyingReplica reports whether SettleAll is about to be called for a removed node. It may be nil.
-	IsEmptyingReplica func(message.NodeID) bool
-	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
-	MaxBytes int64
-	// Drops reports whether messages beyond the limit are dropped instead of refused. It may be nil if MaxBytes is 0.
-	Drops   func() bool
-	Losses  *loss.Ledger
-	Metrics *metrics.Registry
-	Logger  *slog.Logger
-}
-
 // Manager has the outboxes in one store. Methods without a transaction must be called outside of one.
 type Manager struct {
-	cfg Config
+	cfg      Config
+	groups   Groups
+	failover Failover
 	counters
 	woken         chan struct{}
 	hasOldEntries bool // a previous process has left entries
@@ -76,7 +44,7 @@ type Manager struct {
 // New returns the outboxes that a store has. They are sent once Run is called.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Txns, cfg.Budget),
+		cfg: cfg, failover: noFailover{}, woken: make(chan struct{}, 1), memory: disklist.NewOutboxMemory(cfg.Txns, cfg.Budget),
 		boxes: map[Target]*box{}, busy: map[*box]struct{}{}, usage: map[message.NodeID]*usage{},
 	}
 	m.registerMetrics(cfg.Metrics)
@@ -118,7 +86,7 @@ func (m *Manager) Add(tx *txn.Tx, t Target, it *disklist.Item, sharers int) {
 	b := m.openBox(t)
 	isFlowing := b.locate() && !b.isStuck()
 	mayDrop := (!isFlowing || b.list.HasUnread()) && it.Entry.Job.Since == 0
-	if mayDrop && m.checkFull(tx, b.node) && m.cfg.Drops() {
+	if mayDrop && m.checkFull(tx, b.node) && m.cfg.Settings.DropsWhenSpoolIsFull() {
 		m.dropped.Inc()
 		m.recordLoss(loss.SpoolFull, t, it.Message)
 		tx.Reply(it.Done)

@@ -51,22 +51,26 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 func (r *rig) restart() {
 	r.stop()
 	m, err := New(Config{
-		Txns: txn.New(r.store), Store: r.store, Network: r, MaxBytes: 1000, Drops: func() bool { return r.drops },
-		OnJobUndelivered: func(_ *txn.Tx, _ Kind, job *msgstore.Stored, mayHaveArrived bool) {
-			r.events = append(r.events, fmt.Sprintf("back %d, may have arrived: %v", job.Message.ID.Sequence, mayHaveArrived))
-		},
+		Txns: txn.New(r.store), Store: r.store, Network: r, MaxBytes: 1000, Settings: r,
 		Losses: loss.New(1), Metrics: metrics.New(), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		r.t.Fatal(err)
 	}
+	m.SetGroups(r)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	r.Manager, r.answers, r.stop = m, nil, func() { cancel(); synctest.Wait() }
 	go m.Run(ctx)
 	synctest.Wait()
 }
 
-func (r *rig) Locate(Target) (message.NodeID, bool)   { return r.owner, !r.isDown }
+func (r *rig) Locate(Target) (message.NodeID, bool) { return r.owner, !r.isDown }
+func (r *rig) DropsWhenSpoolIsFull() bool           { return r.drops }
+
+func (r *rig) OnUndelivered(_ *txn.Tx, _ Kind, job *msgstore.Stored, mayHaveArrived bool) {
+	r.events = append(r.events, fmt.Sprintf("back %d, may have arrived: %v", job.Message.ID.Sequence, mayHaveArrived))
+}
+
 func (r *rig) HasEnded(Target, msgstore.Address) bool { return r.hasEnded }
 
 func (r *rig) SendOffer(node message.NodeID, o *Offer, _ wake.Waker, answer func(Answer, wake.Waker)) bool {

@@ -31,8 +31,8 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		return nil, err
 	}
 	q.eviction.noteArrival(d.Message.Topic)
-	if q.m.cfg.OnAccepted != nil {
-		q.m.cfg.OnAccepted(q.sessionID(), d.Message)
+	if q.m.cfg.Tracer != nil {
+		q.m.cfg.Tracer.OnAccepted(q.sessionID(), d.Message)
 	}
 	e := q.newEntry()
 	e.msg, e.size, e.qos, e.retain, e.ready = d.Message, int32(d.Message.Size()), qos, d.Retain, true
@@ -56,14 +56,14 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 // with: it has expired, or the client is offline and the message is not kept for it.
 func (in *arrival) acceptMessage() (bool, error) {
 	q, d := in.q, &in.d
-	switch onlineOnly := q.m.cfg.OnlineOnlyTopic; {
+	switch {
 	case d.IsReceived:
 		return false, nil
 	case d.isJob():
 		return in.acceptJob(), nil
 	case d.Group != "" && (!q.isReceiving() || q.backlog.blocked.isForbidden(d.Message.Topic, d.Group, d.Filter)):
 		return false, ErrNoSession
-	case q.att == nil && (in.qos == 0 || onlineOnly != nil && onlineOnly(d.Message.Topic)):
+	case q.att == nil && (in.qos == 0 || q.m.cfg.Settings.IsOnlineOnly(d.Message.Topic)):
 		q.m.unhandled.Inc()
 		q.reportLoss(loss.Offline, d.Message)
 		return false, nil

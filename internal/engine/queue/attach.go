@@ -100,8 +100,8 @@ func (m *Manager) shareOptions(o Options) *Options {
 // setOptions applies the options of a registration. q.mu is held, and no message
 // that is on disk waits in memory.
 func (q *Queue) setOptions(o Options) {
-	if adjust := q.m.cfg.BridgeOptions; adjust != nil && q.id.IsBridge() {
-		o = adjust(q.id, o)
+	if q.id.IsBridge() {
+		o = q.m.cfg.Settings.BridgeOptions(q.id, o)
 	}
 	q.opts = q.m.shareOptions(o)
 	q.inflight.setLimits(o, q.stored)

@@ -45,10 +45,10 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	r.Counter("queue_given_forgotten", "Always 0, because a session recognizes a repeated message regardless of its age.")
 	r.Gauge("queue_processes", "Queues on this node, one per session.", func() int64 { return int64(m.Len()) })
 	r.Gauge("queue_message_waiting", "Messages waiting in sessions and groups, excluding those in flight.", func() int64 {
-		if m.cfg.Groups == nil {
+		if m.groups == nil {
 			return m.Waiting()
 		}
-		return m.Waiting() + m.cfg.Groups.CountWaiting()
+		return m.Waiting() + m.groups.CountWaiting()
 	})
 }
 

@@ -140,10 +140,10 @@ func (q *Queue) deliver(tx *txn.Tx, d *Delivery) error {
 		tx.Wake(a.consumer)
 	case isAccepted && a != nil:
 		d.Waker.Wake(a.consumer)
-	case isAccepted && q.m.cfg.OnStored != nil:
-		q.m.cfg.OnStored(q.sessionID(), d.Message, qos)
-	case err == ErrFull && d.Group == "" && q.m.cfg.OnDropped != nil: //nolint:errorlint // it is not wrapped
-		q.m.cfg.OnDropped(q.sessionID(), d.Message, d.QoS, loss.QueueFull.String())
+	case isAccepted:
+		q.m.cfg.Observer.OnStored(q.sessionID(), d.Message, qos)
+	case err == ErrFull && d.Group == "": //nolint:errorlint // it is not wrapped
+		q.m.cfg.Observer.OnDropped(q.sessionID(), d.Message, d.QoS, loss.QueueFull.String())
 	}
 	return err
 }

@@ -166,7 +166,7 @@ func (q *Queue) startExpiryTimer() {
 	var timer *time.Timer
 	timer = time.AfterFunc(max(q.m.clock().Until(end), 0), func() {
 		remaining := q.m.clock().Until(end) // another node may have shown that the clock was ahead
-		if remaining <= 0 && (q.m.cfg.MayExpire == nil || q.m.cfg.MayExpire(q.id)) {
+		if remaining <= 0 && q.m.cluster.MayExpire(q.id) {
 			q.onExpiry(&timer)
 			return
 		}
@@ -179,7 +179,7 @@ func (q *Queue) startExpiryTimer() {
 	q.absence.expiryTimer = timer
 }
 
-// expiryRetry is the pause before Config.MayExpire is asked again.
+// expiryRetry is the pause before Cluster.MayExpire is asked again.
 const expiryRetry = 2 * time.Second
 
 // onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile.
@@ -192,8 +192,7 @@ func (q *Queue) onExpiry(timer **time.Timer) bool {
 	if !q.endSessionIf(due, packet.NormalDisconnection, endDeleted) {
 		return false
 	}
-	if q.m.cfg.OnExpired != nil {
-		q.m.cfg.OnExpired(q.id, epoch)
-	}
+	q.m.cfg.Observer.OnExpired(q.id)
+	q.m.cluster.OnSessionExpired(q.id, epoch)
 	return true
 }

@@ -30,9 +30,9 @@ func (v move) mayBeDelivered(e *entry) bool {
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
 func (v move) isIncomplete() bool { return v.missing != 0 || v.doubtsRestored }
 
-// isSettled reports whether the queue has the latest state of its entries, or knows which ones are doubtful. q.mu is held.
-func (q *Queue) isSettled() bool {
-	return q.m.cfg.IsSettled == nil || q.m.cfg.IsSettled(q.sessionID(), q.move.isIncomplete())
+// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are doubtful. q.mu is held.
+func (q *Queue) hasLatestState() bool {
+	return q.m.failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
 }
 
 // IsIncomplete reports whether a session waits for SetMissing.

@@ -64,7 +64,7 @@ func (end ending) deleteSession() {
 			if q.stored {
 				tx.Batch().DeleteSession(q.id)
 			}
-			if groups := q.m.cfg.Groups; groups != nil && cause != endMoved && (q.subs.inGroups || q.jobs.isListed) && len(q.ledger.seen) > 0 {
+			if groups := q.m.groups; groups != nil && cause != endMoved && (q.subs.inGroups || q.jobs.isListed) && len(q.ledger.seen) > 0 {
 				groups.EndMember(tx, q.id, q.ledger.seen)
 			}
 		})

@@ -83,7 +83,7 @@ func (e *entry) asStored() Stored { return Stored{Seq: e.seq, Entry: e.record(),
 func (e *entry) record() msgstore.Entry {
 	r := msgstore.Entry{
 		QoS: e.qos, Retain: e.retain, PacketID: e.pid, SubscriptionIDs: e.ids, Group: e.group, Filter: e.filter,
-		Ticket: e.ticket, Job: e.job, To: msgstore.Address{Stamp: e.stamp},
+		Ticket: e.ticket, Job: e.job, To: msgstore.Address{Selector: msgstore.SelectByStamp(e.stamp)},
 	}
 	switch {
 	case e.state == entryReceived:
@@ -105,13 +105,13 @@ func entryOf(s Stored) *entry {
 	case msgstore.Released:
 		e.state = entryReceived
 	}
-	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp, attempt{}}
+	e.entryOrigin = &entryOrigin{s.Entry.SubscriptionIDs, s.Entry.Group, s.Entry.Filter, s.Entry.Ticket, s.Entry.Job, s.Entry.To.Stamp(), attempt{}}
 	return e
 }
 
 // DeliveryOf returns the delivery of an entry, without its ticket.
 func DeliveryOf(m *message.Message, e *msgstore.Entry) Delivery {
 	return Delivery{
-		Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job, Stamp: e.To.Stamp,
+		Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job, Stamp: e.To.Stamp(),
 	}
 }

@@ -114,9 +114,7 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	return p, err
 }
 
-func (q *Queue) hadSplitBrain() bool {
-	return q.m.cfg.HadSplitBrain != nil && q.m.cfg.HadSplitBrain(q.id)
-}
+func (q *Queue) hadSplitBrain() bool { return q.m.failover.HadSplitBrain(q.id) }
 
 // DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
 func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {

@@ -72,7 +72,7 @@ func (j CurrentJob) TimeOut() { j.att.close(AckTimeout) }
 // the client has probably worked on.
 func (a *Attachment) interruptJobs(hasFailed bool) {
 	q := a.q
-	if !a.HoldsJobs() || q.m.cfg.FindDeclaration == nil {
+	if !a.HoldsJobs() || q.m.groups == nil {
 		return
 	}
 	q.commit(func(tx *txn.Tx) {
@@ -93,7 +93,7 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 		if e.turn != turnBegun || e.qos < 2 || e.state != entrySent || !q.stored {
 			continue
 		}
-		if d := q.m.cfg.FindDeclaration(new(e.asStored())); d != nil && d.BuriesUnconfirmed {
+		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && d.BuriesUnconfirmed {
 			q.endJob(tx, e, JobInterrupted)
 		}
 	}
@@ -105,7 +105,7 @@ func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 		if e.turn != turnBegun || e.request != jobOpen || culprit != nil && culprit.state >= e.state {
 			continue
 		}
-		if d := q.m.cfg.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {
+		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {
 			culprit, rules = e, d
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// With Config.Refuses, the limits of a queue apply before a message is accepted. The queue then keeps every message that arrives.
+// With LiveSettings.RefusesWhenFull, the limits of a queue apply before a message is accepted. The queue then keeps every message that arrives.
 
 // fullQueues are the queues that may have reached a limit.
 type fullQueues struct {
@@ -26,7 +26,7 @@ func (q *Queue) messageLimit() int {
 
 // isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. q.mu is held.
 func (q *Queue) isRefusing() bool {
-	return q.m.cfg.Refuses != nil && q.m.cfg.Refuses() && !q.opts.IsObserver && q.messageLimit() != 0
+	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
 }
 
 // isAtLimit reports whether the queue would be full with some more messages.

@@ -139,7 +139,7 @@ func (m *Manager) TimeOutJobs(id message.SessionID, group, filter string) {
 
 // releaseJobs returns the jobs that another member may get, and ends the others with the outcome ifBound. q.mu is held.
 func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released) error {
-	if q.closed || q.isBeingDrained() || q.stored && q.hasMoved() || !q.isSettled() {
+	if q.closed || q.isBeingDrained() || q.stored && q.hasMoved() || !q.hasLatestState() {
 		return ErrMoving
 	}
 	if err := q.loadHead(); err != nil {

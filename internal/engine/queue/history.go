@@ -52,9 +52,7 @@ func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
 // reportDrop reports a message that a limit, its expiry or an operator has dropped.
 func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
 	q.reportLoss(why, m)
-	if q.m.cfg.OnDropped != nil {
-		q.m.cfg.OnDropped(q.sessionID(), m, m.QoS, why.String())
-	}
+	q.m.cfg.Observer.OnDropped(q.sessionID(), m, m.QoS, why.String())
 }
 
 // isWorthSaving reports whether the first loss has happened, or the count has doubled. So saving costs next to

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -23,6 +24,8 @@ type Groups interface {
 	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, isOffline bool) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.
 	OnCapacityChanged(member message.SessionID)
+	// FindDeclaration returns nil unless the group of a job is declared. It is called under any lock.
+	FindDeclaration(job *Stored) *groupinfo.Declaration
 	// CountWaiting returns the number of jobs that no member holds.
 	CountWaiting() int64
 }
@@ -119,7 +122,7 @@ func (a *Attachment) HoldsJobs() bool {
 func (q *Queue) isReceiving() bool { return q.att != nil && !q.m.isStopping.Load() }
 
 func (q *Queue) reportCapacity() {
-	if groups := q.m.cfg.Groups; groups != nil {
+	if groups := q.m.groups; groups != nil {
 		groups.OnCapacityChanged(q.sessionID())
 	}
 }
@@ -217,7 +220,7 @@ func (end ending) finishJobs() {
 	q := end.q
 	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
 		switch {
-		case q.stored && q.m.cfg.WasFetched != nil && q.m.cfg.WasFetched(e.ticket.ID):
+		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
 			return JobFetched
 		case e.state == entryReceived:
 			return JobUnconfirmed
@@ -245,7 +248,7 @@ func (q *Queue) offerJobsBack() {
 	q.mu.Lock()
 	mayHaveJobs := q.contents == nil && q.packed.mayHaveJobs || q.contents != nil && (!q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0)
 	q.mu.Unlock()
-	if mayHaveJobs && q.m.cfg.Groups != nil {
+	if mayHaveJobs && q.m.groups != nil {
 		q.returnJobs(false)
 	}
 }
@@ -272,7 +275,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 		}
 		hasLeft := false
 		err := q.takeJobs(func(g groupKey) bool {
-			isWanted := q.m.cfg.Groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.att == nil) && q.isSettled()
+			isWanted := q.m.groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.att == nil) && q.hasLatestState()
 			hasLeft = hasLeft || !isWanted
 			return isWanted
 		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })

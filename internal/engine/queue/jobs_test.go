@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -31,6 +32,7 @@ func (g *fakeGroups) WantsBack(*txn.Tx, message.SessionID, string, string, bool)
 }
 func (*fakeGroups) EndMember(*txn.Tx, message.SessionID, ticket.Set) {}
 func (*fakeGroups) OnCapacityChanged(message.SessionID)              {}
+func (*fakeGroups) FindDeclaration(*Stored) *groupinfo.Declaration   { return nil }
 func (*fakeGroups) CountWaiting() int64                              { return 0 }
 
 // The member holds "1" in flight with QoS 1, "2" in flight with QoS 2, and "3" unsent. "4" is not a job.

@@ -10,82 +10,20 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
-	"github.com/mqadmin/mqadmin/internal/observe/loss"
-	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
-
-// Config has the settings and dependencies of a Manager.
-type Config struct {
-	// Store stores durable sessions; with nil they are in memory only.
-	Store Store
-	// Txns writes to Store. With nil the Manager has its own.
-	Txns *txn.Manager
-	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
-	// another node. The session is kept until it can. nil is always sure.
-	MayExpire func(id message.SessionID) bool
-	// HasMoved reports whether another node owns a session. It is called under the lock of the queue. nil means that
-	// no session moves.
-	HasMoved func(id message.SessionID) bool
-	// IsSettled reports whether this node is certain to have the latest state of a queue. With exceptSources, former owners may
-	// still be missing. It is called under the lock of the queue; nil is always certain.
-	IsSettled func(id message.SessionID, exceptSources bool) bool
-	// HadSplitBrain reports whether a session was fetched from a replica of this store that may have been outdated. It is called
-	// under the lock of the queue; may be nil.
-	HadSplitBrain func(id message.SessionID) bool
-	// WasFetched reports whether another node has fetched a job from the replica before its session ended, and so accounts for it.
-	// It is called under the lock of the queue; may be nil.
-	WasFetched func(job ticket.ID) bool
-	// OnExpired is called after a durable session has been deleted because its
-	// expiry passed, from a goroutine of its own.
-	OnExpired func(id message.SessionID, epoch message.Epoch)
-	// PublishWill publishes a will that is due. done is called once, when every destination
-	// has the message or it was refused.
-	PublishWill func(id message.SessionID, w Will, done func(error))
-	// OnMerged is like OnAccepted, for a message that a merge adds, or that has to wait for a merge.
-	OnMerged func(id message.SessionID, m *message.Message, isWaiting bool)
-	// OnAccepted, if not nil, is called under a queue's lock for each message that is routed into it.
-	OnAccepted func(id message.SessionID, m *message.Message)
-	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full", "expired"), or an operator
-	// deleted ("purged"). OnStored is called for each message that was queued for an offline session. Each may be nil.
-	// Neither may block or call back into the queue.
-	OnDropped func(id message.SessionID, m *message.Message, qos byte, reason string)
-	OnStored  func(id message.SessionID, m *message.Message, qos byte)
-	// Groups takes back the jobs of shared groups; may be nil if there are none.
-	Groups Groups
-	// Defaults are the options of sessions that have not connected since the
-	// start; nil means no limits.
-	Defaults func() Options
-	// BridgeOptions replaces the options of a bridge's session whenever its queue is opened, also at the start
-	// and when the session moves here. It must not block or call back into the queue; may be nil.
-	BridgeOptions func(id message.SessionID, o Options) Options
-	// OnlineOnlyTopic reports whether messages of a topic are not kept for sessions that are
-	// offline. It is asked for each message for such a session; nil means for none.
-	OnlineOnlyTopic func(name string) bool
-	// Refuses reports whether publishers are refused for a full queue, which then drops no QoS 1 or 2 message. It may be nil.
-	Refuses func() bool
-	// FindDeclaration returns nil unless the group of a job is declared. It is called under any lock, and may be nil.
-	FindDeclaration func(job *Stored) *groupinfo.Declaration
-	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs. They may be nil.
-	OfflineRules OfflineRules
-	// Budget is the memory budget of the node; nil means no limit.
-	Budget *budget.Budget
-	// Losses counts every message that a client does not get; may be nil.
-	Losses  *loss.Ledger
-	Metrics *metrics.Registry
-	Logger  *slog.Logger
-}
 
 const defaultPageSize = 256
 
 // Manager has the queues of a node. Its methods may be called from any goroutine.
 type Manager struct {
 	cfg      Config
+	groups   Groups // may be nil
+	cluster  Cluster
+	failover Failover
 	pageSize int // bounds the messages that a durable queue has in memory behind the window
 	log      *slog.Logger
 	counters
@@ -123,9 +61,9 @@ type Manager struct {
 // New returns a Manager with the durable sessions of the store. Their queues are read when
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
+	m := &Manager{cfg: cfg, cluster: Standalone{}, failover: Standalone{}, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
 	m.evictions.added = make(chan struct{}, 1)
-	m.wills = willKeeper{m: m, stored: map[message.SessionID]*Will{}}
+	m.wills = willKeeper{m: m, publisher: Standalone{}, stored: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Txns == nil {
 		m.cfg.Txns = txn.New(cfg.Store)
@@ -133,8 +71,11 @@ func New(cfg Config) (*Manager, error) {
 	if cfg.Budget != nil {
 		m.windows = &cfg.Budget.Windows
 	}
-	if m.cfg.Defaults == nil {
-		m.cfg.Defaults = func() Options { return Options{MaxOnline: -1, MaxOffline: -1} }
+	if cfg.Settings == nil {
+		m.cfg.Settings = Standalone{}
+	}
+	if cfg.Observer == nil {
+		m.cfg.Observer = Standalone{}
 	}
 	for i := range m.shard {
 		m.shard[i].queues = map[message.SessionID]*Queue{}
@@ -184,10 +125,7 @@ func (m *Manager) restore() error {
 	return m.wills.restore()
 }
 
-// SetGroups sets Config.Groups, which needs the Manager itself. It has to precede Start.
-func (m *Manager) SetGroups(g Groups) { m.cfg.Groups = g }
-
-// Start begins the timers of the restored sessions and wills. Call it once the functions in Config are ready.
+// Start begins the timers of the restored sessions and wills. Call it once the dependencies can be called.
 func (m *Manager) Start() {
 	m.wills.resumeAll()
 	for _, q := range m.allQueues() {

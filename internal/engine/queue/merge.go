@@ -148,7 +148,7 @@ func (g *merger) mergeInbound() {
 }
 
 func (q *Queue) reportMerge(m *message.Message, isWaiting bool) {
-	if q.m.cfg.OnMerged != nil {
-		q.m.cfg.OnMerged(q.id, m, isWaiting)
+	if q.m.cfg.Tracer != nil {
+		q.m.cfg.Tracer.OnMerged(q.id, m, isWaiting)
 	}
 }

@@ -46,21 +46,21 @@ func (c *consumer) Close(r packet.Reason) {
 
 // rig is a manager with its store.
 type rig struct {
-	hasMoved atomic.Bool // another node owns the session
-	t        fataler
-	fs       vfs.FS
-	store    *msgstore.Store
-	wrap     func(Store) Store // may be nil
-	m        *Manager
-	registry *metrics.Registry
-	seq      uint64
-	index    uint64
-	headPage int
-	mode     DeliverMode
-	defaults func() Options
-	dropped  func(id message.SessionID, m *message.Message, qos byte, reason string)
-	groups   Groups
-	// publishWill may be nil.
+	hasMoved    atomic.Bool // another node owns the session
+	t           fataler
+	fs          vfs.FS
+	store       *msgstore.Store
+	wrap        func(Store) Store // may be nil
+	m           *Manager
+	registry    *metrics.Registry
+	seq         uint64
+	index       uint64
+	headPage    int
+	mode        DeliverMode
+	defaults    func() Options
+	dropped     func(id message.SessionID, m *message.Message, qos byte, reason string)
+	groups      Groups
+	onlineOnly  func(topic string) bool
 	publishWill func(id message.SessionID, w Will, done func(error))
 }
 
@@ -109,10 +109,7 @@ func (r *rig) start() {
 	if r.registry == nil {
 		r.registry = metrics.New()
 	}
-	cfg := Config{
-		Metrics: r.registry, OnDropped: r.dropped, Defaults: r.defaults, Groups: r.groups, PublishWill: r.publishWill,
-		HasMoved: func(message.SessionID) bool { return r.hasMoved.Load() },
-	}
+	cfg := Config{Metrics: r.registry, Settings: surroundings{r: r}, Observer: surroundings{r: r}}
 	if r.fs != nil {
 		s, err := msgstore.Open(msgstore.Config{Dir: "s", FS: r.fs, MinFreeBytes: -1})
 		if err != nil {
@@ -131,7 +128,43 @@ func (r *rig) start() {
 		m.pageSize = r.headPage
 	}
 	r.m = m
+	m.SetGroups(r.groups)
+	m.SetCluster(surroundings{r: r})
+	m.SetWills(surroundings{r: r})
 	m.Start()
+}
+
+// surroundings answers a Manager from the fields of a rig.
+type surroundings struct {
+	Standalone
+	r *rig
+}
+
+func (s surroundings) HasMoved(message.SessionID) bool { return s.r.hasMoved.Load() }
+
+func (s surroundings) IsOnlineOnly(topic string) bool {
+	return s.r.onlineOnly != nil && s.r.onlineOnly(topic)
+}
+
+func (s surroundings) QueueOptions() Options {
+	if s.r.defaults == nil {
+		return unlimited()
+	}
+	return s.r.defaults()
+}
+
+func (s surroundings) OnDropped(id message.SessionID, m *message.Message, qos byte, reason string) {
+	if s.r.dropped != nil {
+		s.r.dropped(id, m, qos, reason)
+	}
+}
+
+func (s surroundings) Publish(id message.SessionID, w Will, done func(error)) {
+	if s.r.publishWill == nil {
+		done(nil)
+		return
+	}
+	s.r.publishWill(id, w, done)
 }
 
 func (r *rig) stop() {
@@ -305,7 +338,7 @@ func TestOnlineOnlyTopic(t *testing.T) {
 				r := newRig(t, disk)
 				defer r.stop()
 				only := false
-				r.m.cfg.OnlineOnlyTopic = func(name string) bool { return only && name == "t" }
+				r.onlineOnly = func(name string) bool { return only && name == "t" }
 				a, k := r.attach(unlimited())
 				send := func(want int) {
 					t.Helper()

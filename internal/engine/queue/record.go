@@ -50,7 +50,7 @@ func (q *Queue) putRecord(b *msgstore.Batch) {
 func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	q := m.newQueue(OpenRequest{
 		ID: r.ID, Epoch: r.Epoch, Durable: true, Expiry: r.Expiry, UpperHalf: r.UpperHalf, ResetPending: r.ResetPending,
-		Options: m.cfg.Defaults(),
+		Options: m.cfg.Settings.QueueOptions(),
 	})
 	q.absence.since, q.absence.reason = m.clock().Now(), brokerEnded
 	q.absence.isUndated = r.OfflineSince == 0

@@ -80,7 +80,7 @@ func (g *connMerger) mergePage(tx *txn.Tx, page []Stored) error {
 func (m *Manager) mergeConnQueues(ids []message.SessionID) error {
 	further := map[*Queue][]*Queue{}
 	for _, id := range ids {
-		b := m.newQueue(OpenRequest{ID: id, Durable: true, Options: m.cfg.Defaults()})
+		b := m.newQueue(OpenRequest{ID: id, Durable: true, Options: m.cfg.Settings.QueueOptions()})
 		m.setup.Inc()
 		if q := m.Get(SessionOfStored(id)); q != nil {
 			further[q] = append(further[q], b)

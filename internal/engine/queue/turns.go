@@ -82,7 +82,7 @@ func (a *Attachment) startDueTimer() {
 	if t.due == t.timerDue {
 		return
 	}
-	if q.m.clock().WasSetBack() && q.m.cfg.FindDeclaration != nil {
+	if q.m.clock().WasSetBack() && q.m.groups != nil {
 		q.correctDueTimes()
 	}
 	t.timerDue = t.due
@@ -102,7 +102,7 @@ func (q *Queue) correctDueTimes() {
 	t := &q.inflight.turns
 	t.due = 1 // the timer has to run, even if no job waits any more
 	for _, o := range t.parked {
-		o.e.job.Due = CorrectDue(q.m.clock(), &o.e.job, q.m.cfg.FindDeclaration(new(o.e.asStored())))
+		o.e.job.Due = CorrectDue(q.m.clock(), &o.e.job, q.m.groups.FindDeclaration(new(o.e.asStored())))
 		t.due = max(t.due, o.e.job.Due)
 	}
 }

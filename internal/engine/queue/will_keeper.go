@@ -14,8 +14,9 @@ import (
 
 // willKeeper stores the wills of a node, and publishes those that are due.
 type willKeeper struct {
-	m   *Manager
-	due atomic.Int32 // number of wills that are being published and deleted
+	publisher Wills
+	m         *Manager
+	due       atomic.Int32 // number of wills that are being published and deleted
 
 	mu     sync.Mutex                  // guards stored, and keeps the batches in order
 	stored map[message.SessionID]*Will // a connection deletes only its own
@@ -85,11 +86,7 @@ func (k *willKeeper) publish(id message.SessionID, w *Will) {
 			k.delete(id, w)
 		}()
 	}
-	if k.m.cfg.PublishWill == nil {
-		done(nil)
-		return
-	}
-	k.m.cfg.PublishWill(id, *w, done)
+	k.publisher.Publish(id, *w, done)
 }
 
 // willsTimeout is how long a stop waits for destinations of wills, which may be on nodes that do not

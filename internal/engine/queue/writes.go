@@ -72,7 +72,7 @@ func (q *Queue) hasPendingChanges() bool {
 
 // save adds the pending changes to tx. A closed queue writes nothing, because that would affect the next session. q.mu is held.
 func (q *Queue) save(tx *txn.Tx) {
-	q.jobs.reportFinished(tx, q.m.cfg.Groups, q.sessionID())
+	q.jobs.reportFinished(tx, q.m.groups, q.sessionID())
 	if q.closed || !q.stored {
 		return
 	}

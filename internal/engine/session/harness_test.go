@@ -392,12 +392,22 @@ func prepareNode(t testing.TB, opts ...nodeOption) *node {
 	return n
 }
 
+// queueCluster implements queue.Cluster and queue.Wills.
+type queueCluster struct {
+	queue.Standalone
+	n *node
+}
+
+func (c queueCluster) OnSessionExpired(id message.SessionID, _ message.Epoch) {
+	c.n.registrar.expired(id)
+}
+
+func (c queueCluster) Publish(id message.SessionID, w queue.Will, done func(error)) {
+	c.n.m.PublishWill(id, w, done)
+}
+
 func (n *node) start() {
-	cfg := queue.Config{
-		Metrics:     n.registry,
-		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { n.m.PublishWill(id, w, done) },
-		OnExpired:   func(id message.SessionID, _ message.Epoch) { n.registrar.expired(id) },
-	}
+	cfg := queue.Config{Metrics: n.registry}
 	if n.store != nil {
 		cfg.Store = n.store
 		if n.tap != nil {
@@ -409,6 +419,8 @@ func (n *node) start() {
 	if n.queues, err = queue.New(cfg); err != nil {
 		n.t.Fatal(err)
 	}
+	n.queues.SetCluster(queueCluster{n: n})
+	n.queues.SetWills(queueCluster{n: n})
 	if n.router == nil {
 		n.router = &fakeRouter{subs: map[message.SessionID]map[string]message.Subscription{}, retained: map[string]*message.Message{}}
 		n.registrar = &fakeRegistrar{router: n.router, known: map[message.SessionID]bool{}, users: map[message.SessionID]*message.User{}, narrowed: map[message.SessionID]bool{}}

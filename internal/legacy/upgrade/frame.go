@@ -43,11 +43,11 @@ func decodeFrame(key, value []byte) (f frame, err error) {
 	case typeAddressed:
 		r.Number() // the options
 		for range r.Count() {
-			f.recipients = append(f.recipients, msgstore.Address{ClientID: r.Text(), Stamp: r.Number()})
+			f.recipients = append(f.recipients, msgstore.Address{ClientID: r.Text(), Selector: msgstore.SelectByStamp(r.Number())})
 		}
 	case typeDirect:
 		r.Text() // the mountpoint, which the message has too
-		f.recipients = []msgstore.Address{{ClientID: r.Text(), Stamp: math.MaxUint64}}
+		f.recipients = []msgstore.Address{{ClientID: r.Text(), Selector: msgstore.SelectByStamp(math.MaxUint64)}}
 		f.direct = msgstore.Entry{QoS: min(byte(r.Number()&3), 2), Group: r.Text(), Filter: r.Text()}
 		for range r.Count() {
 			f.direct.SubscriptionIDs = append(f.direct.SubscriptionIDs, uint32(r.Number()))

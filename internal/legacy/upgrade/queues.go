@@ -206,7 +206,7 @@ func (q *oldQueue) addTicket(s msgstore.Stored) {
 		q.previous, e.Filter = at, ""
 	}
 	if !q.withheld[s.Seq] {
-		e.To.Stamp = q.stamp
+		e.To.Selector = msgstore.SelectByStamp(q.stamp)
 	}
 	s.Seq = q.ledger.Add(e.Ticket)
 	q.c.batch.Reinsert(q.name, s)

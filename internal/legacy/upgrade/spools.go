@@ -68,17 +68,17 @@ func (c *spools) convertFrame(f *frame, cluster message.ClusterID) error {
 				continue
 			}
 			if f.kind == typeDirect {
-				to.Stamp = s.Stamp.Time
+				to.Selector = msgstore.SelectByStamp(s.Stamp.Time)
 			}
 		}
 		e := c.matchSession(id, f)
-		e.To = msgstore.Address{ClientID: to.ClientID, Stamp: to.Stamp, Cluster: cluster}
+		e.To = msgstore.Address{ClientID: to.ClientID, Selector: to.Selector, Cluster: cluster}
 		if err := c.addEntry(outbox.Target{Kind: outbox.ToSession, Session: id}, f, e); err != nil {
 			return err
 		}
 	}
 	if f.kind != typeDirect && c.hasCleanSubscriber(f) {
-		return c.addEntry(outbox.Target{Kind: outbox.ToCleanSessions, Node: f.node}, f, msgstore.Entry{To: msgstore.Address{Stamp: f.applied}})
+		return c.addEntry(outbox.Target{Kind: outbox.ToCleanSessions, Node: f.node}, f, msgstore.Entry{To: msgstore.Address{Selector: msgstore.SelectByIndex(f.applied)}})
 	}
 	if len(f.recipients) == 0 {
 		c.countEnded(message.SessionID{Mountpoint: f.message.Mountpoint}, f.message)
@@ -140,7 +140,7 @@ func (c *spools) findRecipients(f *frame, isForeign bool) bool {
 		isMeant := isOwnerAt(f.node, s, f.applied) || isForeign && s.Owner != c.Node // this node's sessions got the message at once
 		if isMeant && !found[id] && id.Mountpoint == f.message.Mountpoint &&
 			slices.ContainsFunc(c.Metadata.Subscriptions(id), func(sub message.Subscription) bool { return isMatch(id, sub, f.message) }) {
-			found[id], f.recipients = true, append(f.recipients, msgstore.Address{ClientID: id.ClientID, Stamp: s.Stamp.Time})
+			found[id], f.recipients = true, append(f.recipients, msgstore.Address{ClientID: id.ClientID, Selector: msgstore.SelectByStamp(s.Stamp.Time)})
 		}
 	})
 	return len(found) > 0 || !isForeign

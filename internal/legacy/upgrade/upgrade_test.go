@@ -177,7 +177,7 @@ func TestQueues(t *testing.T) {
 	expectPlaces(t, s, places{"w": {1, 2, 3, 5}, "w\x001": {6}, "group": {15, 14, 21, 4}})
 	page, err := s.ReadQueue(sid("w"), 0, 3)
 	isNeeded, failure := IsNeeded(s)
-	if must(t, errors.Join(err, failure)); isNeeded || page[1].Entry.PacketID != 1 || page[1].Entry.To.Stamp != 70 || page[2].Entry.To.Stamp != 0 {
+	if must(t, errors.Join(err, failure)); isNeeded || page[1].Entry.PacketID != 1 || page[1].Entry.To.Stamp() != 70 || page[2].Entry.To.Stamp() != 0 {
 		t.Errorf("IsNeeded is %v, and the queue has %+v", isNeeded, page)
 	}
 }

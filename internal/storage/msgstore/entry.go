@@ -15,6 +15,7 @@ type Job struct {
 	// DispatchID identifies the present attempt to deliver the job.
 	DispatchID ticket.ID
 	// Refusers are the hashes of the members that may not read the job's topic, or for which it is too large.
+	// A Probe has neither an attempt nor refusers, and keeps its own data in these two fields.
 	Refusers []uint64
 	// Due is the time before which no member gets the job, or 0.
 	Due ticket.Time
@@ -99,15 +100,6 @@ func (j *Job) readFate(r *fields.Reader) {
 	}
 }
 
-// Address says for whom an entry waits in an outbox.
-type Address struct {
-	ClientID string
-	// Stamp distinguishes the receiver from a later one with the same name.
-	Stamp uint64
-	// Cluster is the cluster to which the sender belonged.
-	Cluster message.ClusterID
-}
-
 // Bits of the state byte of a record.
 const (
 	stateMask    = 0x03
@@ -137,7 +129,7 @@ func (e *Entry) appendState(b []byte) []byte {
 	}
 	if e.To != (Address{}) {
 		b[at] |= stateAddress
-		b = fields.AppendNumbers(fields.AppendStrings(b, e.To.ClientID), e.To.Stamp, uint64(e.To.Cluster))
+		b = fields.AppendNumbers(fields.AppendStrings(b, e.To.ClientID), uint64(e.To.Selector), uint64(e.To.Cluster))
 	}
 	return b
 }
@@ -157,7 +149,7 @@ func (e *Entry) decodeState(d *decoder) {
 		e.Job.readFate(&r)
 	}
 	if bits&stateAddress != 0 {
-		e.To = Address{d.readText(&r), r.Number(), message.ClusterID(r.Number())}
+		e.To = Address{d.readText(&r), Selector(r.Number()), message.ClusterID(r.Number())}
 	}
 	isEmpty := bits&stateTicket != 0 && e.Ticket.IsZero() || bits&stateJob != 0 && e.Job.Since == 0
 	if d.b = r.Rest; r.Err != nil || isEmpty || bits&stateUnused != 0 {

@@ -56,7 +56,7 @@ func sampleRecords() map[string]record {
 		},
 		"job": {
 			entry: Entry{
-				QoS: 1, Group: "g", Filter: "a/#", To: Address{ClientID: "c", Stamp: 500, Cluster: 0xc1},
+				QoS: 1, Group: "g", Filter: "a/#", To: Address{ClientID: "c", Selector: SelectByStamp(500), Cluster: 0xc1},
 				Job: Job{
 					Since: 1 << 50, Policy: "random", DispatchID: ticket.ID{Run: 3, Time: 4}, Refusers: []uint64{5, 1 << 63},
 					Failures: 3, Window: 8, Death: &Death{Reason: "rejected", Member: "w", At: 6},

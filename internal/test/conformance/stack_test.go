@@ -181,20 +181,14 @@ func (s *stack) openEngine() {
 	}
 	txns, lateCluster := txn.New(s.store), &struct{ router.Cluster }{}
 	var err error
-	s.queues, err = queue.New(queue.Config{
-		Store: s.store, Metrics: s.registry, Logger: log,
-		OnExpired:   func(id message.SessionID, e message.Epoch) { s.cluster.OnSessionExpired(id, e) },
-		Txns:        txns,
-		PublishWill: func(id message.SessionID, w queue.Will, done func(error)) { s.cluster.Wills.Publish(id, w, done) },
-	})
+	s.queues, err = queue.New(queue.Config{Store: s.store, Txns: txns, Metrics: s.registry, Logger: log})
 	s.must(err)
 	s.router = router.New(router.Config{
 		Self: self, Queues: s.queues, Links: s.port, Metadata: s.meta, Subscriptions: s.meta, Routes: s.meta, Retained: s.meta, Settings: func() *router.Settings { return &router.Settings{} }, Metrics: s.registry, Logger: log,
 		SeparateOverlapping: s.separate, Txns: txns, Cluster: lateCluster, NewID: func() message.ID { return nextIDs(1) },
 	})
 	s.outboxes, s.groups = deliverytest.Attach(s.t, s.router, s.store, group.Config{
-		Self: self, Txns: txns, Queues: s.queues, Limits: func() queue.Options { return s.settings.Options },
-		Settings: func() group.Settings { return group.Settings{} }, Metrics: s.registry, Logger: log,
+		Self: self, Txns: txns, Queues: s.queues, Settings: liveSettings{s}, Metrics: s.registry, Logger: log,
 	})
 	s.sessions = session.New(session.Config{
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.Wills.Withdraw(id, w) },
@@ -205,20 +199,30 @@ func (s *stack) openEngine() {
 	})
 	s.cluster = cluster.New(cluster.Config{
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
-		Records: s.store, Router: s.router, Listeners: noListeners{}, EnqueueTimeout: func() time.Duration { return time.Second }, RemoveExpired: func(context.Context, time.Time) error { return nil },
-		JoinTimeout: time.Second, QueueOptions: func() queue.Options { return queue.Options{} }, DownAfter: time.Second,
+		Records: s.store, Router: s.router, Listeners: noListeners{}, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		JoinTimeout: time.Second, Settings: liveSettings{s}, DownAfter: time.Second,
 		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
 		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
 		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: noStandIns{},
 		OnLeft: func() {}, Metrics: s.registry, Logger: log,
 	})
 	lateCluster.Cluster = s.cluster
+	s.queues.SetCluster(s.cluster)
+	s.queues.SetWills(s.cluster.Wills)
 	plugins := hook.New(hook.Options{})
 	s.must(plugins.Attach("gatekeeper", gatekeeper{}))
 	s.info = session.ListenerInfo{
 		Listener: &session.Listener{Name: "default", Type: "tcp", AllowedVersions: []byte{3, 4, 5, 131, 132}}, Chain: plugins.Default(),
 	}
 }
+
+// liveSettings implements group.LiveSettings and handover.LiveSettings.
+type liveSettings struct{ s *stack }
+
+func (l liveSettings) QueueOptions() queue.Options { return l.s.settings.Options }
+func (liveSettings) GroupSettings() group.Settings { return group.Settings{} }
+func (liveSettings) IsOnlineOnly(string) bool      { return false }
+func (liveSettings) EnqueueTimeout() time.Duration { return time.Second }
 
 // gatekeeper allows everything but topics below "denied/", with a reason in
 // words that are long.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
-	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -20,22 +19,17 @@ type Router interface {
 // Attach opens the outboxes and groups in a store. It fills in Store, Outboxes and Cluster of cfg.
 func Attach(t testing.TB, r Router, store *msgstore.Store, cfg group.Config) (*outbox.Manager, *group.Manager) {
 	t.Helper()
-	var groups *group.Manager
-	outboxes, err := outbox.New(outbox.Config{
-		Txns: cfg.Txns, Store: store, Network: r, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger,
-		OnJobUndelivered: func(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
-			groups.OnUndelivered(tx, kind, job, mayHaveArrived)
-		},
-	})
+	outboxes, err := outbox.New(outbox.Config{Txns: cfg.Txns, Store: store, Network: r, Losses: cfg.Losses, Metrics: cfg.Metrics, Logger: cfg.Logger})
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg.Store, cfg.Outboxes, cfg.Cluster = store, outboxes, r
-	groups, err = group.New(cfg)
+	groups, err := group.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg.Queues.SetGroups(groups)
+	outboxes.SetGroups(groups)
 	r.Attach(outboxes, groups)
 	return outboxes, groups
 }

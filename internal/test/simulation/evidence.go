@@ -96,7 +96,7 @@ func (w *witness) recordPlacement(s *state.Session) {
 	}
 }
 
-func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
+func (w *witness) OnAccepted(id message.SessionID, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
@@ -107,7 +107,7 @@ func (w *witness) recordEntry(id message.SessionID, m *message.Message) {
 	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(unpad(m.Payload))})
 }
 
-func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaiting bool) {
+func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting bool) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
@@ -119,7 +119,7 @@ func (w *witness) recordMerge(id message.SessionID, m *message.Message, isWaitin
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
-func (w *witness) recordDispatch(to dispatch.Member, m *message.Message) {
+func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
@@ -130,7 +130,7 @@ func (w *witness) recordDispatch(to dispatch.Member, m *message.Message) {
 	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload))})
 }
 
-func (w *witness) recordRefusal(by dispatch.Member, m *message.Message) {
+func (w *witness) OnRefused(by dispatch.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -158,8 +158,7 @@ func (n *Node) startOnce() error {
 	system, w := n.system(n.host, n.disk), &witness{n: n, host: n.host, placed: map[string]string{}}
 	if n.c.o.CollectsEvidence {
 		system.Observers = append(system.Observers, w)
-		system.OnQueued, system.OnMerged, system.OnDispatched = w.recordEntry, w.recordMerge, w.recordDispatch
-		system.OnRefused, system.OnLink = w.recordRefusal, w.recordLink
+		system.Tracer, system.OnLink = w, w.recordLink
 	}
 	if n.AdjustSystem != nil {
 		n.AdjustSystem(system)

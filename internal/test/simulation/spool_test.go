@@ -121,7 +121,7 @@ func spoolLate(c *simulation.Cluster, n *simulation.Node, former message.NodeID,
 	c.T.Helper()
 	it := &disklist.Item{IsStored: true}
 	it.Message = &message.Message{Topic: "t", Payload: []byte("late"), QoS: 1}
-	it.Entry = msgstore.Entry{QoS: 1, To: msgstore.Address{ClientID: sub.ID, Stamp: math.MaxUint64}}
+	it.Entry = msgstore.Entry{QoS: 1, To: msgstore.Address{ClientID: sub.ID, Selector: msgstore.SelectByStamp(math.MaxUint64)}}
 	if err := n.Parts().Txns.DoAndWait(c.T.Context(), func(tx *txn.Tx) error {
 		n.Parts().Outboxes.Add(tx, outbox.Target{Kind: outbox.ToSession, Session: message.SessionID{ClientID: sub.ID}}, it, 1)
 		return nil

@@ -1,0 +1,89 @@
+package group
+
+import (
+	"log/slog"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Config has the dependencies and settings of a Manager. The parts that need the Manager themselves are passed later, to
+// SetFailover and SetStandIns.
+type Config struct {
+	Self     message.NodeID
+	Txns     *txn.Manager
+	Store    disklist.Store
+	Queues   *queue.Manager
+	Outboxes *outbox.Manager
+	Cluster  Cluster
+	// Versions is nil if all nodes run this release.
+	Versions Versions
+	// Settings is nil if members have no limits, and groups keep no dead letters.
+	Settings LiveSettings
+	// Tracer may be nil.
+	Tracer Tracer
+	// Budget limits the waiting jobs in memory. It may be nil.
+	Budget  *budget.Budget
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// LiveSettings are the settings that can change at any time. The methods are called inside a transaction.
+type LiveSettings interface {
+	GroupSettings() Settings
+	// QueueOptions returns the default limits of a member's queue. A partition may hold the sum for all members.
+	QueueOptions() queue.Options
+	// IsOnlineOnly reports whether the jobs of a topic are not kept while all members are offline.
+	IsOnlineOnly(topic string) bool
+}
+
+// Versions knows the releases that the nodes run. Implemented by meta.Store.
+type Versions interface {
+	// SupportsRetries reports whether every node can read the notes and fields that release e86dd4ae lacks.
+	SupportsRetries() bool
+}
+
+// Tracer lets tests record the path of each job. It is called inside a transaction.
+type Tracer interface {
+	// OnDispatched is called for each job that a partition gives to a member.
+	OnDispatched(to dispatch.Member, job *message.Message)
+	// OnRefused is called for each QoS 0 message that a member has refused.
+	OnRefused(by dispatch.Member, job *message.Message)
+}
+
+// Failover knows the stores that this node can still ask about a job. It is called inside a transaction.
+type Failover interface {
+	// ListNodes returns the nodes whose stores may have received a job.
+	ListNodes() []message.NodeID
+}
+
+// StandIns offer the outboxes of nodes that are down. Implemented by standin.Service.
+type StandIns interface {
+	// Settle is outbox.Manager.Settle for those outboxes. It must not block.
+	Settle(node message.NodeID, id ticket.ID)
+}
+
+// SetFailover has to precede Run. Without it, the Manager looks for the former member of a job on this node only.
+func (m *Manager) SetFailover(f Failover) { m.failover = f }
+
+// SetStandIns has to precede Run, unless the node holds no replicas.
+func (m *Manager) SetStandIns(s StandIns) { m.standIns = s }
+
+func (m *Manager) areAllUpgraded() bool { return m.cfg.Versions.SupportsRetries() }
+
+// standalone answers for the dependencies that a Manager has not been given.
+type standalone struct{ queue.Standalone }
+
+func (standalone) GroupSettings() Settings          { return Settings{} }
+func (standalone) SupportsRetries() bool            { return true }
+func (standalone) ListNodes() []message.NodeID      { return nil }
+func (standalone) Settle(message.NodeID, ticket.ID) {}

@@ -1,0 +1,69 @@
+package outbox
+
+import (
+	"log/slog"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Config has the dependencies and limits of a Manager. The parts that need the Manager themselves are passed later, to SetGroups
+// and SetFailover.
+type Config struct {
+	Txns    *txn.Manager
+	Store   disklist.Store
+	Network Network
+	// Budget limits the entries in memory. It may be nil.
+	Budget *budget.Budget
+	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
+	MaxBytes int64
+	// Settings may be nil if MaxBytes is 0.
+	Settings LiveSettings
+	Losses   *loss.Ledger
+	Metrics  *metrics.Registry
+	Logger   *slog.Logger
+}
+
+// Network reaches the receivers. It is called inside a transaction. Implemented by router.Router.
+type Network interface {
+	// Locate returns the node that owns a target at present, which may be this one, or 0.
+	Locate(t Target) (node message.NodeID, isReachable bool)
+	// HasEnded reports whether it is certain that the receiver of an entry no longer exists.
+	HasEnded(t Target, to msgstore.Address) bool
+	// SendOffer keeps the order of its calls. Unless it returns false, answer is called once, by another goroutine.
+	SendOffer(node message.NodeID, o *Offer, w wake.Waker, answer func(Answer, wake.Waker)) bool
+}
+
+// LiveSettings are the settings that can change at any time.
+type LiveSettings interface {
+	// DropsWhenSpoolIsFull reports whether messages beyond Config.MaxBytes are dropped instead of refused.
+	DropsWhenSpoolIsFull() bool
+}
+
+// Groups owns the jobs of shared groups. Implemented by group.Manager.
+type Groups interface {
+	// OnUndelivered takes back a job whose member no longer exists.
+	OnUndelivered(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
+}
+
+// Failover knows the replicas that this node holds. It is called inside a transaction.
+type Failover interface {
+	// IsEmptyingReplica reports whether SettleAll is about to be called for a removed node.
+	IsEmptyingReplica(node message.NodeID) bool
+}
+
+// SetGroups has to precede Run, unless the outboxes never have a job.
+func (m *Manager) SetGroups(g Groups) { m.groups = g }
+
+// SetFailover has to precede Run. Without it, the Manager waits for no replica.
+func (m *Manager) SetFailover(f Failover) { m.failover = f }
+
+type noFailover struct{}
+
+func (noFailover) IsEmptyingReplica(message.NodeID) bool { return false }

@@ -1,0 +1,104 @@
+package queue
+
+import (
+	"log/slog"
+
+	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Config has the settings and dependencies of a Manager. Only Metrics is required. The parts that need the Manager themselves are
+// passed later, to SetGroups, SetCluster, SetWills and SetFailover.
+type Config struct {
+	// Store stores durable sessions; with nil they are in memory only.
+	Store Store
+	// Txns writes to Store. With nil the Manager has its own.
+	Txns *txn.Manager
+	// Settings is nil if the queues have no limits.
+	Settings LiveSettings
+	Observer Observer
+	Tracer   Tracer
+	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs.
+	OfflineRules OfflineRules
+	// Budget is the memory budget of the node; nil means no limit.
+	Budget *budget.Budget
+	// Losses counts every message that a client does not get.
+	Losses  *loss.Ledger
+	Metrics *metrics.Registry
+	Logger  *slog.Logger
+}
+
+// LiveSettings are the settings that can change at any time. The methods must not block or call the queues.
+type LiveSettings interface {
+	// QueueOptions returns the options of sessions that have not connected since the start.
+	QueueOptions() Options
+	// BridgeOptions replaces the options of a bridge's session whenever its queue is opened, also at the start and after a move.
+	BridgeOptions(id message.SessionID, o Options) Options
+	// IsOnlineOnly reports whether the messages of a topic are not kept for offline sessions. It is asked for each such message.
+	IsOnlineOnly(topic string) bool
+	// RefusesWhenFull reports whether publishers are refused for a full queue, which then drops no QoS 1 or 2 message.
+	RefusesWhenFull() bool
+}
+
+// Observer passes the events of the queues to plugins and operators. The methods must not block or call the queues.
+type Observer interface {
+	// OnStored is called for each message that was queued for an offline session.
+	OnStored(id message.SessionID, m *message.Message, qos byte)
+	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full", "expired"), or an operator
+	// deleted ("purged").
+	OnDropped(id message.SessionID, m *message.Message, qos byte, reason string)
+	// OnExpired is called before Cluster.OnSessionExpired, so the session still has its subscriptions.
+	OnExpired(id message.SessionID)
+}
+
+// Tracer lets tests record the path of each message. It is called under the lock of a queue.
+type Tracer interface {
+	// OnAccepted is called for each message that is routed into a queue.
+	OnAccepted(id message.SessionID, m *message.Message)
+	// OnMerged is called for each message that a merge adds, or that has to wait for a merge.
+	OnMerged(id message.SessionID, m *message.Message, isWaiting bool)
+}
+
+// Cluster knows the owners of sessions. Implemented by cluster.Cluster.
+type Cluster interface {
+	// HasMoved reports whether another node owns a session. It is called under the lock of the queue.
+	HasMoved(id message.SessionID) bool
+	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
+	// another node. The session is kept until it can.
+	MayExpire(id message.SessionID) bool
+	// OnSessionExpired is called after a durable session has been deleted because its expiry passed, from a goroutine of its own.
+	OnSessionExpired(id message.SessionID, epoch message.Epoch)
+}
+
+// Wills publishes the wills that are due.
+type Wills interface {
+	// Publish calls done once, when every destination has the message or it was refused.
+	Publish(id message.SessionID, w Will, done func(error))
+}
+
+// Failover says what other nodes may have done with the replica of the store. It is called under the lock of a queue.
+type Failover interface {
+	// HasLatestState reports whether this node is certain to have the latest state of a queue. With exceptSources, former
+	// owners may still be missing.
+	HasLatestState(id message.SessionID, exceptSources bool) bool
+	// HadSplitBrain reports whether a session was fetched from a replica of this store that may have been outdated.
+	HadSplitBrain(id message.SessionID) bool
+	// WasFetched reports whether another node has fetched a job from the replica before its session ended, and so accounts for it.
+	WasFetched(job ticket.ID) bool
+}
+
+// SetGroups names the owner of the jobs, which a Manager without shared groups does not need. It has to precede Start.
+func (m *Manager) SetGroups(g Groups) { m.groups = g }
+
+// SetCluster has to precede Start.
+func (m *Manager) SetCluster(c Cluster) { m.cluster = c }
+
+// SetWills has to precede Start.
+func (m *Manager) SetWills(w Wills) { m.wills.publisher = w }
+
+// SetFailover has to precede Start.
+func (m *Manager) SetFailover(f Failover) { m.failover = f }
