@@ -16,13 +16,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
-// Cluster manages the membership of the cluster. It is implemented by cluster.Cluster. errors.go maps its
-// errors to reasons.
+// Cluster describes the members of the cluster. It is implemented by membership.Directory.
 type Cluster interface {
 	// Show returns the cluster as this node sees it, members ordered by
 	// name, without the figures that only the members have. It also answers
 	// without quorum.
 	Show() *pb.ShowClusterResponse
+	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
+	// the number of durable sessions that may have messages on it. The id is empty if the node has left the cluster.
+	// A node that was never a member is an error.
+	DescribeMember(node string) (id string, durable int, err error)
+}
+
+// Joiner adds this node to a cluster. It is implemented by membership.Joiner.
+type Joiner interface {
 	// Join makes this node a member of the cluster of discovery, which is
 	// name@host or name@host:port as the operator typed it. progress may be
 	// called at any time until Join returns; an error or a cancelled ctx
@@ -31,16 +38,24 @@ type Cluster interface {
 	Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (dropped []string, err error)
 	// CheckJoin makes the checks of Join without joining, and returns the members of the other cluster.
 	CheckJoin(ctx context.Context, discovery string) (members []string, err error)
-	// DescribeMember returns the id of a node, which may be given in any form that Leave accepts, and
-	// the number of durable sessions that may have messages on it. The id is empty if the node has left the cluster.
-	// A node that was never a member is an error.
-	DescribeMember(node string) (id string, durable int, err error)
+}
+
+// Leaver takes members out of service. It is implemented by membership.Leaver.
+type Leaver interface {
 	// Leave takes a member out of service. progress may be called at any time
 	// until Leave returns; with kill_sessions about once per summary_interval.
 	Leave(ctx context.Context, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) (pb.LeaveOutcome, error)
+}
+
+// Recovery plans the recovery of a cluster without a majority. It is implemented by membership.Recovery.
+type Recovery interface {
 	// PlanRecovery returns the members that a recovery without node, and without a
 	// majority, would give up and keep. It changes nothing.
 	PlanRecovery(ctx context.Context, node string) (*pb.PlanRecoveryResponse, error)
+}
+
+// Owners finds the node that owns a session, and closes the session there. It is implemented by cluster.Cluster.
+type Owners interface {
 	// Disconnect closes a session wherever in the cluster it is, or only on
 	// this node when r.LocalOnly. A session that does not exist is no error.
 	Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error)

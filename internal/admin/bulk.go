@@ -245,7 +245,7 @@ func (b bulkService) selectSessions(ctx context.Context, req *pb.CloseSessionsRe
 	}
 	err = b.s.lists.SelectSessions(ctx, limitsOf(ctx), filters, req.GetClientIds(), func(s *session.Info) {
 		switch {
-		case s.ID.IsBridge(), b.s.cfg.Cluster.Owner(s.ID) != b.s.cfg.Name:
+		case s.ID.IsBridge(), b.s.cfg.Owners.Owner(s.ID) != b.s.cfg.Name:
 		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DISCONNECT && s.State != queue.Online:
 		case req.GetAction() == pb.CloseAction_CLOSE_ACTION_DELETE_OFFLINE && (s.State != queue.Offline || s.OfflineSince.IsZero()):
 		default: // without OfflineSince, a client is just connecting

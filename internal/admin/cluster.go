@@ -106,10 +106,10 @@ func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.Serv
 	send := newProgress(stream)
 	result := &pb.JoinResult{Effect: newEffect(req, counts{"nodes_added": 1})}
 	if req.GetDryRun() {
-		result.Members, err = c.s.cfg.Cluster.CheckJoin(stream.Context(), req.GetDiscoveryNode())
+		result.Members, err = c.s.cfg.Joiner.CheckJoin(stream.Context(), req.GetDiscoveryNode())
 		result.Members = slices.Compact(slices.Sorted(slices.Values(append(result.Members, c.s.cfg.Name))))
 	} else {
-		result.Dropped, err = c.s.cfg.Cluster.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
+		result.Dropped, err = c.s.cfg.Joiner.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
 			send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
 		})
 		result.Members = c.memberNames()
@@ -163,7 +163,7 @@ func (c clusterService) LeaveCluster(req *pb.LeaveClusterRequest, stream grpc.Se
 	if !req.GetDryRun() && apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN {
 		plan := result // Leave is tried even without a plan, because it waits for an election
 		result = &pb.LeaveResult{Effect: plan.GetEffect()}
-		result.Outcome, err = c.s.cfg.Cluster.Leave(stream.Context(), req, func(p *pb.LeaveProgress) {
+		result.Outcome, err = c.s.cfg.Leaver.Leave(stream.Context(), req, func(p *pb.LeaveProgress) {
 			send.progress(&pb.LeaveClusterResponse{Event: &pb.LeaveClusterResponse_Progress{Progress: p}})
 		})
 		result.Members = c.memberNames()
@@ -178,7 +178,7 @@ func (c clusterService) PlanRecovery(ctx context.Context, req *pb.PlanRecoveryRe
 	if req.GetNode() == "" {
 		return nil, missing("node", "the node name is missing")
 	}
-	return c.s.cfg.Cluster.PlanRecovery(ctx, req.GetNode())
+	return c.s.cfg.Recovery.PlanRecovery(ctx, req.GetNode())
 }
 
 // checkLeave returns a copy of the request with the defaults, as the audit log has the request itself.

@@ -171,12 +171,12 @@ func (b *batch) disconnect(ctx context.Context, ids []message.SessionID) error {
 }
 
 func (b *batch) disconnectOne(ctx context.Context, id message.SessionID) {
-	owner := b.s.cfg.Cluster.Owner(id)
+	owner := b.s.cfg.Owners.Owner(id)
 	found := owner != ""
 	var res *pb.DisconnectSessionResponse
 	var err error
 	if !b.req.GetValidateOnly() {
-		res, err = b.s.cfg.Cluster.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, Cleanup: b.req.GetCleanup()})
+		res, err = b.s.cfg.Owners.Disconnect(ctx, &pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, Cleanup: b.req.GetCleanup()})
 	} else {
 		res, err = b.s.planDisconnect(ctx, id, b.req.GetCleanup())
 	}

@@ -30,7 +30,7 @@ func (c clusterService) planLeave(ctx context.Context, req *pb.LeaveClusterReque
 	case req.GetCancel() && !isRunning:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, node.GetNode()+" cannot be reached")
 	case !req.GetCancel() && slices.Contains(req.GetAcceptRisks(), pb.Risk_RISK_QUORUM_LOSS):
-		plan, err := c.s.cfg.Cluster.PlanRecovery(ctx, req.GetNode())
+		plan, err := c.s.cfg.Recovery.PlanRecovery(ctx, req.GetNode())
 		if err != nil {
 			return nil, err
 		}

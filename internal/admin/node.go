@@ -30,7 +30,7 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 // countOwnSubscriptions returns the number of subscriptions of the sessions that belong to this node.
 func (n nodeService) countOwnSubscriptions(ctx context.Context) (count int64, err error) {
 	scanErr := n.s.cfg.Sessions.Each(ctx, search.Scope{IsQuick: true}, func(s *session.Info) bool {
-		if n.s.cfg.Cluster.Owner(s.ID) == n.s.cfg.Name {
+		if n.s.cfg.Owners.Owner(s.ID) == n.s.cfg.Name {
 			var subs []message.Subscription
 			subs, err = n.s.cfg.Sessions.Subscriptions(ctx, s.ID)
 			count += int64(len(subs))

@@ -18,7 +18,7 @@ import (
 func onOwner[T any](ctx context.Context, s *Server, id message.SessionID, local bool,
 	own func() (T, error), remote func(grpc.ClientConnInterface) (T, error),
 ) (resp T, err error) {
-	owner := s.cfg.Cluster.Owner(id)
+	owner := s.cfg.Owners.Owner(id)
 	switch {
 	case owner == s.cfg.Name || local:
 		return own()

@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
-// Remover removes nodes from the cluster. *cluster.Cluster implements it.
+// Remover removes nodes from the cluster. *membership.Leaver implements it.
 type Remover interface {
 	// CheckRemoval fails if the cluster needs the node for its majority, or, unless acceptsLoss is set, for the last copy of
 	// another node's messages.

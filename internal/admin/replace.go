@@ -8,7 +8,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Replacer brings back a node with a new disk. *cluster.Cluster implements it.
+// Replacer brings back a node with a new disk. *membership.Replacer implements it.
 type Replacer interface {
 	// Replace calls report with each step that it begins.
 	Replace(ctx context.Context, node string, dryRun bool, report func(step string)) (*pb.ReplaceResult, error)

@@ -31,6 +31,10 @@ type Config struct {
 	// Name is this node's.
 	Name     string
 	Cluster  Cluster
+	Joiner   Joiner
+	Leaver   Leaver
+	Recovery Recovery
+	Owners   Owners
 	Node     Node
 	Sessions query.Sessions
 	// LocalSessions change at the request of an operator.
@@ -156,8 +160,11 @@ var ErrClosed = errors.New("admin server is closed")
 
 // New checks cfg and returns a Server that does not listen yet.
 func New(cfg Config) (*Server, error) {
-	if cfg.Cluster == nil || cfg.Node == nil || cfg.Sessions == nil || cfg.LocalSessions == nil || cfg.Retained == nil || cfg.Routes == nil || cfg.Metrics == nil || cfg.Logger == nil {
-		return nil, errors.New("admin: Cluster, Node, Sessions, LocalSessions, Retained, Routes, Metrics and Logger are required")
+	if cfg.Cluster == nil || cfg.Joiner == nil || cfg.Leaver == nil || cfg.Recovery == nil || cfg.Owners == nil {
+		return nil, errors.New("admin: Cluster, Joiner, Leaver, Recovery and Owners are required")
+	}
+	if cfg.Node == nil || cfg.Sessions == nil || cfg.LocalSessions == nil || cfg.Retained == nil || cfg.Routes == nil || cfg.Metrics == nil || cfg.Logger == nil {
+		return nil, errors.New("admin: Node, Sessions, LocalSessions, Retained, Routes, Metrics and Logger are required")
 	}
 	if cfg.Peers != nil {
 		cfg.Peers = guardedPeers{cfg.Peers}

@@ -31,7 +31,7 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 	if req.GetDryRun() {
 		resp, err = ss.s.planDisconnect(ctx, id, req.GetCleanup())
 	} else {
-		resp, err = ss.s.cfg.Cluster.Disconnect(ctx, req)
+		resp, err = ss.s.cfg.Owners.Disconnect(ctx, req)
 	}
 	if resp.GetDisconnected() || resp.GetCleaned() {
 		resp.DeletedJobs = lostJobs
@@ -41,7 +41,7 @@ func (ss sessionService) DisconnectSession(ctx context.Context, req *pb.Disconne
 
 // planDisconnect returns the result that disconnecting a session would have. It changes nothing.
 func (s *Server) planDisconnect(ctx context.Context, id message.SessionID, cleanup bool) (*pb.DisconnectSessionResponse, error) {
-	plan := &pb.DisconnectSessionResponse{Node: s.cfg.Cluster.Owner(id)}
+	plan := &pb.DisconnectSessionResponse{Node: s.cfg.Owners.Owner(id)}
 	if plan.GetNode() == "" {
 		return plan, nil
 	}

@@ -47,7 +47,7 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropped, err := b.cluster.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
+	dropped, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -105,7 +105,7 @@ func serveTwoMembers(t *testing.T, lines ...string) (a, b *Broker, conn *grpc.Cl
 	lines = append(lines, everyModule, "distributed_cookie = a-cookie-of-some-length")
 	a = serveBroker(t, append([]string{"nodename = a@127.0.0.1", "admin.listener = " + address, "admin.certfile = " + certFile, "admin.keyfile = " + keyFile}, lines...)...)
 	b = serveBroker(t, append([]string{"nodename = b@127.0.0.1"}, lines...)...)
-	if _, err := b.cluster.Join(t.Context(), "a@"+a.address, func(pb.JoinPhase, string) {}); err != nil {
+	if _, err := b.members.Joiner.Join(t.Context(), "a@"+a.address, func(pb.JoinPhase, string) {}); err != nil {
 		t.Fatal(err)
 	}
 	return a, b, dialAdmin(t, "passthrough:///"+address, credentials.NewTLS(&tls.Config{RootCAs: ca.Pool, ServerName: "localhost", MinVersion: tls.VersionTLS13}))

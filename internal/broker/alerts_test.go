@@ -313,7 +313,7 @@ func (l *alertLab) loseJob() {
 func (l *alertLab) losePeer() *client {
 	other := serveBroker(l.t, append(l.settings, "nodename = other@127.0.0.1")...)
 	name, _, _ := strings.Cut(l.name, "@")
-	_, err := other.cluster.Join(l.t.Context(), name+"@"+l.address, func(pb.JoinPhase, string) {})
+	_, err := other.members.Joiner.Join(l.t.Context(), name+"@"+l.address, func(pb.JoinPhase, string) {})
 	l.check(err)
 	await(l.t, "the second node", func() bool { return metric(other, "node_ready") == 1 })
 	publisher := l.queueMessages(other, 0)

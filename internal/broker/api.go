@@ -25,7 +25,8 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger}
 	provisioner := b.users.newService()
 	return admin.Config{
-		Name: b.name, Cluster: b.cluster, Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
+		Name: b.name, Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
+		Cluster: b.members.Directory, Joiner: b.members.Joiner, Leaver: b.members.Leaver, Recovery: b.members.Recovery, Owners: b.cluster,
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
 		Retained: adapter.Retained{Meta: b.meta, Router: b.router, NextID: func() message.ID { return b.nextIDs(1) }},
 		Activity: adapter.Activity{Name: b.name, Metrics: b.metrics, Sessions: b.sessions, Queues: b.queues, CPUTime: cpuTime},
@@ -34,7 +35,8 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
-			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.cluster, Replacer: b.cluster, Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
+			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
+			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart,
 		},
 		Listeners: adapter.Listeners{

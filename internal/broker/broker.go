@@ -30,6 +30,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/presence"
@@ -106,6 +107,7 @@ type Broker struct {
 	queues    *queue.Manager
 	sessions  *session.Manager
 	cluster   *cluster.Cluster
+	members   *membership.Membership
 	backups   *backup.Service
 	replica   *replica.Primary
 	holder    *replica.Holder
@@ -369,16 +371,13 @@ func (b *Broker) openEngine() (err error) {
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, Records: b.store, Router: b.router,
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
 		StandIns: b.standIns, StoreID: uint64(b.store.Lineage().Store),
-		CountCopy:     b.standIns.CountCopy,
-		ReassignAfter: b.reassignAfter, Stalls: &b.stalls, RegistersAlone: func() bool { return b.settings.load().AllowRegister },
-		Settings: liveSettings{b}, TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"),
-		DownAfter: cfg.Duration("netsplit_grace"),
-		Seeds:     seeds(cfg), Seeking: b.id.seeking, Losses: b.losses, Events: b.events, RemoveExpired: b.bans.RemoveExpired,
+		Settings: liveSettings{b}, Process: clusterProcess{b}, Copies: b.standIns, Stalls: &b.stalls,
+		TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"), DownAfter: cfg.Duration("netsplit_grace"),
+		Seeds: seeds(cfg), IsSeeking: b.id.seeking, Losses: b.losses, Events: b.events, Bans: b.bans,
 		Remnants: b.remnants, WasSealed: b.store.SealedAt() != 0,
-		OnLeft: func() { b.leave.Do(func() { close(b.left) }) },
-		Stop:   func() { b.stop.Do(func() { close(b.stopped) }) },
-		Clock:  b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
+		Clock: b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
+	b.members = b.cluster.Membership
 	b.connectDelivery()
 	b.port.SetReceiver(b.router)
 	b.followSettings()

@@ -22,7 +22,7 @@ const (
 	causeRemoval     = "removal"
 )
 
-// cordon implements admin.Cordon, and cluster.Listeners so that whatever resumes the listeners also deletes the file.
+// cordon implements admin.Cordon, and membership.Listeners so that whatever resumes the listeners also deletes the file.
 type cordon struct{ b *Broker }
 
 func (c cordon) path() string { return filepath.Join(c.b.cfg.String("data_dir"), cordonFile) }
@@ -47,7 +47,7 @@ func (c cordon) restore() error {
 	if cause == "" {
 		return err
 	}
-	return c.b.cluster.Cordon(func() error { return nil })
+	return c.b.members.Status.Cordon(func() error { return nil })
 }
 
 // explain returns why the node refuses clients, for the line that it prints at the start.
@@ -59,7 +59,7 @@ func (c cordon) explain() string {
 }
 
 // IsCordoned implements admin.Cordon.
-func (c cordon) IsCordoned() bool { return c.b.cluster.IsCordoned() }
+func (c cordon) IsCordoned() bool { return c.b.members.Status.IsCordoned() }
 
 // Set implements admin.Cordon.
 func (c cordon) Set(forRemoval, dryRun bool) (changed bool, err error) {
@@ -67,7 +67,7 @@ func (c cordon) Set(forRemoval, dryRun bool) (changed bool, err error) {
 		stored, err := c.readCause()
 		return stored == "", err
 	}
-	err = c.b.cluster.Cordon(func() error {
+	err = c.b.members.Status.Cordon(func() error {
 		stored, err := c.readCause()
 		if changed = stored == ""; err != nil || !changed && !forRemoval {
 			return err
@@ -97,12 +97,12 @@ func (c cordon) Clear(standalone, dryRun bool) (changed bool, err error) {
 		return true, err
 	}
 	if standalone { // from now on it is an ordinary cordon, which Resume ends
-		err = c.b.cluster.Cordon(func() error { return atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(causeMaintenance+"\n")) })
+		err = c.b.members.Status.Cordon(func() error { return atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(causeMaintenance+"\n")) })
 	}
 	if err != nil {
 		return false, err
 	}
-	return true, c.b.cluster.Uncordon()
+	return true, c.b.members.Status.Uncordon()
 }
 
 // checkNotRemoved fails if the node was removed from its cluster and has not joined one since.
@@ -116,7 +116,7 @@ func (c cordon) checkNotRemoved() error {
 		"command", "mqadmin node uncordon --standalone")
 }
 
-// Suspend implements cluster.Listeners.
+// Suspend implements membership.Listeners.
 func (c cordon) Suspend() {
 	c.b.cordonMu.Lock()
 	defer c.b.cordonMu.Unlock()
@@ -124,7 +124,7 @@ func (c cordon) Suspend() {
 	c.b.listeners.SuspendAll()
 }
 
-// Resume implements cluster.Listeners. The file is deleted first, so that a failure never leaves the node open but marked as cordoned.
+// Resume implements membership.Listeners. The file is deleted first, so that a failure never leaves the node open but marked as cordoned.
 func (c cordon) Resume() error {
 	if err := c.checkNotRemoved(); err != nil {
 		return err

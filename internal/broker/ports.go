@@ -78,7 +78,7 @@ func (b *Broker) openClusterPort() error {
 			st := b.meta.Status()
 			return !st.Quorum || st.Provisional
 		},
-		OnMistaken:       func(dialer peer.Identity) { b.cluster.OnMistaken(dialer) },
+		OnMistaken:       func(dialer peer.Identity) { b.members.NewDisk.OnMistaken(dialer) },
 		OnDuplicate:      b.fail,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		AckTimeout:       b.cfg.Duration("link_ack_timeout"),

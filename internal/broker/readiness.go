@@ -7,7 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/broker/adapter"
-	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
@@ -21,15 +21,15 @@ func (b *Broker) clientChecks() readiness.Checks {
 	return readiness.Checks{
 		{
 			Code: "seeking", Text: "Cluster is not found yet", Help: "Check that the other nodes are running and reachable.",
-			Fails: func() bool { return b.cluster.IsSeeking() && !b.cluster.HasNewDisk() },
+			Fails: func() bool { return b.members.Status.IsSeeking() && !b.members.NewDisk.RefusesClients() },
 		},
 		{
 			Code: readiness.NewDisk, Text: b.describeNewDisk(), Help: "If the previous disk is only not mounted, stop the broker and mount it instead.",
-			Fails: b.cluster.HasNewDisk,
+			Fails: b.members.NewDisk.RefusesClients,
 		},
 		{
 			Code: "starting", Text: "The node is still starting", Help: "Wait until it has opened its MQTT listeners.",
-			Fails: func() bool { return !b.isOpen.Load() && !b.cluster.IsSeeking() },
+			Fails: func() bool { return !b.isOpen.Load() && !b.members.Status.IsSeeking() },
 		},
 		{
 			Code: "routes_loading", Text: "Routing tables are not loaded", Help: "Wait until the node has read the subscriptions.",
@@ -37,11 +37,11 @@ func (b *Broker) clientChecks() readiness.Checks {
 		},
 		{
 			Code: readiness.Cordoned, Text: "The node is cordoned",
-			Fails: func() bool { return b.cluster.IsCordoned() && b.hasStoppedListener() },
+			Fails: func() bool { return b.members.Status.IsCordoned() && b.hasStoppedListener() },
 		},
 		{
 			Code: readiness.ListenerStopped, Text: "A listener is not running", Help: "Restart or delete it. To find it, run on that node: mqadmin listener show",
-			Fails: func() bool { return b.hasStoppedListener() && !b.cluster.IsCordoned() },
+			Fails: func() bool { return b.hasStoppedListener() && !b.members.Status.IsCordoned() },
 		},
 		{
 			Code: "memory_exhausted", Text: "The memory budget is used up", Help: "Disconnect stalled clients, or raise memory_budget and restart this node.",
@@ -113,12 +113,12 @@ func (b *Broker) storeChecks() readiness.Checks {
 }
 
 func (b *Broker) describeNewDisk() string {
-	return "The node has started without its data; if its disk is lost, run: " + cluster.ReplaceCommand(b.name)
+	return "The node has started without its data; if its disk is lost, run: " + membership.ReplaceCommand(b.name)
 }
 
 // explainUnavailable is session.Config.ExplainUnavailable. A node with a new disk has no users, so it would call every login wrong.
 func (b *Broker) explainUnavailable() string {
-	if b.cluster.HasNewDisk() {
+	if b.members.NewDisk.RefusesClients() {
 		return b.describeNewDisk()
 	}
 	return ""
@@ -134,7 +134,7 @@ func (b *Broker) hasStoppedListener() bool {
 }
 
 func (b *Broker) readiness() adapter.Readiness {
-	return adapter.Readiness{Checks: b.readinessChecks(), Cluster: b.cluster, Manager: b.listeners}
+	return adapter.Readiness{Checks: b.readinessChecks(), Members: b.members, Manager: b.listeners}
 }
 
 // describeAutonomy returns the settings because of which this node would refuse clients as the only running one.

@@ -86,7 +86,7 @@ func (b *Broker) recordRestore(ctx context.Context) {
 	if b.replica.AwaitChecked(ctx) != nil || b.replica.IsRecovering() { // the file is needed again at the next start
 		return
 	}
-	b.cluster.RecordLostQueues(b.id.node, b.name)
+	b.members.Remover.RecordLostQueues(b.id.node, b.name)
 	if err := b.id.fs.Remove(path); err != nil {
 		b.log.Warn("could not delete the file that marks the data directory as restored; the next start will report the restore again", "error", err)
 	}

@@ -65,7 +65,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		if err := b.startListeners(false); err != nil { // liveness probes must pass during a long transfer
 			return err
 		}
-	case b.cluster.IsSeeking():
+	case b.members.Status.IsSeeking():
 		if err := b.startListeners(false); err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (b *Broker) servingText() string {
 	if b.meta.IsGivenUp() {
 		return text + "; this node was removed from the cluster by a forced recovery and refuses clients until it joins again (see mqadmin cluster show)"
 	}
-	if b.cluster.IsCordoned() {
+	if b.members.Status.IsCordoned() {
 		text += "; " + cordon{b}.explain()
 	}
 	if !b.meta.Status().Quorum {

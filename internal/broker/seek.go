@@ -28,7 +28,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 	list := seeds(b.cfg)
 	found := make(chan error, 1)
 	waiting := func(reason string) { b.waiting("waiting for the nodes of cluster.seeds: " + reason) }
-	go func() { found <- b.cluster.Seek(ctx, b.id.markClusterFound, waiting) }()
+	go func() { found <- b.members.Seeker.Seek(ctx, b.id.markClusterFound, waiting) }()
 	var err error
 	select {
 	case err = <-found:

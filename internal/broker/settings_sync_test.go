@@ -32,7 +32,7 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 	}
 	set(a, "7")
 	set(b, "8")
-	dropped, err := b.cluster.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
+	dropped, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
 	if err != nil {
 		t.Fatal(err)
 	}

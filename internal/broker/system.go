@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
@@ -125,6 +126,7 @@ func (b *Broker) ConnectAdmin(id admin.Identity) grpc.ClientConnInterface {
 type Parts struct {
 	Node     message.NodeID
 	Cluster  *cluster.Cluster
+	Members  *membership.Membership
 	Backups  *backup.Service
 	Replica  *replica.Primary
 	StandIns *standin.Service
@@ -148,6 +150,6 @@ func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
 		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
-		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, StandIns: b.standIns,
+		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, StandIns: b.standIns, Members: b.members,
 	}
 }

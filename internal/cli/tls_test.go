@@ -15,7 +15,7 @@ import (
 func TestRemoteBrokerNeedsMutualTLS(t *testing.T) {
 	ca, stranger := admintest.New(t), admintest.New(t)
 	b := &broker{reg: metrics.New()}
-	srv, err := admin.New(admin.Config{Name: nodeName, Cluster: b, Node: b, Sessions: b, LocalSessions: b, Retained: retained{}, Routes: routes{}, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler)})
+	srv, err := admin.New(admin.Config{Name: nodeName, Cluster: b, Joiner: b, Leaver: b, Recovery: b, Owners: b, Node: b, Sessions: b, LocalSessions: b, Retained: retained{}, Routes: routes{}, Metrics: b.reg, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,8 @@ func (b *Bans) Add(ctx context.Context, n ban.Ban) (replaced bool, err error) {
 	if err := b.CheckLimit(n.Target); err != nil {
 		return false, err
 	}
-	if replaced, err = b.Meta.PutBan(ctx, &n); err != nil {
+	replaced, err = b.Meta.PutBan(ctx, &n)
+	if err != nil {
 		return false, banError(err)
 	}
 	b.Events.Add(banEvent(event.BanAdded, &n, n.Reason))
@@ -47,7 +48,8 @@ func (b *Bans) Add(ctx context.Context, n ban.Ban) (replaced bool, err error) {
 
 // Delete ends a ban and reports whether there was one.
 func (b *Bans) Delete(ctx context.Context, t ban.Target) (existed bool, err error) {
-	if existed, err = b.Meta.DropBan(ctx, t, 0); errors.Is(err, meta.ErrNoQuorum) {
+	existed, err = b.Meta.DropBan(ctx, t, 0)
+	if errors.Is(err, meta.ErrNoQuorum) {
 		existed, err = b.expireNow(ctx, t)
 	}
 	if err != nil {
@@ -112,7 +114,8 @@ func (b *Bans) RemoveExpired(ctx context.Context, now time.Time) error {
 			continue
 		}
 		existed, err := b.Meta.DropBan(ctx, e.Target, now.UnixMilli())
-		if errs = append(errs, err); err == nil && existed {
+		errs = append(errs, err)
+		if err == nil && existed {
 			b.Events.Add(banEvent(event.BanEnded, e, "the ban expired"))
 		}
 	}

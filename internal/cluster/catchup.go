@@ -306,10 +306,10 @@ func (c *Cluster) awaitTasks() {
 }
 
 func (s restartService) DescribeJournal(ctx context.Context, _ *clusterpb.DescribeJournalRequest) (*clusterpb.DescribeJournalResponse, error) {
-	if _, err := s.service.c.node.CheckCaller(ctx); err != nil {
+	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
-	c := s.service.c
+	c := s.c
 	st := c.cfg.Meta.Status()
 	r := &clusterpb.DescribeJournalResponse{Quorum: st.Quorum, Merged: st.Quorum && st.Overlay == 0, Applied: c.cfg.Meta.LastCommitted()}
 	u := c.lockCatchUp()

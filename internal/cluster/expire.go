@@ -24,7 +24,7 @@ const (
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.ending.Prune(c.cfg.Meta.Session)
-		c.takeOverUnowned()
+		c.Membership.Remover.ReassignUnowned()
 		if !c.cfg.Meta.Status().Leads {
 			continue
 		}
@@ -41,7 +41,7 @@ func (c *Cluster) removeExpired() {
 			return c.ctx.Err() == nil
 		})
 		c.removeExpiredSessions(v, &g)
-		g.Go(func() error { return c.cfg.RemoveExpired(c.ctx, time.Now()) })
+		g.Go(func() error { return c.cfg.Bans.RemoveExpired(c.ctx, time.Now()) })
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
 			c.log.Warn("could not delete all expired sessions and expired retained messages from the cluster; retrying", "error", err)
 		}
@@ -67,4 +67,11 @@ func (c *Cluster) removeExpiredSessions(v *state.View, g *errgroup.Group) {
 		}
 		return c.ctx.Err() == nil
 	})
+}
+
+// isExpired reports whether a session has been offline for longer than its expiry, for the cases that the timer of its owner does not
+// cover. An owner that was declared down may be isolated, and still have the client.
+func (c *Cluster) isExpired(s *state.Session) bool {
+	canExpire := s.Durable && !s.IsConnected() && s.Absence != state.AbsenceOwnerDown && s.Expiry != message.NeverExpires
+	return canExpire && c.cfg.Clock.Now().Sub(time.UnixMilli(s.OfflineSince)) > time.Duration(s.Expiry)*time.Second
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -164,7 +165,7 @@ func (c *Cluster) collectTaken(holder message.NodeID) bool {
 	if !isHeld {
 		return true
 	}
-	if c.isInJoin.Load() || c.isJoining(c.cfg.Self) { // it has no links to some members yet
+	if c.Membership.Status.State() == membership.Joining || c.Membership.Links.IsJoining(c.cfg.Self) { // it has no links to some members yet
 		return false
 	}
 	for _, r := range c.cfg.Meta.Replicas() { // this node may have been removed under another id
@@ -249,10 +250,13 @@ func (c *Cluster) finishJobs(ctx context.Context) {
 	_ = c.cfg.Txns.Flush(ctx) // settlements follow their batches
 }
 
+// heirPoll is the time between two attempts of passOnEverything.
+const heirPoll = 50 * time.Millisecond
+
 // passOnEverything waits until other members have the jobs and the outboxes of this node, which is about to leave with its disk.
 func (c *Cluster) passOnEverything(ctx context.Context) error {
 	var node message.NodeID
-	if cadence.Await(ctx, electionPoll, func() bool {
+	if cadence.Await(ctx, heirPoll, func() bool {
 		heir := c.findHeir()
 		isPassedOn := heir != 0 && c.cfg.Groups.PassOn(ctx, heir, false) == nil
 		node = c.cfg.Outboxes.FindWaiting()

@@ -7,16 +7,28 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
+// publishGate pauses the PUBLISHes of clients while this node may lack subscriptions.
+//
 // A member answers a SUBSCRIBE once every member with a lease has applied it. An isolated member
 // loses its lease after a second, and detects a netsplit after netsplit_grace. Until then, and
 // after the netsplit until it has caught up, a PUBLISH on it could miss a subscriber that has its
-// SUBACK. So the node holds the PUBLISHes of its clients meanwhile. If only the process of the leader has ended,
-// nothing is held: the other members reach each other, and no SUBSCRIBE is answered before the
-// next leader has contacted them all. A voter that is merely silent may be leading behind a cut.
-//
+// SUBACK. If only the process of the leader has ended, nothing is paused: the other members reach each
+// other, and no SUBSCRIBE is answered before the next leader has contacted them all. A voter that is merely
+// silent may be leading behind a cut.
+type publishGate struct {
+	node     *local.Node
+	sessions Sessions
+	// isBehind reports that this node has not caught up since a netsplit or a join.
+	isBehind atomic.Bool
+
+	mu        sync.Mutex // held while Sessions.HoldPublishes is called; guards isMerging
+	isMerging bool       // the joined cluster does not have all sessions of this node yet
+}
+
 // leaseTick is the interval between two checks of the lease, calmLeaseTick the one while the lease
 // lasts for longer than that.
 const (
@@ -24,64 +36,73 @@ const (
 	calmLeaseTick = 300 * time.Millisecond
 )
 
-// lease is the state of the checks in this file.
-type lease struct {
-	// behind reports that this node has not caught up since a netsplit.
-	behind  atomic.Bool
-	mu      sync.Mutex // held while Sessions.HoldPublishes is called; guards merging
-	merging bool       // the joined cluster does not have all sessions of this node yet
-}
-
-// holdForMerge holds all PUBLISHes while this node joins another cluster, from before it belongs
+// PauseForMerge pauses all PUBLISHes while this node joins another cluster, from before it belongs
 // to the cluster until the cluster has its durable sessions. Those sessions would miss the
 // messages otherwise.
-func (c *Cluster) holdForMerge(on bool) {
-	c.lease.mu.Lock()
-	defer c.lease.mu.Unlock()
-	c.lease.merging = on
-	if on {
-		c.cfg.Sessions.HoldPublishes(true, true)
+func (g *publishGate) PauseForMerge(isMerging bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.isMerging = isMerging
+	if isMerging {
+		g.sessions.HoldPublishes(true, true)
 	} else {
-		c.lease.behind.Store(true) // the next check of watchLease resumes them
+		g.isBehind.Store(true) // the next check of watchLease resumes them
 	}
 }
 
-// watchLease holds the PUBLISHes of clients while this node may lack subscriptions.
-func (c *Cluster) watchLease() {
-	defer c.cfg.Sessions.HoldPublishes(false, false)
-	for held := false; ; {
-		if held || c.lease.behind.Load() || !c.hasLease() {
-			c.lease.mu.Lock()
-			if held = c.updateStale(held); !c.lease.merging {
-				c.cfg.Sessions.HoldPublishes(held, false)
+// onQuorumChanged reports whether the node has found a leader, and has yet to catch up with it.
+func (g *publishGate) onQuorumChanged(hasQuorum bool) (isCatchingUp bool) {
+	if !hasQuorum {
+		g.isBehind.Store(true)
+		return false
+	}
+	if !g.isBehind.Load() {
+		return false
+	}
+	g.sessions.HoldPublishes(true, false) // before the router accepts messages again
+	return true
+}
+
+// watchLease pauses and resumes the PUBLISHes until the node stops.
+func (g *publishGate) watchLease() {
+	defer g.sessions.HoldPublishes(false, false)
+	isPaused := false
+	for {
+		if isPaused || g.isBehind.Load() || !g.hasLease() {
+			g.mu.Lock()
+			isPaused = g.updateStale(isPaused)
+			if !g.isMerging {
+				g.sessions.HoldPublishes(isPaused, false)
 			}
-			c.lease.mu.Unlock()
+			g.mu.Unlock()
 		}
 		wait := leaseTick
-		if !held && c.cfg.Meta.HasLeaseFor(calmLeaseTick+2*leaseTick) { // what was granted holds even if the leader fails now
+		if !isPaused && g.node.Meta.HasLeaseFor(calmLeaseTick+2*leaseTick) { // what was granted holds even if the leader fails now
 			wait = calmLeaseTick
 		}
-		if !cadence.Sleep(c.ctx, wait) {
+		if !cadence.Sleep(g.node.Context(), wait) {
 			return
 		}
 	}
 }
 
 // hasLease reports whether the leader waits for this node at least until the next check.
-func (c *Cluster) hasLease() bool { return c.cfg.Meta.HasLeaseFor(2 * leaseTick) }
+func (g *publishGate) hasLease() bool { return g.node.Meta.HasLeaseFor(2 * leaseTick) }
 
 // updateStale reports whether this node may lack subscriptions that other members have
 // acknowledged. Once stale, it stays so until it has a lease again.
-func (c *Cluster) updateStale(already bool) bool {
-	st := c.cfg.Meta.Status()
+func (g *publishGate) updateStale(already bool) bool {
+	st := g.node.Meta.Status()
 	switch {
 	case !st.NetsplitSince.IsZero(): // allow_publish_during_netsplit decides as soon as the router has noticed
 		return already && time.Since(st.NetsplitSince) < leaseTick
-	case c.hasLease():
-		c.lease.behind.Store(false)
+	case g.hasLease():
+		g.isBehind.Store(false)
 		return false
 	}
-	isReached := func(id message.NodeID) bool { return !c.cfg.Port.IsSilent(id) }
-	mayLeadUnseen := func(id message.NodeID) bool { return id != c.cfg.Self && !isReached(id) && !c.cfg.Port.IsRefusing(id) }
-	return already || c.lease.behind.Load() || !c.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
+	isReached := func(id message.NodeID) bool { return !g.node.Port.IsSilent(id) }
+	mayLeadUnseen := func(id message.NodeID) bool {
+		return id != g.node.Self && !isReached(id) && !g.node.Port.IsRefusing(id)
+	}
+	return already || g.isBehind.Load() || !g.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

@@ -3,43 +3,43 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
-	"github.com/mqadmin/mqadmin/internal/engine/queue"
-	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/event"
 )
 
-// refreshMembers sets members and identity of the cluster port from the metadata.
-func (c *Cluster) refreshMembers() {
-	cluster, gen, members := c.cfg.Meta.Membership()
-	out := make([]peer.Member, len(members))
-	for i, m := range members {
-		out[i] = peer.Member{ID: m.ID, Name: m.Name, Address: m.Address}
-		c.receiver.AddMember(m.Name)
+// OnLink is called when a link goes up or down; see peer.Config.OnLink.
+func (c *Cluster) OnLink(node message.NodeID, up bool) {
+	c.Membership.Links.Record(node, up)
+	if up {
+		c.stopping.Delete(node)
 	}
-	if len(members) > 1 { // also if another node has joined this one
-		c.newDisk.claim.Store(nil)
+	c.onContactChanged(node)
+	c.cfg.Meta.OnLinkChange(node, up)
+	c.cfg.Replicas.Wake()
+	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
+		c.receiver.Retry()
 	}
-	c.cfg.Port.SetMembers(out)
-	id := c.cfg.Port.Identity() // may have a later generation than the metadata, see applyStanding
-	if cluster != 0 && (id.Cluster != cluster || id.Generation.Number < gen.Number) && !c.cfg.Meta.Status().Joining {
-		id.Cluster, id.Generation = cluster, gen
-		c.cfg.Port.SetIdentity(id)
+	c.cfg.Outboxes.OnLink(node)
+	c.cfg.Groups.OnLink()
+	if r, _ := c.cfg.Meta.Replica(c.cfg.Self); up && r.Holder == node {
+		c.HoldJobs()
 	}
+	c.Membership.Links.Report(node, up)
+}
+
+// CompareClocks compares the steady clock with those of the other members. It may be called before Run has begun.
+func (c *Cluster) CompareClocks(ctx context.Context) {
+	c.Membership.Links.Refresh()
+	c.cfg.Port.CompareClocks(ctx)
 }
 
 func (c *Cluster) onMemberChanged(e state.MemberChanged) {
-	c.refreshMembers()
+	c.Membership.Links.Refresh()
 	c.cfg.Replicas.Wake()
 	leads := c.cfg.Meta.Status().Leads // adds the events, so that there is one of each
 	switch {
@@ -64,65 +64,19 @@ func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 	}
 }
 
-// syncConnections compares the connections of this node with the registry, after the view was
-// replaced or this node was declared down. A session that was registered without quorum gets its
-// new epoch. A connection whose session has another owner or no registration is closed, so that
-// the client registers again.
-func (c *Cluster) syncConnections() {
-	if c.cfg.Sessions.Connections() == 0 || c.cfg.Meta.Status().Merging { // mergeFormerState registers the sessions
-		return
-	}
-	var closing errgroup.Group
-	closing.SetLimit(maxClosing)
-	defer closing.Wait() //nolint:errcheck // no function of the group fails
-	for _, i := range c.onlineSessions() {
-		s, ok := c.cfg.Meta.Session(i.ID)
-		switch {
-		case ok && (s.Owner != c.cfg.Self || !s.HasEpoch(i.Epoch)):
-			c.cfg.Sessions.Disconnect(i.ID, session.DisconnectOptions{Reason: takenOver})
-		case !ok, !s.IsConnected():
-			closing.Go(func() error {
-				c.cfg.Sessions.Disconnect(i.ID, unregisteredOptions(func(e message.Epoch) bool { return e == i.Epoch }))
-				return nil
-			})
-		case s.Epoch != i.Epoch:
-			c.cfg.Sessions.SetEpoch(i.ID, s.Epoch)
-		}
-	}
-}
-
-// maxClosing is the number of connections whose end syncConnections awaits at the same time.
-const maxClosing = 256
-
-// unregisteredOptions closes connections whose registration the cluster has ended because it could not reach this node.
-func unregisteredOptions(only func(message.Epoch) bool) session.DisconnectOptions {
-	return session.DisconnectOptions{Reason: packet.ImplementationSpecificError, Text: "this node was cut off from its cluster; please reconnect", Only: only}
-}
-
-// onlineSessions returns the sessions with a connection to this node.
-func (c *Cluster) onlineSessions() (list []session.Info) {
-	for i := range c.cfg.Sessions.Each {
-		if i.State == queue.Online {
-			list = append(list, i)
-		}
-	}
-	return list
-}
-
 // watchMembers declares members down whose link is down, while this node is the leader or the survivor of two.
 func (c *Cluster) watchMembers() {
 	var upSince map[incarnation]time.Time
-	reported := map[message.NodeID]pb.LinkProblemKind{}
 	for leads := false; cadence.Sleep(c.ctx, 500*time.Millisecond); {
 		members := c.cfg.Meta.Members()
 		upSince = recordUp(upSince, members, time.Now())
-		c.reportFailures(members, reported)
 		led := leads
-		if leads = c.cfg.Meta.Status().Leads; leads && !led {
+		leads = c.cfg.Meta.Status().Leads
+		if leads && !led {
 			c.cfg.Events.Add(event.Event{Type: event.LeaderChanged, Member: c.cfg.Name})
 		}
 		for _, m := range members {
-			since := unlinkedSince(c.linkTo(m.ID), upSince[incarnation{m.ID, m.Incarnation}])
+			since := unlinkedSince(c.Membership.Links.StateOf(m.ID), upSince[incarnation{m.ID, m.Incarnation}])
 			switch {
 			case m.ID == c.cfg.Self || !m.Up || since.IsZero():
 			case c.isSurvivor():
@@ -153,12 +107,12 @@ func recordUp(before map[incarnation]time.Time, members []*state.Member, now tim
 }
 
 // unlinkedSince returns since when a member that is up has no link, and 0 if it has one.
-func unlinkedSince(link linkState, upSince time.Time) time.Time {
+func unlinkedSince(link membership.LinkState, upSince time.Time) time.Time {
 	switch {
-	case link.up:
+	case link.IsUp:
 		return time.Time{}
-	case link.since.After(upSince):
-		return link.since
+	case link.Since.After(upSince):
+		return link.Since
 	}
 	return upSince
 }
@@ -174,13 +128,4 @@ func (c *Cluster) declareDown(m *state.Member, since time.Time, propose func(con
 	}
 	c.counters.downs.Inc()
 	c.log.Warn("node is down; its clean sessions have ended and its durable sessions are offline", "node", m.Name, "since", since)
-}
-
-// reachesAllMembers reports whether the links to all other members are up.
-func (c *Cluster) reachesAllMembers() bool {
-	return !slices.ContainsFunc(c.cfg.Meta.Members(), c.isUnreachable)
-}
-
-func (c *Cluster) isUnreachable(m *state.Member) bool {
-	return m.ID != c.cfg.Self && !c.cfg.Port.IsUp(m.ID)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
@@ -11,7 +12,7 @@ import (
 // up in the metadata; the start of this node is irrelevant.
 func TestUnlinkedSince(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
-	m, link, up := &state.Member{ID: 2, Up: true, Incarnation: 1}, linkState{}, map[incarnation]time.Time{}
+	m, link, up := &state.Member{ID: 2, Up: true, Incarnation: 1}, membership.LinkState{}, map[incarnation]time.Time{}
 	check := func(now, want int) {
 		t.Helper()
 		up = recordUp(up, []*state.Member{m}, at(now))
@@ -21,9 +22,9 @@ func TestUnlinkedSince(t *testing.T) {
 	}
 	check(10, 10) // it has just been admitted
 	check(11, 10)
-	link = linkState{up: true, since: at(12)}
+	link = membership.LinkState{IsUp: true, Since: at(12)}
 	check(13, 0)
-	link = linkState{since: at(20)}
+	link = membership.LinkState{Since: at(20)}
 	check(21, 20)
 	m.Up = false // declared down
 	check(30, 20)

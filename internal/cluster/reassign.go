@@ -14,13 +14,28 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file moves the sessions of a leaving or removed node to other members.
+// mover gives sessions without a connection to other members, because their node leaves, is down or was removed.
+type mover struct {
+	cfg      *Config
+	node     *local.Node
+	receiver *handover.Receiver
+	status   *membership.Status
+	failover moverFailover
+}
+
+type moverFailover interface {
+	// IsSurvivor reports whether this node is one of two members, and has given up the search for a leader.
+	IsSurvivor() bool
+}
 
 // The numbers of sessions that move at the same time. Concurrent moves share entries of the metadata log
 // and writes to the disk.
@@ -31,12 +46,28 @@ const (
 	emptyMoves = 512
 )
 
+// Reassign implements membership.Mover.
+func (m *mover) Reassign(ctx context.Context, sessions []*state.Session, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+	return m.reassignSessions(ctx, sessions, emptyMoves, interval, progress)
+}
+
+// MoveOffline is Reassign without reports.
+func (m *mover) MoveOffline(ctx context.Context, sessions []*state.Session) error {
+	return m.Reassign(ctx, sessions, time.Minute, func(*pb.LeaveProgress) {})
+}
+
+// ReassignOwn implements membership.Mover.
+func (m *mover) ReassignOwn(ctx context.Context, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+	own := m.node.FindSessions(func(s *state.Session) bool { return s.Owner == m.node.Self && s.Durable })
+	return m.reassignSessions(ctx, own, queueMoves, interval, progress)
+}
+
 // reassignSessions distributes sessions to the other reachable members in turn, up to limit at the same time.
 // It skips a session whose client has connected to another node meanwhile.
-func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Session, limit int, interval time.Duration, progress func(*pb.LeaveProgress)) error {
+func (m *mover) reassignSessions(ctx context.Context, sessions []*state.Session, limit int, interval time.Duration, progress func(*pb.LeaveProgress)) error {
 	var total int64
 	for _, s := range sessions {
-		total += int64(c.countMessages(s.ID))
+		total += int64(countMessages(m.cfg.Queues, s.ID))
 	}
 	var queues, messages atomic.Int64
 	report := func() {
@@ -46,16 +77,18 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 			QueuesDone: queues.Load(), MessagesDone: moved,
 		})
 	}
-	if report(); len(sessions) == 0 {
+	report()
+	if len(sessions) == 0 {
 		return nil
 	}
-	targets := c.findNewOwners()
+	targets := m.findNewOwners()
 	g, moving := errgroup.WithContext(ctx)
 	var next atomic.Int64
+	takeNext := func() int { return int(next.Add(1)) - 1 }
 	for range min(limit, len(sessions)) {
 		g.Go(func() error {
-			for i := int(next.Add(1)) - 1; i < len(sessions); i = int(next.Add(1)) - 1 {
-				n, err := c.moveToAny(moving, targets, i, sessions[i])
+			for i := takeNext(); i < len(sessions); i = takeNext() {
+				n, err := m.moveToAny(moving, targets, i, sessions[i])
 				if err != nil {
 					return fmt.Errorf("could not move the queue of session %s: %w", sessions[i].ID, err)
 				}
@@ -78,48 +111,37 @@ func (c *Cluster) reassignSessions(ctx context.Context, sessions []*state.Sessio
 	}
 }
 
-// unownedSessions returns the durable sessions whose owner is no longer a member or is one of
+// ListUnowned returns the durable sessions whose owner is no longer a member or is one of
 // gone. This node may apply the removal of a member later than the leader.
-func (c *Cluster) unownedSessions(gone ...message.NodeID) []*state.Session {
-	v := c.cfg.Meta.View()
-	return c.node.FindSessions(func(s *state.Session) bool {
+func (m *mover) ListUnowned(gone ...message.NodeID) []*state.Session {
+	v := m.node.Meta.View()
+	return m.node.FindSessions(func(s *state.Session) bool {
 		_, member := v.Member(s.Owner)
 		return s.Durable && (!member || slices.Contains(gone, s.Owner))
 	})
 }
 
-// takeOverUnowned reassigns, on the leader, the sessions of removed members. They remain when the
-// node that removed a member fails before it has reassigned the sessions.
-func (c *Cluster) takeOverUnowned() {
-	// Without such sessions the lock stays free, or a join at this moment would be refused.
-	if !c.cfg.Meta.Status().Leads || len(c.unownedSessions()) == 0 || !c.membershipMu.TryLock() {
-		return
-	}
-	defer c.membershipMu.Unlock()
-	if err := c.reassignSessions(c.ctx, c.unownedSessions(), emptyMoves, time.Minute, func(*pb.LeaveProgress) {}); err != nil && c.ctx.Err() == nil {
-		c.log.Warn("some sessions of a removed node have not been assigned to another node yet; retrying in a minute", "error", err)
-	}
-}
-
 // findNewOwners returns the members that can take over sessions now.
-func (c *Cluster) findNewOwners() []message.NodeID {
+func (m *mover) findNewOwners() []message.NodeID {
 	var out []message.NodeID
-	for _, m := range c.cfg.Meta.Members() {
-		if (m.ID == c.cfg.Self && !c.cordoned.Load()) || (m.ID != c.cfg.Self && c.cfg.Port.IsUp(m.ID)) {
-			out = append(out, m.ID)
+	for _, member := range m.node.Meta.Members() {
+		isCordoned := member.ID == m.node.Self && m.status.IsCordoned()
+		if m.node.IsRunning(member.ID) && !isCordoned {
+			out = append(out, member.ID)
 		}
 	}
 	return out
 }
 
 // moveToAny asks the targets, beginning with the i-th, until one takes over the session.
-func (c *Cluster) moveToAny(ctx context.Context, targets []message.NodeID, i int, s *state.Session) (messages int64, err error) {
-	if now, ok := c.cfg.Meta.Session(s.ID); !ok || now.Owner != s.Owner {
+func (m *mover) moveToAny(ctx context.Context, targets []message.NodeID, i int, s *state.Session) (messages int64, err error) {
+	if now, ok := m.node.Meta.Session(s.ID); !ok || now.Owner != s.Owner {
 		return 0, ctx.Err() // it has ended or moved meanwhile
 	}
 	err = errors.New("no other member can be reached")
 	for n := range targets {
-		if messages, err = c.moveTo(ctx, targets[(i+n)%len(targets)], s.ID); err == nil || ctx.Err() != nil {
+		messages, err = m.moveTo(ctx, targets[(i+n)%len(targets)], s.ID)
+		if err == nil || ctx.Err() != nil {
 			break
 		}
 	}
@@ -127,106 +149,95 @@ func (c *Cluster) moveToAny(ctx context.Context, targets []message.NodeID, i int
 }
 
 // moveTo asks one member to take over a session. It returns the number of its messages there.
-func (c *Cluster) moveTo(ctx context.Context, node message.NodeID, id message.SessionID) (int64, error) {
-	if node == c.cfg.Self {
-		return c.takeOver(ctx, id)
+func (m *mover) moveTo(ctx context.Context, node message.NodeID, id message.SessionID) (int64, error) {
+	if node == m.node.Self {
+		return m.Adopt(ctx, id)
 	}
-	resp, err := c.node.ClientOf(node).Adopt(ctx, &clusterpb.AdoptRequest{
-		Session: &clusterpb.SessionID{Mountpoint: id.Mountpoint, ClientId: id.ClientID}, Applied: c.cfg.Meta.Applied(),
+	resp, err := m.node.ClientOf(node).Adopt(ctx, &clusterpb.AdoptRequest{
+		Session: &clusterpb.SessionID{Mountpoint: id.Mountpoint, ClientId: id.ClientID}, Applied: m.node.Meta.Applied(),
 	})
-	return int64(resp.GetMessages()), local.FromStatus(c.node.NameOf(node), err)
+	return int64(resp.GetMessages()), local.FromStatus(m.node.NameOf(node), err)
 }
 
-// awaitEmpty waits until other members have fetched all messages on this node, those of sessions
-// that moved before the leave and those for shared groups. Nobody could fetch them after the
-// leave.
-func (c *Cluster) awaitEmpty(ctx context.Context, limit time.Duration) error {
-	held := c.node.FindSessions(func(s *state.Session) bool { return s.Owner != c.cfg.Self && s.HasSource(c.cfg.Self) })
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	defer context.AfterFunc(c.ctx, cancel)() // the process may be stopped meanwhile
-	for _, s := range held {
-		if err := c.awaitFetched(ctx, s); err != nil {
+// fetchPoll is the time between two looks at a queue that another node is fetching.
+const fetchPoll = 50 * time.Millisecond
+
+// AwaitFetched implements membership.Mover.
+func (m *mover) AwaitFetched(ctx context.Context) error {
+	moved := m.node.FindSessions(func(s *state.Session) bool { return s.Owner != m.node.Self && s.HasSource(m.node.Self) })
+	for _, s := range moved {
+		if err := m.awaitQueueFetched(ctx, s); err != nil {
 			return err
 		}
-	}
-	return c.passOnEverything(ctx)
-}
-
-// awaitFetched waits until the owner of a session has fetched its messages from this node.
-func (c *Cluster) awaitFetched(ctx context.Context, s *state.Session) error {
-	isFetched := func() bool {
-		now, ok := c.cfg.Meta.Session(s.ID)
-		return !ok || !now.HasSource(c.cfg.Self) || c.countMessages(s.ID) == 0 && !c.cfg.Port.IsUp(now.Owner)
-	}
-	if isFetched() {
-		return nil
-	}
-	_, _ = c.moveTo(ctx, s.Owner, s.ID) // the transfer on the owner may be waiting for a retry
-	if !cadence.Await(ctx, electionPoll, isFetched) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s has not fetched the messages of "+
-			"session %s that are still on this node; start that node or remove it from the cluster, then repeat the command", c.node.NameOf(s.Owner), s.ID))
 	}
 	return nil
 }
 
-// Adopt takes over an offline session for a node that leaves or was removed.
-func (s *service) Adopt(ctx context.Context, req *clusterpb.AdoptRequest) (*clusterpb.AdoptResponse, error) {
-	if _, err := s.c.node.CheckCaller(ctx); err != nil {
-		return nil, err
+// awaitQueueFetched waits until the owner of a session has fetched its messages from this node.
+func (m *mover) awaitQueueFetched(ctx context.Context, s *state.Session) error {
+	isFetched := func() bool {
+		now, ok := m.node.Meta.Session(s.ID)
+		if !ok || !now.HasSource(m.node.Self) {
+			return true
+		}
+		return countMessages(m.cfg.Queues, s.ID) == 0 && !m.node.Port.IsUp(now.Owner)
 	}
-	if err := s.c.cfg.Meta.WaitApplied(ctx, req.GetApplied()); err != nil { // the session could still count as connected here
-		return nil, local.ToStatus(err)
+	if isFetched() {
+		return nil
 	}
-	n, err := s.c.takeOver(ctx, message.SessionID{Mountpoint: req.GetSession().GetMountpoint(), ClientID: req.GetSession().GetClientId()})
-	return &clusterpb.AdoptResponse{Messages: uint64(n)}, local.ToStatus(err)
+	_, _ = m.moveTo(ctx, s.Owner, s.ID) // the transfer on the owner may be waiting for a retry
+	if !cadence.Await(ctx, fetchPoll, isFetched) {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("node %s has not fetched the messages of "+
+			"session %s that are still on this node; start that node or remove it from the cluster, then repeat the command", m.node.NameOf(s.Owner), s.ID))
+	}
+	return nil
 }
 
-// takeOver registers a session on this node without a connection, fetches its queue and returns the
+// Adopt registers a session on this node without a connection, fetches its queue and returns the
 // number of messages. It does nothing for a session whose client has connected meanwhile.
-func (c *Cluster) takeOver(ctx context.Context, id message.SessionID) (int64, error) {
-	old, ok := c.cfg.Meta.Session(id)
+func (m *mover) Adopt(ctx context.Context, id message.SessionID) (int64, error) {
+	old, ok := m.node.Meta.Session(id)
 	switch {
 	case !ok:
 		return 0, nil
-	case old.Owner == c.cfg.Self:
+	case old.Owner == m.node.Self:
 		if len(old.Sources) > 0 {
-			c.receiver.Restart(old)
+			m.receiver.Restart(old)
 		}
 		return 0, nil
-	case old.IsConnected() && c.cfg.Port.IsUp(old.Owner):
+	case old.IsConnected() && m.node.Port.IsUp(old.Owner):
 		return 0, nil
-	case c.cfg.Replicas.IsRecovering(): // it may be waiting for the removal that moves this session
-		return 0, fmt.Errorf("node %s is replacing its message store, and takes over sessions afterwards", c.cfg.Name)
+	case m.cfg.Replicas.IsRecovering(): // it may be waiting for the removal that moves this session
+		return 0, fmt.Errorf("node %s is replacing its message store, and takes over sessions afterwards", m.node.Name)
 	}
-	defer c.receiver.BeginRegistration(id)()
-	if err := c.adoptRegistration(ctx, old); err != nil && !isSessionGone(err) {
+	defer m.receiver.BeginRegistration(id)()
+	if err := m.adoptRegistration(ctx, old); err != nil && !isSessionGone(err) {
 		return 0, err
 	}
-	if err := c.receiver.FetchOffline(ctx, id); err != nil {
+	if err := m.receiver.FetchOffline(ctx, id); err != nil {
 		return 0, err
 	}
-	return int64(c.countMessages(id)), nil
+	return int64(countMessages(m.cfg.Queues, id)), nil
 }
 
 // adoptRegistration makes this node the owner of an offline session, unless its client connects first. Without that
 // condition the client would lose its connection to a takeover that never happened.
-func (c *Cluster) adoptRegistration(ctx context.Context, old *state.Session) error {
-	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{ID: old.ID, Durable: true, Expiry: old.Expiry, User: old.User, IfEpoch: old.Epoch},
-		meta.Options{WithoutQuorum: c.isSurvivor() && c.cfg.RegistersAlone()})
+func (m *mover) adoptRegistration(ctx context.Context, old *state.Session) error {
+	reg, err := m.node.Meta.Register(ctx, meta.RegisterRequest{ID: old.ID, Durable: true, Expiry: old.Expiry, User: old.User, IfEpoch: old.Epoch},
+		meta.Options{WithoutQuorum: m.failover.IsSurvivor() && m.cfg.RegistersAlone()})
 	if err != nil {
 		return err
 	}
-	at := c.cfg.Clock.Now()
+	at := m.cfg.Clock.Now()
 	if !old.IsConnected() {
 		at = time.UnixMilli(old.OfflineSince)
 	}
-	_, err = c.cfg.Meta.EndRegistration(ctx, meta.EndRegistrationRequest{ID: old.ID, Epoch: reg.Epoch, Durable: true, Expiry: old.Expiry, At: at})
+	_, err = m.node.Meta.EndRegistration(ctx, meta.EndRegistrationRequest{ID: old.ID, Epoch: reg.Epoch, Durable: true, Expiry: old.Expiry, At: at})
 	return err
 }
 
 // countMessages returns the number of messages of a session on this node.
-func (c *Cluster) countMessages(id message.SessionID) int {
-	info, _ := c.cfg.Queues.Info(id)
+func countMessages(queues *queue.Manager, id message.SessionID) int {
+	info, _ := queues.Info(id)
 	return info.Pending + info.Inflight
 }

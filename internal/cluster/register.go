@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/stack"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -54,13 +52,14 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		r.OnOwned()
 	}
 	var opened handover.Result
-	if err = c.awaitReplaced(ctx, reg); err == nil {
+	if err = c.replaced.awaitClosed(ctx, reg); err == nil {
 		opened, err = c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
 	}
 	if errors.Is(err, handover.ErrEnded) { // this node owns the session already, so the registration has to end if no client gets it
 		r.CleanStart = true
 		var again session.Registration
-		if again, err = c.Register(ctx, r); err == nil {
+		again, err = c.Register(ctx, r)
+		if err == nil {
 			return again, nil
 		}
 	}
@@ -99,7 +98,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 // confirmReset records in the background that a client has received session present = 0.
 func (c *Cluster) confirmReset(id message.SessionID, q *queue.Queue, epoch message.Epoch) {
 	c.node.Go(func() {
-		if c.cfg.Meta.ConfirmReset(c.ctx, id, epoch) == nil { // after an error the next CONNACK repeats the reset
+		if err := c.cfg.Meta.ConfirmReset(c.ctx, id, epoch); err == nil { // after an error the next CONNACK repeats the reset
 			q.ConfirmReset(epoch)
 		}
 	})
@@ -218,40 +217,4 @@ func (c *Cluster) Owner(id message.SessionID) string {
 		return c.node.NameOf(s.Owner)
 	}
 	return ""
-}
-
-// Disconnect closes the connection of a session on any node. The owner closes the connection; the
-// called node deletes the session, which also works while the owner cannot be reached.
-func (c *Cluster) Disconnect(ctx context.Context, r *pb.DisconnectSessionRequest) (*pb.DisconnectSessionResponse, error) {
-	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClientId()}
-	res := &pb.DisconnectSessionResponse{Node: c.Owner(id)}
-	if s, ok := c.cfg.Meta.Session(id); ok && s.Owner != c.cfg.Self && !r.GetLocalOnly() {
-		remote, err := c.disconnectOn(ctx, s.Owner, id)
-		if err != nil && !r.GetCleanup() {
-			return res, err
-		}
-		res.Disconnected = remote.GetDisconnected()
-	}
-	if c.cfg.Sessions.Disconnect(id, session.DisconnectOptions{Reason: administrative}) {
-		res.Disconnected = true
-	}
-	if !r.GetCleanup() || r.GetLocalOnly() {
-		return res, nil
-	}
-	_, err := c.cfg.Meta.DeleteSession(ctx, id, message.Epoch{})
-	res.Cleaned = err == nil
-	if errors.Is(err, state.ErrNoSession) {
-		err = nil
-	}
-	return res, err
-}
-
-// disconnectOn closes the connection of a session on another member, through its admin API.
-func (c *Cluster) disconnectOn(ctx context.Context, owner message.NodeID, id message.SessionID) (*pb.DisconnectSessionResponse, error) {
-	if name := c.node.NameOf(owner); !c.cfg.Port.IsUp(owner) {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
-			fmt.Sprintf("node %s, which owns the session of %s, cannot be reached", name, id), "client_id", id.ClientID, "node", name)
-	}
-	return pb.NewSessionServiceClient(c.node.ConnTo(owner)).DisconnectSession(ctx,
-		&pb.DisconnectSessionRequest{ClientId: id.ClientID, Mountpoint: id.Mountpoint, LocalOnly: true})
 }

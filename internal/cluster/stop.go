@@ -56,15 +56,15 @@ func (c *Cluster) AwaitSteady(ctx context.Context, source message.NodeID) handov
 // restartService answers the calls of members that stop or return.
 type restartService struct {
 	clusterpb.UnsafeRestartServiceServer
-	service *service
+	c *Cluster
 }
 
 func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceStopRequest) (*clusterpb.AnnounceStopResponse, error) {
-	remote, err := s.service.c.node.CheckCaller(ctx)
+	remote, err := s.c.node.CheckCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := s.service.c
+	c := s.c
 	c.stopping.Store(remote.Node, nil)
 	c.cfg.Groups.OnLink()
 	_ = c.cfg.Outboxes.FlushDispatched(ctx, remote.Node) // a loan without an answer would count as lost

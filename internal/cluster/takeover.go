@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -112,7 +111,7 @@ func (c *Cluster) moveFromDown(m *state.Member, sessions []*state.Session) bool 
 	if len(sessions) > 0 {
 		c.log.Warn("moving sessions of a node that is down to other nodes", "node", m.Name, "sessions", len(sessions))
 	}
-	err := c.reassignSessions(c.ctx, sessions, emptyMoves, time.Minute, func(*pb.LeaveProgress) {})
+	err := c.mover.MoveOffline(c.ctx, sessions)
 	if err != nil && c.ctx.Err() == nil {
 		c.log.Warn("could not move all sessions of a node that is down; retrying", "node", m.Name, "error", err)
 	}

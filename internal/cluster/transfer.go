@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -135,4 +136,21 @@ func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.Annou
 	}
 	s.c.keepJobs()
 	return &clusterpb.AnnounceClosingResponse{}, nil
+}
+
+// applyPoll is the time between two checks for a netsplit in canApply.
+const applyPoll = 50 * time.Millisecond
+
+// canApply waits until this node has applied the registration with an epoch's index. It returns false as soon as this
+// node detects a netsplit instead, so that the client of the caller does not wait in vain.
+func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
+	for index < state.OverlayIndex(0) && c.cfg.Meta.Applied() < index {
+		if ctx.Err() != nil || c.ctx.Err() != nil || !c.cfg.Meta.Status().NetsplitSince.IsZero() {
+			return false
+		}
+		step, cancel := context.WithTimeout(ctx, applyPoll)
+		_ = c.cfg.Meta.WaitApplied(step, index) // the conditions of the loop cover its errors
+		cancel()
+	}
+	return true
 }

@@ -60,7 +60,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],
 		NumSubscriptions: v["router_subscriptions"], NumRetained: v["retain_messages"],
 		MatchesLocal: v["router_matches_local"], MatchesRemote: v["router_matches_remote"],
-		Applied: n.Meta.Applied(), Cordoned: n.Cluster.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
+		Applied: n.Meta.Applied(), Cordoned: n.Members.Status.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
 	}
 	st.Memory = n.describeMemory(v)
 	for _, m := range n.Meta.Members() {
@@ -68,7 +68,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 			st.SpooledBytes[m.Name] = bytes
 		}
 	}
-	for _, m := range n.Cluster.Show().GetMembers() {
+	for _, m := range n.Members.Directory.Show().GetMembers() {
 		st.Members[m.GetNode()] = m.GetRunning()
 	}
 	for _, l := range n.Listeners() {

@@ -9,14 +9,14 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
-	"github.com/mqadmin/mqadmin/internal/cluster"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 )
 
 // Readiness says whether a load balancer should send clients here. It implements web.Readiness.
 type Readiness struct {
 	Checks  readiness.Checks
-	Cluster *cluster.Cluster
+	Members *membership.Membership
 	Manager *listener.Manager
 }
 
@@ -45,7 +45,7 @@ func (r Readiness) Listeners() []web.Listener {
 // Offline implements web.Readiness.
 func (r Readiness) Offline() []string {
 	var out []string
-	for _, m := range r.Cluster.Show().GetMembers() {
+	for _, m := range r.Members.Directory.Show().GetMembers() {
 		if !m.GetRunning() {
 			out = append(out, m.GetNode())
 		}

@@ -139,7 +139,7 @@ func (s *site) restartEnded() {
 func (s *site) awaitCopies() {
 	s.t.Helper()
 	s.await("the copies are current", func() error {
-		for _, m := range s.n1.Parts().Cluster.Show().GetMembers() {
+		for _, m := range s.n1.Parts().Members.Directory.Show().GetMembers() {
 			if len(s.cluster.Nodes) > 1 && m.GetCopyState() != pb.CopyState_COPY_STATE_CURRENT {
 				return fmt.Errorf("that of %s is %v", m.GetNode(), m.GetCopyState())
 			}

@@ -112,6 +112,9 @@ func (l *late) Apply(i uint64, e []state.Event) { l.tell(func(o meta.Observer) {
 func (l *late) Reset(i uint64, v *state.View)   { l.tell(func(o meta.Observer) { o.Reset(i, v) }) }
 func (l *late) Quorum(ok bool)                  { l.tell(func(o meta.Observer) { o.Quorum(ok) }) }
 
+func (liveSettings) RegistersAlone() bool         { return false }
+func (liveSettings) ReassignAfter() time.Duration { return time.Hour }
+
 type noListeners struct{}
 
 func (noListeners) Suspend()      {}
@@ -199,12 +202,11 @@ func (s *stack) openEngine() {
 	})
 	s.cluster = cluster.New(cluster.Config{
 		Self: self, Name: "n", Address: "n:1", Version: "test", Meta: s.meta, Port: s.port, Sessions: s.sessions, Queues: s.queues,
-		Records: s.store, Router: s.router, Listeners: noListeners{}, RemoveExpired: func(context.Context, time.Time) error { return nil },
+		Records: s.store, Router: s.router, Listeners: noListeners{}, Bans: &cluster.Bans{Meta: s.meta},
 		JoinTimeout: time.Second, Settings: liveSettings{s}, DownAfter: time.Second,
-		Replicas: noReplica{}, ReassignAfter: func() time.Duration { return time.Hour },
-		Stalls: new(stall.Detector), RegistersAlone: func() bool { return false },
+		Replicas: noReplica{}, Stalls: new(stall.Detector),
 		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: noStandIns{},
-		OnLeft: func() {}, Metrics: s.registry, Logger: log,
+		Metrics: s.registry, Logger: log,
 	})
 	lateCluster.Cluster = s.cluster
 	s.queues.SetCluster(s.cluster)

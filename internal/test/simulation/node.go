@@ -282,7 +282,7 @@ func (n *Node) settled() error {
 		return nil
 	}
 	st, running := p.Meta.Status(), 0
-	for _, m := range p.Cluster.Show().GetMembers() {
+	for _, m := range p.Members.Directory.Show().GetMembers() {
 		if m.GetRunning() {
 			running++
 		}

@@ -10,22 +10,22 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
-	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 )
 
 // ErrDown is the result of a command for a node whose broker does not run, or crashed during the command.
 var ErrDown = errors.New("the broker does not run")
 
 // runCommand runs an operator's command on the node's broker.
-func (n *Node) runCommand(command func(context.Context, *cluster.Cluster) error) error {
+func (n *Node) runCommand(command func(context.Context, *membership.Membership) error) error {
 	p := n.running.Load()
 	if p == nil || p.over() {
 		return ErrDown
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
-	err := command(ctx, p.b.Parts().Cluster)
+	err := command(ctx, p.b.Parts().Members)
 	if n.running.Load() != p {
 		return errors.Join(ErrDown, err)
 	}
@@ -43,8 +43,8 @@ func (n *Node) DialAdmin(context.Context) (grpc.ClientConnInterface, error) {
 
 // Join makes the node a member of another's cluster.
 func (n *Node) Join(other *Node) error {
-	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
-		_, err := c.Join(ctx, other.Name+"@"+other.port(), func(_ pb.JoinPhase, text string) {
+	return n.runCommand(func(ctx context.Context, m *membership.Membership) error {
+		_, err := m.Joiner.Join(ctx, other.Name+"@"+other.port(), func(_ pb.JoinPhase, text string) {
 			n.c.History.Add(n.Name, "join: %s", text)
 		})
 		return err
@@ -64,8 +64,8 @@ func (n *Node) Remove(name string) error {
 	}
 	n.c.History.Add(n.Name, "forcing the removal of %s: %v", name, refusal)
 	r := &pb.LeaveClusterRequest{Node: name, KillSessions: true, SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(n.c.o.LeaveTimeout)}
-	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
-		return c.Remove(ctx, r, false, func(*pb.LeaveProgress) {})
+	return n.runCommand(func(ctx context.Context, m *membership.Membership) error {
+		return m.Leaver.Remove(ctx, r, false, func(*pb.LeaveProgress) {})
 	})
 }
 
@@ -76,8 +76,8 @@ func (n *Node) GiveUp(name string) error {
 
 func (n *Node) leave(r *pb.LeaveClusterRequest) error {
 	r.SummaryInterval, r.Timeout = durationpb.New(time.Second), durationpb.New(n.c.o.LeaveTimeout)
-	return n.runCommand(func(ctx context.Context, c *cluster.Cluster) error {
-		_, err := c.Leave(ctx, r, func(p *pb.LeaveProgress) {
+	return n.runCommand(func(ctx context.Context, m *membership.Membership) error {
+		_, err := m.Leaver.Leave(ctx, r, func(p *pb.LeaveProgress) {
 			n.c.History.Add(n.Name, "leave of %s: %v %s", r.GetNode(), p.GetPhase(), p.GetText())
 		})
 		return err

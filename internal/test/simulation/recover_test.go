@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -25,25 +25,25 @@ var netsplit = map[string]string{
 }
 
 // goOn lets a node go on without one that is gone.
-func goOn(n, gone *simulation.Node) error { return forced(n.Parts().Cluster, gone) }
+func goOn(n, gone *simulation.Node) error { return forced(n.Parts().Members.Leaver, gone) }
 
-func forced(c *cluster.Cluster, gone *simulation.Node) error {
-	return forceWithProgress(c, gone, func(*pb.LeaveProgress) {})
+func forced(l *membership.Leaver, gone *simulation.Node) error {
+	return forceWithProgress(l, gone, func(*pb.LeaveProgress) {})
 }
 
-func forceWithProgress(c *cluster.Cluster, gone *simulation.Node, progress func(*pb.LeaveProgress)) error {
+func forceWithProgress(l *membership.Leaver, gone *simulation.Node, progress func(*pb.LeaveProgress)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	r := &pb.LeaveClusterRequest{
 		Node: gone.FullName(), SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(time.Second), AcceptRisks: []pb.Risk{pb.Risk_RISK_QUORUM_LOSS},
 	}
-	_, err := c.Leave(ctx, r, progress)
+	_, err := l.Leave(ctx, r, progress)
 	return err
 }
 
 func members(n *simulation.Node, want int) func() error {
 	return func() error {
-		v := n.Parts().Cluster.Show()
+		v := n.Parts().Members.Directory.Show()
 		if !v.GetHasQuorum() || len(v.GetMembers()) != want {
 			return fmt.Errorf("%s has %d members, quorum %v", n.Name, len(v.GetMembers()), v.GetHasQuorum())
 		}
@@ -53,7 +53,7 @@ func members(n *simulation.Node, want int) func() error {
 
 func parted(n *simulation.Node, name string, kind pb.PartingKind) func() error {
 	return func() error {
-		nodes := n.Parts().Cluster.Show().GetParted()
+		nodes := n.Parts().Members.Directory.Show().GetParted()
 		for _, p := range nodes {
 			if p.GetNode() == name && p.GetKind() == kind && p.GetDiscoveryNode() != "" {
 				return nil
@@ -145,7 +145,7 @@ func TestSecondSurvivorFollowsARecovery(t *testing.T) {
 		c.Nodes[3].Kill()
 		time.Sleep(5 * time.Second)
 		first := slices.MaxFunc(c.Nodes[:2], compareForRecovery)
-		err := forceWithProgress(first.Parts().Cluster, c.Nodes[3], func(p *pb.LeaveProgress) {
+		err := forceWithProgress(first.Parts().Members.Leaver, c.Nodes[3], func(p *pb.LeaveProgress) {
 			if p.GetPhase() == pb.LeavePhase_LEAVE_PHASE_MIGRATE {
 				time.Sleep(2 * time.Second)
 				if err := errors.Join(members(c.Nodes[0], 2)(), members(c.Nodes[1], 2)()); err != nil {
@@ -303,7 +303,7 @@ func TestPowerCutWhileGoingOn(t *testing.T) {
 			dead.Kill()
 			time.Sleep(4 * time.Second)
 			done := make(chan struct{})
-			first := alive.Parts().Cluster
+			first := alive.Parts().Members.Leaver
 			go func() {
 				defer close(done)
 				_ = forced(first, dead) // its end is not awaited when the power fails
@@ -314,7 +314,7 @@ func TestPowerCutWhileGoingOn(t *testing.T) {
 			if err := alive.Start(); err != nil {
 				t.Fatal(err)
 			}
-			if n := len(alive.Parts().Cluster.Show().GetMembers()); n == 2 {
+			if n := len(alive.Parts().Members.Directory.Show().GetMembers()); n == 2 {
 				if err := goOn(alive, dead); err != nil {
 					t.Fatal(err)
 				}

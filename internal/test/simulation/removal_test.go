@@ -20,7 +20,7 @@ func TestLeaveKeepsMajorityAndLastCopy(t *testing.T) {
 				f := newFailover(c, other)
 				f.home.Kill()
 				time.Sleep(10 * time.Second)
-				if err := other.Leave(holder.FullName()); err == nil || !strings.Contains(err.Error(), refusal) || holder.Parts().Cluster.IsCordoned() {
+				if err := other.Leave(holder.FullName()); err == nil || !strings.Contains(err.Error(), refusal) || holder.Parts().Members.Status.IsCordoned() {
 					c.T.Fatalf("the leave of the holder: %v", err)
 				}
 				for _, n := range []*simulation.Node{f.home, holder} { // as the refusal advises

@@ -283,7 +283,7 @@ func clusterLeaveMyself(c *simulation.Cluster) {
 	}
 	for _, n := range c.Nodes[1:] {
 		c.Await(n.Name+" sees two members", func() error {
-			if m := n.Parts().Cluster.Show().GetMembers(); len(m) != 2 {
+			if m := n.Parts().Members.Directory.Show().GetMembers(); len(m) != 2 {
 				return fmt.Errorf("%d members", len(m))
 			}
 			return nil

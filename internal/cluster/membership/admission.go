@@ -1,0 +1,90 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// admission is the side of a join that a member plays.
+type admission struct {
+	cfg  *Config
+	node *local.Node
+}
+
+// admitWait is how long a join waits for the next leader.
+const admitWait = 5 * time.Second
+
+// linkWait is the part of admitWait in which a join also waits for links to other members.
+const linkWait = 2 * time.Second
+
+// admit makes a node that has passed checkAdmission a member.
+func (a *admission) admit(ctx context.Context, m *clusterpb.Member, incarnation uint32) (*clusterpb.AdmitResponse, error) {
+	waiting, stop := context.WithTimeout(ctx, admitWait)
+	defer stop()
+	var info meta.JoinInfo
+	err := changeMembers(waiting, a.node, func() (err error) {
+		info, err = a.node.Meta.AddMember(ctx, state.Member{
+			ID: message.NodeID(m.GetId()), Name: m.GetName(), Address: m.GetAddress(), Version: m.GetVersion(), Incarnation: incarnation,
+			Level: m.GetLevel(),
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	st := a.node.Meta.Status()
+	return &clusterpb.AdmitResponse{
+		Cluster: uint64(info.Cluster), Generation: st.Generation.Number, GenerationId: st.Generation.Random,
+		Leader: uint64(st.Leader), Commit: info.Commit,
+	}, nil
+}
+
+// checkAdmission makes every check of an admission and changes nothing.
+func (a *admission) checkAdmission(ctx context.Context, m *clusterpb.Member) error {
+	waiting, stop := context.WithTimeout(ctx, admitWait)
+	defer stop()
+	// A member that is joining itself connects its links again, and awaitLeader would take that for a lost majority.
+	linking, cancel := context.WithTimeout(waiting, linkWait)
+	defer cancel()
+	cadence.Await(linking, electionPoll, func() bool { return a.node.Meta.Status().Quorum })
+	if !awaitLeader(waiting, a.node) {
+		if old := findSameName(a.node, m.GetName(), message.NodeID(m.GetId())); old != nil && !a.node.IsRunning(old.ID) {
+			return newDiskError(old.Name) // the missing majority may be waiting for this very node
+		}
+		return local.ErrNoLeader
+	}
+	if err := a.cfg.checkSessionsRead(); err != nil {
+		return err
+	}
+	if level := a.node.Meta.View().Level(); m.GetLevel() < level {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("node %s runs version %s, which is too old for "+
+			"this cluster's metadata; upgrade that node first", m.GetName(), m.GetVersion()))
+	}
+	if old, ok := a.node.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(
+			"node %s has the same id as the member %s, so its data directory is a copy; "+
+				"delete the content of data_dir on the joining node and start that node again", m.GetName(), old.Name))
+	}
+	if old := findSameName(a.node, m.GetName(), message.NodeID(m.GetId())); old != nil {
+		if old.Up && a.node.IsRunning(old.ID) {
+			return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running; set another nodename on the "+
+				"joining node and restart that node", old.Name))
+		}
+		return newDiskError(old.Name)
+	}
+	conn, err := dialMember(ctx, a.node, m)
+	if err == nil {
+		conn.Close()
+	}
+	return err
+}

@@ -1,0 +1,150 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+)
+
+// departure is the leave of this node itself.
+type departure struct {
+	cfg    *Config
+	node   *local.Node
+	status *Status
+}
+
+// leave cordons this node. With kill_sessions it then empties the node, removes it from the cluster and ends its process.
+// If that fails, the node returns to the state that it had.
+func (d *departure) leave(ctx context.Context, req *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) error {
+	if err := d.status.beginChange(); err != nil {
+		return err
+	}
+	defer d.status.endChange()
+	if req.GetKillSessions() && len(d.node.Meta.Members()) < 2 {
+		// Stop scripts of containers run this command and wait for the end of the process.
+		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: d.node.Name + " is the only member; it stops and keeps its data"})
+		d.cfg.Process.Stop()
+		return nil
+	}
+	if req.GetKillSessions() {
+		if !d.node.Meta.Status().Quorum {
+			return local.ErrNoLeader
+		}
+		if err := checkRemoval(ctx, d.node, d.node.Self, false); err != nil {
+			return err
+		}
+	}
+	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_CORDON, Text: "refusing new connections"})
+	wasCordoned := d.status.IsCordoned()
+	d.status.suspendService()
+	if !req.GetKillSessions() {
+		return nil
+	}
+	err := d.emptyAndRemove(ctx, req.GetSummaryInterval().AsDuration(), req.GetTimeout().AsDuration(), progress)
+	if err == nil || wasCordoned || d.node.Context().Err() != nil {
+		return err
+	}
+	if e := d.status.resumeService(); e != nil { // otherwise the node would refuse clients for good
+		d.node.Log.Error("this node failed to leave the cluster, and could not resume accepting connections afterwards", "error", e)
+		return fmt.Errorf("%w; %w", err, e)
+	}
+	return err
+}
+
+// emptyAndRemove passes the clients, sessions and messages of this cordoned node to other members, and then removes the node.
+// timeout applies to each wait.
+func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) (err error) {
+	d.cfg.Failover.AnnounceClosing(ctx)
+	if err := d.closeConnections(ctx, interval, timeout, progress); err != nil {
+		return err
+	}
+	if err := d.cfg.Mover.ReassignOwn(ctx, interval, progress); err != nil {
+		return err
+	}
+	finishing, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	d.cfg.Registry.FinishWills(finishing)
+	defer func() {
+		if err != nil {
+			d.cfg.Wills.Resume()
+		}
+	}()
+	if err := d.awaitEmpty(ctx, timeout); err != nil {
+		return err
+	}
+	if err := checkRemoval(ctx, d.node, d.node.Self, false); err != nil { // a node may have failed while the queues moved
+		return err
+	}
+	progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_REMOVE, Text: "removing the node from the cluster"})
+	if err := d.removeSelf(ctx, timeout); err != nil {
+		return err
+	}
+	d.node.Log.Info("left the cluster; stopping")
+	d.cfg.Process.OnLeft()
+	return nil
+}
+
+// maxDrainTime is how long a leave waits for workers with clean sessions, whose unfinished QoS 2 jobs become dead letters.
+const maxDrainTime = 10 * time.Second
+
+// closeConnections closes all connections of this node, with the other members as server
+// reference, and waits for their end.
+func (d *departure) closeConnections(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	draining, stop := context.WithTimeout(ctx, min(timeout/3, maxDrainTime))
+	defer stop()
+	resume := d.cfg.Groups.DrainMembers(draining)
+	defer resume()
+	done := make(chan error, 1)
+	go func() { done <- d.cfg.Sessions.CloseAll(ctx, useAnotherServer, serverReference(d.node)) }()
+	report := func() (online int) {
+		online = d.cfg.Sessions.Connections()
+		progress(&pb.LeaveProgress{Phase: pb.LeavePhase_LEAVE_PHASE_DRAIN, SessionsOnline: int64(online)})
+		return online
+	}
+	for {
+		select {
+		case err := <-done:
+			if online := report(); err != nil || online > 0 {
+				return apierror.New(pb.ErrorReason_ERROR_REASON_SESSIONS_ONLINE, fmt.Sprintf("%d sessions are still online after %v; repeat the command, with a longer --timeout if necessary", online, timeout))
+			}
+			d.cfg.Registry.AwaitRecordedEnds(ctx) // other members cannot take over a session before the end of its connection is recorded
+			return nil
+		case <-time.After(interval):
+			report()
+		}
+	}
+}
+
+// awaitEmpty waits until other members have fetched all messages on this node, those of sessions
+// that moved before the leave and those for shared groups. Nobody could fetch them after the leave.
+func (d *departure) awaitEmpty(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(d.node.Context(), cancel)() // the process may be stopped meanwhile
+	if err := d.cfg.Mover.AwaitFetched(ctx); err != nil {
+		return err
+	}
+	return d.cfg.Failover.PassOnEverything(ctx)
+}
+
+// removeSelf gives up the replica of this node's store, and removes the node from the metadata.
+func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error {
+	waiting, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	resume, err := d.cfg.Replica.Release(waiting)
+	if err != nil {
+		resume()
+		return local.ErrNoLeader
+	}
+	err = changeMembers(waiting, d.node, func() error { return d.node.Meta.RemoveMember(ctx, d.node.Self) })
+	if err != nil {
+		resume()
+	}
+	return err
+}

@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/event"
+)
+
+// Links tells the cluster port which members to connect to, and keeps and reports the state of the links to them.
+type Links struct {
+	cfg     *Config
+	node    *local.Node
+	newDisk *NewDisk
+
+	mu     sync.Mutex // guards the fields below
+	states map[message.NodeID]LinkState
+	// reconnecting has the links whose changes are not reported yet, because one of the two nodes is joining.
+	reconnecting map[message.NodeID]bool
+}
+
+// LinkState is the state of the link to a member.
+type LinkState struct {
+	IsUp bool
+	// Since is zero if the link has not been up since this node started.
+	Since time.Time
+}
+
+// Refresh sets members and identity of the cluster port from the metadata.
+func (l *Links) Refresh() {
+	cluster, gen, members := l.node.Meta.Membership()
+	out := make([]peer.Member, len(members))
+	for i, m := range members {
+		out[i] = peer.Member{ID: m.ID, Name: m.Name, Address: m.Address}
+		l.cfg.Receiver.AddMember(m.Name)
+	}
+	if len(members) > 1 { // also if another node has joined this one
+		l.newDisk.endClaim()
+	}
+	l.node.Port.SetMembers(out)
+	id := l.node.Port.Identity() // may have a later generation than the metadata, see applyStanding
+	isOutdated := id.Cluster != cluster || id.Generation.Number < gen.Number
+	if cluster != 0 && isOutdated && !l.node.Meta.Status().Joining {
+		id.Cluster, id.Generation = cluster, gen
+		l.node.Port.SetIdentity(id)
+	}
+}
+
+// Record stores a change of a link.
+func (l *Links) Record(node message.NodeID, isUp bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.states[node] = LinkState{IsUp: isUp, Since: time.Now()}
+}
+
+// Report tells operators about a change of a link that Record has stored.
+func (l *Links) Report(node message.NodeID, isUp bool) {
+	if !l.deferReport(node) {
+		l.reportLink(l.node.NameOf(node), isUp)
+	}
+}
+
+// reconnectTime is how long after a join the links of the new member may still be reconnecting.
+const reconnectTime = time.Second
+
+// deferReport reports whether a change of a link belongs to a join. A node takes a new incarnation while it joins, which
+// closes its links. Operators would take that for an outage, so only the state after the join is reported.
+func (l *Links) deferReport(node message.NodeID) bool {
+	isJoining := l.IsJoining(node)
+	l.mu.Lock()
+	wasReconnecting := l.reconnecting[node]
+	if isJoining {
+		l.reconnecting[node] = true
+	}
+	l.mu.Unlock()
+	if isJoining && !wasReconnecting {
+		l.node.Go(func() { l.reportAfterJoin(node) })
+	}
+	return isJoining || wasReconnecting
+}
+
+// IsJoining reports whether this node or the other one is joining the cluster.
+func (l *Links) IsJoining(node message.NodeID) bool {
+	m, ok := l.node.Meta.Member(node)
+	return ok && m.Joining || l.node.Meta.Status().Joining
+}
+
+// reportAfterJoin reports the state of a link when the join has ended or timed out.
+func (l *Links) reportAfterJoin(node message.NodeID) {
+	ctx, cancel := context.WithTimeout(l.node.Context(), l.cfg.JoinTimeout)
+	defer cancel()
+	cadence.Await(ctx, reconnectTime/10, func() bool { return !l.IsJoining(node) })
+	if !cadence.Pause(l.node.Context(), reconnectTime) {
+		return
+	}
+	m, isMember := l.node.Meta.Member(node) // the join may have failed
+	l.mu.Lock()
+	defer l.mu.Unlock() // a later change is reported after this one
+	delete(l.reconnecting, node)
+	if isMember {
+		l.reportLink(m.Name, l.states[node].IsUp)
+	}
+}
+
+// reportLink writes the state of a link to the log and to the events.
+func (l *Links) reportLink(name string, up bool) {
+	if up {
+		l.node.Log.Info("link is up", "node", name)
+		l.cfg.Events.Add(event.Event{Type: event.MemberReached, Member: name})
+		return
+	}
+	l.node.Log.Warn("link is down", "node", name)
+	l.cfg.Events.Add(event.Event{Type: event.MemberLost, Member: name, Reason: "the link is down"})
+}
+
+// StateOf returns the state of the link to a member.
+func (l *Links) StateOf(node message.NodeID) LinkState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.states[node]
+}

@@ -1,0 +1,269 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+)
+
+// Replacer brings back a member with a new disk. A running member makes an ordinary removal or a forced recovery, and then asks
+// the new node to join. The new node must be running, because its answer shows that the previous process is not merely cut off.
+type Replacer struct {
+	cfg      *Config
+	node     *local.Node
+	status   *Status
+	newDisk  *NewDisk
+	joiner   *Joiner
+	remover  *Remover
+	recovery *Recovery
+}
+
+// replacement is one run of Replace on a member.
+type replacement struct {
+	name, address string // of the new node
+	// former is nil if the previous id is removed already.
+	former *state.Member
+	dryRun bool
+	report func(step string)
+}
+
+// Replace brings back the named node, which is running with a new disk. It may be called on any member, or on that node.
+func (r *Replacer) Replace(ctx context.Context, node string, dryRun bool, report func(step string)) (*pb.ReplaceResult, error) {
+	target, err := findMember(r.node.Meta.Members(), node)
+	switch {
+	case err != nil && r.node.Meta.View().HasRemovedMember(node):
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("%s has already been removed; run this on that node: "+
+			"mqadmin cluster join discovery-node=%s", node, r.node.Name))
+	case err != nil:
+		return nil, err
+	case target.ID == r.node.Self && r.newDisk.claim.Load() != nil:
+		return r.askToReplace(ctx, dryRun, report)
+	case target.ID == r.node.Self && r.newDisk.isAlone():
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("no cluster has asked for %s yet; "+
+			"check that the other nodes are running and have the same cookie, or run the command on one of them", target.Name))
+	case r.node.IsRunning(target.ID):
+		return &pb.ReplaceResult{Node: target.Name, DryRun: dryRun}, nil
+	}
+	address, _ := r.node.Port.Address(target.ID)
+	return r.replaceMember(ctx, replacement{name: target.Name, address: address, former: target, dryRun: dryRun, report: report})
+}
+
+func (r *Replacer) replaceMember(ctx context.Context, rep replacement) (*pb.ReplaceResult, error) {
+	conn, err := r.dialNewNode(ctx, rep)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	result := &pb.ReplaceResult{Node: rep.name, Changed: true, DryRun: rep.dryRun}
+	var risks []pb.Risk
+	if rep.former != nil {
+		risks, err = r.planReplacement(ctx, rep.former, result)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if rep.dryRun {
+		return result, nil
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a caller that disconnects must not leave the node outside
+	defer cancel()
+	defer context.AfterFunc(r.node.Context(), cancel)()
+	if rep.former != nil {
+		if err := r.removeFormer(ctx, rep, risks); err != nil {
+			return nil, err
+		}
+	}
+	rep.report("Joining " + rep.name + " to the cluster")
+	ctx, stop := context.WithTimeout(ctx, 2*r.cfg.JoinTimeout)
+	defer stop()
+	if _, err := clusterpb.NewReplacementServiceClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{}); err != nil {
+		return nil, fmt.Errorf("the previous disk of %s is given up, but the node could not join; run the command again on that node: %w",
+			rep.name, local.FromStatus(rep.name, err))
+	}
+	cadence.Await(ctx, electionPoll, func() bool { // so that a script finds the node running
+		return slices.ContainsFunc(r.node.Meta.Members(), func(m *state.Member) bool { return m.Name == rep.name && r.node.IsRunning(m.ID) })
+	})
+	if rep.former != nil {
+		rep.report("Waiting until the second copy is passed on")
+		result.Recovering = !cadence.Await(ctx, electionPoll, func() bool { _, isKept := r.node.Meta.Replica(rep.former.ID); return !isKept })
+	}
+	return result, nil
+}
+
+// dialNewNode fails unless a node with the name and another id is running, and is able to join.
+func (r *Replacer) dialNewNode(ctx context.Context, rep replacement) (*grpc.ClientConn, error) {
+	conn, remote, err := r.node.Port.DialAddress(ctx, rep.address)
+	if errors.Is(err, peer.ErrCookie) || errors.Is(err, peer.ErrVersion) || errors.Is(err, peer.ErrCertificate) {
+		return nil, fmt.Errorf("%s: %w", rep.name, err)
+	}
+	if err != nil {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s does not answer at %s (%v); start its broker with the same "+
+			"configuration and an empty data directory, then run: %s", rep.name, rep.address, dialCause(err), ReplaceCommand(rep.name)))
+	}
+	switch {
+	case remote.Name != rep.name:
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("the broker at %s is named %s; set nodename = %s there, and restart it",
+			rep.address, remote.Name, rep.name))
+	case rep.former != nil && remote.Node == rep.former.ID:
+		err = apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, rep.name+" still has its data, so it must not be replaced; only its link is down")
+	default:
+		_, err = clusterpb.NewReplacementServiceClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{ValidateOnly: true})
+		err = explainReplaceError(rep.name, err)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+func explainReplaceError(node string, err error) error {
+	if status.Code(err) == codes.Unimplemented && apierror.FromStatus(status.Convert(err)) == nil {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, node+" runs a version without cluster replace; upgrade it first")
+	}
+	return local.FromStatus(node, err)
+}
+
+// planReplacement describes the second copy of a member in result, and returns the risks that its removal must accept.
+func (r *Replacer) planReplacement(ctx context.Context, former *state.Member, result *pb.ReplaceResult) (risks []pb.Risk, err error) {
+	if !r.node.ReachesMajority() {
+		// A forced recovery would also give up the other members that are down, although their disks may be intact.
+		others := slices.DeleteFunc(slices.Clone(r.node.Meta.Members()), func(m *state.Member) bool { return m.ID == former.ID || r.node.IsRunning(m.ID) })
+		if len(others) > 0 {
+			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, fmt.Sprintf("the cluster has no majority; first start %s. "+
+				"If that is impossible, run: mqadmin cluster leave node=%s --accept-risk=quorum-loss", memberNames(others, 0), former.Name))
+		}
+		risks = []pb.Risk{pb.Risk_RISK_QUORUM_LOSS}
+	}
+	result.DurableSessions = uint64(r.node.CountDurableOn(former.ID))
+	record, hasCopy := r.node.Meta.Replica(former.ID)
+	switch {
+	case !hasCopy:
+		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_ALL
+		return risks, nil
+	case !r.node.IsRunning(record.Holder):
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s, which holds the second copy of %s, is down; start it first. "+
+			"If it is lost too, run: mqadmin cluster remove node=%[2]s", r.node.NameOf(record.Holder), former.Name))
+	case record.Behind:
+		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_COPY_BEHIND
+	case record.IsExact():
+		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_NONE
+	default:
+		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_IF_CUT_OFF
+	}
+	result.CopyHolder, result.Recovered = r.node.NameOf(record.Holder), r.countCopy(ctx, record)
+	return risks, nil
+}
+
+// countCopy returns nil if the holder cannot count. The figures only inform, so that does not stop a replacement.
+func (r *Replacer) countCopy(ctx context.Context, record state.Replica) *pb.CopyContents {
+	var counts *clusterpb.CountCopyResponse
+	var err error
+	if record.Holder == r.node.Self {
+		counts, err = r.cfg.Copies.CountCopy(record.Node)
+	} else {
+		client := clusterpb.NewReplacementServiceClient(r.node.ConnTo(record.Holder))
+		counts, err = client.CountCopy(ctx, &clusterpb.CountCopyRequest{Node: uint64(record.Node)})
+	}
+	if err != nil {
+		r.node.Log.Warn("could not count the messages in a second copy", "node", r.node.NameOf(record.Node), "error", err)
+		return nil
+	}
+	return &pb.CopyContents{Messages: counts.GetMessages(), Jobs: counts.GetJobs(), DeadLetters: counts.GetDeadLetters()}
+}
+
+// progressInterval is the time between two reports about the sessions of a replaced member.
+const progressInterval = 5 * time.Second
+
+// removeFormer removes the previous id of the new node, and moves its sessions.
+func (r *Replacer) removeFormer(ctx context.Context, rep replacement, risks []pb.Risk) error {
+	rep.report("Giving up the previous disk of " + rep.name)
+	leave := &pb.LeaveClusterRequest{
+		Node: rep.former.ID.String(), SummaryInterval: durationpb.New(progressInterval), Timeout: durationpb.New(r.cfg.JoinTimeout),
+	}
+	progress := func(p *pb.LeaveProgress) {
+		if p.GetQueuesDone() > 0 {
+			rep.report(fmt.Sprintf("Recovered %d of %d durable sessions", p.GetQueuesDone(), p.GetQueuesTotal()))
+		}
+	}
+	if slices.Contains(risks, pb.Risk_RISK_QUORUM_LOSS) {
+		return r.recovery.startRecovery(ctx, leave, progress)
+	}
+	return r.remover.removeUnreachable(ctx, rep.former, leave, true, progress) // the copies that it held were lost with its disk
+}
+
+// askToReplace runs Replace for this node on the member that has claimed it.
+func (r *Replacer) askToReplace(ctx context.Context, dryRun bool, report func(step string)) (result *pb.ReplaceResult, err error) {
+	known := r.newDisk.claim.Load()
+	if known == nil { // it has joined just now
+		return &pb.ReplaceResult{Node: r.node.Name, DryRun: dryRun}, nil
+	}
+	conn, member, err := r.node.Port.DialAddress(ctx, known.address)
+	if err != nil {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
+			fmt.Sprintf("the member at %s does not answer (%v); start it, or run the command on another member", known.address, dialCause(err)))
+	}
+	defer conn.Close()
+	stream, err := clusterpb.NewReplacementServiceClient(conn).Replace(ctx, &clusterpb.ReplaceRequest{DryRun: dryRun})
+	for err == nil {
+		var resp *clusterpb.ReplaceResponse
+		resp, err = stream.Recv()
+		if err != nil {
+			break
+		}
+		event := &pb.ReplaceNodeResponse{}
+		err = proto.Unmarshal(resp.GetEvent(), event)
+		if event.GetStep() != "" {
+			report(event.GetStep())
+		}
+		result = event.GetResult()
+	}
+	if errors.Is(err, io.EOF) {
+		return result, nil
+	}
+	return nil, explainReplaceError(member.Name, err)
+}
+
+// checkRejoin fails if this node cannot join the cluster of a member that is about to replace it.
+func (r *Replacer) checkRejoin(member peer.Identity) error {
+	members := r.node.Meta.Members()
+	if len(members) > 1 && r.node.Port.Identity().Cluster != member.Cluster {
+		return apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS,
+			fmt.Sprintf("%s is in another cluster, with %s", r.node.Name, memberNames(members, r.node.Self)))
+	}
+	return nil
+}
+
+// rejoin joins the cluster of a member that has removed this node's previous id.
+func (r *Replacer) rejoin(ctx context.Context, member peer.Identity) error {
+	name, _, _ := strings.Cut(member.Name, "@")
+	for {
+		_, err := r.joiner.Join(ctx, name+"@"+member.Address, func(pb.JoinPhase, string) {})
+		reason := apierror.ReasonOf(err) // with cluster.seeds, this node also joins by itself
+		if err == nil || reason == pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER {
+			cadence.Await(ctx, electionPoll, func() bool { return !r.status.IsSeeking() })
+			return nil
+		}
+		if reason != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING || !cadence.Sleep(ctx, electionPoll) {
+			return err
+		}
+	}
+}

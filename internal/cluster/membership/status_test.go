@@ -1,0 +1,37 @@
+package membership_test
+
+import (
+	"testing"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
+	"github.com/mqadmin/mqadmin/internal/test/nodetest"
+)
+
+// A cordon outlasts a join, and a node that was given up stays so when it is cordoned.
+func TestStates(t *testing.T) {
+	a, b := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "b@127.0.0.1", nodetest.Cookie)
+	own := b.Membership.Status
+	expect := func(when string, err error, want membership.State) {
+		t.Helper()
+		if got := own.State(); err != nil || got != want {
+			t.Fatalf("%s: state %d, want %d; error: %v", when, got, want, err)
+		}
+	}
+	expect("at the start", nil, membership.Serving)
+	expect("after a cordon", own.Cordon(func() error { return nil }), membership.Cordoned)
+	_, err := b.Membership.Joiner.Join(t.Context(), a.Discovery(), func(step pb.JoinPhase, _ string) {
+		if step != pb.JoinPhase_JOIN_PHASE_MERGE {
+			return
+		}
+		expect("during the join", nil, membership.Joining)
+		if err := own.Uncordon(); apierror.ReasonOf(err) != pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING {
+			t.Errorf("an uncordon during the join: %v", err)
+		}
+	})
+	expect("after the join", err, membership.Cordoned)
+	expect("after an uncordon", own.Uncordon(), membership.Serving)
+	expect("after a recovery without the node", b.Meta.GiveUp(), membership.GivenUp)
+	expect("after another cordon", own.Cordon(func() error { return nil }), membership.GivenUp)
+}
