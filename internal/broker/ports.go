@@ -117,6 +117,9 @@ func bindError(key, address string, err error) error {
 
 // openMetadata opens this node's replica of the metadata.
 func (b *Broker) openMetadata() error {
+	if err := convertMetadataLogs(b); err != nil {
+		return err
+	}
 	if err := b.newMetadataRepair().CheckJournal(); err != nil {
 		return fmt.Errorf("could not check the metadata in %s: %w", b.id.dir, err)
 	}

@@ -1,10 +1,19 @@
 package broker
 
 import (
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
+
+// convertMetadataLogs converts the Raft logs of the first release.
+func convertMetadataLogs(b *Broker) error {
+	return meta.ConvertLogs(b.id.dir, func(old, converted string) error {
+		return formerlog.Convert(b.sys.Disk.FS(), old, converted, b.log.With("part", "raft"))
+	})
+}
 
 // newConverter returns the function that converts the message store of a node, or a checkpoint of its replica, to the present format.
 func newConverter(b *Broker) func(*msgstore.Store, message.NodeID) error {

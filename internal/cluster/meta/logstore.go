@@ -13,7 +13,6 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
-	"github.com/mqadmin/mqadmin/internal/storage/raftlog/former"
 )
 
 // cachedEntries is how many log entries stay in memory, whatever their size.
@@ -52,18 +51,43 @@ func (osDisk) OpenSnapshots(dir string, keep int, log hclog.Logger) (raft.Snapsh
 	return s, nil
 }
 
-// openLog opens the Raft log of a metadata directory, which it creates if necessary. A log of a former
-// release is converted. c has everything except for the directory of the log.
+// ConvertLogs calls convert for each place in Config.Dir where the first release may have left a Raft log, with the directory for
+// its present form. It has to precede Open and a Repair.
+func ConvertLogs(dir string, convert func(old, converted string) error) error {
+	for _, name := range []string{raftDir, preJoinDir} {
+		old := filepath.Join(dir, name, formerLogDir)
+		if err := convert(old, filepath.Join(dir, name, logDir)); err != nil {
+			return fmt.Errorf("could not convert the metadata log in %s: %w", old, err)
+		}
+	}
+	return nil
+}
+
+// openLog opens the Raft log of a metadata directory, which it creates if necessary. c has everything except for the directory
+// of the log.
 func openLog(dir string, c raftlog.Config) (*raftlog.Log, error) {
 	if err := atomicfile.MkdirAll(c.FS, dir, 0o700); err != nil {
 		return nil, fmt.Errorf("opening metadata log: %w", err)
 	}
-	old := c.FS.PathJoin(dir, formerLogDir)
-	c.Dir = c.FS.PathJoin(dir, logDir)
-	if err := former.Convert(c.FS, old, c.Dir, c.Logger); err != nil {
-		return nil, fmt.Errorf("could not convert the metadata log in %s: %w", old, err)
+	if err := blockFormerLog(c.FS, c.FS.PathJoin(dir, formerLogDir)); err != nil {
+		return nil, fmt.Errorf("opening metadata log: %w", err)
 	}
+	c.Dir = c.FS.PathJoin(dir, logDir)
 	return raftlog.Open(c)
+}
+
+// blockFormerLog puts a file where the first release expects the directory of its log. If that release is started by mistake, it
+// then ends with an error. With an empty log it would have lost its votes.
+func blockFormerLog(disk vfs.FS, path string) error {
+	const notice = "The Raft log is in the directory %q beside this file. Releases that look for it here cannot read it.\n"
+	info, err := disk.Stat(path)
+	if err != nil {
+		return atomicfile.Replace(disk, path, fmt.Appendf(nil, notice, logDir))
+	}
+	if info.IsDir() {
+		return fmt.Errorf("%s has the log of an earlier release, which was not converted", path)
+	}
+	return nil
 }
 
 // dropOutdatedLog empties a log that ends before the newest snapshot. That happens if the process

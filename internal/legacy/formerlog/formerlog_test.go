@@ -1,4 +1,4 @@
-package former_test
+package formerlog_test
 
 import (
 	"bytes"
@@ -10,13 +10,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 
-	"github.com/mqadmin/mqadmin/internal/storage/raftlog/former"
+	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 )
 
 // readLog returns the entries of a log, and what Raft has noted.
 func readLog(t *testing.T, dir string) ([]raft.Log, map[string][]byte) {
 	t.Helper()
-	l, err := former.Open(dir)
+	l, err := formerlog.Open(dir)
 	if err != nil || l == nil {
 		t.Fatalf("opening %s: %v, %v", dir, l, err)
 	}
@@ -83,7 +83,7 @@ func TestDamagedSegment(t *testing.T) {
 	if err := os.WriteFile(files[0], b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l, err := former.Open(dir)
+	l, err := formerlog.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestDamagedSegment(t *testing.T) {
 }
 
 func TestNoLog(t *testing.T) {
-	if l, err := former.Open(t.TempDir()); l != nil || err != nil {
+	if l, err := formerlog.Open(t.TempDir()); l != nil || err != nil {
 		t.Errorf("%v, %v", l, err)
 	}
 }

@@ -1,7 +1,7 @@
-// Package former reads the Raft logs that earlier releases wrote with raft-wal or bbolt. Convert creates a log in
+// Package formerlog reads the Raft logs that earlier releases wrote with raft-wal or bbolt. Convert creates a log in
 // the current format from them. It does not change the old log until the conversion is complete, so the conversion
 // can be repeated after a crash or a full disk. It also accepts an old log whose last write was torn.
-package former
+package formerlog
 
 import (
 	"encoding/binary"

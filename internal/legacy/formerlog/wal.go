@@ -1,4 +1,4 @@
-package former
+package formerlog
 
 import (
 	"encoding/binary"

@@ -1,9 +1,9 @@
-package former
+package formerlog
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -12,10 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
 )
 
-// notice takes the place of a converted log. An old release that is started by mistake then ends with an
-// error. With an empty log it would have lost its votes.
-const notice = "The Raft log is in the directory %q beside this file. Releases that look for it here cannot read it.\n"
-
 // convertBytes is how much of a former log is copied with one write.
 const convertBytes = 4 << 20
 
@@ -23,18 +19,18 @@ const convertBytes = 4 << 20
 // complete copy, and then removes the former log. After a crash at any step it can be called again.
 func Convert(fs vfs.FS, old, whole string, log *slog.Logger) error {
 	info, err := fs.Stat(old)
-	if err == nil && !info.IsDir() {
+	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err == nil && !atomicfile.Exists(fs, whole) {
+	if err != nil || !info.IsDir() {
+		return err
+	}
+	if !atomicfile.Exists(fs, whole) {
 		if err := copyLog(fs, old, whole, log); err != nil {
 			return err
 		}
 	}
-	if err := fs.RemoveAll(old); err != nil {
-		return err
-	}
-	return atomicfile.Replace(fs, old, fmt.Appendf(nil, notice, fs.PathBase(whole)))
+	return fs.RemoveAll(old)
 }
 
 // copyLog makes the log at whole from the former one, if there is one.
@@ -75,7 +71,9 @@ func copyEntries(from *Log, to *raftlog.Log) error {
 	var entries []*raft.Log
 	size := 0
 	err := from.Entries(func(e *raft.Log) (err error) {
-		if entries, size = append(entries, e), size+len(e.Data); size >= convertBytes {
+		entries = append(entries, e)
+		size += len(e.Data)
+		if size >= convertBytes {
 			err = to.StoreLogs(entries)
 			entries, size = nil, 0
 		}

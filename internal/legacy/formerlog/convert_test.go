@@ -1,7 +1,8 @@
-package meta
+package formerlog_test
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
 )
@@ -21,12 +23,13 @@ func TestConvertLog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	log := newStore(Config{}).log
+	log := slog.New(slog.DiscardHandler)
 	for _, kind := range []string{"raft-wal", "bbolt"} {
 		interrupted := 0
 		for done, limit := false, 0; !done; limit += 9 {
-			dir := filepath.Join(t.TempDir(), "raft")
-			if err := os.CopyFS(filepath.Join(dir, formerLogDir), os.DirFS(filepath.Join("..", "..", "storage", "raftlog", "former", "testdata", kind))); err != nil {
+			dir := t.TempDir()
+			old, converted := filepath.Join(dir, "log"), filepath.Join(dir, "entries")
+			if err := os.CopyFS(old, os.DirFS(filepath.Join("testdata", kind))); err != nil {
 				t.Fatal(err)
 			}
 			writes := make(chan struct{}, limit) // one for each write that succeeds
@@ -40,12 +43,15 @@ func TestConvertLog(t *testing.T) {
 				}
 				return nil
 			})
-			l, err := openLog(dir, raftlog.Config{FS: fs, Logger: log})
-			if done = err == nil; !done {
+			if done = formerlog.Convert(fs, old, converted, log) == nil; !done {
 				interrupted++
-				if l, err = openLog(dir, raftlog.Config{FS: vfs.Default, Logger: log}); err != nil {
+				if err := formerlog.Convert(vfs.Default, old, converted, log); err != nil {
 					t.Fatalf("%s, interrupted after %d writes: %v", kind, limit, err)
 				}
+			}
+			l, err := raftlog.Open(raftlog.Config{FS: vfs.Default, Dir: converted, Logger: log})
+			if err != nil {
+				t.Fatal(err)
 			}
 			first, _ := l.FirstIndex()
 			last, _ := l.LastIndex()
@@ -53,7 +59,7 @@ func TestConvertLog(t *testing.T) {
 			if err = errors.Join(err, l.GetLog(160, new(raft.Log)), l.Close()); err != nil || first != 61 || last != 160 || term != 300 {
 				t.Fatalf("%s, interrupted after %d writes: entries %d to %d, term %d: %v", kind, limit, first, last, term, err)
 			}
-			if info, err := os.Stat(filepath.Join(dir, formerLogDir)); err != nil || info.IsDir() {
+			if _, err := os.Stat(old); !errors.Is(err, os.ErrNotExist) {
 				t.Fatalf("%s, interrupted after %d writes: the former log is still there: %v", kind, limit, err)
 			}
 		}
