@@ -13,8 +13,6 @@ export CGO_ENABLED := 0
 export GOFLAGS += -trimpath -tags=grpcnotrace
 # The time budget of make chaos and make soak.
 MINUTES ?= 20
-# The oldest release from which a rolling upgrade works. Only its nodes make the broker use internal/legacy/mixed.
-OLDEST_RELEASE := 6d3c8042
 
 .DEFAULT_GOAL := help
 .PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
@@ -115,7 +113,6 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 	$(GO) test -count=1 -v -parallel 1 -timeout $$(($(MINUTES) + 30))m ./internal/test/chaos -budget $(MINUTES)m -restarts $(or $(RESTARTS),20) \
 		-kills $(or $(KILLS),50) -runs $(or $(RUNS),20) -subscribes $(or $(SUBSCRIBES),$$(($(MINUTES) * 100))) \
 		-steady 15s -backlog 5000000 -cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -write
-	$(GO) test -count=1 -v -parallel 1 -timeout 30m ./internal/test/chaos -run 'Upgrade|MixedCluster' -lab-runs 1 -old-release $(OLDEST_RELEASE)
 	$(GO) test -count=1 -v -timeout 60m ./internal/test/workers -all
 	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),$$(($(MINUTES) / 5 + 1)))
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session ./internal/storage/msgstore -seeds $(or $(SEEDS),$$(($(MINUTES) * 30)))

@@ -75,11 +75,11 @@ func (b *Broker) openClusterPort() error {
 			return m
 		},
 		MayLackMembers: func() bool {
-			st := b.meta.Status()
-			return !st.Quorum || st.Provisional
+			return !b.meta.Status().IsConfirmed()
 		},
 		OnMistaken:       func(dialer peer.Identity) { b.members.NewDisk.OnMistaken(dialer) },
 		OnDuplicate:      b.fail,
+		MaxProtocol:      b.sys.MaxProtocol,
 		HandshakeTimeout: b.cfg.Duration("outgoing_cluster_handshake_ack_timeout"),
 		AckTimeout:       b.cfg.Duration("link_ack_timeout"),
 		MaxFrame:         int(b.cfg.Bytes("incoming_clustering_buffer_size")), BufferSize: int(b.sizeBuffer("outgoing_clustering_buffer_size", b.budget.LinkBytes())),
@@ -171,7 +171,10 @@ func (b *Broker) openMetadata() error {
 			b.log.Warn("the metadata store did not close cleanly", "error", err)
 		}
 	})
-	return store.CheckUniqueName()
+	if err := store.CheckUniqueName(); err != nil {
+		return err
+	}
+	return checkMemberVersions(b)
 }
 
 // servesAlone reports whether the netsplit settings permit everything: then nothing

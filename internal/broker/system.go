@@ -75,6 +75,8 @@ type System struct {
 	Tracer Tracer
 	// OnLink is as in peer.Config; it may be nil.
 	OnLink func(node message.NodeID, up bool)
+	// MaxProtocol is as in peer.Config.
+	MaxProtocol uint16
 }
 
 // Tracer follows messages through the queues and the shared groups.

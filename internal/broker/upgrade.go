@@ -1,7 +1,13 @@
 package broker
 
 import (
+	"context"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -13,6 +19,33 @@ func convertMetadataLogs(b *Broker) error {
 	return meta.ConvertLogs(b.id.dir, func(old, converted string) error {
 		return formerlog.Convert(b.sys.Disk.FS(), old, converted, b.log.With("part", "raft"))
 	})
+}
+
+// checkMemberVersions refuses the start while a member runs a release that is too old for a rolling upgrade. The two could not
+// connect, so each side might serve the sessions of the other. The check precedes the conversion of the message store, so that the
+// operator can go back to the release that ran here before.
+//
+// A member that does not answer cannot prevent the start, because it may be lost. If it returns, the handshake refuses it.
+func checkMemberVersions(b *Broker) error {
+	if !b.meta.HasLegacyLevel() {
+		return nil
+	}
+	var asking errgroup.Group
+	for _, m := range b.meta.Members() {
+		if m.ID == b.id.node {
+			continue
+		}
+		asking.Go(func() error {
+			_, err := b.port.Greet(context.Background(), m.Address)
+			other, isTooOld := peer.FindOldNode(err)
+			if !isTooOld || other.Node != m.ID {
+				return nil
+			}
+			return fmt.Errorf("this node cannot start, because member %s runs version %s, which is too old for a rolling upgrade: "+
+				"first upgrade each node to release %s, or stop all nodes and upgrade them together", other.Name, other.Version, peer.PreviousRelease)
+		})
+	}
+	return asking.Wait()
 }
 
 // newConverter returns the function that converts the message store of a node, or a checkpoint of its replica, to the present format.

@@ -154,6 +154,8 @@ const (
 	LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK LinkProblemKind = 5
 	// A broker is running, and refuses the link for another reason.
 	LinkProblemKind_LINK_PROBLEM_KIND_REFUSED LinkProblemKind = 6
+	// The broker runs a release that is too old for a rolling upgrade to this one.
+	LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD LinkProblemKind = 7
 )
 
 // Enum value maps for LinkProblemKind.
@@ -166,6 +168,7 @@ var (
 		4: "LINK_PROBLEM_KIND_CERTIFICATE",
 		5: "LINK_PROBLEM_KIND_NEW_DISK",
 		6: "LINK_PROBLEM_KIND_REFUSED",
+		7: "LINK_PROBLEM_KIND_TOO_OLD",
 	}
 	LinkProblemKind_value = map[string]int32{
 		"LINK_PROBLEM_KIND_UNSPECIFIED":   0,
@@ -175,6 +178,7 @@ var (
 		"LINK_PROBLEM_KIND_CERTIFICATE":   4,
 		"LINK_PROBLEM_KIND_NEW_DISK":      5,
 		"LINK_PROBLEM_KIND_REFUSED":       6,
+		"LINK_PROBLEM_KIND_TOO_OLD":       7,
 	}
 )
 
@@ -1975,7 +1979,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x17MEMBER_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_ROLE_LEADER\x10\x01\x12\x15\n" +
 	"\x11MEMBER_ROLE_VOTER\x10\x02\x12\x19\n" +
-	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\xfa\x01\n" +
+	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\x99\x02\n" +
 	"\x0fLinkProblemKind\x12!\n" +
 	"\x1dLINK_PROBLEM_KIND_UNSPECIFIED\x10\x00\x12#\n" +
 	"\x1fLINK_PROBLEM_KIND_NOT_LISTENING\x10\x01\x12\x1f\n" +
@@ -1983,7 +1987,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x18LINK_PROBLEM_KIND_COOKIE\x10\x03\x12!\n" +
 	"\x1dLINK_PROBLEM_KIND_CERTIFICATE\x10\x04\x12\x1e\n" +
 	"\x1aLINK_PROBLEM_KIND_NEW_DISK\x10\x05\x12\x1d\n" +
-	"\x19LINK_PROBLEM_KIND_REFUSED\x10\x06*w\n" +
+	"\x19LINK_PROBLEM_KIND_REFUSED\x10\x06\x12\x1d\n" +
+	"\x19LINK_PROBLEM_KIND_TOO_OLD\x10\a*w\n" +
 	"\tCopyState\x12\x1a\n" +
 	"\x16COPY_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12COPY_STATE_CURRENT\x10\x01\x12\x1a\n" +

@@ -29,6 +29,12 @@ func findLinkProblem(m *pb.Member) (problem, bool) {
 		p := newDiskProblem(m, finding.NewDisk)
 		p.Help = describeQueues(m) + p.Help
 		return p, true
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD:
+		return problem{
+			kind: finding.VersionTooOld, Manual: remedy.OldRelease, severity: unavailable,
+			Text: m.GetNode() + " is running a release that is too old for a rolling upgrade",
+			Help: "It cannot connect to this node, and may serve clients on its own. The error was: " + link.GetText(),
+		}, true
 	default:
 		var none problem
 		return none, false

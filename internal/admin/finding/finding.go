@@ -32,6 +32,7 @@ const (
 	CookieMismatch  Kind = "cookie_mismatch"
 	LinkCertificate Kind = "link_certificate_refused"
 	NewDisk         Kind = "new_disk"
+	VersionTooOld   Kind = "version_too_old"
 )
 
 // Findings about the resources and files of a node.

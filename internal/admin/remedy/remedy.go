@@ -9,6 +9,7 @@ const (
 	Cookie           = "docs/guides/clustering.md#the-cookie"
 	LinkCertificates = "docs/guides/tls.md#certificates-between-nodes"
 	NewDisk          = "docs/guides/recovery.md#replace-a-lost-disk"
+	OldRelease       = "docs/guides/upgrade.md#from-an-older-release"
 	CopyMissing      = "docs/guides/recovery.md#a-second-copy-is-not-current"
 	TwoNodes         = "docs/guides/two-nodes.md#set-up"
 	NotReady         = "docs/guides/load-balancers.md#why-a-node-is-not-ready"

@@ -13,13 +13,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
 
-// ErrNoLeader is the refusal of a change of the membership. Nodes without google.rpc.ErrorInfo send the
-// same text.
+// ErrNoLeader is the refusal of a change of the membership.
 var ErrNoLeader = apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "the cluster has no leader with a majority, so its membership cannot change now; bring a majority of the members up first")
 
-// formerCodes exists for nodes of the first release, which are members during a rolling upgrade. They neither
-// send nor read google.rpc.ErrorInfo, so the status code alone carries the reason. They know no other reasons.
-var formerCodes = map[pb.ErrorReason]codes.Code{
+// statusCodes has the gRPC code of each reason that has one. It also gives a reason to a status without google.rpc.ErrorInfo, such as
+// the answer of the previous release to a call that it lacks.
+var statusCodes = map[pb.ErrorReason]codes.Code{
 	pb.ErrorReason_ERROR_REASON_NAME_TAKEN:        codes.AlreadyExists,
 	pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH:  codes.Unimplemented,
 	pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE:  codes.FailedPrecondition,
@@ -35,7 +34,7 @@ func ToStatus(err error) error {
 		err = ErrNoLeader
 	}
 	if e, ok := errors.AsType[*apierror.Error](err); ok {
-		return e.ToStatus(cmp.Or(formerCodes[e.Reason], codes.Unknown), err.Error())
+		return e.ToStatus(cmp.Or(statusCodes[e.Reason], codes.Unknown), err.Error())
 	}
 	return err
 }
@@ -46,10 +45,10 @@ func FromStatus(node string, err error) error {
 	if e := apierror.FromStatus(st); e != nil {
 		return e
 	}
-	if st.Code() == codes.Unavailable && st.Message() != ErrNoLeader.Message { // from gRPC, not from the node
+	if st.Code() == codes.Unavailable { // from gRPC, not from the node
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s does not answer: %s", node, st.Message()))
 	}
-	for reason, code := range formerCodes {
+	for reason, code := range statusCodes {
 		if st.Code() == code {
 			return apierror.New(reason, st.Message())
 		}

@@ -12,13 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 )
 
-// Each reason reaches the calling node with its text. Nodes without google.rpc.ErrorInfo get and send
-// the codes that they know.
+// Each reason reaches the calling node with its text.
 func TestReasonsReachOtherNodes(t *testing.T) {
-	former := map[string]codes.Code{ // with which such nodes were released
-		"NAME_TAKEN": codes.AlreadyExists, "VERSION_MISMATCH": codes.Unimplemented, "NODE_UNREACHABLE": codes.FailedPrecondition,
-		"NO_QUORUM": codes.Unavailable, "SESSIONS_ONLINE": codes.Aborted, "LAST_NODE": codes.OutOfRange, "OPERATION_RUNNING": codes.ResourceExhausted,
-	}
 	for _, name := range []string{
 		"BAD_NODE_NAME", "NODE_UNREACHABLE", "SELF_JOIN", "ALREADY_MEMBER", "HAS_MEMBERS", "NAME_TAKEN", "VERSION_MISMATCH", "NO_QUORUM",
 		"NODE_UNKNOWN", "LAST_NODE", "SESSIONS_ONLINE", "OPERATION_RUNNING", "RISK_NOT_ACCEPTED", "DIVERGED", "NOTHING_TO_FORCE",
@@ -29,16 +24,9 @@ func TestReasonsReachOtherNodes(t *testing.T) {
 		if apierror.ReasonOf(got) != reason || got.Error() != "leaving: the text" {
 			t.Errorf("%s arrives as %v: %v", name, apierror.ReasonOf(got), got)
 		}
-		code, known := former[name]
-		if !known {
-			continue
-		}
-		if status.Code(sent) != code {
-			t.Errorf("%s is sent with %v, want %v", name, status.Code(sent), code)
-		}
-		if got := FromStatus("b", status.Error(code, ErrNoLeader.Message)); apierror.ReasonOf(got) != reason {
-			t.Errorf("%v of an older node is %v, want %s", code, apierror.ReasonOf(got), name)
-		}
+	}
+	if got := FromStatus("b", status.Error(codes.Unimplemented, "unknown method")); apierror.ReasonOf(got) != pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH {
+		t.Errorf("an unknown call arrives as %v", got)
 	}
 	if got := FromStatus("b", ToStatus(meta.ErrNoQuorum)); apierror.ReasonOf(got) != pb.ErrorReason_ERROR_REASON_NO_QUORUM {
 		t.Errorf("no quorum arrives as %v", got)

@@ -23,6 +23,7 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 	describe := func(kind pb.LinkProblemKind, format string, args ...any) *pb.LinkProblem {
 		return &pb.LinkProblem{Kind: kind, Text: fmt.Sprintf(format, args...)}
 	}
+	_, isTooOld := peer.FindOldNode(err)
 	switch other, isWrongNode := peer.FindWrongNode(err); {
 	case l.node.Port.IsRefusing(m.ID):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s", address)
@@ -30,6 +31,8 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK, "its broker is running with a new data directory")
 	case isWrongNode:
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_REFUSED, "another node, %s, answers at %s", other.Name, address)
+	case isTooOld:
+		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD, "%v", err)
 	case errors.Is(err, peer.ErrCookie):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE, "its broker is running with another cookie")
 	case errors.Is(err, peer.ErrCertificate):
@@ -65,7 +68,7 @@ func (l *Links) reportFailures(reported map[message.NodeID]pb.LinkProblemKind) {
 		// A member that was down at this node's start may have been stopped as planned.
 		isUnplanned := !since.IsZero() && !l.cfg.Failover.IsStopping(m.ID)
 		isMisconfigured := kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE || kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE ||
-			kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK
+			kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK || kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD
 		isLasting := time.Since(cmp.Or(since, l.node.Started)) >= l.cfg.DownAfter
 		isFailure := isUnplanned || isMisconfigured
 		if isFailure && isLasting && reported[m.ID] != kind && !l.cfg.Failover.IsStopping(l.node.Self) {

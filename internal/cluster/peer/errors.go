@@ -57,8 +57,8 @@ var (
 type refusedError struct {
 	reason error // one of the reasons above
 	text   string
-	// acceptor is set for ErrWrongNode.
-	acceptor Identity
+	// other is the other node. It is set for ErrWrongNode and errTooOld.
+	other Identity
 }
 
 func newRefusal(reason error, format string, args ...any) error {

@@ -22,7 +22,7 @@ func (p *Port) ExplainLink(node message.NodeID) error {
 // FindWrongNode returns the node that has answered instead of the expected one, if err is ErrWrongNode.
 func FindWrongNode(err error) (Identity, bool) {
 	if e, ok := errors.AsType[*refusedError](err); ok && errors.Is(e, ErrWrongNode) {
-		return e.acceptor, true
+		return e.other, true
 	}
 	return Identity{}, false
 }

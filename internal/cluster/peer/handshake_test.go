@@ -47,7 +47,7 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			name: "too old", kind: KindRaft, after: func(one, _ *Port) { one.versions = versionRange{1, 1} }, want: ErrVersion, reason: "version",
-			says: []string{UpgradeAdvice, "supports versions 2 to 3"},
+			says: []string{upgradeAdvice, "supports versions 2 to 3"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",
@@ -367,8 +367,9 @@ func FuzzHandshake(f *testing.F) {
 
 func TestDialerRefusesANodeThatIsTooOld(t *testing.T) {
 	f := newFabric()
-	startPort(t, f, 2, nil).versions = versionRange{1, 1}
-	if _, err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2)); !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), UpgradeAdvice) {
+	startPort(t, f, 2, func(c *testConfig) { c.MaxProtocol = 1 })
+	_, err := startPort(t, f, 1, nil).Greet(t.Context(), nodeAddr(2))
+	if old, _ := FindOldNode(err); old.Node != 2 || !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), upgradeAdvice) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -81,6 +81,8 @@ type Config struct {
 	BufferSize int
 	// Clock is compared with that of each member in the handshake. It may be nil.
 	Clock *steady.Clock
+	// MaxProtocol lets tests imitate the handshake of an older release. It is 0 otherwise.
+	MaxProtocol uint16
 }
 
 const (

@@ -79,7 +79,7 @@ func New(c Config) (*Port, error) {
 		c.Logger.Warn("distributed_cookie is short: anyone who can reach the cluster port might guess it; use 16 bytes or more")
 	}
 	p := &Port{
-		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions(),
+		cfg: c, log: c.Logger, server: server, client: client, versions: supportedVersions().limitTo(c.MaxProtocol),
 		payloads:   knownPayloads{readStored: c.ReadMessage},
 		handshakes: newHandshakeLimiter(c.Logger, c.Metrics),
 		counters: counters{

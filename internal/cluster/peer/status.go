@@ -80,7 +80,7 @@ func describeRefusal(s status, own, peer hello) error {
 	case statusNode:
 		text := fmt.Sprintf("%s (id %s) answers at this address, but id %s was expected: the node at this address has a "+
 			"different data directory; see `cluster show`", name, peer.id.Node, own.target)
-		return &refusedError{reason: ErrWrongNode, text: text, acceptor: peer.id}
+		return &refusedError{reason: ErrWrongNode, text: text, other: peer.id}
 	case statusSelf:
 		if isOtherProcess(own, peer) {
 			return newRefusal(ErrDuplicate, "node %s at this address has the same id as this node (%s): %s", name, own.id.Node, duplicateAdvice)

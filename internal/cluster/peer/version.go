@@ -1,5 +1,10 @@
 package peer
 
+import (
+	"errors"
+	"fmt"
+)
+
 // A rolling upgrade is supported from the previous release only. The handshake refuses older nodes.
 
 const (
@@ -7,17 +12,37 @@ const (
 	PreviousRelease = "e86dd4ae"
 	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have version 1.
 	previousProtocol = 2
-	// UpgradeAdvice is the remedy for a node that is older than PreviousRelease.
-	UpgradeAdvice = "upgrade the nodes one at a time to release " + PreviousRelease + " first, or stop all nodes and upgrade them together"
+	// upgradeAdvice is the remedy for a node that is older than PreviousRelease.
+	upgradeAdvice = "upgrade the older nodes to release " + PreviousRelease + " one at a time, or stop them all and upgrade them together"
 )
 
+// errTooOld is the ErrVersion for a node that is older than PreviousRelease.
+var errTooOld = fmt.Errorf("node is too old: %w", ErrVersion)
+
 func supportedVersions() versionRange { return versionRange{previousProtocol, referenceProtocol} }
+
+// limitTo removes the versions above highest, unless that is 0.
+func (v versionRange) limitTo(highest uint16) versionRange {
+	if highest == 0 {
+		return v
+	}
+	return versionRange{min(v.Min, highest), min(v.Max, highest)}
+}
 
 func (h hello) isTooOld() bool { return h.versions.Max < previousProtocol }
 
 func newTooOldError(h hello) error {
-	return newRefusal(ErrVersion, "node %s runs version %s, which is too old to work with this node: %s", h.id.Name, h.id.Version, UpgradeAdvice)
+	text := fmt.Sprintf("node %s runs version %s, which is too old to work with this node: %s", h.id.Name, h.id.Version, upgradeAdvice)
+	return &refusedError{reason: errTooOld, text: text, other: h.id}
 }
 
-// addUpgradeAdvice changes the refusal for a node that is too old. The version is the only text of it that this node logs.
-func (h *hello) addUpgradeAdvice() { h.id.Version += "; " + UpgradeAdvice }
+// FindOldNode returns the other node if err is the refusal of a node that is older than PreviousRelease.
+func FindOldNode(err error) (Identity, bool) {
+	if e, ok := errors.AsType[*refusedError](err); ok && errors.Is(e, errTooOld) {
+		return e.other, true
+	}
+	return Identity{}, false
+}
+
+// addUpgradeAdvice changes the refusal for a node that is too old. That node logs no other text of the answer than the version.
+func (h *hello) addUpgradeAdvice() { h.id.Version += "; " + upgradeAdvice }

@@ -103,6 +103,14 @@ func listLinkRows() []row {
 			}
 			a.runCommand()
 		}},
+		{kind: finding.VersionTooOld, run: func(s *site) {
+			s.n2.AdjustSystem = func(sys *broker.System) { sys.MaxProtocol = 1 }
+			s.restart(s.n2)
+			s.find().do("stop them all and upgrade them together", func() {
+				s.n2.AdjustSystem = nil
+				s.restart(s.n2)
+			})
+		}},
 		{kind: finding.LinkCertificate, run: func(s *site) {
 			ca := admintest.New(s.t)
 			cert, key := ca.Issue("n2", "")

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -10,16 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-var formerRelease = flag.String("old-release", "e86dd4ae", "commit of the former release, from which a rolling upgrade must work")
-
-// TestRollingUpgrade upgrades the nodes of the former release one after the other, under load. Messages may repeat, but none may
-// be lost.
+// TestRollingUpgrade upgrades the nodes of the former release one after the other, under load of QoS 1 and 2 for single subscribers
+// and for shared groups. No message may be lost, and none of QoS 2 may arrive twice.
 func TestRollingUpgrade(t *testing.T) {
 	programs, s, results := findFormerRelease(t), chooseSeed(t), map[int]outcome{}
 	for _, size := range upgradeSizes {
@@ -39,10 +37,10 @@ func formMixedRing(t *testing.T, seed uint64, programs ...string) *ring {
 	t.Helper()
 	configs := make([]clustertest.Config, len(programs))
 	for i, bin := range programs {
-		if configs[i] = (clustertest.Config{Bin: bin, Name: fmt.Sprintf("n%d@127.0.0.1", i+1)}); len(programs) == 2 {
-			configs[i].Settings = slices.Clone(servesAlone)
+		configs[i] = clustertest.Config{Bin: bin, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: []string{"shared_subscription_policy = random"}}
+		if len(programs) == 2 {
+			configs[i].Settings = append(configs[i].Settings, servesAlone...)
 		}
-		configs[i].Settings = append(configs[i].Settings, "shared_subscription_policy = random")
 	}
 	r := formRing(t.Context(), t, seed, configs)
 	r.awaitCopies(t.Context())
@@ -73,10 +71,11 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	settle()
 	for _, f := range loads {
 		o := f.finish(ctx)
-		if r.t.Logf("%s: %d acknowledged, %d lost, %d twice", f.name, o.Acked, o.Lost, o.Twice); o.Lost > 0 || o.Acked == 0 {
-			r.t.Errorf("%s: %+v", f.name, o)
+		r.t.Logf("%s (shared group: %v): %d acknowledged, %d lost, %d twice", f.name, f.shared, o.Acked, o.Lost, o.Twice+o.Forgotten)
+		if o.Forgotten > 0 {
+			r.t.Errorf("a session was reset, and QoS 2 messages arrived again: %+v", o)
 		}
-		sum.add(o)
+		sum.add(r.expectExact(o))
 	}
 	return sum
 }
@@ -157,20 +156,26 @@ func TestLeaveOfTheUpgradedNode(t *testing.T) {
 	}
 }
 
-// findFormerRelease returns the directory of the flag -old-bin, or builds the programs from the repository's history.
+// findFormerRelease returns the directory with the programs of the release from which a rolling upgrade works.
 func findFormerRelease(t *testing.T) string {
 	t.Helper()
-	if *oldBin != "" {
-		return *oldBin
+	return findRelease(t, peer.PreviousRelease, *oldBin)
+}
+
+// findRelease returns the directory with the programs of a release. It builds them if bin is empty.
+func findRelease(t *testing.T, commit, bin string) string {
+	t.Helper()
+	if bin != "" {
+		return bin
 	}
 	if *labRuns == 0 {
-		t.Skip("needs the former release: run make chaos, or set -old-bin")
+		t.Skipf("needs release %s: run make chaos", commit)
 	}
-	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", *formerRelease); r.Code != 0 {
-		t.Skipf("needs the commit %s in the git history, or its programs in -old-bin: %s", *formerRelease, r.Stderr)
+	if r := clustertest.Run(t.Context(), "git", "cat-file", "-e", commit); r.Code != 0 {
+		t.Skipf("needs the commit %s in the git history: %s", commit, r.Stderr)
 	}
 	source := t.TempDir()
-	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, *formerRelease, source)
+	shell(t, `git -C "$(git rev-parse --show-toplevel)" archive %s | tar -x -C '%s'`, commit, source)
 	shell(t, "go build -C '%s' -o bin/ ./cmd/broker ./cmd/mqadmin", source)
 	return filepath.Join(source, "bin")
 }

@@ -1,0 +1,114 @@
+package chaos
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+// refusedRelease is the latest release from which no rolling upgrade is possible.
+const refusedRelease = "6d3c8042"
+
+var refusedBin = flag.String("refused-bin", "", "directory with the programs of "+refusedRelease+"; without it they are built from git")
+
+// TestUpgradeFromARefusedRelease takes a pair with queued messages through each mistake that an operator can make, and then
+// upgrades it as the messages advise.
+func TestUpgradeFromARefusedRelease(t *testing.T) {
+	old := findRelease(t, refusedRelease, *refusedBin)
+	ctx, r := t.Context(), formMixedRing(t, 1, old, old)
+	first, second := r.nodes[0], r.nodes[1]
+	loads := []*traffic{r.ownTraffic(true), r.ownTraffic(false)}
+	for _, f := range loads {
+		f.subscriber(ctx, first)
+		f.subscriber(ctx, second)
+		f.publishers(first)
+		f.send(ctx)
+		f.advance(ctx, 100)
+		f.stopSending()
+	}
+
+	t.Log("an upgraded node does not start next to an old one, and can go back")
+	r.stopToInstall(first, clustertest.Bin())
+	expectAdvice(t, "the start", fmt.Sprint(first.Start(ctx)), second)
+	first.Bin = old
+	r.start(ctx, first)
+	r.whole(ctx)
+	r.awaitCopies(ctx)
+
+	t.Log("a join fails in both directions")
+	r.expectJoinsRefused(ctx, second)
+
+	t.Log("an old node that starts later is refused, and keeps its sessions")
+	r.stopToInstall(first, clustertest.Bin())
+	r.stopToInstall(second, old)
+	r.start(ctx, first)
+	r.start(ctx, second)
+	r.awaitAdvice(ctx, "the log", second, first.Tail)
+	r.awaitAdvice(ctx, "the log of the old node", first, second.Tail)
+	for _, command := range [][]string{{"cluster", "show"}, {"doctor"}} {
+		r.awaitAdvice(ctx, command[0], second, func() string {
+			result := first.Admin(ctx, command...)
+			return result.Stdout + result.Stderr
+		})
+	}
+
+	t.Log("all messages arrive once when the old node is upgraded too")
+	r.stopToInstall(second, clustertest.Bin())
+	r.start(ctx, second)
+	r.whole(ctx)
+	r.awaitCopies(ctx)
+	for _, f := range loads {
+		f.receive(ctx)
+		r.expectExact(f.finish(ctx))
+	}
+}
+
+// stopToInstall stops a node, whose next start uses the programs in bin.
+func (r *ring) stopToInstall(n *clustertest.Node, bin string) {
+	r.t.Helper()
+	if err := n.Stop(patience); err != nil {
+		r.t.Fatal(err)
+	}
+	n.Bin = bin
+}
+
+func (r *ring) expectJoinsRefused(ctx context.Context, old *clustertest.Node) {
+	n, err := clustertest.New(clustertest.Config{Bin: clustertest.Bin(), Name: "new@127.0.0.1", Dir: filepath.Join(r.t.TempDir(), "new")})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer n.Kill()
+	r.start(ctx, n)
+	expectAdvice(r.t, "the join", fmt.Sprint(n.Join(ctx, old)), old)
+	expectAdvice(r.t, "the join of the old node", fmt.Sprint(old.Join(ctx, n)), n)
+}
+
+func expectAdvice(t *testing.T, source, text string, about *clustertest.Node) {
+	t.Helper()
+	if err := checkAdvice(source, text, about); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s: %s", source, text)
+}
+
+func (r *ring) awaitAdvice(ctx context.Context, source string, about *clustertest.Node, read func() string) {
+	r.t.Helper()
+	r.await(ctx, func(context.Context) error { return checkAdvice(source, read(), about) })
+}
+
+// checkAdvice returns nil if a text names a node and both ways to upgrade.
+func checkAdvice(source, text string, about *clustertest.Node) error {
+	words := strings.Join(strings.Fields(text), " ") // doctor wraps its lines
+	for _, want := range []string{about.Name, "to release " + peer.PreviousRelease, "upgrade them together"} {
+		if !strings.Contains(words, want) {
+			return fmt.Errorf("%s does not say %q: %s", source, want, text)
+		}
+	}
+	return nil
+}
