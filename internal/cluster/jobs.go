@@ -51,7 +51,16 @@ func (c *Cluster) CanDispatchTo(node message.NodeID) bool {
 
 // HasLatestState implements queue.Failover.
 func (c *Cluster) HasLatestState(id message.SessionID, exceptSources bool) bool {
-	return !c.HasMoved(id) && !c.IsCatchingUp() && (exceptSources || !c.holdsOldMessages() && !c.awaitsSource(id))
+	if c.HasMoved(id) || c.IsCatchingUp() || c.isBetweenClusters() {
+		return false
+	}
+	return exceptSources || !c.holdsOldMessages() && !c.awaitsSource(id)
+}
+
+// isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other nodes
+// have fetched from the replica. A job that left such a queue would get a new ticket, and be delivered a second time.
+func (c *Cluster) isBetweenClusters() bool {
+	return c.cfg.Meta.HasGivenUpView() || c.Membership.Status.State() == membership.Joining
 }
 
 func (c *Cluster) awaitsSource(id message.SessionID) bool {

@@ -215,3 +215,29 @@ func TestQoS0JobIsNotRepeatedInASplitBrain(t *testing.T) {
 		})
 	}
 }
+
+// The survivor has fetched the member's queue from the replica, and has given the job to another member. The node that was given up still
+// has the job in its own version of that queue. In its partition the job would get a new ticket, so that no merge could remove it.
+func TestGivenUpNodeReturnsNoJobs(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.reassign_after", "3s"), func(c *simulation.Cluster) {
+		declareJobs(c)
+		survivor, gone := c.Nodes[0], c.Nodes[1]
+		awaitCopies(c)
+		slow := connect(c, "slow", 5, true, gone)
+		slow.Work = time.Hour
+		subscribe(c, slow, "$share/g/jobs", 1)
+		publish(c, connect(c, "pub", 5, false, survivor), "jobs", "once", 1, false)
+		expect(c, slow, "once")
+		other := connect(c, "other", 5, true, survivor)
+		subscribe(c, other, "$share/g/jobs", 1)
+		gone.Kill()
+		expect(c, other, "once")
+		c.Await("the recovery", func() error { return survivor.GiveUp(gone.FullName()) })
+		c.Net.SetDelay(50 * time.Millisecond) // so that the survivor does not fetch the queue at once
+		startNode(c, gone)
+		c.Await("the join", func() error { return gone.Join(survivor) })
+		time.Sleep(5 * time.Second)
+		expect(c, other, "once")
+	})
+}
