@@ -157,10 +157,13 @@ var pairSettings = map[string]string{
 	"shared_subscription_policy": "random",
 }
 
+// usualShutdownTimeout leaves a planned stop enough time.
+const usualShutdownTimeout = "30s"
+
 // drawCluster returns a plan for three nodes with the default settings, or for the pair. It has no faults yet.
 func drawCluster(rng *rand.Rand, seed uint64, isPair bool) plan {
 	p := plan{
-		seed: seed, nodes: 3, isPair: isPair, settings: map[string]string{"shutdown_timeout": "30s"},
+		seed: seed, nodes: 3, isPair: isPair, settings: map[string]string{"shutdown_timeout": usualShutdownTimeout},
 		delay: pick(rng, time.Millisecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond),
 	}
 	if isPair {
@@ -201,7 +204,12 @@ func (p *plan) drawUnusualCluster(rng *rand.Rand) {
 	}
 	p.drawSettings(rng, boundaries)
 	p.drawSettings(rng, copyBoundaries)
-	if p.isSet("message_store.max_pending_bytes", "1") { // virtual time stands still while a batch that waits for the network blocks a mutex
+	p.keepTimeRunning()
+}
+
+// keepTimeRunning lets no batch take time if the next one would wait for it under a mutex, because virtual time stands still meanwhile.
+func (p *plan) keepTimeRunning() {
+	if p.isSet("message_store.max_pending_bytes", "1") {
 		p.settings["message_store.copies"] = "1"
 	}
 }
@@ -293,14 +301,6 @@ func drawSteps(rng *rand.Rand, count, nodes int, kinds []stepKind) []step {
 	}
 	slices.SortFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	return steps
-}
-
-// drop removes the steps of the named kinds, and resets the named settings to their defaults.
-func (p *plan) drop(names []string) {
-	isNamed := func(s step) bool { return slices.Contains(names, string(s.kind)) }
-	p.faults, p.actions = slices.DeleteFunc(p.faults, isNamed), slices.DeleteFunc(p.actions, isNamed)
-	p.badStarts = p.badStarts && !slices.Contains(names, string(faultBadDisk))
-	maps.DeleteFunc(p.settings, func(key, _ string) bool { return slices.Contains(names, key) })
 }
 
 // count returns the number of steps of the given kinds.

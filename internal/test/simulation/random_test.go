@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,7 +29,7 @@ var (
 	clockSeeds   = flag.Uint64("clock-seeds", defaultRestartSeeds, "number of workloads with wrong clocks to run")
 	budget       = flag.Duration("budget", 0, "real time for which each workload test starts new seeds; overrides the numbers of seeds")
 	firstSeed    = flag.Uint64("first-seed", 1, "the seed of the first workload")
-	without      = flag.String("without", "", "kinds of faults and actions, and settings, that are removed from each plan, separated by commas")
+	without      = flag.String("without", "", "faults, actions, kinds of them, and settings that are removed from each plan, separated by commas")
 	histories    = flag.String("history", filepath.Join(os.TempDir(), "mqadmin-simulation"), "directory for the histories of failed seeds")
 	savesAll     = flag.Bool("save-all", false, "also save the histories of seeds that pass")
 	logLevel     = flag.String("logs", "info", "level of the brokers' logs in a history: warn, info or debug")
@@ -39,20 +40,22 @@ func TestRandomWorkload(t *testing.T) {
 	if *seeds == 0 && *budget == 0 {
 		t.Skip("runs in make soak, or with -seeds or -budget")
 	}
-	runWorkloads(t, *seeds, newPlan)
+	runWorkloads(t, "seeds", *seeds, newPlan)
 }
 
 // TestBasicWorkload runs the same clients and checks on three nodes, with one fault at a time.
-func TestBasicWorkload(t *testing.T) { runWorkloads(t, *basicSeeds, newBasicPlan) }
+func TestBasicWorkload(t *testing.T) { runWorkloads(t, "basic-seeds", *basicSeeds, newBasicPlan) }
 
 // TestPairWorkload runs them on two nodes that serve during a netsplit, with one fault at a time.
-func TestPairWorkload(t *testing.T) { runWorkloads(t, *pairSeeds, newPairPlan) }
+func TestPairWorkload(t *testing.T) { runWorkloads(t, "pair-seeds", *pairSeeds, newPairPlan) }
 
 // TestRestartWorkload runs them during rolling restarts, which excuse nothing.
-func TestRestartWorkload(t *testing.T) { runWorkloads(t, *restartSeeds, newRestartPlan) }
+func TestRestartWorkload(t *testing.T) {
+	runWorkloads(t, "restart-seeds", *restartSeeds, newRestartPlan)
+}
 
 // TestClockWorkload runs them with expiries, on nodes whose clocks differ and are set forwards and backwards.
-func TestClockWorkload(t *testing.T) { runWorkloads(t, *clockSeeds, newClockPlan) }
+func TestClockWorkload(t *testing.T) { runWorkloads(t, "clock-seeds", *clockSeeds, newClockPlan) }
 
 // runSeeds runs a subtest for each of count seeds on all processors. With a limit, it starts seeds for that long instead.
 func runSeeds(t *testing.T, count uint64, limit time.Duration, run func(t *testing.T, seed uint64)) {
@@ -70,14 +73,15 @@ func runSeeds(t *testing.T, count uint64, limit time.Duration, run func(t *testi
 	wg.Wait()
 }
 
-// runWorkloads checks the plans of some seeds, and then the sensitivity of the checker on their histories.
-func runWorkloads(t *testing.T, count uint64, draw func(seed uint64) plan) {
+// runWorkloads checks the plans of some seeds, and then the sensitivity of the checker on their histories. At last it repeats the seeds
+// that have failed. countFlag is the name of the flag that has given count.
+func runWorkloads(t *testing.T, countFlag string, count uint64, draw func(seed uint64) plan) {
 	var mu sync.Mutex // guards tally and failures
 	var tally check.Tally
-	var failures []string
+	var failures []failure
+	removed := strings.FieldsFunc(*without, func(r rune) bool { return r == ',' })
 	runSeeds(t, count, *budget, func(t *testing.T, seed uint64) {
-		p := draw(seed)
-		p.drop(strings.Split(*without, ","))
+		p := new(draw(seed)).without(removed)
 		r := runPlan(t, p)
 		result := check.Run(r)
 		if len(result.Findings) > 0 {
@@ -90,16 +94,35 @@ func runWorkloads(t *testing.T, count uint64, draw func(seed uint64) plan) {
 		defer mu.Unlock()
 		tally.Add(r, result)
 		if t.Failed() {
-			failures = append(failures, fmt.Sprintf("seed %d: %s (%s)", seed, result.Summary(), r.Plan))
+			failures = append(failures, failure{p, result})
 		}
 	})
 	t.Log(&tally)
 	if err := tally.CheckSensitivity(); err != nil {
 		t.Error(err)
 	}
-	if len(failures) > 0 {
-		t.Errorf("%d seeds failed; repeat one with -run '%s/^N$' -first-seed N -seeds 1 -count 10\n%s", len(failures), t.Name(), strings.Join(failures, "\n"))
+	deadline := time.Now().Add(*repeatBudget)
+	for _, f := range failures {
+		command := func(parts []string) string {
+			return formatCommand(t.Name(), countFlag, f.plan.seed, slices.Concat(removed, parts))
+		}
+		t.Errorf("seed %d: %s (%s)\nrun it with: %s", f.plan.seed, f.result.Summary(), f.plan.summary(), command(nil))
+		if *repeats > 0 && len(f.result.Findings) > 0 {
+			t.Run(fmt.Sprint("repeat-", f.plan.seed), func(t *testing.T) {
+				t.Fail() // otherwise only -v would print the results
+				repeatFailure(t, f, deadline, command)
+			})
+		}
 	}
+}
+
+// formatCommand returns the command that runs the plan of a seed ten times, without some of its parts.
+func formatCommand(test, countFlag string, seed uint64, without []string) string {
+	command := fmt.Sprintf("go test ./internal/test/simulation -run %s -count 10 -first-seed %d -%s 1 -repeats 0", test, seed, countFlag)
+	if len(without) > 0 {
+		command += " -without " + strings.Join(without, ",")
+	}
+	return command
 }
 
 // stallLimit is the real time after which a seed counts as hung. Virtual time stands still in a deadlock
@@ -107,7 +130,7 @@ func runWorkloads(t *testing.T, count uint64, draw func(seed uint64) plan) {
 const stallLimit = 3 * time.Minute
 
 // runPlan runs one workload and returns its history.
-func runPlan(t *testing.T, p plan) *record.Run {
+func runPlan(t *testing.T, p *plan) *record.Run {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(*logLevel)); err != nil {
 		t.Fatalf("-logs: %v", err)
@@ -124,7 +147,7 @@ func runPlan(t *testing.T, p plan) *record.Run {
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
 				PadsPayloads: p.seed%3 == 0,
-			}), p)
+			}), *p)
 			w.run()
 			r = w.finish()
 		})

@@ -1,0 +1,68 @@
+package simulation_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
+
+// partBadStarts is the name of plan.badStarts.
+const partBadStarts = "bad-starts"
+
+// name identifies a step within its plan, for example kill@4.844s.
+func (s step) name() string { return fmt.Sprintf("%s@%v", s.kind, s.at) }
+
+// listParts returns the names of everything that can be removed from the plan: the faults, the actions, the settings, and the rest.
+func (p *plan) listParts() [][]string {
+	var faults, actions, settings, rest []string
+	for _, s := range p.faults {
+		faults = append(faults, s.name())
+	}
+	for _, s := range p.actions {
+		actions = append(actions, s.name())
+	}
+	for _, key := range slices.Sorted(maps.Keys(p.settings)) {
+		if key != "shutdown_timeout" || !p.isSet(key, usualShutdownTimeout) {
+			settings = append(settings, key)
+		}
+	}
+	if p.badStarts {
+		rest = append(rest, partBadStarts)
+	}
+	return [][]string{faults, actions, rest, settings}
+}
+
+// without returns a copy of the plan that lacks the named parts and kinds of steps. The named settings have their usual values.
+func (p *plan) without(names []string) *plan {
+	isNamed := func(name string) bool { return slices.Contains(names, name) }
+	isRemoved := func(s step) bool { return isNamed(string(s.kind)) || isNamed(s.name()) }
+	rest := *p
+	rest.faults = slices.DeleteFunc(slices.Clone(p.faults), isRemoved)
+	rest.actions = slices.DeleteFunc(slices.Clone(p.actions), isRemoved)
+	rest.badStarts = p.badStarts && !isNamed(partBadStarts) && !isNamed(string(faultBadDisk))
+	rest.settings = map[string]string{"shutdown_timeout": usualShutdownTimeout}
+	for key, value := range p.settings {
+		if !isNamed(key) {
+			rest.settings[key] = value
+		}
+	}
+	rest.keepTimeRunning()
+	return &rest
+}
+
+// describe prints the plan, with one line for each step.
+func (p *plan) describe() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d nodes, network delay up to %v, bad starts: %v\nsettings: %v\n", p.nodes, p.delay, p.badStarts, p.settings)
+	for _, s := range slices.Concat(p.faults, p.actions) {
+		node := fmt.Sprint("n", s.node+1)
+		if s.node == theLeader {
+			node = "the leader"
+		}
+		fmt.Fprintf(&b, "%s on %s for %v\n", s.name(), node, s.lasts)
+	}
+	return b.String()
+}
