@@ -206,11 +206,8 @@ func (in *instance) commit(group []*Batch) {
 // syncLog waits until all applied batches are on the disk.
 func (in *instance) syncLog() error {
 	defer in.recordSyncTime(time.Now())
-	if err := in.db.LogData(nil, pebble.Sync); err != nil {
-		in.db.Fail(err)
-	}
 	in.isSynced = true
-	return in.db.Err()
+	return in.db.SyncWrites()
 }
 
 func (in *instance) recordSyncTime(began time.Time) { in.syncTime = time.Since(began) }

@@ -66,6 +66,7 @@ type DB struct {
 
 	dir       string
 	barrier   *barrier
+	slowFS    SlowFS // nil outside of simulations
 	scheduler *scheduler
 	log       *slog.Logger
 	memTable  uint64
@@ -87,7 +88,7 @@ type DB struct {
 func Open(dir string, o Options) (db *DB, err error) {
 	db = &DB{
 		barrier: newBarrier(o.FS, dir, o.DeferSync, o.ExtendLog), scheduler: newScheduler(), memTable: o.MemTableBytes, eased: make(chan struct{}, 1),
-		log: slog.New(logging.LimitRepeated(o.Logger.Handler())), dir: dir, onDamage: o.OnDamage,
+		log: slog.New(logging.LimitRepeated(o.Logger.Handler())), dir: dir, onDamage: o.OnDamage, slowFS: findSlowFS(o.FS),
 	}
 	if db.onDamage == nil {
 		db.onDamage = db.Fail
@@ -166,9 +167,11 @@ func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 		}
 	}()
 	db.makeRoom(b.Len())
+	db.delaySync(o)
 	if err := db.Apply(b, o); err != nil {
 		db.barrier.trip(err)
 	}
+	db.delaySync(o)
 	return db.Err()
 }
 

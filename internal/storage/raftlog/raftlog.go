@@ -92,8 +92,9 @@ type Log struct {
 	// members is the number of members in the latest configuration, 0 while it is unknown.
 	members atomic.Int32
 
-	// writeMu is held during each write; it is taken before mu.
-	writeMu sync.Mutex
+	// writing has a token during each write; it is taken before mu. It is not a mutex, because a write takes virtual time on a
+	// pebbledb.SlowFS.
+	writing chan struct{}
 
 	// mu guards the fields below. It is held for reading during each read, so a database is
 	// replaced only without readers.
@@ -102,7 +103,7 @@ type Log struct {
 	// first and last entry, 0 in an empty log. Entries up to cut lie behind last on
 	// the disk: Raft has taken them back, and they go with the next write.
 	first, last, cut uint64
-	// lazy are the last entries, if they are not on the disk yet. They change with writeMu held.
+	// lazy are the last entries, if they are not on the disk yet. They change between beginWrite and endWrite.
 	lazy      []*raft.Log
 	lazyBytes int
 	stable    map[string][]byte
@@ -133,7 +134,7 @@ func Open(c Config) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not open raft log %s: cannot lock it (does another process use it?): %w", c.Dir, err)
 	}
-	l := &Log{c: c, lock: lock, cache: pebble.NewCache(cacheBytes), stopped: make(chan struct{})}
+	l := &Log{c: c, lock: lock, cache: pebble.NewCache(cacheBytes), stopped: make(chan struct{}), writing: make(chan struct{}, 1)}
 	if l.db, err = l.open(); err == nil {
 		if l.first, l.last, l.stable, err = load(l.db); err == nil {
 			l.keeper.Go(func() { l.keep(l.db) })
@@ -243,8 +244,8 @@ func (l *Log) keepLazy(entries []*raft.Log) bool {
 	for _, e := range entries {
 		size += len(e.Data)
 	}
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	l.beginWrite()
+	defer l.endWrite()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isReplacing := l.cut > l.last // otherwise the entries that Raft has taken back would return after a crash
@@ -258,8 +259,8 @@ func (l *Log) keepLazy(entries []*raft.Log) bool {
 // append writes entries behind the last one, and the lazy ones before them. replaces: they replace other
 // entries.
 func (l *Log) append(entries []*raft.Log) (replaces bool, err error) {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	l.beginWrite()
+	defer l.endWrite()
 	first, last, cut := l.bounds()
 	if last != 0 && len(entries) > 0 && entries[0].Index != last+1 {
 		return false, fmt.Errorf("could not store entry %d after entry %d in the raft log: %w", entries[0].Index, last, ErrGap)
@@ -310,8 +311,8 @@ func (l *Log) DeleteRange(from, to uint64) error {
 
 // cutOff deletes entries at one end. It reports whether none would be left.
 func (l *Log) cutOff(from, to uint64) (all bool, err error) {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	l.beginWrite()
+	defer l.endWrite()
 	first, last, cut := l.bounds()
 	from, to = max(from, first), min(to, last)
 	switch {
@@ -352,8 +353,8 @@ func (l *Log) Set(key, value []byte) error {
 }
 
 func (l *Log) set(key, value []byte) error {
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	l.beginWrite()
+	defer l.endWrite()
 	l.mu.RLock()
 	old, had := l.stable[string(key)]
 	l.mu.RUnlock()
@@ -401,8 +402,8 @@ func (l *Log) Close() error {
 	l.Stop()
 	l.keeper.Wait()
 	_, lazyErr := l.append(nil)
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
+	l.beginWrite()
+	defer l.endWrite()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var err error

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
-// write brings one batch to the disk, with writeMu held.
+// write brings one batch to the disk, between beginWrite and endWrite.
 func (l *Log) write(o *pebble.WriteOptions, build func(*pebble.Batch) error) error {
 	l.mu.RLock()
 	db, away, cause := l.db, l.back != nil, l.cause
@@ -148,3 +148,8 @@ func (l *Log) replace(db *pebbledb.DB) {
 	close(l.back)
 	l.back, l.cause = nil, nil
 }
+
+// beginWrite waits until no other write is in progress.
+func (l *Log) beginWrite() { l.writing <- struct{}{} }
+
+func (l *Log) endWrite() { <-l.writing }
