@@ -248,7 +248,7 @@ func (b *Broker) openData() (err error) {
 	b.markStopped(false)
 	b.openLosses()
 	b.openClock()
-	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0); err != nil {
+	if b.id, err = openIdentity(b.sys.Disk.FS(), data, len(seeds(b.cfg)) > 0, b.sys.DrawID); err != nil {
 		return err
 	}
 	mode, err := msgstore.ParseSyncMode(b.cfg.Enum("message_store.sync"))
@@ -367,7 +367,7 @@ func (b *Broker) openEngine() (err error) {
 	b.tracer = trace.New(b.sessions)
 	b.openListeners()
 	b.cluster = cluster.New(cluster.Config{
-		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
+		Self: b.id.node, Name: b.name, Address: b.address, Version: version.String(), Offset: b.sys.Offset,
 		Meta: b.meta, Port: b.port, Sessions: b.sessions, Queues: b.queues, Records: b.store, Router: b.router,
 		Txns: b.txns, Outboxes: b.outboxes, Groups: b.groups, Listeners: cordon{b}, Replicas: b.replica,
 		StandIns: b.standIns, StoreID: uint64(b.store.Lineage().Store),

@@ -42,7 +42,7 @@ const unusedFile = "unused"
 // openIdentity reads the node id of a data directory, or draws one for a new directory, and counts
 // this start. An id without Raft state is not used again, because the node has lost its votes. A
 // new node with seeds has no cluster yet.
-func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
+func openIdentity(disk vfs.FS, data string, seeds bool, drawID func() uint64) (*identity, error) {
 	id := &identity{fs: disk, dir: filepath.Join(data, metaDir)}
 	if err := atomicfile.MkdirAll(disk, id.dir, 0o750); err != nil {
 		return nil, fmt.Errorf("creating the metadata directory: %w", err)
@@ -58,9 +58,10 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 				cmp.Or(meta.RecordedID(disk, id.dir), "see mqadmin cluster show --format api on another node"))
 		}
 	case errors.Is(err, fs.ErrNotExist):
-		var b [8]byte
-		_, _ = rand.Read(b[:]) // never fails
-		id.node = message.NodeID(binary.BigEndian.Uint64(b[:]) | 1)
+		if drawID == nil {
+			drawID = drawSystemID
+		}
+		id.node = message.NodeID(drawID() | 1)
 		if seeds {
 			if err := id.write(seekingFile, "cluster.seeds"); err != nil {
 				return nil, err
@@ -92,6 +93,12 @@ func openIdentity(disk vfs.FS, data string, seeds bool) (*identity, error) {
 		return nil, fmt.Errorf("reading the incarnation: %w", err)
 	}
 	return id, id.setIncarnation(uint32(last) + 1)
+}
+
+func drawSystemID() uint64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return binary.BigEndian.Uint64(b[:])
 }
 
 // takeUnusedMark deletes unusedFile, because the node may now store something. With seeds, it turns the file into seekingFile.

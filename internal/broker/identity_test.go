@@ -12,7 +12,7 @@ import (
 func TestNodeWithoutRaftStateIsAnother(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *identity {
-		id, err := openIdentity(vfs.Default, dir, false)
+		id, err := openIdentity(vfs.Default, dir, false, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -60,7 +60,7 @@ func (b *Broker) openClusterPort() error {
 	b.consoleSecret = b.newConsoleSecret()
 	port, err := peer.New(peer.Config{
 		Identity: peer.Identity{Node: b.id.node, Name: b.name, Incarnation: b.id.incarnation, Version: version.String(), Address: b.address},
-		Secret:   b.sys.Secret(b.cfg.String(config.CookieKey)), TLS: certs,
+		Secret:   b.sys.Secret(b.cfg.String(config.CookieKey)), TLS: certs, Offset: b.sys.Offset,
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return b.sys.Dial(ctx, "tcp", address)
 		},
@@ -142,6 +142,7 @@ func (b *Broker) openMetadata() error {
 		},
 		Transport: transport,
 		Clock:     b.clock,
+		Offset:    b.sys.Offset,
 		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
 			return b.port.Conn(ctx, node)
 		},

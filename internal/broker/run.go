@@ -23,7 +23,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	b.isLoaded.Store(true)
 	// Connections are still needed after the end of ctx, until they have ended: their ends are
 	// registered in the cluster, and their wills published.
-	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
+	serve, stop := context.WithCancel(b.sys.Offset.Attach(context.WithoutCancel(ctx)))
 	defer stop()
 	group, serve := errgroup.WithContext(serve)
 	group.Go(func() error { return b.port.Run(serve, b.clusterPorts...) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
 	"github.com/mqadmin/mqadmin/internal/base/stopmark"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -59,6 +60,10 @@ type System struct {
 	Secret func(cookie string) peer.Secret
 	// WallClock is the system clock, from which the steady clock begins. It also stamps the changes of the metadata. Nil stands for time.Now.
 	WallClock func() time.Time
+	// Offset shifts the periodic tasks of the node.
+	Offset cadence.Offset
+	// DrawID returns a random number for the id of a new node. Nil stands for the operating system's generator.
+	DrawID func() uint64
 	// OpenFiles is the number of files, sockets included, that the process may have open; 0 if it
 	// is unknown.
 	OpenFiles int

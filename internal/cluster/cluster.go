@@ -91,6 +91,7 @@ func New(cfg Config) *Cluster {
 	c.catchUp.fallBehind()
 	c.node = local.New(local.Config{
 		Self: cfg.Self, Name: cfg.Name, Address: cfg.Address, Version: cfg.Version, Meta: cfg.Meta, Port: cfg.Port, Log: cfg.Logger,
+		Offset: cfg.Offset,
 	})
 	c.ctx = c.node.Context()
 	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: failoverParts{c}, Losses: cfg.Losses, Clock: cfg.Clock})

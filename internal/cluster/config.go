@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
@@ -29,6 +30,8 @@ type Config struct {
 
 	Self                   message.NodeID
 	Name, Address, Version string
+	// Offset shifts the periodic tasks.
+	Offset cadence.Offset
 	// Seeds (cluster.seeds) are addresses of members, or of the nodes that are to form a cluster.
 	Seeds []string
 	// IsSeeking reports that the node has no cluster yet, and searches for one through Seeds.

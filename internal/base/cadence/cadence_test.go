@@ -65,3 +65,20 @@ func TestPause(t *testing.T) {
 		})
 	}
 }
+
+func TestOffsetShiftsTheRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const offset = 1234 * time.Millisecond
+		ctx, cancel := context.WithCancel(Offset(offset).Attach(t.Context()))
+		defer cancel()
+		for _, d := range []time.Duration{100 * time.Millisecond, time.Second, 5 * time.Second} {
+			Sleep(ctx, d)
+			slept := time.Now()
+			for _, woken := range []time.Time{slept, <-After(ctx, d)} {
+				if late := time.Duration(woken.UnixNano()) % d; late != offset%d {
+					t.Errorf("a task with the interval %v runs %v after its multiples, want %v", d, late, offset%d)
+				}
+			}
+		}
+	})
+}

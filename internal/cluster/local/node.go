@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -21,6 +22,8 @@ type Config struct {
 	Meta                   *meta.Store
 	Port                   *peer.Port
 	Log                    *slog.Logger
+	// Offset shifts the periodic tasks that wait with Context.
+	Offset cadence.Offset
 }
 
 // Node is this node. Its fields never change, and its methods may be called from any goroutine.
@@ -37,7 +40,7 @@ type Node struct {
 // New returns a node that runs no task before Start.
 func New(cfg Config) *Node {
 	n := &Node{Config: cfg, Started: time.Now()}
-	n.ctx, n.stop = context.WithCancel(context.Background())
+	n.ctx, n.stop = context.WithCancel(cfg.Offset.Attach(context.Background()))
 	return n
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -43,7 +42,7 @@ func (s *Store) runFollower(ctx context.Context, leader message.NodeID) error {
 
 // sendBatches sends batches and reports to the leader until the stream ends.
 func (s *Store) sendBatches(stream metapb.Meta_ForwardClient, streamEnded <-chan error) error {
-	next := time.After(cadence.Until(reportEvery))
+	next := cadence.After(s.ctx, reportEvery)
 	for {
 		_, changed := s.indexes.urgent.get()
 		if err := stream.Send(s.newReport()); err != nil {
@@ -63,7 +62,7 @@ func (s *Store) sendBatches(stream metapb.Meta_ForwardClient, streamEnded <-chan
 			case <-changed:
 				break batches
 			case <-next:
-				next = time.After(cadence.Until(reportEvery))
+				next = cadence.After(s.ctx, reportEvery)
 				break batches
 			}
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -74,6 +75,8 @@ type Config struct {
 	HasCommittedRetained func() bool
 	// Clock dates the commands, and its wall clock stamps them. Nil stands for time.Now.
 	Clock *steady.Clock
+	// Offset shifts the periodic tasks.
+	Offset cadence.Offset
 	// Logger and Metrics may be nil.
 	Logger  *slog.Logger
 	Metrics *metrics.Registry

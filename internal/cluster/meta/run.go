@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -68,7 +67,7 @@ func (s *Store) run() {
 			s.endLeaderSession()
 		}
 		s.runStep(time.Now())
-		s.election.silence.interval = cadence.Until(s.chooseInterval())
+		s.election.silence.interval = s.cfg.Offset.Until(s.chooseInterval())
 	}
 }
 

@@ -138,7 +138,7 @@ func newStore(cfg Config) *Store {
 	s.payloads = payloadfile.New(cfg.Disk.FS(), s.path(payloadFile), s.log)
 	s.clock.steady = s.cfg.Clock
 	s.proposer = newProposer(&s.cfg, &s.clock)
-	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.ctx, s.cancel = context.WithCancel(cfg.Offset.Attach(context.Background()))
 	s.counters.register(cfg.Metrics)
 	return s
 }

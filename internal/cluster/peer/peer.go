@@ -21,6 +21,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -67,6 +68,8 @@ type Config struct {
 	OnDuplicate func(error)
 	Logger      *slog.Logger
 	Metrics     *metrics.Registry
+	// Offset shifts the periodic tasks.
+	Offset cadence.Offset
 
 	// HandshakeTimeout limits TLS and proof together (5 s).
 	HandshakeTimeout time.Duration

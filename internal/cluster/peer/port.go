@@ -94,7 +94,7 @@ func New(c Config) (*Port, error) {
 		clients: map[message.NodeID]*grpc.ClientConn{}, listeners: map[Kind]*streamListener{},
 	}
 	p.links.Store(&map[message.NodeID]*link{})
-	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(c.Offset.Attach(context.Background()))
 	p.callbacks.Start(func(run func()) { p.spawn(run) })
 	return p, nil
 }

@@ -81,7 +81,7 @@ func New(cfg Config) *Service {
 func (s *Service) Run(ctx context.Context) {
 	defer context.AfterFunc(ctx, s.stop)()
 	emptied := map[state.Replica]bool{}
-	for cadence.Sleep(s.ctx, removedInterval) {
+	for cadence.Sleep(ctx, removedInterval) {
 		s.finishRemoved(emptied)
 		s.cfg.Groups.ReturnCounters(s.listMemberIDs())
 	}

@@ -165,7 +165,7 @@ func (m *Manager) Run(ctx context.Context) {
 			m.cfg.Queues.ReturnJobs()
 			m.reviewAccounts()
 			m.tickPartitions()
-			tick = time.After(cadence.Until(tickInterval))
+			tick = cadence.After(ctx, tickInterval)
 		case <-ctx.Done():
 		}
 	}

@@ -183,7 +183,7 @@ func (m *Manager) Run(ctx context.Context) {
 		}
 		select {
 		case <-m.woken:
-		case <-time.After(cadence.Until(sweepInterval)):
+		case <-cadence.After(ctx, sweepInterval):
 		case <-ctx.Done():
 		}
 	}
