@@ -117,9 +117,7 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 
 // replaceDead crashes nodes, removes them from the cluster, and lets them join again later.
 func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) {
-	holders := map[*simulation.Node]message.NodeID{}
 	for _, n := range dead {
-		holders[n] = findCurrentHolder(n)
 		pick(rng, n.Kill, n.PowerOff)()
 		n.ShutOutClients(true)
 	}
@@ -132,14 +130,6 @@ func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) 
 		alive = []*simulation.Node{w.giveUp(dead, pick(rng, alive...))}
 	} else {
 		w.remove(dead[0], alive, rng)
-	}
-	if p, ok := alive[0].Inspect(); ok {
-		for n, holder := range holders {
-			m, isMember := p.Meta.Member(holder)
-			if isMember && !slices.ContainsFunc(dead, func(d *simulation.Node) bool { return d.FullName() == m.Name }) {
-				w.timeline.amend(s.kind, n, func(f *record.Fault) { f.Copied = append(f.Copied, n.Name) })
-			}
-		}
 	}
 	time.Sleep(between(rng, 0, 4*time.Second))
 	for _, n := range dead {

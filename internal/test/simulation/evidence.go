@@ -30,7 +30,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return record.Evidence{
-		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Loans: slices.Clone(e.Loans), Drops: slices.Clone(e.Drops),
+		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
 	}
 }
@@ -74,18 +74,13 @@ func (w *witness) recordPlacement(s *state.Session) {
 	defer e.mu.Unlock()
 	p := record.Placement{At: h.Now(), SeenBy: w.n.Name, Client: s.ID.ClientID, Owner: e.names[s.Owner], Forgotten: s.Forgotten}
 	for _, source := range s.Sources {
-		hasSameName := func(q state.CopiedQueue) bool { return e.names[q.Node] == e.names[source.Node] } // a replacement has another id
-		if p.Sources = append(p.Sources, e.names[source.Node]); !source.Copied && slices.ContainsFunc(s.Copied, hasSameName) {
-			p.Returned = append(p.Returned, e.names[source.Node])
-		}
+		p.Sources = append(p.Sources, e.names[source.Node])
 	}
+	var copied []string
 	for _, q := range s.Copied {
-		p.Copied = append(p.Copied, e.names[q.Node])
+		copied = append(copied, e.names[q.Node])
 	}
-	text := fmt.Sprintf("owner %s, sources %v, copied %v, forgotten %d", p.Owner, p.Sources, p.Copied, p.Forgotten)
-	if len(p.Returned) > 0 {
-		text += fmt.Sprintf(", returned %v", p.Returned)
-	}
+	text := fmt.Sprintf("owner %s, sources %v, copied %v, forgotten %d", p.Owner, p.Sources, copied, p.Forgotten)
 	if w.placed[p.Client] == text {
 		return
 	}
@@ -126,8 +121,10 @@ func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.Add(to.ClientID, "lent %s from %s to %s", unpad(m.Payload), w.n.Name, e.names[to.Node])
-	e.Loans = append(e.Loans, record.Loan{At: h.Now(), Lender: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload))})
+	h.Add(to.ClientID, "dispatched %s from %s to %s", unpad(m.Payload), w.n.Name, e.names[to.Node])
+	e.Dispatches = append(e.Dispatches, record.Dispatch{
+		At: h.Now(), Dispatcher: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload)),
+	})
 }
 
 func (w *witness) OnRefused(by dispatch.Member, m *message.Message) {

@@ -11,54 +11,26 @@ import (
 // Result is the verdict on one run.
 type Result struct {
 	Findings []record.Finding
-	// Excused counts the violations that each allowance has covered.
-	Excused map[Allowance]int
-}
-
-// rule grants an excuse to the violations for which the history has evidence.
-type rule[V any] struct {
-	excuse  Allowance
-	applies func(*checker, V) bool
-}
-
-// rules has the rules for each kind of violation. The first rule that applies is counted.
-type rules struct {
-	lost       []rule[delivery]
-	twice      []rule[duplicate]
-	order      []rule[swap]
-	late       []rule[delay]
-	unreleased []rule[arrival]
-	reset      []rule[reset]
-	retained   []rule[staleValue]
-	counts     []rule[imbalance]
-	will       []rule[willFault]
-}
-
-func findExcuse[V any](k *checker, violation V, allowed []rule[V]) Allowance {
-	for _, r := range allowed {
-		if r.applies(k, violation) {
-			return r.excuse
-		}
-	}
-	return noAllowance
+	// Excuses has the names of the rules that apply, for each violation that is not a finding.
+	Excuses [][]string
 }
 
 // checker has one run and indexes into it.
 type checker struct {
 	*record.Run
-	allowed    rules
+	rules      rules
 	troubles   []trouble
-	placements map[string][]placement   // by client
-	arrivals   map[string][]arrival     // by payload, in the order of time
-	entries    map[string][]entry       // likewise
-	loans      map[string][]record.Loan // likewise
+	placements map[string][]placement       // by client
+	arrivals   map[string][]arrival         // by payload, in the order of time
+	steps      map[string][]step            // likewise
+	dispatches map[string][]record.Dispatch // likewise
 	result     Result
 }
 
 func newChecker(r *record.Run) *checker {
 	k := &checker{
-		Run: r, allowed: listAllowances(), placements: indexPlacements(r), arrivals: indexArrivals(r), entries: indexEntries(r),
-		loans: indexLoans(r), result: Result{Findings: slices.Clone(r.Findings), Excused: map[Allowance]int{}},
+		Run: r, rules: newRules(), placements: indexPlacements(r), arrivals: indexArrivals(r), steps: indexSteps(r),
+		dispatches: indexDispatches(r), result: Result{Findings: slices.Clone(r.Findings)},
 	}
 	k.troubles = k.listTroubles()
 	return k
@@ -96,10 +68,10 @@ func Run(r *record.Run) Result {
 	return k.result
 }
 
-// judge counts the excuse of a violation, or reports the violation if it has none.
-func (k *checker) judge(excuse Allowance, f record.Finding) {
-	if excuse != noAllowance {
-		k.result.Excused[excuse]++
+// judge records the excuses of a violation, or reports the violation if it has none.
+func (k *checker) judge(excuses []string, f record.Finding) {
+	if len(excuses) > 0 {
+		k.result.Excuses = append(k.result.Excuses, excuses)
 		return
 	}
 	k.result.Findings = append(k.result.Findings, f)

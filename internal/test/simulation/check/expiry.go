@@ -21,7 +21,7 @@ func (k *checker) checkExpiries(p *record.Publisher) {
 		}
 		// The broker stores an expiry in whole milliseconds.
 		if age := d.At - m.First().At; m.Lifetime == 0 || age < m.Lifetime-time.Millisecond {
-			k.judge(noAllowance, record.Finding{
+			k.judge(nil, record.Finding{
 				Kind: record.KindEarly, Text: fmt.Sprintf("%s expired on %s after %v, but its lifetime is %v", m.Payload, d.Node, age, m.Lifetime),
 				Payloads: []string{m.Payload}, Clients: []string{d.Client},
 			})

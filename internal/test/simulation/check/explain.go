@@ -58,10 +58,9 @@ func formatTrail(events []record.Event, f record.Finding) string {
 	moments := slices.DeleteFunc(slices.Clone(events), func(e record.Event) bool { return !hasPayload(e) })
 	var lines []string
 	for _, e := range events {
-		isTraffic := strings.HasPrefix(e.Text, "PUB") || strings.HasPrefix(e.Text, "queued") || strings.HasPrefix(e.Text, "lent") ||
-			strings.HasPrefix(e.Text, "got ") && !strings.HasPrefix(e.Text, "got DISCONNECT")
 		isNear := len(moments) == 0 || slices.ContainsFunc(moments, func(m record.Event) bool { return (e.At - m.At).Abs() < near })
-		if hasPayload(e) || isNear && !isTraffic && (e.Who == "test" || slices.Contains(f.Clients, e.Who)) {
+		isContext := !isTraffic(e) && (e.Who == "test" || slices.Contains(f.Clients, e.Who))
+		if hasPayload(e) || isNear && isContext {
 			lines = append(lines, e.String()+"\n")
 		}
 	}
@@ -69,4 +68,13 @@ func formatTrail(events []record.Event, f record.Finding) string {
 		lines = slices.Concat(lines[:most/2], []string{"  …\n"}, lines[len(lines)-most/2:])
 	}
 	return strings.Join(lines, "")
+}
+
+// isTraffic reports whether an event is a step of some message.
+func isTraffic(e record.Event) bool {
+	verb, rest, _ := strings.Cut(e.Text, " ")
+	if verb == "got" {
+		return !strings.HasPrefix(rest, "DISCONNECT")
+	}
+	return strings.HasPrefix(verb, "PUB") || verb == "queued" || verb == "dispatched"
 }

@@ -2,6 +2,7 @@ package check
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -29,7 +30,7 @@ func (k *checker) checkProgress(d delivery) {
 	for _, s := range d.to {
 		if due := k.findDue(d, s, Patience); due < arrived && !k.belongsToOther(d, s, due) {
 			f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
-			k.judge(findExcuse(k, delay{d, s, due}, k.allowed.late), f)
+			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
 		}
 	}
 }
@@ -42,7 +43,7 @@ func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) 
 		if !s.Durable {
 			start = max(start, c.Subscribed)
 		}
-		for limit := min(c.To, k.End); start+wait < limit; start += transit / 2 {
+		for limit := min(c.To, k.End); start+wait < limit; start += transit {
 			end := k.addWork(s, start, wait)
 			isBlocked := func(n string) bool { return k.areApart(n, c.Node, start, end) || k.isSuspended(n, start, end) }
 			if end < limit && !k.areApart(c.Node, clients, start, end) && !slices.ContainsFunc(k.listCarriers(d, s, end), isBlocked) {
@@ -67,6 +68,64 @@ func (k *checker) addWork(s *record.Subscriber, start record.Time, wait time.Dur
 
 // isSuspended reports whether the settings let a node stop its work at some time in an interval.
 func (k *checker) isSuspended(node string, from, to record.Time) bool {
-	return !k.servesFully() && k.hasOutage(record.NoQuorum, node, from, to) ||
-		k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, node, from, to)
+	needsQuorum := !k.servesFully() && k.hasOutage(record.NoQuorum, node, from, to)
+	return needsQuorum || k.refusesMessages(node, from, to)
+}
+
+// refusesMessages reports whether a node was set to take no messages without a second copy, and lacked one during an interval.
+func (k *checker) refusesMessages(node string, from, to record.Time) bool {
+	return k.IsSet("message_store.without_copy", "refuse") && k.hasOutage(record.NoCopy, node, from, to)
+}
+
+// belongsToOther reports whether by_topic had assigned the topic of a job to another member while the job was waiting. That member
+// has received the topic, or is on a node that could not store it or was letting it finish before a stop.
+func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due record.Time) bool {
+	if !k.IsSet("shared_subscription_policy", "by_topic") {
+		return false
+	}
+	from := due - Patience
+	isBlocked := func(n string) bool {
+		return k.wasStopped(n, due, due) || k.hasSuffered(record.Down, n, due, due) || k.hasOutage(record.NoDisk, n, from, due)
+	}
+	hasTopic := func(r record.Receipt) bool {
+		return strings.Contains(r.Payload, ":"+d.Topic+":") && r.At > from && r.At < due
+	}
+	return member != d.copies[0].by || slices.ContainsFunc(d.to, func(s *record.Subscriber) bool {
+		return s != member && (slices.ContainsFunc(k.listHosts(&s.Client, from, due), isBlocked) || slices.ContainsFunc(s.Receipts, hasTopic))
+	})
+}
+
+// hasWaitedForOutcome reports whether a node that may have delivered the message was out of reach. It has handled the message, or
+// has held the copy of a node that did, while that one was away.
+func (k *checker) hasWaitedForOutcome(d delay) bool {
+	from := d.due - Patience
+	path := k.listPath(d.delivery, d.due)
+	askers := append(k.listHosts(&d.idle.Client, d.due, d.due), path...)
+	isSuspended := func(node string) bool { return k.isSuspended(node, from, d.due) }
+	isApart := func(node string) bool {
+		return slices.ContainsFunc(askers, func(asker string) bool { return k.areApart(node, asker, from, d.due) })
+	}
+	return slices.ContainsFunc(path, isSuspended) || slices.ContainsFunc(append(k.listStandIns(d.delivery, path, d.due), path...), isApart)
+}
+
+// hasWaitedForMember reports whether the job was with a member whose connection had broken. It waits until the broker can notice that,
+// and at QoS 2 until a durable member returns [MQTT-4.8.2-4].
+func (k *checker) hasWaitedForMember(d delay) bool {
+	return slices.ContainsFunc(k.listDispatches(d.delivery, d.due), func(x record.Dispatch) bool {
+		member, arrived := d.to.find(x.Client), d.copies[0]
+		wasSent := arrived.by == member && (arrived.Dup || hasReset(&member.Client, x.At, arrived.At))
+		isBound := wasSent && member != d.idle && member.Durable && d.isAtMostOnce()
+		return slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
+			hadJob := c.Node == x.Node || c.To > x.At
+			isHeld := isBound || k.isHung(member, c, d.due)
+			return hadJob && c.From < d.due && c.To < arrived.At && k.isBroken(c) && isHeld
+		})
+	})
+}
+
+// isHung reports whether a client had left a connection open, and no later one could have told its node so in time.
+func (k *checker) isHung(s *record.Subscriber, c record.Connection, due record.Time) bool {
+	return c.IsAbandoned && !slices.ContainsFunc(s.Connections, func(next record.Connection) bool {
+		return next.From >= c.To && next.Accepted < due-Patience && !k.areApart(next.Node, c.Node, next.Accepted, due)
+	})
 }

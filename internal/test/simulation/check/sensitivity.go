@@ -27,7 +27,7 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 	counts := map[invention]uint64{}
 	try := func(kind invention, check func()) {
 		if counts[kind]++; (counts[kind]+r.Seed)%inventionStride == 0 {
-			k.result = Result{Excused: map[Allowance]int{}}
+			k.result = Result{}
 			check()
 			report(kind, k.result)
 		}

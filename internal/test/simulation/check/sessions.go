@@ -12,12 +12,17 @@ import (
 func (k *checker) checkReleases(s *record.Subscriber) {
 	for _, r := range s.Receipts {
 		if r.Unreleased {
-			k.judge(findExcuse(k, arrival{r, s}, k.allowed.unreleased), record.Finding{
+			k.judge(findExcuses(k, arrival{r, s}, k.rules.unreleased), record.Finding{
 				Kind: record.KindUnreleased, Text: fmt.Sprintf("%s has no PUBREL for %s", s.ID, r.Payload),
 				Payloads: []string{r.Payload}, Clients: []string{s.ID},
 			})
 		}
 	}
+}
+
+// wasOpenOnLostDisk reports whether every record of an exchange was destroyed.
+func (k *checker) wasOpenOnLostDisk(a arrival) bool {
+	return slices.ContainsFunc(append(k.listRecords(&a.by.Client, sent, a.At), a.asStep()), k.isDestroyed)
 }
 
 // reset is a connection on which a durable client found no session.
@@ -29,12 +34,28 @@ type reset struct {
 func (k *checker) checkResets(client *record.Client) {
 	for _, c := range client.Connections {
 		if c.Reset {
-			k.judge(findExcuse(k, reset{c, client}, k.allowed.reset), record.Finding{
+			k.judge(findExcuses(k, reset{c, client}, k.rules.reset), record.Finding{
 				Kind: record.KindSession, Text: fmt.Sprintf("the session of %s was missing at %.3f", client.ID, c.Accepted.Seconds()),
 				Payloads: []string{"the session is gone"}, Clients: []string{client.ID},
 			})
 		}
 	}
+}
+
+// wasResetAnnounced requires that the cluster decided on a reset of this session, because former owners were out of reach.
+func (k *checker) wasResetAnnounced(r reset) bool {
+	var since record.Time // the last connection that found the session
+	for _, c := range r.client.Connections {
+		if c.Accepted < r.From && !c.Reset {
+			since = c.From
+		}
+	}
+	return slices.ContainsFunc(k.placements[r.client.ID], func(p placement) bool {
+		isMissing := func(n string) bool {
+			return k.skipsSources() || k.areApart(n, p.Owner, p.At-transit, p.At) || k.hasSuffered(record.Removed, n, 0, p.At)
+		}
+		return p.Overlaps(since, r.Accepted) && p.Forgotten != 0 && slices.ContainsFunc(p.Sources, isMissing)
+	})
 }
 
 // staleValue is a retained message, or nil, that is older than the last acknowledged one.
@@ -53,9 +74,23 @@ func (k *checker) checkRetained(p *record.Publisher) {
 		}
 	}
 	if v.last != nil {
-		k.judge(findExcuse(k, v, k.allowed.retained), record.Finding{
+		k.judge(findExcuses(k, v, k.rules.retained), record.Finding{
 			Kind: record.KindRetained, Text: fmt.Sprintf("%q is retained, but %s was acknowledged later", k.Retained[v.last.Topic], v.last.Payload),
 			Payloads: []string{v.last.Topic}, Clients: []string{p.ID},
 		})
 	}
+}
+
+func (k *checker) wasRetainedInLostMetadata(v staleValue) bool {
+	return k.hasLostMetadata(v.last.Last().Node, v.last.Acknowledged)
+}
+
+// wasRetainedByWrongClock reports whether only the clocks could order two values, and one of them had been set.
+func (k *checker) wasRetainedByWrongClock(v staleValue) bool {
+	if v.value == nil || !k.servesAlone() {
+		return false
+	}
+	from, to := v.value.First().At, v.last.Acknowledged
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool { return f.Has(record.ClockStep) && f.From < to }) &&
+		slices.ContainsFunc(k.Outages, func(o record.Outage) bool { return o.Lack == record.NoQuorum && o.Overlaps(from, to) })
 }

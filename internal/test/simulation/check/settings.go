@@ -7,7 +7,10 @@ func (k *checker) servesAlone() bool {
 	return k.IsSet("allow_register_during_netsplit", "on") || k.IsSet("allow_publish_during_netsplit", "on")
 }
 
-// servesFully reports whether it accepts both.
+// maySplit reports whether two nodes can both work without contact. Each node of a pair delivers its queues without the other.
+func (k *checker) maySplit() bool { return k.servesAlone() || k.Nodes == 2 }
+
+// servesFully reports whether a node without a majority accepts both clients and their messages.
 func (k *checker) servesFully() bool {
 	return k.IsSet("allow_register_during_netsplit", "on") && k.IsSet("allow_publish_during_netsplit", "on")
 }

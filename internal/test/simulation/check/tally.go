@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// maxAllowedShare is the percentage of the invented faults of one kind that the allowances must stay below.
+	// maxAllowedShare is the percentage of the invented faults of one kind that the rules must stay below.
 	maxAllowedShare = 5
 	// minRuns is the number of runs from which that percentage is meaningful.
 	minRuns = 40
@@ -20,29 +20,32 @@ const (
 // Tally sums the results of runs, and measures the sensitivity of the checker on those that passed. Its zero value is empty.
 type Tally struct {
 	runs, failed, messages, wills int
-	excused                       map[Allowance]int
+	usage                         map[string]usage // by the name of the rule
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
 }
 
+// usage counts the violations that a rule has excused, those among them to which no other rule applied, and the runs with the latter.
+type usage struct{ used, sole, runs int }
+
 // sample counts the verdicts on invented faults of one kind.
 type sample struct {
 	total, noticed, allowed int
-	excused                 map[Allowance]int
+	excused                 map[string]int // by the name of the rule
 }
 
 type samples map[invention]*sample
 
 func (all samples) add(kind invention, verdict Result) {
 	if all[kind] == nil {
-		all[kind] = &sample{excused: map[Allowance]int{}}
+		all[kind] = &sample{excused: map[string]int{}}
 	}
 	s := all[kind]
 	s.total++
 	s.noticed += len(verdict.Findings)
-	for excuse := range verdict.Excused {
-		s.excused[excuse]++
-		s.allowed++
+	s.allowed += len(verdict.Excuses)
+	for _, name := range slices.Concat(verdict.Excuses...) {
+		s.excused[name]++
 	}
 }
 
@@ -51,15 +54,13 @@ func (s *sample) percent(n int) float64 { return 100 * float64(n) / float64(s.to
 // Add counts a run with its result.
 func (t *Tally) Add(r *record.Run, result Result) {
 	if t.runs++; t.runs == 1 {
-		t.excused, t.invented, t.planned = map[Allowance]int{}, samples{}, samples{}
+		t.usage, t.invented, t.planned = map[string]usage{}, samples{}, samples{}
 	}
 	for _, p := range r.Publishers {
 		t.messages += len(p.Messages)
 	}
 	t.wills += len(r.Devices)
-	for excuse, n := range result.Excused {
-		t.excused[excuse] += n
-	}
+	t.countUsage(result)
 	if len(result.Findings) > 0 {
 		t.failed++
 		return
@@ -72,7 +73,25 @@ func (t *Tally) Add(r *record.Run, result Result) {
 	})
 }
 
-// CheckSensitivity returns an error if the checker overlooks an invented fault, or if the allowances excuse too many.
+func (t *Tally) countUsage(result Result) {
+	isNeeded := map[string]bool{}
+	for _, names := range result.Excuses {
+		for _, name := range names {
+			u := t.usage[name]
+			u.used++
+			if len(names) == 1 {
+				u.sole++
+				if !isNeeded[name] {
+					u.runs++
+				}
+				isNeeded[name] = true
+			}
+			t.usage[name] = u
+		}
+	}
+}
+
+// CheckSensitivity returns an error if the checker overlooks an invented fault, or if the rules excuse too many.
 func (t *Tally) CheckSensitivity() error {
 	var errs []error
 	for kind, s := range t.invented {
@@ -80,12 +99,12 @@ func (t *Tally) CheckSensitivity() error {
 			errs = append(errs, fmt.Errorf("the checker overlooks %d invented %s", n, kind))
 		}
 		if share := s.percent(s.allowed); share >= maxAllowedShare && t.runs-t.failed >= minRuns {
-			errs = append(errs, fmt.Errorf("the allowances excuse %.1f %% of invented %s; the limit is %d %%", share, kind, maxAllowedShare))
+			errs = append(errs, fmt.Errorf("the rules excuse %.1f %% of invented %s; the limit is %d %%", share, kind, maxAllowedShare))
 		}
 	}
 	for kind, s := range t.planned {
 		if s.allowed > 0 {
-			errs = append(errs, fmt.Errorf("the allowances excuse %d invented %s in plans with only planned stops", s.allowed, kind))
+			errs = append(errs, fmt.Errorf("the rules excuse %d invented %s in plans with only planned stops", s.allowed, kind))
 		}
 	}
 	return errors.Join(errs...)
@@ -94,8 +113,10 @@ func (t *Tally) CheckSensitivity() error {
 func (t *Tally) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d runs, %d failed, %d messages, %d wills\n", t.runs, t.failed, t.messages, t.wills)
-	for _, excuse := range slices.Sorted(maps.Keys(t.excused)) {
-		fmt.Fprintf(&b, "%8d × %v\n", t.excused[excuse], excuse)
+	fmt.Fprintf(&b, "%-22s %-10s %8s %8s %8s\n", "rule", "label", "used", "alone", "in runs")
+	for _, r := range listRules() {
+		u := t.usage[r.Name]
+		fmt.Fprintf(&b, "%-22s %-10s %8d %8d %8d\n", r.Name, r.Label, u.used, u.sole, u.runs)
 	}
 	t.invented.format(&b, "")
 	t.planned.format(&b, " with only planned stops")
@@ -105,7 +126,7 @@ func (t *Tally) String() string {
 func (all samples) format(b *strings.Builder, scope string) {
 	for _, kind := range slices.Sorted(maps.Keys(all)) {
 		s := all[kind]
-		fmt.Fprintf(b, "%d invented %s%s: allowances excuse %.2f %%\n", s.total, kind, scope, s.percent(s.allowed))
+		fmt.Fprintf(b, "%d invented %s%s: the rules excuse %.2f %%\n", s.total, kind, scope, s.percent(s.allowed))
 		for _, excuse := range slices.Sorted(maps.Keys(s.excused)) {
 			fmt.Fprintf(b, "%8.2f %% %v\n", s.percent(s.excused[excuse]), excuse)
 		}

@@ -40,7 +40,7 @@ func (k *checker) checkWill(d *record.Device) {
 		for _, s := range k.listWatchers() {
 			f.Clients = append(f.Clients, s.ID)
 		}
-		k.judge(findExcuse(k, willFault{d, kind, copies}, k.allowed.will), f)
+		k.judge(findExcuses(k, willFault{d, kind, copies}, k.rules.will), f)
 	}
 	for _, s := range k.listWatchers() {
 		if copies, _ := k.findArrivals(d.Will, audience{s}); len(copies) > 1 {
@@ -112,5 +112,51 @@ func (k *checker) isWillLate(d *record.Device) bool {
 // hasBegunToStop reports whether a planned stop began while a packet that was sent at some time, or the end of its connection, was on
 // its way.
 func (k *checker) hasBegunToStop(node string, at record.Time) bool {
-	return k.wasStopped(node, at, at+transit/4) && !k.wasStopped(node, at-transit, at-transit)
+	return k.wasStopped(node, at, at+transit) && !k.wasStopped(node, at-transit, at-transit)
+}
+
+// wasWillInLostMetadata reports whether the record that decides about a will was lost: of its publication, of its client's return, or
+// of the will itself.
+func (k *checker) wasWillInLostMetadata(w willFault) bool {
+	switch {
+	case w.kind == record.KindWillTwice:
+		return k.hasTrouble(w.copies[0].At, w.copies[1].At, func(t trouble) bool { return k.hasSurvivorMissed(t, w.copies[0].At) })
+	case w.isAfterReturn():
+		return k.hasLostMetadata(w.Connections[len(w.Connections)-1].Node, w.Returned)
+	default:
+		return w.kind == record.KindWillLost && (k.hasLostMetadata(w.Node, w.Began) || k.hasLostMetadata(w.Node, w.Ended+w.Delay))
+	}
+}
+
+// wasWillOutcomeHidden reports whether a trouble began before a majority knew of a DISCONNECT, or of the publication of a will.
+func (k *checker) wasWillOutcomeHidden(w willFault) bool {
+	isHidden := func(node string, from, at record.Time) bool {
+		return k.isImpaired(node, from, k.findShared(node, from, at))
+	}
+	if w.kind == record.KindWillTwice {
+		first := w.copies[0]
+		from := min(w.Ended, first.At)
+		return isHidden(w.Node, from, first.At) || isHidden(first.Node, from, k.findEnd(first))
+	}
+	return w.kind == record.KindWillUnwanted && !w.isAfterReturn() && isHidden(w.Node, w.Began, w.Ended)
+}
+
+// findShared returns the time by which a majority knew what a node had done during an interval. Nothing is recorded while that node has no
+// quorum, or while a disk fails.
+func (k *checker) findShared(node string, from, to record.Time) record.Time {
+	shared := to
+	for _, o := range k.Outages {
+		lacksQuorum := o.Lack == record.NoQuorum && o.Node == node
+		if o.Overlaps(from, to+WillMargin) && (lacksQuorum || o.Lack == record.NoDisk) {
+			shared = max(shared, o.To)
+		}
+	}
+	return shared + WillMargin
+}
+
+// hasReturnedToOtherSide reports whether a device came back while a node that serves alone could not know that.
+func (k *checker) hasReturnedToOtherSide(w willFault) bool {
+	return w.isAfterReturn() && k.servesAlone() && slices.ContainsFunc(w.Connections, func(c record.Connection) bool {
+		return k.isImpaired(c.Node, w.Ended, w.Returned+w.Delay+WillMargin)
+	})
 }

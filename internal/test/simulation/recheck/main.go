@@ -5,7 +5,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/check"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -21,9 +23,35 @@ func main() {
 	}
 }
 
-func checkFiles(paths []string, explains, printsEvents bool) error {
+// listHistories replaces each directory by the histories in it.
+func listHistories(args []string) (paths []string, err error) {
+	for _, arg := range args {
+		info, err := os.Stat(arg)
+		if err != nil {
+			return nil, err
+		}
+		if !info.IsDir() {
+			paths = append(paths, arg)
+			continue
+		}
+		names, err := fs.Glob(os.DirFS(arg), "*.json.gz")
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			paths = append(paths, filepath.Join(arg, name))
+		}
+	}
 	if len(paths) == 0 {
-		return errors.New("no history given; usage: recheck [-explain | -events] FILE [FILE ...]")
+		return nil, errors.New("no history found; usage: recheck [-explain | -events] PATH [PATH ...]")
+	}
+	return paths, nil
+}
+
+func checkFiles(args []string, explains, printsEvents bool) error {
+	paths, err := listHistories(args)
+	if err != nil {
+		return err
 	}
 	var tally check.Tally
 	var failure error

@@ -27,8 +27,6 @@ type Fault struct {
 	Effects      []Effect
 	// Nodes are affected directly. Peers are the hosts at the other end of a cut; "client" stands for all clients.
 	Nodes, Peers []string
-	// Copied are those of the removed nodes whose second copy was current, on a node that has stayed a member.
-	Copied []string
 }
 
 // Has reports whether the fault has one of the effects.
@@ -40,8 +38,8 @@ func (f Fault) Has(effects ...Effect) bool {
 type Evidence struct {
 	Entries    []Entry
 	Merges     []Merge
-	Loans      []Loan
-	Refusals   []Entry // of QoS 0 messages for a group, which then go to another member
+	Dispatches []Dispatch `json:"Loans"` // the name in older histories
+	Refusals   []Entry    // of QoS 0 messages for a group, which then go to another member
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
@@ -66,10 +64,11 @@ type Counts struct {
 	Accepted, Waiting, Retrying, InFlight, Completed, Dead, Dropped, Moved int
 }
 
-// Loan says that the partition on Lender has lent a job to a member on Node.
-type Loan struct {
-	At                            Time
-	Lender, Node, Client, Payload string
+// Dispatch says that the partition on Dispatcher has dispatched a job to a member on Node.
+type Dispatch struct {
+	At                    Time
+	Dispatcher            string `json:"Lender"` // the name in older histories
+	Node, Client, Payload string
 }
 
 // Drop is a loss that a node has counted. Client and Payload are empty if the node did not name them.
@@ -84,12 +83,8 @@ type Placement struct {
 	SeenBy, Client, Owner string
 	// Sources are the former owners that may still have messages.
 	Sources []string
-	// Copied are the former owners whose messages were fetched from a second copy.
-	Copied []string
 	// Forgotten changes when the cluster decides to tell the client to discard its messages in flight.
 	Forgotten uint64
-	// Returned are those of Copied that have owned the session again since.
-	Returned []string
 }
 
 // Lack is something that a running node is without.

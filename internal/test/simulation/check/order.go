@@ -1,0 +1,139 @@
+package check
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// swap is a message that arrived after one that was published later.
+type swap struct {
+	delivery
+	later delivery
+}
+
+// listFlows returns the sequences of delivered messages whose order is promised: those of one publisher, topic and QoS
+// at one subscriber. Nothing orders QoS 0 across a publisher's connections, and a group has an order only by_topic,
+// among the jobs that have passed through the same partitions.
+func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
+	type key struct {
+		from, to, topic, route string
+		qos                    byte
+		connection             int
+	}
+	index := map[key]int{}
+	for _, d := range deliveries {
+		if len(d.copies) == 0 || d.to.isGroup() && !k.IsSet("shared_subscription_policy", "by_topic") {
+			continue
+		}
+		if a := d.copies[0]; !a.by.Durable && len(d.Attempts) > 1 && d.First().At < a.by.Connections[a.Connection].Subscribed {
+			continue // it was published before the subscription, and arrived only because it was resent
+		}
+		f := key{from: d.from.ID, to: d.copies[0].by.ID, topic: d.Topic, route: k.describeRoute(d), qos: d.QoS}
+		if d.QoS == 0 {
+			f.connection = d.First().Connection
+		}
+		if _, ok := index[f]; !ok {
+			index[f], flows = len(flows), append(flows, nil)
+		}
+		flows[index[f]] = append(flows[index[f]], d)
+	}
+	return flows
+}
+
+// checkOrder compares each message with the later one that arrived first.
+func (k *checker) checkOrder(flow []delivery) {
+	earliest := flow[len(flow)-1]
+	for _, d := range slices.Backward(flow) {
+		if d.copies[0].Position <= earliest.copies[0].Position {
+			earliest = d
+			continue
+		}
+		if slices.ContainsFunc(d.copies, func(a arrival) bool { return a.by == d.copies[0].by && a.Position < earliest.copies[0].Position }) {
+			continue // a client that delivers at PUBREL has got a duplicate late, which checkDuplicates judges
+		}
+		f := d.describe(record.KindOrder, "%s got %s after %s", d.copies[0].by.ID, d.Payload, earliest.Payload)
+		f.Payloads = append(f.Payloads, earliest.Payload)
+		k.judge(findExcuses(k, swap{d, earliest}, k.rules.order), f)
+	}
+}
+
+// describeRoute names the partitions and members that a delivered job has passed.
+func (k *checker) describeRoute(d delivery) string {
+	var stops []string
+	for _, x := range k.listDispatches(d, d.copies[0].At) {
+		stops = append(stops, d.First().Node, d.Last().Node, x.Dispatcher, x.Client)
+	}
+	for _, r := range k.Refusals {
+		if d.to.isGroup() && r.Payload == d.Payload {
+			stops = append(stops, r.Node, r.Client)
+		}
+	}
+	return strings.Join(stops, " ")
+}
+
+// haveParted reports whether the later message was queued first, or could be sent while the earlier one was withheld or in another queue.
+// Two messages that stay side by side have no excuse.
+func (k *checker) haveParted(s swap) bool {
+	overtaken := s.later.copies[0]
+	own, stops := k.listSteps(s.delivery, overtaken.At, queued), k.listSteps(s.later, overtaken.At, queued)
+	if len(stops) == 0 { // a queue that reads from a spool leaves no entry
+		return s.First().Node != s.later.Last().Node
+	}
+	isWithheld := len(k.listSteps(s.delivery, overtaken.At, withheld)) > len(k.listSteps(s.later, overtaken.At, withheld))
+	if isWithheld || len(own) == 0 || compareSteps(own[0], stops[0]) > 0 {
+		return true
+	}
+	arrived := s.copies[0]
+	hasFollowed := slices.ContainsFunc(k.listSteps(s.delivery, arrived.At, queued), func(x step) bool { return x.node == arrived.Node })
+	return hasFollowed && slices.ContainsFunc(stops, func(stop step) bool {
+		if overtaken.Dup { // any of its nodes may have sent it first [MQTT-4.4.0-1]
+			return findNodeBefore(own, stop) != stop.node
+		}
+		stop.at = max(stop.at, overtaken.by.Connections[overtaken.Connection].Accepted-k.Delay)
+		return stop.node == overtaken.Node && findNodeBefore(own, stop) != stop.node
+	})
+}
+
+// findNodeBefore returns the node of the last step before another one, or "".
+func findNodeBefore(steps []step, limit step) (node string) {
+	for _, s := range steps {
+		if compareSteps(s, limit) < 0 {
+			node = s.node
+		}
+	}
+	return node
+}
+
+// wasUnanswered reports whether the message had been refused, dropped or left without an answer when the later one was sent. MQTT lets
+// a publisher continue then, and resend the message afterwards.
+func (k *checker) wasUnanswered(s swap) bool {
+	from, to := s.First().At, s.copies[0].At
+	isResent := len(s.Attempts) > 1 && s.Last().At >= s.later.First().At
+	isOpen := s.Acknowledged == record.Never || isResent
+	isDisturbed := slices.ContainsFunc(k.listPath(s.delivery, to), func(n string) bool { return k.isImpaired(n, from, to) })
+	hasCause := isDisturbed || k.hasSmallBuffers() || k.wasDroppedAtLimit(s.delivery)
+	return s.QoS > 0 && isOpen && hasCause && k.haveParted(s)
+}
+
+// wasOvertakenOutOfReach reports whether the message waited on or for a node that a fault or a setting had separated from the later one.
+func (k *checker) wasOvertakenOutOfReach(s swap) bool {
+	from, to := s.later.First().At-transit, s.later.copies[0].At
+	own, later := k.listPath(s.delivery, to), k.listPath(s.later, to)
+	own = append(own, k.listStandIns(s.delivery, own, to)...)
+	return k.haveParted(s) && slices.ContainsFunc(own, func(node string) bool {
+		return slices.ContainsFunc(later, func(other string) bool {
+			isApart := k.hasTrouble(from, to, func(t trouble) bool { return k.keepsApart(t, node, other, from, to) && !s.hasBypassed(t) })
+			isSkipped := k.skipsSources() || k.refusesMessages(node, from, to) || k.refusesMessages(other, from, to)
+			return node != other && (isApart || isSkipped)
+		})
+	})
+}
+
+// hasBypassed reports whether the message arrived right after the later one, while a node was still down. It has not waited for that node.
+func (s swap) hasBypassed(t trouble) bool {
+	arrived := s.copies[0].At
+	isDown := t.Has(record.Down) && !t.Has(record.Removed) && !t.hits(s.copies[0].Node)
+	return isDown && t.From < s.later.First().At && arrived < t.repaired && arrived < s.later.copies[0].At+transit
+}
