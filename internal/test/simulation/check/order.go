@@ -119,16 +119,26 @@ func (k *checker) wasUnanswered(s swap) bool {
 
 // wasOvertakenOutOfReach reports whether the message waited on or for a node that a fault or a setting had separated from the later one.
 func (k *checker) wasOvertakenOutOfReach(s swap) bool {
-	from, to := s.later.First().At-transit, s.later.copies[0].At
+	from, to := s.later.First().At, s.later.copies[0].At
 	own, later := k.listPath(s.delivery, to), k.listPath(s.later, to)
 	own = append(own, k.listStandIns(s.delivery, own, to)...)
-	return k.haveParted(s) && slices.ContainsFunc(own, func(node string) bool {
+	return k.haveParted(s) && !k.shareOnePath(s) && slices.ContainsFunc(own, func(node string) bool {
 		return slices.ContainsFunc(later, func(other string) bool {
 			isApart := k.hasTrouble(from, to, func(t trouble) bool { return k.keepsApart(t, node, other, from, to) && !s.hasBypassed(t) })
 			isSkipped := k.skipsSources() || k.refusesMessages(node, from, to) || k.refusesMessages(other, from, to)
 			return node != other && (isApart || isSkipped)
 		})
 	})
+}
+
+// shareOnePath reports whether both messages went from the same disk to the same queue, and the earlier one was not withheld there.
+// A fault delays them together then.
+func (k *checker) shareOnePath(s swap) bool {
+	from, to := s.First().At, s.later.copies[0].At
+	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
+	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)
+	isSameDisk := len(origins) == 1 && !k.hasSuffered(record.Removed, origins[0], from, to)
+	return isSameDisk && len(hosts) == 1 && !s.to.isGroup() && len(k.listSteps(s.delivery, to, withheld)) == 0
 }
 
 // hasBypassed reports whether the message arrived right after the later one, while a node was still down. It has not waited for that node.

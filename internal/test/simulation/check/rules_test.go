@@ -92,6 +92,10 @@ func listDuplicateExamples() []example {
 }
 
 func listOtherExamples() []example {
+	overtakeInCut := func(s story) {
+		s.overtake().disturb("n1", record.Cut).Faults[0].From = 89 * sec
+		s.pub.Messages[9].Attempts[0].Node = "n2"
+	}
 	return []example{
 		{"order/unanswered",
 			func(s story) {
@@ -100,8 +104,11 @@ func listOtherExamples() []example {
 			},
 			func(s story) { s.pub.Messages[8].Acknowledged = 91 * sec }},
 		{"order/unreachable", // both messages were in one queue, in order
-			func(s story) { s.overtake().disturb("n1", record.Cut).Faults[0].From = 89 * sec },
+			overtakeInCut,
 			func(s story) { s.Entries[8].At = 90*sec + ms }},
+		{"order/unreachable", // both came from the same node
+			overtakeInCut,
+			func(s story) { s.pub.Messages[9].Attempts[0].Node = "n1" }},
 		{"late/unreachable",
 			func(s story) { s.delayJob().disturb("n1", record.Cut).Faults[0].Peers = []string{"n3"} },
 			func(s story) { s.Faults[0].Nodes = []string{"n4"} }},
