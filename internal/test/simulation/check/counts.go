@@ -37,9 +37,9 @@ func (k *checker) wasCountedOnLostDisk(b imbalance) bool {
 	return b.isWithin(func(d delivery) bool { return slices.ContainsFunc(k.listSteps(d, k.End), k.isDestroyed) })
 }
 
-// wasCountedOnBothSides permits one count for each job whose outcome a fault hid. Each node counts on its own, so two can count that
+// wasCountedWithoutOutcome permits one count for each job whose outcome a fault hid. Each node counts on its own, so two can count that
 // outcome, or none.
-func (k *checker) wasCountedOnBothSides(b imbalance) bool {
+func (k *checker) wasCountedWithoutOutcome(b imbalance) bool {
 	return b.isWithin(func(d delivery) bool {
 		steps := k.listSteps(d, k.End)
 		isRepeated := slices.ContainsFunc(steps, func(first step) bool {

@@ -199,7 +199,8 @@ func (k *checker) hasLostMetadata(node string, at record.Time) bool {
 		isUnshared := at > t.From-WillMargin || k.isImpaired(node, at, at+transit) || k.hasOutage(record.NoQuorum, node, at, at)
 		losesJournal := t.Has(record.Removed) && t.hits(node) && k.servesAlone()
 		losesUnshared := t.Has(record.MetadataLost) || losesJournal
-		return t.Has(record.Wiped) || k.hasSurvivorMissed(t, at) || isUnshared && losesUnshared
+		losesShared := t.Has(record.Wiped) || k.hasSurvivorMissed(t, at)
+		return losesShared || isUnshared && losesUnshared
 	})
 }
 

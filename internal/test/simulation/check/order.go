@@ -106,23 +106,12 @@ func findNodeBefore(steps []step, limit step) (node string) {
 	return node
 }
 
-// wasUnanswered reports whether the message had been refused, dropped or left without an answer when the later one was sent. MQTT lets
-// a publisher continue then, and resend the message afterwards.
-func (k *checker) wasUnanswered(s swap) bool {
-	from, to := s.First().At, s.copies[0].At
-	isResent := len(s.Attempts) > 1 && s.Last().At >= s.later.First().At
-	isOpen := s.Acknowledged == record.Never || isResent
-	isDisturbed := slices.ContainsFunc(k.listPath(s.delivery, to), func(n string) bool { return k.isImpaired(n, from, to) })
-	hasCause := isDisturbed || k.hasSmallBuffers() || k.wasDroppedAtLimit(s.delivery)
-	return s.QoS > 0 && isOpen && hasCause && k.haveParted(s)
-}
-
 // wasOvertakenOutOfReach reports whether the message waited on or for a node that a fault or a setting had separated from the later one.
 func (k *checker) wasOvertakenOutOfReach(s swap) bool {
 	from, to := s.later.First().At, s.later.copies[0].At
 	own, later := k.listPath(s.delivery, to), k.listPath(s.later, to)
 	own = append(own, k.listStandIns(s.delivery, own, to)...)
-	return k.haveParted(s) && !k.shareOnePath(s) && slices.ContainsFunc(own, func(node string) bool {
+	return k.haveParted(s) && !k.haveOnePath(s) && slices.ContainsFunc(own, func(node string) bool {
 		return slices.ContainsFunc(later, func(other string) bool {
 			isApart := k.hasTrouble(from, to, func(t trouble) bool { return k.keepsApart(t, node, other, from, to) && !s.hasBypassed(t) })
 			isSkipped := k.skipsSources() || k.refusesMessages(node, from, to) || k.refusesMessages(other, from, to)
@@ -131,9 +120,9 @@ func (k *checker) wasOvertakenOutOfReach(s swap) bool {
 	})
 }
 
-// shareOnePath reports whether both messages went from the same disk to the same queue, and the earlier one was not withheld there.
+// haveOnePath reports whether both messages went from the same disk to the same queue, and the earlier one was not withheld there.
 // A fault delays them together then.
-func (k *checker) shareOnePath(s swap) bool {
+func (k *checker) haveOnePath(s swap) bool {
 	from, to := s.First().At, s.later.copies[0].At
 	origins := slices.Compact(append(listOrigins(s.Message), listOrigins(s.later.Message)...))
 	hosts := k.listHosts(&s.copies[0].by.Client, from, to, origins...)

@@ -39,11 +39,11 @@ func (k *checker) checkProgress(d delivery) {
 // message was acknowledged, or record.Never.
 func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) record.Time {
 	for _, c := range s.Connections {
-		start := max(d.Acknowledged, c.Accepted)
+		ready, limit := max(d.Acknowledged, c.Accepted), min(c.To, k.End)
 		if !s.Durable {
-			start = max(start, c.Subscribed)
+			ready = max(ready, c.Subscribed)
 		}
-		for limit := min(c.To, k.End); start+wait < limit; start += transit {
+		for start := ready; start+wait < limit; start += transit {
 			end := k.addWork(s, start, wait)
 			isBlocked := func(n string) bool { return k.areApart(n, c.Node, start, end) || k.isSuspended(n, start, end) }
 			if end < limit && !k.areApart(c.Node, clients, start, end) && !slices.ContainsFunc(k.listCarriers(d, s, end), isBlocked) {

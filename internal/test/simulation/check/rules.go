@@ -31,6 +31,7 @@ const (
 	limitReset      = "Session reset"
 	limitOldData    = "Old data"
 	limitOvertaking = "Overtaking"
+	limitCounts     = "Group counts"
 )
 
 // rule is a Rule with its condition.
@@ -77,23 +78,17 @@ func newRules() rules {
 			chosen("twice/old-data", limitOldData, (*checker).hasComeFromOldData),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
 		},
-		order: []rule[swap]{
-			impossible("order/unanswered", (*checker).wasUnanswered),
-			chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach),
-		},
+		order: []rule[swap]{chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach)},
 		late: []rule[delay]{
 			impossible("late/unreachable", (*checker).hasWaitedForOutcome),
 			impossible("late/bound-job", (*checker).hasWaitedForMember),
 		},
 		unreleased: []rule[arrival]{impossible("unreleased/destroyed", (*checker).wasOpenOnLostDisk)},
 		reset:      []rule[reset]{chosen("session/reset", limitReset, (*checker).wasResetAnnounced)},
-		retained: []rule[staleValue]{
-			impossible("retained/destroyed", (*checker).wasRetainedInLostMetadata),
-			chosen("retained/split-brain", limitSplitBrain, (*checker).wasRetainedByWrongClock),
-		},
+		retained:   []rule[staleValue]{impossible("retained/destroyed", (*checker).wasRetainedInLostMetadata)},
 		counts: []rule[imbalance]{
 			impossible("counts/destroyed", (*checker).wasCountedOnLostDisk),
-			chosen("counts/split-brain", limitSplitBrain, (*checker).wasCountedOnBothSides),
+			chosen("counts/unknown-outcome", limitCounts, (*checker).wasCountedWithoutOutcome),
 		},
 		will: []rule[willFault]{
 			impossible("will/destroyed", (*checker).wasWillInLostMetadata),

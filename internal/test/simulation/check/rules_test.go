@@ -97,12 +97,6 @@ func listOtherExamples() []example {
 		s.pub.Messages[9].Attempts[0].Node = "n2"
 	}
 	return []example{
-		{"order/unanswered",
-			func(s story) {
-				s.overtake().Settings["cluster_spool_max_bytes"] = "1"
-				s.pub.Messages[8].Acknowledged = record.Never
-			},
-			func(s story) { s.pub.Messages[8].Acknowledged = 91 * sec }},
 		{"order/unreachable", // both messages were in one queue, in order
 			overtakeInCut,
 			func(s story) { s.Entries[8].At = 90*sec + ms }},
@@ -127,16 +121,10 @@ func listOtherExamples() []example {
 		{"retained/destroyed",
 			func(s story) { s.retainStale().disturb("n1", record.Down, record.MetadataLost) },
 			func(s story) { s.Faults[0].From = 110 * sec }},
-		{"retained/split-brain",
-			func(s story) {
-				s.retainStale().disturb("n1", record.ClockStep).Settings["allow_publish_during_netsplit"] = "on"
-				s.Outages = []record.Outage{{Interval: record.Interval{From: 95 * sec, To: 105 * sec}, Lack: record.NoQuorum, Node: "n1"}}
-			},
-			func(s story) { s.Faults = nil }},
 		{"counts/destroyed", // the lost disk has seen only ten jobs
 			func(s story) { s.dispatch().lackCopy("n1", 0).disturb("n1", lostDisk...).Counts.Accepted = 0 },
 			func(s story) { s.Counts.Completed = 11 }},
-		{"counts/split-brain", // only one job was open
+		{"counts/unknown-outcome", // only one job was open
 			func(s story) { s.dispatch().disturb("n2", record.Down).Counts.Completed = 11 },
 			func(s story) { s.Counts.Completed = 12 }},
 		{"will/destroyed",

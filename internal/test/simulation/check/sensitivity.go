@@ -26,7 +26,8 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 	k := newChecker(r)
 	counts := map[invention]uint64{}
 	try := func(kind invention, check func()) {
-		if counts[kind]++; (counts[kind]+r.Seed)%inventionStride == 0 {
+		counts[kind]++
+		if (counts[kind]+r.Seed)%inventionStride == 0 {
 			k.result = Result{}
 			check()
 			report(kind, k.result)
@@ -70,7 +71,8 @@ func placeAfter(a arrival) arrival {
 func placeOnNextConnection(a arrival) (arrival, bool) {
 	for i, c := range a.by.Connections {
 		if i > a.Connection && c.Accepted != record.Never {
-			a.At, a.Completed, a.Node, a.Connection = c.Accepted, c.Accepted, c.Node, i
+			a.At, a.Completed = c.Accepted, c.Accepted
+			a.Node, a.Connection = c.Node, i
 			return placeAfter(a), true
 		}
 	}

@@ -84,13 +84,3 @@ func (k *checker) checkRetained(p *record.Publisher) {
 func (k *checker) wasRetainedInLostMetadata(v staleValue) bool {
 	return k.hasLostMetadata(v.last.Last().Node, v.last.Acknowledged)
 }
-
-// wasRetainedByWrongClock reports whether only the clocks could order two values, and one of them had been set.
-func (k *checker) wasRetainedByWrongClock(v staleValue) bool {
-	if v.value == nil || !k.servesAlone() {
-		return false
-	}
-	from, to := v.value.First().At, v.last.Acknowledged
-	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool { return f.Has(record.ClockStep) && f.From < to }) &&
-		slices.ContainsFunc(k.Outages, func(o record.Outage) bool { return o.Lack == record.NoQuorum && o.Overlaps(from, to) })
-}

@@ -17,8 +17,8 @@ func (k *checker) servesFully() bool {
 
 // limitsQueues reports whether the workload can reach a limit that drops messages.
 func (k *checker) limitsQueues() bool {
-	return k.IsSet("max_offline_messages", "0", "1", "5") || k.IsSet("max_online_messages", "1", "5") || k.IsSet("max_online_bytes", "1") ||
-		k.IsSet("cluster_spool_full", "drop") && k.Settings["cluster_spool_max_bytes"] != ""
+	dropsFromSpool := k.IsSet("cluster_spool_full", "drop") && k.Settings["cluster_spool_max_bytes"] != ""
+	return dropsFromSpool || k.IsSet("max_offline_messages", "0", "1", "5") || k.IsSet("max_online_messages", "1", "5") || k.IsSet("max_online_bytes", "1")
 }
 
 // hasSmallBuffers reports whether the workload can reach a limit that refuses messages.
@@ -36,5 +36,8 @@ func (k *checker) skipsSources() bool { return k.IsSet("remote_enqueue_timeout",
 
 // isHastyAbout reports whether a timeout is so short that one lost packet causes an outage.
 func (k *checker) isHastyAbout(lack record.Lack) bool {
-	return lack == record.NoLink && k.IsSet("link_ack_timeout", "100") || lack == record.NoQuorum && k.IsSet("metadata.leader_timeout", "200ms")
+	if lack == record.NoLink {
+		return k.IsSet("link_ack_timeout", "100")
+	}
+	return lack == record.NoQuorum && k.IsSet("metadata.leader_timeout", "200ms")
 }

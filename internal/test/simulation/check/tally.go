@@ -53,9 +53,10 @@ func (s *sample) percent(n int) float64 { return 100 * float64(n) / float64(s.to
 
 // Add counts a run with its result.
 func (t *Tally) Add(r *record.Run, result Result) {
-	if t.runs++; t.runs == 1 {
-		t.usage, t.invented, t.planned = map[string]usage{}, samples{}, samples{}
+	if t.runs == 0 {
+		*t = Tally{usage: map[string]usage{}, invented: samples{}, planned: samples{}}
 	}
+	t.runs++
 	for _, p := range r.Publishers {
 		t.messages += len(p.Messages)
 	}
@@ -67,7 +68,8 @@ func (t *Tally) Add(r *record.Run, result Result) {
 	}
 	isPlanned := len(r.Faults) > 0 && !slices.ContainsFunc(r.Faults, func(f record.Fault) bool { return f.Kind != record.PlannedStop })
 	inventFaults(r, func(kind invention, verdict Result) {
-		if t.invented.add(kind, verdict); isPlanned {
+		t.invented.add(kind, verdict)
+		if isPlanned {
 			t.planned.add(kind, verdict)
 		}
 	})

@@ -106,7 +106,8 @@ func (k *checker) isWillLate(d *record.Device) bool {
 	}
 	isWatched := slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool { return s.Connections[0].Node != d.Node })
 	arrivals := k.arrivals[d.Will]
-	return death.To > deadline && isWatched && !slices.ContainsFunc(k.Faults, isOther) && (len(arrivals) == 0 || arrivals[0].At > deadline)
+	isInTime := len(arrivals) > 0 && arrivals[0].At <= deadline
+	return death.To > deadline && isWatched && !slices.ContainsFunc(k.Faults, isOther) && !isInTime
 }
 
 // hasBegunToStop reports whether a planned stop began while a packet that was sent at some time, or the end of its connection, was on

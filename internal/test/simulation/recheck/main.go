@@ -66,7 +66,8 @@ func checkFiles(args []string, explains, printsEvents bool) error {
 			}
 		}
 		result := check.Run(r)
-		if tally.Add(r, result); len(result.Findings) == 0 {
+		tally.Add(r, result)
+		if len(result.Findings) == 0 {
 			continue
 		}
 		failure = errors.New("some histories have findings")
