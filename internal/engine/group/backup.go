@@ -94,7 +94,7 @@ func (s *Summary) Merge(encoded []byte) error {
 
 // IsLeft reports whether an entry of a segment, or of an outbox for groups, is a job that no other node has taken over.
 func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
-	return !IsTally(&job.Entry) && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
+	return !isTally(&job.Entry) && !s.taken[name].Has(ticket.Time(job.Seq)) && !s.settled.Has(job.Entry.Ticket.ID)
 }
 
 // Restorer adds the jobs of a backup file to segments of their own. The run in their names stands for the file. Its last hexadecimal

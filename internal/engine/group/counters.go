@@ -119,8 +119,8 @@ func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID, store uint6
 // reasonTally marks the counters of a leaving node. They travel as the payload of a dead letter, and so arrive exactly once.
 const reasonTally = "tally"
 
-// IsTally reports whether an entry of an outbox carries counters instead of a message.
-func IsTally(e *msgstore.Entry) bool { return e.Job.Death != nil && e.Job.Death.Reason == reasonTally }
+// isTally reports whether an entry of an outbox carries counters instead of a message.
+func isTally(e *msgstore.Entry) bool { return e.Job.Death != nil && e.Job.Death.Reason == reasonTally }
 
 // takeTally moves the counters into an item. It returns nil if they are all 0.
 func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {

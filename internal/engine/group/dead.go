@@ -86,7 +86,7 @@ func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
 	return isOverLimit && p.roster != nil && !p.keepsAllDead() // without a roster, the declaration may only be unknown
 }
 
-// trimDeadLetters deletes dead letters beyond the limits, if l has the oldest ones.
+// trimDeadLetters deletes dead letters beyond the limits, if s has the oldest ones.
 func (p *partition) trimDeadLetters(tx *txn.Tx, s *segment) {
 	oldest := slices.IndexFunc(p.segments, func(s *segment) bool { return s.hasOwnDead() && s.Len() > 0 })
 	if s.isHeld || oldest < 0 || p.segments[oldest] != s {

@@ -121,15 +121,15 @@ func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stor
 	isProbe := kind == outbox.ToGroups && job.Entry.To.IsProbe()
 	needsProbe := mayBeInDurableQueue || isProbe
 	if !needsProbe {
-		m.TakeBack(tx, job, mayHaveArrived)
+		m.recoverJob(tx, job, mayHaveArrived)
 	} else if !m.probeNodes(tx, *job) {
 		job.Entry.AsProbe().End()
-		m.TakeBack(tx, job, true)
+		m.recoverJob(tx, job, true)
 	}
 }
 
-// TakeBack handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
-func (m *Manager) TakeBack(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
+// recoverJob handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
+func (m *Manager) recoverJob(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
 	p := m.findPartition(keyOf(job))
 	if isDispatched := job.Entry.To.ClientID != ""; isDispatched && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()

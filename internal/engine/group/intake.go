@@ -61,7 +61,7 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 		if err := m.EnqueueJob(tx, from, member, &d); err == nil {
 			return nil
 		}
-		m.TakeBack(tx, job, false)
+		m.recoverJob(tx, job, false)
 	}
 	m.settle(tx, e.Job.DispatchID, true)
 	return nil

@@ -42,7 +42,7 @@ func TestJobFromBeforeAWipeWaitsForItsGroup(t *testing.T) {
 		job.Entry.To.Cluster = r.cluster.ClusterID() + 1
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			r.cluster.hasEnded = true
-			r.TakeBack(tx, &job, false)
+			r.recoverJob(tx, &job, false)
 		})
 		time.Sleep(time.Hour)
 		r.cfg.Txns.Do(func(*txn.Tx) { r.cluster.hasEnded = false })

@@ -65,7 +65,7 @@ func (m *Manager) askForRoom(tx *txn.Tx, k Key, w *dispatch.Worker) {
 func (m *Manager) sendCredit(tx *txn.Tx, to message.NodeID, a *account, credit dispatch.Credit) {
 	run := m.cfg.Txns.Run()
 	if to == m.cfg.Self {
-		m.RecordCredit(tx, to, a.key, a.id.ClientID, run, credit)
+		m.recordCredit(tx, to, a.key, a.id.ClientID, run, credit)
 		return
 	}
 	n := m.notesFor(tx, to)
@@ -89,8 +89,8 @@ func readCredit(r *fields.Reader, kind uint64) (ticket.Run, dispatch.Credit) {
 	return run, credit
 }
 
-// RecordCredit applies the credit that a node has issued for one of its members.
-func (m *Manager) RecordCredit(tx *txn.Tx, from message.NodeID, k Key, clientID string, run ticket.Run, credit dispatch.Credit) {
+// recordCredit applies the credit that a node has issued for one of its members.
+func (m *Manager) recordCredit(tx *txn.Tx, from message.NodeID, k Key, clientID string, run ticket.Run, credit dispatch.Credit) {
 	if p := m.partitions[k]; p != nil {
 		if w := p.pool.Find(clientID); w != nil && w.Node == from {
 			p.pool.RecordCredit(w, run, credit)
@@ -105,15 +105,15 @@ func (m *Manager) sendSettled(tx *txn.Tx, r receipt) {
 		m.sendSettled(tx, receipt{from: node, ticket: r.ticket})
 	}
 	if r.from == m.cfg.Self {
-		m.RecordSettled(tx, r.from, r.ticket.ID)
+		m.recordSettled(tx, r.from, r.ticket.ID)
 		return
 	}
 	n := m.notesFor(tx, r.from)
 	n.settled = append(n.settled, r.ticket.ID)
 }
 
-// RecordSettled deletes the dispatched job with a ticket, because a node is done with it.
-func (m *Manager) RecordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
+// recordSettled deletes the dispatched job with a ticket, because a node is done with it.
+func (m *Manager) recordSettled(tx *txn.Tx, by message.NodeID, id ticket.ID) {
 	if !m.cfg.Outboxes.Settle(tx, by, id) && id.Run != m.cfg.Txns.Run() {
 		m.standIns.Settle(by, id)
 	}
@@ -153,11 +153,11 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 		case noteCredit, noteSlowCredit:
 			k, id := readMember(&r)
 			run, credit := readCredit(&r, kind)
-			m.RecordCredit(tx, from, k, id.ClientID, run, credit)
+			m.recordCredit(tx, from, k, id.ClientID, run, credit)
 		case noteTopicQuestion, noteTopicReport:
 			m.receiveTopicNote(tx, from, kind, &r)
 		case noteSettled:
-			m.RecordSettled(tx, from, ticket.ReadID(&r))
+			m.recordSettled(tx, from, ticket.ReadID(&r))
 		default:
 			r.Fail()
 		}

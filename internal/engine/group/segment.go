@@ -110,7 +110,7 @@ func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment
 
 // addStored appends a job that comes from a member or from another segment.
 func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
-	if IsTally(&job.Entry) {
+	if isTally(&job.Entry) {
 		p.receiveTally(tx, job)
 		return
 	}

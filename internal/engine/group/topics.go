@@ -82,7 +82,7 @@ func (x *topicIndex) deleteIfUnused(f *flow) {
 	}
 }
 
-// add records the job that follows l.indexed.
+// add records the job that follows s.indexed.
 func (x *topicIndex) add(s *segment, it *disklist.Item) {
 	f := x.openFlow(dispatch.HashTopic(it.Message.Topic))
 	ref := jobRef{segment: s, seq: it.Seq, since: it.Entry.Job.Since}
