@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -118,35 +119,29 @@ func (j *Joiner) awaitFullMember(ctx context.Context) {
 // restores both sides.
 func (j *Joiner) becomeMember(ctx context.Context, conn *grpc.ClientConn, other *clusterpb.DescribeResponse, progress func(pb.JoinPhase, string)) (err error) {
 	before := j.node.Port.Identity()
-	undo := context.WithoutCancel(ctx)
 	if err := j.node.Meta.PrepareJoin(ctx); err != nil {
 		if !errors.Is(err, meta.ErrJoining) && j.node.Meta.Status().Joining {
 			j.node.Go(j.retryAbort)
 		}
 		return fmt.Errorf("could not save this node's current metadata before the join: %w", err)
 	}
-	admitted := false
+	isAdmitted := false
 	client := clusterpb.NewClusterServiceClient(conn)
 	defer func() {
 		if err == nil {
 			return
 		}
-		undo, cancel := context.WithTimeout(undo, undoTimeout)
+		undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
-		if admitted {
-			if _, e := client.Withdraw(undo, &clusterpb.WithdrawRequest{Node: uint64(j.node.Self)}); e != nil {
-				j.node.Log.Warn("the cluster still lists this node as a member; "+
-					"to remove this node, run `mqadmin cluster leave` on another member", "node", j.node.Name, "error", e)
-			}
+		if isAdmitted {
+			j.withdraw(undoing, client)
 		}
-		j.node.Port.SetIdentity(before)
-		if e := j.node.Meta.AbortJoin(undo); e != nil {
-			j.node.Go(j.retryAbort)
-			err = errors.Join(err, fmt.Errorf("could not restore this node's previous metadata: %w", e))
+		if e := j.restoreSelf(undoing, before); e != nil {
+			err = errors.Join(err, e)
 		}
-		j.links.Refresh()
 	}()
-	defer j.yieldClock()()
+	confirmClock := j.yieldClock()
+	defer confirmClock()
 	id := before
 	id.Cluster = message.ClusterID(other.GetCluster())
 	id.Generation = message.Generation{Number: other.GetGeneration(), Random: other.GetGenerationId()}
@@ -157,7 +152,7 @@ func (j *Joiner) becomeMember(ctx context.Context, conn *grpc.ClientConn, other 
 	if err != nil {
 		return local.FromStatus(other.GetSelf().GetName(), err)
 	}
-	admitted = true
+	isAdmitted = true
 	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("the cluster has admitted this node; receiving the cluster's metadata up to index %d",
 		resp.GetCommit()))
 	j.cfg.Publishes.PauseForMerge(true)
@@ -165,6 +160,25 @@ func (j *Joiner) becomeMember(ctx context.Context, conn *grpc.ClientConn, other 
 		return fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
 	progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
+	return nil
+}
+
+// withdraw asks the cluster to undo the admission of this node.
+func (j *Joiner) withdraw(ctx context.Context, client clusterpb.ClusterServiceClient) {
+	if _, err := client.Withdraw(ctx, &clusterpb.WithdrawRequest{Node: uint64(j.node.Self)}); err != nil {
+		j.node.Log.Warn("the cluster still lists this node as a member; "+
+			"to remove this node, run `mqadmin cluster leave` on another member", "node", j.node.Name, "error", err)
+	}
+}
+
+// restoreSelf returns this node to the identity and the metadata that it had before a failed join.
+func (j *Joiner) restoreSelf(ctx context.Context, before peer.Identity) error {
+	defer j.links.Refresh()
+	j.node.Port.SetIdentity(before)
+	if err := j.node.Meta.AbortJoin(ctx); err != nil {
+		j.node.Go(j.retryAbort)
+		return fmt.Errorf("could not restore this node's previous metadata: %w", err)
+	}
 	return nil
 }
 

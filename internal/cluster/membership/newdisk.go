@@ -59,7 +59,7 @@ func (d *NewDisk) isAlone() bool {
 	return len(d.node.Meta.Members()) == 1 && d.status.State() != Joining
 }
 
-// OnMistaken is peer.Config.OnMistaken.
+// OnMistaken is called when another node has dialled this one for a member with another id.
 func (d *NewDisk) OnMistaken(dialer peer.Identity) {
 	isKnown := d.claim.Load() != nil
 	if isKnown || !d.isAlone() {

@@ -152,7 +152,7 @@ func (s *separation) applyStanding(remote peer.Identity, r *clusterpb.RecognizeR
 		id.Generation = theirs
 		s.node.Port.SetIdentity(id)
 	case r.GetStanding() == clusterpb.Standing_STANDING_STRANGER && !s.node.Meta.View().HasFormerGeneration(theirs):
-		if s.nodes.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED) {
+		if isNew := s.nodes.add(remote, pb.PartingKind_PARTING_KIND_DIVERGED); isNew {
 			s.node.Log.Warn("a former member was recovered by force on its own, and now forms a second cluster; "+
 				"the two clusters stay separate until you merge them with `cluster join`", "node", remote.Name, "generation", remote.Generation.Number)
 		}
@@ -208,7 +208,7 @@ func (s *separation) recognize(remote peer.Identity, req *clusterpb.RecognizeReq
 		resp.Standing = clusterpb.Standing_STANDING_BEHIND
 	default:
 		resp.Standing = clusterpb.Standing_STANDING_GIVEN_UP
-		if s.nodes.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP) {
+		if isNew := s.nodes.add(remote, pb.PartingKind_PARTING_KIND_GIVEN_UP); isNew {
 			s.node.Log.Info("a node that was removed by a forced recovery has returned; fetching the messages that it still holds for sessions on this node",
 				"node", remote.Name)
 			s.node.Port.AllowCalls(peer.Member{ID: remote.Node, Name: remote.Name, Address: remote.Address})
