@@ -12,9 +12,9 @@ func newAnnouncer(b *Broker) *presence.Announcer {
 	return presence.New(presence.Config{
 		Clock: b.clock,
 		Self:  b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,
-		IsSettled: func() bool { return b.cluster.KnowsAllRegistrations() },
-		Publish:   func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
-		Logger:    b.log.With("part", "presence"),
+		KnowsAllRegistrations: func() bool { return b.cluster.KnowsAllRegistrations() },
+		Publish:               func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
+		Logger:                b.log.With("part", "presence"),
 	})
 }
 

@@ -58,7 +58,7 @@ func (b *Broker) seek(ctx context.Context, serving func(string)) error {
 // markIfUnused lets a stopping node that has nothing to lose search for a cluster, should its next start have seeds.
 func (b *Broker) markIfUnused() {
 	st := b.meta.Status()
-	hasCurrentView := st.Quorum && !st.Provisional
+	hasCurrentView := st.IsConfirmed()
 	if len(seeds(b.cfg)) > 0 || !hasCurrentView || !isUnused(b.meta.View()) {
 		return
 	}

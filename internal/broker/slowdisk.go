@@ -154,7 +154,7 @@ func (b *Broker) returnToService(ctx context.Context, rest time.Duration) bool {
 	began := time.Now()
 	cadence.Await(ctx, diskPoll, func() bool {
 		st := b.meta.Status()
-		return !b.disk.isAside.Load() || b.disk.isStalled.Load() || st.Quorum && !st.Provisional || !st.Quorum && time.Since(began) > reconnectTimeout
+		return !b.disk.isAside.Load() || b.disk.isStalled.Load() || st.IsConfirmed() || !st.Quorum && time.Since(began) > reconnectTimeout
 	})
 	if b.disk.isStalled.Load() {
 		return false

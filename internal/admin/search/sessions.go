@@ -180,7 +180,7 @@ func (f *Finder) describe(id message.SessionID) (session.Info, bool) {
 // Locate returns the names of the members that may have sessions of scope.ClientID. It is false
 // while the registry may be stale.
 func (f *Finder) Locate(scope Scope) ([]string, bool) {
-	if st := f.Meta.Status(); !st.Quorum || st.Provisional {
+	if !f.Meta.Status().IsConfirmed() {
 		return nil, false // other members may have given it to themselves
 	}
 	var names []string

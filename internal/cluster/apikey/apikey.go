@@ -211,12 +211,14 @@ func (r *Keyring) Create(ctx context.Context, req Request) (string, Key, error) 
 	}
 	secret := req.Secret
 	if secret == "" {
-		if secret, err = generateSecret(max(defaultLength, r.cfg.MinLength)); err != nil {
+		secret, err = generateSecret(max(defaultLength, r.cfg.MinLength))
+		if err != nil {
 			return "", Key{}, err
 		}
 	}
 	k.Hash = sha256.Sum256([]byte(secret))
-	if k, err = r.storeKey(ctx, k); err != nil {
+	k, err = r.storeKey(ctx, k)
+	if err != nil {
 		return "", Key{}, err
 	}
 	return secret, k, nil

@@ -125,7 +125,8 @@ type chunkWriter struct {
 func (w *chunkWriter) Write(b []byte) (int, error) {
 	for rest := b; len(rest) > 0; {
 		n := min(len(rest), chunkBytes-len(w.pending))
-		if w.pending, rest = append(w.pending, rest[:n]...), rest[n:]; len(w.pending) == chunkBytes {
+		w.pending, rest = append(w.pending, rest[:n]...), rest[n:]
+		if len(w.pending) == chunkBytes {
 			if err := w.flush(); err != nil {
 				return 0, err
 			}

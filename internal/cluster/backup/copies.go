@@ -67,7 +67,8 @@ func (d *snapshotSender) openCopy(node message.NodeID) error {
 
 // close releases the snapshot, and deletes the checkpoint of a copy.
 func (d *snapshotSender) close() {
-	if d.closeSnapshot(); d.copyDir == "" {
+	d.closeSnapshot()
+	if d.copyDir == "" {
 		return
 	}
 	if err := errors.Join(d.store.Close(), d.s.cfg.FS.RemoveAll(d.copyDir)); err != nil {

@@ -30,7 +30,8 @@ func (w *saver) openCursor(ctx context.Context, n *snapshotClient, step clusterp
 }
 
 func (c *cursor) advance(ctx context.Context) (err error) {
-	for c.header, c.entry = nil, nil; len(c.records) == 0; {
+	c.header, c.entry = nil, nil
+	for len(c.records) == 0 {
 		if c.hasEnded {
 			return nil
 		}
@@ -41,13 +42,15 @@ func (c *cursor) advance(ctx context.Context) (err error) {
 		c.records, c.hasEnded = resp.GetRecords(), resp.GetEnd()
 	}
 	record := c.records[0]
-	if c.records = c.records[1:]; record.GetQueue() != nil {
+	c.records = c.records[1:]
+	if record.GetQueue() != nil {
 		c.header = record
 		return c.w.throttle(ctx, len(record.GetSeen()))
 	}
 	r := fields.Reader{Rest: record.GetEntry()}
 	c.entry = &msgstore.Stored{Seq: record.GetSequence(), Entry: msgstore.ReadEntry(&r)}
-	if c.entry.Message, err = message.Decode(r.Rest); err != nil {
+	c.entry.Message, err = message.Decode(r.Rest)
+	if err != nil {
 		return nodeError(c.node.name, err)
 	}
 	c.w.done++

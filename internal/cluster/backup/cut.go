@@ -138,7 +138,8 @@ func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetr
 			c.missing, causes = append(c.missing, m.Name), append(causes, fmt.Sprintf("%s (%s)", m.Name, status.Convert(errs[i]).Message()))
 			continue
 		}
-		if c.nodes = append(c.nodes, clients[i]); !isCurrent[i] {
+		c.nodes = append(c.nodes, clients[i])
+		if !isCurrent[i] {
 			behind = append(behind, m.Name)
 		}
 	}
@@ -191,7 +192,9 @@ func (s *Service) pauseStores(ctx context.Context, c *cut) (mayRetry bool, err e
 		syncErr = s.cfg.Meta.Sync(limited)
 		cancel()
 	}
-	c.at, c.toWall, c.view = s.cfg.Clock.Now(), timeShift(s.cfg.Clock.WallAhead()), s.cfg.Meta.View()
+	c.at = s.cfg.Clock.Now()
+	c.toWall = timeShift(s.cfg.Clock.WallAhead())
+	c.view = s.cfg.Meta.View()
 	lateToResume, err := c.askAll(clusterpb.SnapshotStep_SNAPSHOT_STEP_RESUME)
 	switch {
 	case err != nil:

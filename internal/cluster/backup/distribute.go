@@ -102,7 +102,8 @@ func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadReq
 	}
 	first.Index = view.Index()
 	for _, m := range d.members {
-		if d.clients[m.ID], err = s.beginLoad(ctx, m, first); err != nil {
+		d.clients[m.ID], err = s.beginLoad(ctx, m, first)
+		if err != nil {
 			return err
 		}
 	}

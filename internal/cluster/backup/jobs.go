@@ -48,10 +48,13 @@ func (w *saver) saveJob(s *msgstore.Stored) error {
 		w.file.CountOmitted()
 		return nil
 	}
-	if q.WithoutSession = isDeclared || s.Entry.Job.Death != nil; !q.WithoutSession {
+	q.WithoutSession = isDeclared || s.Entry.Job.Death != nil
+	if !q.WithoutSession {
 		g.turn = (g.turn + 1) % len(g.list)
 		sub := g.list[g.turn].Subscription
-		q.Session, q.Entry.SubscriptionIDs, q.Entry.Retain = g.list[g.turn].Session, nil, s.Message.Retain && sub.RetainAsPublished
+		q.Session = g.list[g.turn].Session
+		q.Entry.SubscriptionIDs = nil
+		q.Entry.Retain = s.Message.Retain && sub.RetainAsPublished
 		q.Entry.QoS = max(1, min(s.Message.QoS, sub.QoS)) // QoS 0 would not be stored
 		if sub.Identifier != 0 {
 			q.Entry.SubscriptionIDs = []uint32{sub.Identifier}
@@ -88,7 +91,9 @@ func encodeEntry(e *msgstore.Entry) backupfile.Entry {
 	if j := &e.Job; j.Since != 0 {
 		saved.Job = &clusterpb.BackupJob{Since: uint64(j.Since), Policy: j.Policy, Failures: uint32(j.Failures), Due: uint64(j.Due), WasRefused: j.WasRefused}
 		if d := j.Death; d != nil {
-			saved.Job.DeathReason, saved.Job.DeathMember, saved.Job.DeathTime = d.Reason, d.Member, uint64(d.At)
+			saved.Job.DeathReason = d.Reason
+			saved.Job.DeathMember = d.Member
+			saved.Job.DeathTime = uint64(d.At)
 			saved.Job.DeathCode = uint32(d.Code)
 		}
 	}

@@ -46,7 +46,8 @@ func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
 		s: n.s, restore: first.GetRestore(), began: n.s.cfg.Clock.Now(), fail: fail,
 		queues: map[message.SessionID]restoredQueue{}, room: semaphore.NewWeighted(pendingBytes),
 	}
-	if l.jobs, err = n.s.cfg.Groups.BeginRestore(ctx, first.GetFile(), first.GetFollowsInterrupted()); err != nil {
+	l.jobs, err = n.s.cfg.Groups.BeginRestore(ctx, first.GetFile(), first.GetFollowsInterrupted())
+	if err != nil {
 		return err
 	}
 	l.creating.SetLimit(commandsAtOnce)

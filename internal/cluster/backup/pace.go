@@ -33,13 +33,15 @@ func newPacer(bytesPerSecond uint64) pacer {
 
 // addRecord counts a record. For each paceStep bytes it calls beforePause, and then waits as long as the rate requires.
 func (p *pacer) addRecord(ctx context.Context, size int, beforePause func() error) error {
-	for p.unpaid += size + recordCost; p.unpaid >= paceStep; p.unpaid -= paceStep {
+	p.unpaid += size + recordCost
+	for p.unpaid >= paceStep {
 		if err := beforePause(); err != nil {
 			return err
 		}
 		if err := p.limiter.WaitN(ctx, paceStep); err != nil {
 			return cmp.Or(ctx.Err(), context.DeadlineExceeded) // the limiter fails early if the deadline is too near
 		}
+		p.unpaid -= paceStep
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ import (
 func (w *saver) saveQueues(ctx context.Context) (err error) {
 	cursors := make([]*cursor, len(w.cut.nodes))
 	for i, n := range w.cut.nodes {
-		if cursors[i], err = w.openCursor(ctx, n, clusterpb.SnapshotStep_SNAPSHOT_STEP_QUEUES); err != nil {
+		cursors[i], err = w.openCursor(ctx, n, clusterpb.SnapshotStep_SNAPSHOT_STEP_QUEUES)
+		if err != nil {
 			return err
 		}
 	}
@@ -99,7 +100,8 @@ func (m *queueMerge) run(ctx context.Context) error {
 func (m *queueMerge) mergeAt(ctx context.Context, at ticket.Time) error {
 	var list []candidate
 	for _, v := range m.versions {
-		for v.Entries = v.Entries[:0]; v.entry != nil && v.entry.Entry.Ticket.Time == at; {
+		v.Entries = v.Entries[:0]
+		for v.entry != nil && v.entry.Entry.Ticket.Time == at {
 			list = m.collectEntry(list, v)
 			if err := v.advance(ctx); err != nil {
 				return err
@@ -122,8 +124,11 @@ func (m *queueMerge) collectEntry(list []candidate, v *version) []candidate {
 		if !m.id.IsBridge() && !m.w.s.cfg.QueueOptions().UpgradeQoS {
 			e.QoS = min(e.QoS, c.Message.QoS)
 		}
-	} else if v.Entries = append(v.Entries, ticket.Entry{ID: e.Ticket.ID, State: ticket.Waiting + ticket.State(e.State)}); v.node.wasFetched(m.session) {
-		return list
+	} else {
+		v.Entries = append(v.Entries, ticket.Entry{ID: e.Ticket.ID, State: ticket.Waiting + ticket.State(e.State)})
+		if v.node.wasFetched(m.session) {
+			return list
+		}
 	}
 	if i := slices.IndexFunc(list, func(other candidate) bool { return other.Entry.Ticket.ID == e.Ticket.ID }); i >= 0 {
 		list[i].isCurrent = list[i].isCurrent || c.isCurrent
@@ -160,7 +165,7 @@ func (m *queueMerge) isCurrent(node message.NodeID, h *clusterpb.SnapshotRecord)
 	case s.HasSource(node):
 		return true
 	case m.w.cut.withoutQuorum, stored.Cluster != s.Epoch.Cluster, stored.Generation != s.Epoch.Generation:
-		return true // the metadata may not know this queue, and in doubt the messages are kept
+		return true // the metadata may not know this queue, so the messages are kept to be safe
 	}
 	isStartingClean := s.IsConnected() && !s.Present && s.CleanStartStamp > 0 && !s.HasEpoch(stored)
 	return s.Owner == node && !isStartingClean

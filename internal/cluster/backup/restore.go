@@ -54,10 +54,12 @@ func (s *Service) Restore(ctx context.Context, file io.Reader, dryRun bool) (*pb
 	defer s.restoring.Release(1)
 	defer s.removeUpload()
 	hash := sha256.New()
-	if resp.Contents, err = s.storeUpload(io.TeeReader(file, hash), countExceptions(view, resp)); err != nil {
+	resp.Contents, err = s.storeUpload(io.TeeReader(file, hash), countExceptions(view, resp))
+	if err != nil {
 		return nil, err
 	}
-	if view, err = s.checkTarget(ctx); err != nil { // the upload may have taken long
+	view, err = s.checkTarget(ctx)
+	if err != nil { // the upload may have taken long
 		return nil, err
 	}
 	if err := checkAccessLimits(view, resp.GetContents()); err != nil {
@@ -189,7 +191,8 @@ func (s *Service) runRestore(ctx context.Context, fileHash []byte, load func(ctx
 		return 0, s.explainInterruption(id, err)
 	}
 	s.cfg.Logger.Info("a restore has begun; the cluster refuses clients until it has finished")
-	if deleted, err = s.deleteClientSessions(ctx, id); err == nil {
+	deleted, err = s.deleteClientSessions(ctx, id)
+	if err == nil {
 		err = load(ctx, id)
 	}
 	if err == nil {

@@ -82,14 +82,16 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 		if err != nil {
 			return nil, err
 		}
-		if w.total += resp.GetMessages(); n.replica == nil {
+		w.total += resp.GetMessages()
+		if n.replica == nil {
 			header.Nodes = append(header.Nodes, n.name)
 		}
 	}
 	header.HasAccessLimits = hasAccessLimits(w.cut.view) || w.jobs.HasDeadLetters
 	header.HasRetries = hasRetries(w.cut.view)
 	header.HasFineLimits = hasFineLimits(w.cut.view)
-	if w.file, err = backupfile.NewWriter(&w.out, header); err != nil {
+	w.file, err = backupfile.NewWriter(&w.out, header)
+	if err != nil {
 		return nil, err
 	}
 	for _, step := range []func(context.Context) error{w.saveProvision, w.saveRetained, w.saveSessions, w.saveQueues, w.saveJobs} {
@@ -119,7 +121,8 @@ func (w *saver) saveProvision(ctx context.Context) error {
 	}
 	var err error
 	onAdded := func(entry proto.Message) {
-		if size += proto.Size(entry); size >= provisionBytes && err == nil {
+		size += proto.Size(entry)
+		if size >= provisionBytes && err == nil {
 			err = cmp.Or(w.file.AddProvision(p), w.throttle(ctx, size))
 			p, size = &metapb.Provision{}, 0
 		}
@@ -156,7 +159,8 @@ func (w *saver) saveRetained(ctx context.Context) (err error) {
 			return true
 		}
 		var m *message.Message
-		if m, err = packed.Unpack(); err == nil {
+		m, err = packed.Unpack()
+		if err == nil {
 			err = cmp.Or(w.file.AddRetained(w.cut.toWall.applyToMessage(m)), w.throttle(ctx, len(m.Payload)))
 		}
 		return err == nil

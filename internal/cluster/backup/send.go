@@ -65,8 +65,9 @@ func (d *snapshotSender) sendSessions() error {
 	}
 	if err := d.snapshot.Queues(func(q msgstore.SnapshotQueue) error {
 		if !msgstore.IsInternal(q.ID) {
-			for ; len(boxes) > 0 && sessionOf(boxes[0]).Key() < sessionOf(q).Key(); boxes = boxes[1:] {
+			for len(boxes) > 0 && sessionOf(boxes[0]).Key() < sessionOf(q).Key() {
 				add(boxes[0])
+				boxes = boxes[1:]
 			}
 			add(q)
 		}

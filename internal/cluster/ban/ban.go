@@ -94,7 +94,9 @@ type List struct {
 func (l *List) Replace(bans []*Ban) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.by, l.ranges, l.bits = map[Target]*Ban{}, map[netip.Prefix]*Ban{}, nil
+	l.by = map[Target]*Ban{}
+	l.ranges = map[netip.Prefix]*Ban{}
+	l.bits = nil
 	for _, b := range bans {
 		l.set(b)
 	}

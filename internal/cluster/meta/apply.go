@@ -180,11 +180,17 @@ func (s *Store) updateOwnMember(v *state.View) {
 		s.fatal(err)
 		return
 	}
-	if !ok || m.Name == s.cfg.Name && m.Address == s.cfg.Address && m.Version == s.cfg.Version && m.Level == s.cfg.level {
+	if !ok {
+		return
+	}
+	if m.Name == s.cfg.Name && m.Address == s.cfg.Address && m.Version == s.cfg.Version && m.Level == s.cfg.level {
 		return
 	}
 	n := *m
-	n.Name, n.Address, n.Version, n.Level = s.cfg.Name, s.cfg.Address, s.cfg.Version, s.cfg.level
+	n.Name = s.cfg.Name
+	n.Address = s.cfg.Address
+	n.Version = s.cfg.Version
+	n.Level = s.cfg.level
 	s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
 }
 

@@ -65,7 +65,8 @@ func (b *batcher) takeEntry() (entry []commandBatch) {
 		entry, b.queue = append(entry, c), b.queue[1:]
 		commands, bytes = commands+len(c.commands), bytes+c.size()
 	}
-	if b.expected = bytes; len(b.queue) > 0 || bytes < minGatherBytes || b.node.log.IsAlone() {
+	b.expected = bytes
+	if len(b.queue) > 0 || bytes < minGatherBytes || b.node.log.IsAlone() {
 		b.expected = 0
 	}
 	return entry

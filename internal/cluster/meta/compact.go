@@ -70,10 +70,13 @@ func (p *proposer) removeSuperseded(journal []state.Journalled) (stored []*metap
 		if hasChanged {
 			o.data = nil // its sequence changes
 		}
-		if kept = append(kept, o); o.journalled && o.outlastsProcess() {
+		kept = append(kept, o)
+		if o.journalled && o.outlastsProcess() {
 			stored = append(stored, o.cmd)
 		}
 	}
-	p.ops, p.neededCount, p.lateUntil = kept, p.journalledCount, min(p.lateUntil, p.base+uint64(len(kept)))
+	p.ops = kept
+	p.neededCount = p.journalledCount
+	p.lateUntil = min(p.lateUntil, p.base+uint64(len(kept)))
 	return stored, hasChanged
 }

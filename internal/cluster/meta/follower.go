@@ -81,7 +81,8 @@ func (s *Store) receiveUpdates(stream metapb.Meta_ForwardClient) error {
 		}
 		if e := m.GetEcho(); e != 0 {
 			wasLeased := s.HasLease()
-			if s.lease.until.Store(e + int64(memberLease)); !wasLeased {
+			s.lease.until.Store(e + int64(memberLease))
+			if !wasLeased {
 				s.indexes.visible.wake()
 			}
 		}
@@ -121,7 +122,8 @@ func (s *Store) newHello() *metapb.Hello {
 // requests a lease with Sent, the time of the report.
 func (s *Store) newReport() *metapb.FromMember {
 	r := &metapb.FromMember{Applied: s.indexes.raftApplied.load(), Overlay: s.proposer.status().late}
-	if r.Resigned = s.lease.resigned.Load(); !s.readStatus().Provisional && !r.Resigned {
+	r.Resigned = s.lease.resigned.Load()
+	if !s.readStatus().Provisional && !r.Resigned {
 		r.Applied, r.Sent = s.indexes.applied.load(), s.monotonic()
 		r.Settled = s.isRetainedStored() // must be read after applied
 	}

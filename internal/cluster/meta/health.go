@@ -67,12 +67,14 @@ func (s *Store) noteHealth() {
 	oldest, applied := s.proposer.status().oldest, s.indexes.raftApplied.load()
 	// Without a quorum, Raft may still be applying its log. With one, the oldest command would be
 	// applied within moments.
-	healthy := s.mode.isJoining() || s.node.log.Err() != nil || !hasLeader && applied != s.stall.raftApplied
+	isReplaying := !hasLeader && applied != s.stall.raftApplied
+	healthy := s.mode.isJoining() || s.node.log.Err() != nil || isReplaying
 	if hasLeader {
 		healthy = healthy || oldest == nil || oldest != s.stall.oldest
 	} else {
 		otherLeaderAt := s.stall.otherLeaderAt.Load()
-		healthy = healthy || !s.node.isSoleVoter() && (otherLeaderAt == 0 || now-otherLeaderAt > int64(5*checkEvery))
+		othersLackLeader := otherLeaderAt == 0 || now-otherLeaderAt > int64(5*checkEvery)
+		healthy = healthy || !s.node.isSoleVoter() && othersLackLeader
 	}
 	s.stall.oldest, s.stall.raftApplied = oldest, applied
 	if healthy {

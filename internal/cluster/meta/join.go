@@ -47,7 +47,8 @@ func (s *Store) resumeJoin() error {
 	if !atomicfile.Exists(s.cfg.Disk.FS(), dir) {
 		return s.removeFile(joinFile) // merged already
 	}
-	if s.preJoinState, err = s.readDirectory(dir, s.log.With("part", "former")); err != nil {
+	s.preJoinState, err = s.readDirectory(dir, s.log.With("part", "former"))
+	if err != nil {
 		return fmt.Errorf("could not read the metadata that this node had before the join: %w", err)
 	}
 	return s.clearGivenUp()

@@ -179,7 +179,8 @@ func (j *journal) rewrite(content []byte) error {
 
 func (j *journal) close() error {
 	f := j.file
-	if j.file = nil; f == nil {
+	j.file = nil
+	if f == nil {
 		return nil
 	}
 	return f.Close()
@@ -207,7 +208,10 @@ func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: &metapb.Epoch{Index: state.OverlayIndex(c.GetStamp())},
 			Durable: r.GetDurable(), Expiry: r.GetExpiry(), At: wall,
 		})
-		end.Origin, end.Stamp, end.Wall, end.Overlay = c.GetOrigin(), c.GetStamp()+1, wall, true
+		end.Origin = c.GetOrigin()
+		end.Stamp = c.GetStamp() + 1
+		end.Wall = wall
+		end.Overlay = true
 		out = append(out, &op{overlay: true, journalled: true, cmd: end})
 	}
 	return out

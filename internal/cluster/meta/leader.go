@@ -179,7 +179,8 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 			hasCandidate = hasCandidate || l.isCaughtUp(pr, now)
 			continue
 		}
-		if voters++; pr != nil && now.Sub(pr.reportedAt) > replaceVoterAfter {
+		voters++
+		if pr != nil && now.Sub(pr.reportedAt) > replaceVoterAfter {
 			silent = &sv
 		}
 	}
@@ -221,9 +222,10 @@ func (l *leadership) updateServer(sv server, members *state.View, mayVote bool) 
 	caughtUp := l.isCaughtUp(pr, now)
 	isSilent := pr != nil && now.Sub(pr.reportedAt) > l.store.cfg.JoinTimeout
 	l.mu.Unlock()
+	isJoining := !isMember || m.Joining
 	promote := sv.Suffrage != raft.Voter && caughtUp && mayVote
 	switch {
-	case isSilent && sv.Suffrage != raft.Voter && (!isMember || m.Joining):
+	case isSilent && sv.Suffrage != raft.Voter && isJoining:
 		l.store.log.Warn("a node did not finish joining the cluster; removing that node", "node", id, "address", sv.Address)
 		if _, err := l.removeMember(l.ctx, id); err != nil && !errors.Is(err, state.ErrNoMember) {
 			l.store.log.Warn("could not remove a node that did not finish joining the cluster", "node", id, "error", err)
@@ -258,9 +260,13 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	if !pr.reported || r.GetApplied() != pr.applied || r.GetApplied() >= applied {
 		pr.advancedAt = now
 	}
-	pr.applied, pr.lateCommands, pr.requested, pr.reportedAt = r.GetApplied(), r.GetOverlay(), r.GetSent() != 0, now
+	pr.applied = r.GetApplied()
+	pr.lateCommands = r.GetOverlay()
+	pr.requested = r.GetSent() != 0
+	pr.reportedAt = now
 	pr.retainedStored = r.GetSettled()
-	holds := pr.requested && (pr.applied >= visible || pr.reported && pr.validUntil.After(now))
+	hasValidLease := pr.reported && pr.validUntil.After(now)
+	holds := pr.requested && (pr.applied >= visible || hasValidLease)
 	pr.reported = true
 	switch {
 	case !holds:
@@ -305,7 +311,8 @@ func (s *Store) WaitVisible(ctx context.Context, index uint64) error {
 			l.raiseVisible()
 		}
 		v, changed := s.indexes.visible.get()
-		if v >= index && (s.HasLease() || s.lease.resigned.Load()) || s.isNetsplit() {
+		isVisible := v >= index && (s.HasLease() || s.lease.resigned.Load())
+		if isVisible || s.isNetsplit() {
 			return nil
 		}
 		select {

@@ -38,7 +38,8 @@ func checkSize(c *metapb.Command, n int) error {
 func countPart[T any](list []T, filter func(T) string) int {
 	n, bytes := 0, 0
 	for n < min(len(list), state.MaxFilters) {
-		if bytes += len(filter(list[n])); n > 0 && bytes > maxBatchBytes {
+		bytes += len(filter(list[n]))
+		if n > 0 && bytes > maxBatchBytes {
 			break
 		}
 		n++
@@ -56,7 +57,8 @@ func (s *Store) removeExcessSubs(ctx context.Context, id message.SessionID, e me
 	st := s.activeState()
 	cur, ok := st.Session(id)
 	var filters []string
-	if ok && (e.IsZero() || cur.HasEpoch(e)) && st.HasMoreSubscriptions(id, state.MaxFilters) {
+	isMeant := ok && (e.IsZero() || cur.HasEpoch(e))
+	if isMeant && st.HasMoreSubscriptions(id, state.MaxFilters) {
 		for _, sub := range st.Subscriptions(id)[state.MaxFilters:] {
 			filters = append(filters, sub.Filter)
 		}

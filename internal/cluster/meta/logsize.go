@@ -35,7 +35,8 @@ func (n *node) trimLog() error {
 		} else if err != nil {
 			return err
 		}
-		if room -= int64(len(e.Data)); room < 0 {
+		room -= int64(len(e.Data))
+		if room < 0 {
 			return n.log.DeleteRange(0, index)
 		}
 	}
@@ -82,8 +83,9 @@ func (c *logCache) StoreLogs(entries []*raft.Log) error {
 		c.entries, c.bytes = append(c.entries, e), c.bytes+len(e.Data)
 	}
 	old := 0
-	for ; old < len(c.entries)-1 && (c.bytes > cachedBytes || len(c.entries)-old > cachedEntries); old++ {
+	for old < len(c.entries)-1 && (c.bytes > cachedBytes || len(c.entries)-old > cachedEntries) {
 		c.bytes -= len(c.entries[old].Data)
+		old++
 	}
 	c.entries = slices.Delete(c.entries, 0, old)
 	return nil

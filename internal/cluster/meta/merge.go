@@ -133,7 +133,8 @@ func (s *Store) importSession(ctx context.Context, e *state.Session, subs []mess
 		return message.Epoch{}, err
 	}
 	epoch := r.Registration.Epoch
-	if n == len(subs) || err != nil && !errors.Is(err, state.ErrSuperseded) || epoch.IsZero() {
+	hasFailed := err != nil && !errors.Is(err, state.ErrSuperseded)
+	if n == len(subs) || hasFailed || epoch.IsZero() {
 		return epoch, err
 	}
 	has := map[string]bool{} // now or before: the client may be changing its subscriptions
@@ -161,7 +162,8 @@ func (s *Store) importSession(ctx context.Context, e *state.Session, subs []mess
 // while their clients stay connected, and the requests of these clients must not fail.
 func (s *Store) retryAfterMerge(ctx context.Context, id message.SessionID, e message.Epoch, call func(message.Epoch) error) error {
 	err := call(e)
-	if !errors.Is(err, state.ErrNoSession) && !errors.Is(err, state.ErrStaleEpoch) || e.Cluster == 0 || e.Cluster == s.Cluster() {
+	isEpochUnknown := errors.Is(err, state.ErrNoSession) || errors.Is(err, state.ErrStaleEpoch)
+	if !isEpochUnknown || e.Cluster == 0 || e.Cluster == s.Cluster() {
 		return err
 	}
 	wait, cancel := context.WithTimeout(ctx, s.cfg.JoinTimeout)

@@ -76,7 +76,8 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 			err = errors.Join(err, n.close())
 		}
 	}()
-	if n.snaps, err = s.cfg.Disk.OpenSnapshots(dir, snapshotKeep, hl.Named("snapshot")); err != nil {
+	n.snaps, err = s.cfg.Disk.OpenSnapshots(dir, snapshotKeep, hl.Named("snapshot"))
+	if err != nil {
 		return nil, err
 	}
 	if err := n.verify(pebbledb.Unpaced); err != nil {
@@ -86,7 +87,8 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 		return nil, fmt.Errorf("reading metadata log: %w", err)
 	}
 	cache := &logCache{Log: n.log}
-	if n.trans, err = newTransport(s.cfg.Transport); err != nil {
+	n.trans, err = newTransport(s.cfg.Transport)
+	if err != nil {
 		return nil, err
 	}
 	conf := s.raftConfig(hl)
@@ -94,13 +96,15 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading metadata log: %w", err)
 	}
-	if n.bootstrapped = !had && bootstrap; n.bootstrapped {
+	n.bootstrapped = !had && bootstrap
+	if n.bootstrapped {
 		one := raft.Configuration{Servers: []raft.Server{{ID: n.id, Address: raft.ServerAddress(s.cfg.Address)}}}
 		if err = raft.BootstrapCluster(conf, cache, n.log, n.snaps, n.trans, one); err != nil {
 			return nil, fmt.Errorf("creating a single-node cluster: %w", err)
 		}
 	}
-	if n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans); err != nil {
+	n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans)
+	if err != nil {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}
 	n.updateInventory()

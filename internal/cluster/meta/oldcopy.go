@@ -76,7 +76,9 @@ func (n *node) checkHistory(req *raft.AppendEntriesRequest) error {
 		}
 		isApplied := theirs.Index <= n.store.indexes.raftApplied.load()
 		isSameTerm := own.Term == theirs.Term
-		if isSameTerm && !bytes.Equal(own.Data, theirs.Data) || !isSameTerm && isApplied {
+		hasOtherData := isSameTerm && !bytes.Equal(own.Data, theirs.Data)
+		replacesApplied := !isSameTerm && isApplied
+		if hasOtherData || replacesApplied {
 			return fmt.Errorf("%w at index %d, because the members were restored from backups of different ages. "+
 				"Start this node again. "+
 				"If the error repeats, remove the node from the cluster and delete the subdirectory \"meta\" of its data_dir. "+

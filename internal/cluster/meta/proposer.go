@@ -167,11 +167,13 @@ func (p *proposer) takeBatch(limit int) commandBatch {
 			p.setIncarnation(o.cmd)
 			p.encode(o)
 		}
-		if bytes += len(o.data); len(out.commands) > 0 && bytes > maxBatchBytes {
+		bytes += len(o.data)
+		if len(out.commands) > 0 && bytes > maxBatchBytes {
 			break
 		}
 		out.commands = append(out.commands, o.data)
-		if out.volatile = out.volatile && o.volatile; out.volatile && o.session != (message.SessionID{}) {
+		out.volatile = out.volatile && o.volatile
+		if out.volatile && o.session != (message.SessionID{}) {
 			out.sessions = append(out.sessions, o.session)
 		}
 		p.sent++
@@ -196,7 +198,8 @@ func (p *proposer) setIncarnation(c *metapb.Command) {
 // effect takes its place.
 func (p *proposer) encode(o *op) {
 	var err error
-	if o.data, err = proto.Marshal(o.cmd); err == nil {
+	o.data, err = proto.Marshal(o.cmd)
+	if err == nil {
 		err = checkSize(o.cmd, len(o.data))
 	}
 	if err == nil {
@@ -315,7 +318,12 @@ func (p *proposer) status() proposerStatus {
 func (p *proposer) reincarnate(incarnation, level uint32, onlyJournalled bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.incarnation, p.base, p.sent, p.everSent, p.batchEnds, p.fenced = incarnation, 1, 0, 0, nil, false
+	p.incarnation = incarnation
+	p.base = 1
+	p.sent = 0
+	p.everSent = 0
+	p.batchEnds = nil
+	p.fenced = false
 	p.verified = true
 	p.ops = slices.DeleteFunc(p.ops, func(o *op) bool {
 		var err error
@@ -328,7 +336,8 @@ func (p *proposer) reincarnate(incarnation, level uint32, onlyJournalled bool) {
 			o.data = nil
 			return false
 		}
-		if p.finish(o, state.Result{Err: err}); o.journalled {
+		p.finish(o, state.Result{Err: err})
+		if o.journalled {
 			p.journalledCount--
 		}
 		return true

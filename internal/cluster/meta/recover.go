@@ -88,7 +88,8 @@ func (s *Store) newGenerationEntries(old *node, g message.Generation, gone []mes
 		if slices.Contains(gone, sv.node) {
 			continue
 		}
-		if sv.Suffrage = raft.Nonvoter; sv.node == s.self() {
+		sv.Suffrage = raft.Nonvoter
+		if sv.node == s.self() {
 			sv.Suffrage = raft.Voter
 		}
 		left.Servers = append(left.Servers, sv.Server)
@@ -128,7 +129,9 @@ func (s *Store) appendEntries(last, term uint64, entries []*raft.Log) (err error
 		return fmt.Errorf("beginning a new generation: %w", err)
 	}
 	for i, e := range entries {
-		e.Index, e.Term, e.AppendedAt = last+1+uint64(i), term, time.Now()
+		e.Index = last + 1 + uint64(i)
+		e.Term = term
+		e.AppendedAt = time.Now()
 	}
 	if err := l.StoreLogs(entries); err != nil {
 		return fmt.Errorf("beginning a new generation: %w", err)

@@ -58,7 +58,8 @@ func (r *Repair) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if others = s.listOthers(r.Self.ID); len(others) == 0 {
+		others = s.listOthers(r.Self.ID)
+		if len(others) == 0 {
 			fill = func(d *newDirectory) error { return r.writeSalvaged(s, d) }
 		}
 	}
@@ -94,11 +95,13 @@ func (r *Repair) writeDirectory(fill func(*newDirectory) error) (err error) {
 	if err := r.Disk.FS().RemoveAll(dir); err != nil {
 		return err
 	}
-	if d.log, err = openLog(dir, raftlog.Config{FS: r.Disk.FS(), Logger: r.Logger}); err != nil {
+	d.log, err = openLog(dir, raftlog.Config{FS: r.Disk.FS(), Logger: r.Logger})
+	if err != nil {
 		return err
 	}
 	d.log.Stop() // a write to a full disk fails instead of waiting
-	if d.snaps, err = r.Disk.OpenSnapshots(dir, snapshotKeep, logging.HCLog(r.Logger)); err == nil {
+	d.snaps, err = r.Disk.OpenSnapshots(dir, snapshotKeep, logging.HCLog(r.Logger))
+	if err == nil {
 		err = fill(d)
 	}
 	return errors.Join(err, d.log.Close(), atomicfile.SyncDir(r.Disk.FS(), dir))

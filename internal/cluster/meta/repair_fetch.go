@@ -103,7 +103,8 @@ func (in *logReceiver) receiveAll(ctx context.Context, source logSource) (err er
 	stream, err := source.client.FetchLog(ctx, &metapb.FetchLogRequest{})
 	for err == nil {
 		var resp *metapb.FetchLogResponse
-		if resp, err = stream.Recv(); err != nil {
+		resp, err = stream.Recv()
+		if err != nil {
 			break
 		}
 		if err := in.writePart(resp); err != nil {
@@ -118,14 +119,16 @@ func (in *logReceiver) receiveAll(ctx context.Context, source logSource) (err er
 
 func (in *logReceiver) writePart(resp *metapb.FetchLogResponse) (err error) {
 	s, e := resp.GetSnapshot(), resp.GetEntry()
-	switch in.term = max(in.term, s.GetTerm(), e.GetTerm()); {
+	in.term = max(in.term, s.GetTerm(), e.GetTerm())
+	switch {
 	case s != nil:
 		in.sink, err = in.d.createSnapshot(Position{s.GetTerm(), s.GetIndex()}, raft.DecodeConfiguration(s.GetConfiguration()), s.GetConfigurationIndex())
 	case e != nil:
 		in.entries = append(in.entries, &raft.Log{
 			Index: e.GetIndex(), Term: e.GetTerm(), Type: raft.LogType(e.GetType()), Data: e.GetData(), Extensions: e.GetExtensions(),
 		})
-		if in.bytes += len(e.GetData()); in.bytes > fetchBytes {
+		in.bytes += len(e.GetData())
+		if in.bytes > fetchBytes {
 			err = in.d.log.StoreLogs(in.entries)
 			in.entries, in.bytes = nil, 0
 		}

@@ -47,7 +47,8 @@ func (r *Repair) CheckJournal() error {
 func salvageJournal(b []byte) (intact []byte, hasGap bool) {
 	intact = append([]byte(journalMagic), journalFormat)
 	hasSkipped := false
-	for b = b[min(journalHeader, len(b)):]; len(b) >= frameHeader; {
+	b = b[min(journalHeader, len(b)):]
+	for len(b) >= frameHeader {
 		size := uint64(frameHeader) + uint64(binary.BigEndian.Uint32(b))
 		if size > uint64(len(b)) {
 			break

@@ -37,7 +37,8 @@ func (r *Repair) salvageState(dir string, inv inventory) (*salvaged, error) {
 			err = s.applyEntry(e, r.Self)
 		}
 	}
-	s.mayLackEnd = !isComplete || s.state.ClusterID() == 0 || inv.Snapshot != nil && inv.Snapshot.Index > s.last.Index
+	hadLaterSnapshot := inv.Snapshot != nil && inv.Snapshot.Index > s.last.Index
+	s.mayLackEnd = !isComplete || s.state.ClusterID() == 0 || hadLaterSnapshot
 	return s, err
 }
 
@@ -64,7 +65,8 @@ func (s *salvaged) loadSnapshot(snaps raft.SnapshotStore) error {
 
 func (s *salvaged) applyEntry(e *raft.Log, self state.Member) error {
 	s.hasGap = s.hasGap || e.Index != s.last.Index+1
-	if s.last = (Position{e.Term, e.Index}); e.Type != raft.LogCommand {
+	s.last = Position{e.Term, e.Index}
+	if e.Type != raft.LogCommand {
 		return nil
 	}
 	commands, err := state.DecodeEntry(e.Data)

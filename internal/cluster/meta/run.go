@@ -114,7 +114,8 @@ func (s *Store) runStep(now time.Time) {
 	if s.loop.session != nil && s.loop.session.leader != leader {
 		s.endLeaderSession()
 	}
-	if s.loop.session == nil && leader != 0 && (leader != s.loop.lastLeader || now.After(s.loop.sessionRetryAt)) {
+	isSessionDue := leader != s.loop.lastLeader || now.After(s.loop.sessionRetryAt)
+	if s.loop.session == nil && leader != 0 && isSessionDue {
 		s.startLeaderSession(leader)
 	}
 	// During a netsplit the announcement of a new incarnation would be applied to localState, where it would end the

@@ -133,7 +133,9 @@ func (s *Store) checkCaller(ctx context.Context, subject message.NodeID, anyMemb
 		return nil
 	}
 	id, ok := s.cfg.Caller(ctx)
-	if _, member := s.committed().Member(id); ok && (id == subject || anyMember && member) {
+	_, isMember := s.committed().Member(id)
+	isAllowed := id == subject || anyMember && isMember
+	if ok && isAllowed {
 		return nil
 	}
 	return status.Errorf(codes.PermissionDenied, "node %s is not a member of this cluster", id)

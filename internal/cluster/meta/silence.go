@@ -47,7 +47,9 @@ type silenceTimer struct {
 // measure returns the silence since contactAt, the time of the last contact.
 func (q *silenceTimer) measure(contactAt, now time.Time) time.Duration {
 	if !contactAt.Equal(q.contactAt) {
-		q.contactAt, q.measuredAt, q.total = contactAt, contactAt, 0
+		q.contactAt = contactAt
+		q.measuredAt = contactAt
+		q.total = 0
 	}
 	q.total += min(max(now.Sub(q.measuredAt), 0), max(maxMeasured, q.interval+runInterval))
 	q.measuredAt = now

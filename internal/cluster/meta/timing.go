@@ -26,8 +26,12 @@ func (s *Store) raftConfig(hl hclog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(s.cfg.NodeID.String())
 	t := s.cfg.LeaderTimeout
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = t, t, t
-	c.CommitTimeout, c.MaxAppendEntries, c.BatchApplyCh = commitTimeout, maxAppendEntries, true
+	c.HeartbeatTimeout = t
+	c.ElectionTimeout = t
+	c.LeaderLeaseTimeout = t
+	c.CommitTimeout = commitTimeout
+	c.MaxAppendEntries = maxAppendEntries
+	c.BatchApplyCh = true
 	c.TrailingLogs = s.cfg.trailingLogs
 	// The run loop starts snapshots by the size of the log; see node.isSnapshotDue.
 	c.SnapshotInterval, c.SnapshotThreshold = 24*time.Hour, math.MaxInt64

@@ -27,7 +27,9 @@ func (l *leadership) planTrims() {
 	last = l.delayTrim(last, allApplied)
 	count := st.CountTombstones()
 	surplus := count - s.cfg.MaxTombstones
-	if count == 0 || allApplied && last == 0 || !allApplied && surplus <= 0 {
+	isDelayed := allApplied && last == 0
+	mustKeepAll := !allApplied && surplus <= 0
+	if count == 0 || isDelayed || mustKeepAll {
 		return
 	}
 	if !allApplied {

@@ -39,6 +39,11 @@ func readInventory(disk vfs.FS, dir string) (inv inventory) {
 	return inv
 }
 
+// replacesSnapshot reports whether the inventory has to list latest instead of listed, which may be nil.
+func replacesSnapshot(latest, listed *raft.SnapshotMeta) bool {
+	return listed == nil || latest.ID != listed.ID && latest.Index >= listed.Index
+}
+
 // updateInventory writes the inventory if it has changed. After an error the next call tries again. It belongs to the run loop.
 func (n *node) updateInventory() {
 	inv := n.inventory
@@ -47,7 +52,7 @@ func (n *node) updateInventory() {
 	if !hasNewSnapshot && n.inventory.Node == n.id && slices.Equal(inv.Servers, n.inventory.Servers) {
 		return
 	}
-	if list, _ := n.snaps.List(); len(list) > 0 && (inv.Snapshot == nil || list[0].ID != inv.Snapshot.ID && list[0].Index >= inv.Snapshot.Index) {
+	if list, _ := n.snaps.List(); len(list) > 0 && replacesSnapshot(list[0], inv.Snapshot) {
 		inv.Snapshot = list[0]
 	}
 	b, err := json.Marshal(inv)
@@ -55,7 +60,8 @@ func (n *node) updateInventory() {
 		b = append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(b)), b...)
 		err = atomicfile.Replace(n.store.cfg.Disk.FS(), filepath.Join(n.store.path(raftDir), inventoryFile), b)
 	}
-	if n.inventory = inv; err != nil {
+	n.inventory = inv
+	if err != nil {
 		n.hasNewSnapshot.Store(true)
 	}
 }

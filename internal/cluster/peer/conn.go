@@ -37,7 +37,8 @@ func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Ki
 	c.protocol = min(p.versions.Max, peer.versions.Max)
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
-	isValid := p.ctx.Err() == nil && !p.isStale(c) && (isDialled || p.keys.accepts(c.secret))
+	hasValidCookie := isDialled || p.keys.accepts(c.secret)
+	isValid := p.ctx.Err() == nil && !p.isStale(c) && hasValidCookie
 	if isValid {
 		p.conns[c] = struct{}{}
 	}
@@ -58,8 +59,10 @@ func (p *Port) isStale(c *conn) bool {
 	if isIsolated := p.isIsolated.Load(); isIsolated || c.kind == KindGRPC {
 		return isIsolated
 	}
-	return c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation ||
-		c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)
+	if c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation {
+		return true
+	}
+	return c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)
 }
 
 // closeConns closes the connections for which match returns true. match is called with mu held.

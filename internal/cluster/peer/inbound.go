@@ -136,7 +136,8 @@ func (in *inboundLink) acceptFrame(typ byte, seq uint64, b []byte) error {
 		return nil
 	}
 	s.receivedSeq = seq
-	if in.frameCount++; in.frameCount%framesPerRound == 0 {
+	in.frameCount++
+	if in.frameCount%framesPerRound == 0 {
 		in.round.Flush()
 		in.round.Begin(&s.writer.Load().Writer)
 	}
@@ -191,7 +192,8 @@ const (
 // encodeAnswers encodes the next answers. Without any it encodes a ping, which shows the sender that
 // this node is running even while reading is paused.
 func (in *inboundLink) encodeAnswers(b []byte, isPingDue bool) (_ []byte, more bool) {
-	if b = in.appendAnswers(b); len(b) == 0 && isPingDue {
+	b = in.appendAnswers(b)
+	if len(b) == 0 && isPingDue {
 		b = appendNumbers(b, typePing, 0)
 		in.p.counters.sent.Add(len(b))
 	}
@@ -207,7 +209,9 @@ func (in *inboundLink) appendAnswers(b []byte) []byte {
 	for _, a := range s.refusals[in.refusedSent:] {
 		b = appendNumbers(b, typeOutcome, a.seq, uint64(a.code))
 	}
-	in.refusedSent, s.isAwaited, s.unackedBytes = len(s.refusals), false, 0
+	in.refusedSent = len(s.refusals)
+	s.isAwaited = false
+	s.unackedBytes = 0
 	if s.ackedSeq > in.ackSent {
 		in.ackSent = s.ackedSeq
 		b = appendNumbers(b, typeAck, in.ackSent)

@@ -65,7 +65,8 @@ func (d *handshakeLimiter) release(host string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running--
-	if d.byHost[host]--; d.byHost[host] == 0 {
+	d.byHost[host]--
+	if d.byHost[host] == 0 {
 		delete(d.byHost, host)
 	}
 }
@@ -118,7 +119,9 @@ func refusalReason(err error, inTLS bool) string {
 
 // isHangUp reports whether the other node closed the connection.
 func isHangUp(err error) bool {
-	var op *net.OpError
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
-		(errors.As(err, &op) && !op.Timeout() && op.Op != "remote error")
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) {
+		return true
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && !op.Timeout() && op.Op != "remote error"
 }

@@ -166,7 +166,11 @@ func (l *link) enqueue(e *queuedFrame) error {
 
 // hasRoom reports whether the buffer takes a frame. mu is held.
 func (l *link) hasRoom(e *queuedFrame) bool {
-	return l.bytes+e.size <= l.p.cfg.BufferSize || (e.msg.QoS > 0 || e.isEnvelope() || e.msg.Topic == "") && l.isUp() && l.bytes < minWindow
+	if l.bytes+e.size <= l.p.cfg.BufferSize {
+		return true
+	}
+	mustArrive := e.msg.QoS > 0 || e.isEnvelope() || e.msg.Topic == ""
+	return mustArrive && l.isUp() && l.bytes < minWindow
 }
 
 // run keeps the link connected until the member is removed or the port closed.
@@ -277,7 +281,9 @@ func (l *link) markUp(last uint64) {
 	l.sentSeq = max(last, l.ackedSeq)
 	l.ackWaitSince = time.Now()
 	l.probeSeq, l.ackRequested = 0, false
-	for l.cursor = 0; l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last; l.cursor++ {
+	l.cursor = 0
+	for l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last {
+		l.cursor++
 	}
 	l.isConnected.Store(true)
 }

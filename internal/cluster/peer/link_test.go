@@ -91,13 +91,13 @@ func TestAnswersInAnyOrder(t *testing.T) {
 		dones["2"](CodeError)
 		dones["d"](CodeNoSession)
 		synctest.Wait()
-		if d := cmp.Diff(map[string]string{"2": "error", "d": "offline"}, out.v); d != "" {
+		if d := cmp.Diff(map[string]string{"2": "error", "d": "no session"}, out.v); d != "" {
 			t.Error(d)
 		}
 		dones["1"](CodeAccepted)
 		dones["1"](CodeFull) // a second answer is not heard
 		synctest.Wait()
-		if d := cmp.Diff(map[string]string{"1": "accepted", "2": "error", "3": "accepted", "d": "offline"}, out.v); d != "" {
+		if d := cmp.Diff(map[string]string{"1": "accepted", "2": "error", "3": "accepted", "d": "no session"}, out.v); d != "" {
 			t.Error(d)
 		}
 	})

@@ -73,7 +73,8 @@ func (l *link) readAnswers(answers *frameReader) error {
 			if err := decodeNumbers(b, &n); err != nil {
 				return err
 			}
-			if replies, err = l.removeAcked(n, replies[:0]); err != nil {
+			replies, err = l.removeAcked(n, replies[:0])
+			if err != nil {
 				return err
 			}
 			for i, reply := range replies {

@@ -69,7 +69,8 @@ func (w *linkWriter) AppendData(b []byte, _ bool) ([]byte, netio.Next) {
 	if len(frames) > 0 {
 		_, err = w.conn.Write(frames)
 	}
-	if w.frames = frames; cap(frames) > maxKeptBuffer {
+	w.frames = frames
+	if cap(frames) > maxKeptBuffer {
 		w.frames = nil
 	}
 	b = w.conn.below.TakeWritten(b)

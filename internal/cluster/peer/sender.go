@@ -74,7 +74,9 @@ func (p *Port) assignSender(in *inboundLink, start uint64) (former *inboundLink)
 		s = newSender()
 		p.senders[node.Node] = s
 	}
-	s.start, s.incarnation, s.current = start, node.Incarnation, in
+	s.start = start
+	s.incarnation = node.Incarnation
+	s.current = in
 	in.sender = s
 	return nil
 }
@@ -105,7 +107,9 @@ func (s *sender) addFrame(seq uint64, size int) (at *receivedFrame, isWindowFull
 		s.last.answerFunc = s.last.answer
 	}
 	at = s.last
-	at.seq, at.size, at.answered = seq, size, false
+	at.seq = seq
+	at.size = size
+	at.answered = false
 	s.pending.Push(at)
 	s.unanswered += size
 	s.unackedBytes += size

@@ -133,7 +133,8 @@ func (f *frameReader) readFrame(size int) (b []byte, err error) {
 		_, err = io.ReadFull(f.buf, b)
 		return b, err
 	}
-	if b, err = f.buf.Peek(size); err == nil {
+	b, err = f.buf.Peek(size)
+	if err == nil {
 		_, err = f.buf.Discard(size)
 	}
 	return b, err

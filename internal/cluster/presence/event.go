@@ -68,7 +68,10 @@ func newEvent(id message.SessionID, node string, stamp state.Stamp, revision int
 func (a *Announcer) describeConnection(p session.Presence, revision int64) *event {
 	c := p.Client
 	e := newEvent(c.ID, a.cfg.Name, state.Stamp{Time: p.Stamp, Node: a.cfg.Self}, revision)
-	e.ConnectedAt, e.Protocol, e.ProtoVer, e.ProtoName = p.ConnectedAt.UnixMilli(), c.Version, c.Version, "MQTT"
+	e.ConnectedAt = p.ConnectedAt.UnixMilli()
+	e.Protocol = c.Version
+	e.ProtoVer = c.Version
+	e.ProtoName = "MQTT"
 	if c.Version == packet.V31 {
 		e.ProtoName = "MQIsdp"
 	}

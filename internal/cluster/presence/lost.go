@@ -82,7 +82,10 @@ func isSameConnection(old, now *state.Session) bool { return isOnline(now) && no
 
 // noteIfLost is called when the connected session old has become now, which may be nil. a.mu is held.
 func (a *Announcer) noteIfLost(old, now *state.Session) {
-	if !isSameConnection(old, now) && (a.hasOwnerEnded(old) || a.isRunning && !a.canReach(old.Owner)) {
+	if isSameConnection(old, now) {
+		return
+	}
+	if a.hasOwnerEnded(old) || a.isRunning && !a.canReach(old.Owner) {
 		a.lost = append(a.lost, old)
 	}
 }
@@ -90,7 +93,10 @@ func (a *Announcer) noteIfLost(old, now *state.Session) {
 // hasOwnerEnded reports whether the process that registered s was declared down, or has been replaced.
 func (a *Announcer) hasOwnerEnded(s *state.Session) bool {
 	m, ok := a.cfg.Metadata.Member(s.Owner)
-	return !ok || m.Incarnation > s.Incarnation || m.Incarnation == s.Incarnation && !m.Up
+	if !ok {
+		return true
+	}
+	return m.Incarnation > s.Incarnation || m.Incarnation == s.Incarnation && !m.Up
 }
 
 func (a *Announcer) canReach(node message.NodeID) bool {
@@ -117,7 +123,7 @@ type connectionKey struct {
 	stamp state.Stamp
 }
 
-// reports has the lost connections that this node has announced since the metadata was last settled.
+// reports has the lost connections that this node has announced since the metadata last had all registrations.
 type reports map[connectionKey]*state.Session
 
 // Run announces lost connections until ctx ends.
@@ -129,9 +135,9 @@ func (a *Announcer) Run(ctx context.Context) {
 	var revision int64
 	for cadence.Sleep(ctx, reportInterval) {
 		revision = max(revision+2, time.Now().UnixMilli())
-		isSettled := len(reported) > 0 && a.cfg.IsSettled()
+		isComplete := len(reported) > 0 && a.cfg.KnowsAllRegistrations()
 		events := a.takeLost(reported, revision)
-		if isSettled {
+		if isComplete {
 			events, reported = append(events, a.listCorrections(reported, revision+1)...), reports{}
 		}
 		if a.IsEnabled() {

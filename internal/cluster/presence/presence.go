@@ -35,8 +35,8 @@ type Config struct {
 	Metadata Metadata
 	// IsLinked reports whether this node can reach another one.
 	IsLinked func(message.NodeID) bool
-	// IsSettled reports whether the metadata has the registrations of all running members.
-	IsSettled func() bool
+	// KnowsAllRegistrations reports whether the metadata has the registrations of all running members.
+	KnowsAllRegistrations func() bool
 	// Publish routes a message, also without a quorum, and counts it as a loss if that fails.
 	Publish func(m *message.Message, done func(error))
 	Logger  *slog.Logger

@@ -20,7 +20,8 @@ import (
 
 // routeMessage matches m once and sends it to all destinations. After an error no destination has it.
 func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *pending) error {
-	if p.isAccepted = o.IsRepeat; o.IsRepeat {
+	p.isAccepted = o.IsRepeat
+	if o.IsRepeat {
 		p.addMatched(1)
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			tx.Confirm()
@@ -40,13 +41,16 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	if len(a.groups) > 0 && (a.isQueued || r.cfg.Settings().UpgradeQoS) {
 		a.jobs = a.groups
 	}
-	a.spoolsClean = a.isQueued && len(a.nodes) > 0 && (o.Inbound != nil || r.mustSpool(a.nodes))
-	if o.Inbound != nil || len(a.jobs) > 0 || a.spoolsClean || a.isQueued && len(a.durable) > 0 {
+	isQueuedForNodes := a.isQueued && len(a.nodes) > 0
+	a.spoolsClean = isQueuedForNodes && (o.Inbound != nil || r.mustSpool(a.nodes))
+	isQueuedForDurable := a.isQueued && len(a.durable) > 0
+	if o.Inbound != nil || len(a.jobs) > 0 || a.spoolsClean || isQueuedForDurable {
 		if err := a.commit(); err != nil {
 			return err
 		}
 	}
-	if p.isAccepted = true; o.Inbound == nil {
+	p.isAccepted = true
+	if o.Inbound == nil {
 		a.sendUnstored(&recent.delivery)
 	}
 	return nil
@@ -101,7 +105,10 @@ func (a *acceptance) commit() error {
 	for i := range a.jobs {
 		if a.r.hasReceived(a.m, message.SessionID{}, a.groups[i].key) {
 			a.p.matched++
-		} else if a.p.addDestination(); a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
+			continue
+		}
+		a.p.addDestination()
+		if a.r.groups.Accept(tx, new(a.arrivalAt(a.groups[i]))) {
 			a.p.matched++
 		}
 	}
@@ -153,7 +160,8 @@ func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 		return
 	}
 	d := newDelivery(a.m, &h.sub, h.ids)
-	if d.Stamp = s.Stamp.Time; s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
+	d.Stamp = s.Stamp.Time
+	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
 		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {
 			r.counters.matchesLocal.Inc()
 			a.p.matched++

@@ -96,7 +96,8 @@ func (c *cleanTable) subscribe(ctx context.Context, s session.Subject, subs []me
 // before this node joined, and is about to be renewed.
 func (c *cleanTable) checkRegistration(s session.Subject) error {
 	now, ok := c.r.cfg.Metadata.Session(s.ID)
-	if ok && now.Owner == c.r.cfg.Self && now.HasEpoch(s.Epoch) || s.Epoch.Cluster != c.r.cfg.Metadata.Cluster() {
+	isRegisteredHere := ok && now.Owner == c.r.cfg.Self && now.HasEpoch(s.Epoch)
+	if isRegisteredHere || s.Epoch.Cluster != c.r.cfg.Metadata.Cluster() {
 		return nil
 	}
 	return state.ErrStaleEpoch

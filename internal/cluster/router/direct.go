@@ -32,7 +32,10 @@ func (d *directSend) run(w wake.Waker) {
 			return
 		}
 		t := newDelivery(d.message, &subOptions{qos: m.QoS, retainAsPublished: m.RetainAsPublished}, m.SubscriptionIDs)
-		t.Group, t.Filter, t.Waker, t.Owned = d.group.key.Name, d.group.key.Filter, w, d.isOwned && w.IsBatched()
+		t.Group = d.group.key.Name
+		t.Filter = d.group.key.Filter
+		t.Waker = w
+		t.Owned = d.isOwned && w.IsBatched()
 		err := d.r.cfg.Queues.DeliverUnstored(id, &t)
 		if err == nil {
 			return

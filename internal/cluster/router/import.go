@@ -23,7 +23,8 @@ func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try boo
 	m.MarkImported()
 	outcome := message.ImportCreated
 	var retained *message.Packed
-	if r.Retained(m.Mountpoint, m.Topic, func(p *message.Packed) { retained = p }); retained != nil {
+	r.Retained(m.Mountpoint, m.Topic, func(p *message.Packed) { retained = p })
+	if retained != nil {
 		old, err := retained.Unpack()
 		if err != nil {
 			return 0, err

@@ -106,8 +106,9 @@ func (l *lineup) chooseFrom(ranks []*rank, count int, d *directSend) (chosen *ca
 	}
 	for i := range count {
 		at, r := (l.turn+i)%count, 0
-		for ; at >= len(ranks[r].members); r++ {
+		for at >= len(ranks[r].members) {
 			at -= len(ranks[r].members)
+			r++
 		}
 		switch m := ranks[r].members[at]; {
 		case slices.Contains(d.refused, m.ClientID):

@@ -29,12 +29,13 @@ func (r *Router) EachRoute(routesFrom func(mountpoint, filter string, fn func(st
 	hasGroup, more := groups.Seek(&roster{key: group.Key{Mountpoint: mountpoint, Filter: filter}}), true
 	list := func(l *ListedRoute) { more = more && (len(l.Nodes) == 0 || fn(l)) }
 	listGroups := func(last *ListedRoute) { // up to the filter of last, or all
-		for ; more && hasGroup; hasGroup = groups.Next() {
+		for more && hasGroup {
 			l := listGroup(groups.Item())
 			if last != nil && cmp.Or(cmp.Compare(l.Mountpoint, last.Mountpoint), cmp.Compare(l.Filter, last.Filter)) > 0 {
 				return
 			}
 			list(&l)
+			hasGroup = groups.Next()
 		}
 	}
 	var current ListedRoute

@@ -34,7 +34,8 @@ type matchInput struct {
 // Publishers repeat their topics, so recent keeps the result for as long as the tables do not change.
 func (r *Router) findDestinations(recent *recentMatches, m *message.Message, key matchKey) (s *scratch) {
 	edition := r.version.edition()
-	if s = recent.last; s != nil && s.isResultOf(m, key, edition) {
+	s = recent.last
+	if s != nil && s.isResultOf(m, key, edition) {
 		return s
 	}
 	s = recent.find(m.Topic, edition)
@@ -71,7 +72,8 @@ func (r *Router) collectSessions(s *scratch, t *table, m *message.Message, key m
 			if s.isOwn(m, id, sub) || key != forAll && session.Owner != r.cfg.Self {
 				return
 			}
-			if s.addHit(id, sub); session.Owner != r.cfg.Self {
+			s.addHit(id, sub)
+			if session.Owner != r.cfg.Self {
 				to := s.addNode(session.Owner)
 				to.recipients = append(to.recipients, peer.Recipient{ClientID: id.ClientID, Stamp: session.Stamp.Time})
 			}
@@ -102,7 +104,8 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 		if g.isEmpty() {
 			return
 		}
-		if s.groups = append(s.groups, g); g.Declaration() != nil {
+		s.groups = append(s.groups, g)
+		if g.Declaration() != nil {
 			s.groups[len(s.groups)-1], s.groups[s.declared] = s.groups[s.declared], g
 			s.declared++
 		}
@@ -198,8 +201,8 @@ func (s *scratch) isOwned(m *message.Message, w wake.Waker) bool {
 // isResultOf reports whether s has the result for m in an edition of the tables.
 func (s *scratch) isResultOf(m *message.Message, key matchKey, edition uint64) bool {
 	in := &s.input
-	return in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint &&
-		(!s.hasNoLocal || in.publisher == m.Publisher)
+	isSameMatch := in.edition == edition && in.key == key && in.topic == m.Topic && in.mountpoint == m.Mountpoint
+	return isSameMatch && (!s.hasNoLocal || in.publisher == m.Publisher)
 }
 
 // isOwn reports whether the session published m itself and has set No Local.
@@ -270,6 +273,10 @@ func (s *scratch) reset() {
 	clear(s.hitOf)
 	clear(s.nodes)
 	clear(s.groups)
-	s.hits, s.nodes, s.groups = s.hits[:0], s.nodes[:0], s.groups[:0]
-	s.input, s.hasNoLocal, s.declared = matchInput{}, false, 0
+	s.hits = s.hits[:0]
+	s.nodes = s.nodes[:0]
+	s.groups = s.groups[:0]
+	s.input = matchInput{}
+	s.hasNoLocal = false
+	s.declared = 0
 }

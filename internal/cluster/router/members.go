@@ -62,7 +62,8 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 		t.presences[sm.Session] = p
 	}
 	if !present {
-		if g.setMember(p, nil); p.groups.Delete(g) {
+		g.setMember(p, nil)
+		if p.groups.Delete(g) {
 			g.size.Add(-1)
 		}
 		if p.groups.Len() == 0 {
@@ -76,7 +77,8 @@ func (t *tables) setMember(sm state.SharedMember, session *state.Session, presen
 	if sub.Identifier != 0 {
 		m.SubscriptionIDs = []uint32{sub.Identifier}
 	}
-	if g.setMember(p, m); !p.groups.Set(g, struct{}{}) {
+	g.setMember(p, m)
+	if !p.groups.Set(g, struct{}{}) {
 		g.size.Add(1)
 	}
 }
@@ -97,7 +99,8 @@ func (r *Router) updatePresence(id message.SessionID, s *state.Session) {
 			g.size.Add(-1)
 		}
 	}
-	if r.groups.Wake(); s == nil {
+	r.groups.Wake()
+	if s == nil {
 		delete(t.presences, id)
 		r.startTask(func() { t.removePresence(p) }) // all clients wait for Apply, and a session may be in very many groups
 	}

@@ -32,7 +32,8 @@ func (r *Router) Attach(outboxes *outbox.Manager, groups *group.Manager) {
 
 // Locate implements outbox.Network.
 func (r *Router) Locate(t outbox.Target) (node message.NodeID, isReachable bool) {
-	if node = t.Node; t.Kind == outbox.ToSession {
+	node = t.Node
+	if t.Kind == outbox.ToSession {
 		s, ok := r.cfg.Metadata.Session(t.Session)
 		if !ok {
 			return 0, false
@@ -64,7 +65,8 @@ func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
 
 // isLaterSession reports whether s has replaced the session for which an entry was made.
 func isLaterSession(s *state.Session, to msgstore.Address) bool {
-	return s.CleanStartStamp > to.Stamp() || !s.Durable && !s.Present && s.Stamp.Time > to.Stamp()
+	isNewCleanSession := !s.Durable && !s.Present && s.Stamp.Time > to.Stamp()
+	return s.CleanStartStamp > to.Stamp() || isNewCleanSession
 }
 
 // SendOffer implements outbox.Network.

@@ -38,7 +38,7 @@ func (r *Router) receiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 		r.receiveForClean(from, o.Message, &o.Entries[0], w, done)
 		return
 	}
-	// After a partial refusal the sender would have to doubt all entries.
+	// After a partial refusal the sender would have to treat all entries as in doubt.
 	if len(o.Entries) > 1 && slices.ContainsFunc(o.Entries, func(e outbox.Offered) bool {
 		id := message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}
 		return !r.ownsSession(id, e.To) || !r.cfg.Queues.HasQueue(id)
@@ -99,7 +99,8 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 		d.Stamp = s.Stamp.Time
 	}
 	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
-	if d.Ticket, d.Follows = e.Ticket, e.Follows; e.Job.Since != 0 {
+	d.Ticket, d.Follows = e.Ticket, e.Follows
+	if e.Job.Since != 0 {
 		err = r.groups.EnqueueJob(tx, from, id, &d)
 	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {
 		r.counters.matchesLocal.Inc()

@@ -74,7 +74,9 @@ func (p *pending) complete(by wake.Waker) {
 	}
 	matched, isAccepted := p.matched, p.isAccepted
 	done, reply, from, r := p.done, p.reply, p.from, p.router
-	p.done, p.reply, p.from = nil, nil, ""
+	p.done = nil
+	p.reply = nil
+	p.from = ""
 	r.pendings.Put(p)
 	if reply != nil {
 		r.answerFrame(from, reply, err)

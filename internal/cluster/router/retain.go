@@ -62,7 +62,8 @@ func (r *Router) storeRetained(m *message.Message, allowOverlay bool, p *pending
 // properties exceeds the limit of the metadata.
 func (r *Router) isTooLarge(m *message.Message) bool {
 	limit := r.cfg.Settings().MaxRetainedMessage
-	return len(m.Payload) > 0 && (limit > 0 && len(m.Payload) > limit || m.Size() > meta.MaxRetainedSize)
+	exceedsSetting := limit > 0 && len(m.Payload) > limit
+	return len(m.Payload) > 0 && (exceedsSetting || m.Size() > meta.MaxRetainedSize)
 }
 
 func (r *Router) canRetain(m *message.Message) bool {
@@ -99,7 +100,8 @@ func (t *retainTable) enqueueValue(m *message.Message, allowOverlay bool, wait f
 	if wait != nil {
 		v.waiters = append(v.waiters, wait)
 	}
-	if t.next[key] = v; !isRunning {
+	t.next[key] = v
+	if !isRunning {
 		t.r.wg.Go(func() { t.proposeValues(key) })
 	}
 }
@@ -126,7 +128,8 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	v := t.next[key]
-	if t.next[key] = nil; v == nil {
+	t.next[key] = nil
+	if v == nil {
 		delete(t.next, key)
 	}
 	return v

@@ -100,7 +100,9 @@ func (g *roster) ChangesSince(version uint64) (changes []dispatch.Change, ok boo
 
 func describeMember(subscriber *dispatch.Member, s *state.Session) dispatch.Member {
 	m := *subscriber
-	m.Node, m.Stamp, m.IsOnline = s.Owner, s.Stamp.Time, s.IsConnected()
+	m.Node = s.Owner
+	m.Stamp = s.Stamp.Time
+	m.IsOnline = s.IsConnected()
 	return m
 }
 

@@ -257,5 +257,8 @@ func newDelivery(m *message.Message, sub *subOptions, ids []uint32) (d queue.Del
 
 // setDelivery is newDelivery in place.
 func setDelivery(d *queue.Delivery, m *message.Message, sub *subOptions, ids []uint32) {
-	d.Message, d.QoS, d.Retain, d.SubscriptionIDs = m, sub.qos, m.Retain && sub.retainAsPublished, ids
+	d.Message = m
+	d.QoS = sub.qos
+	d.Retain = m.Retain && sub.retainAsPublished
+	d.SubscriptionIDs = ids
 }

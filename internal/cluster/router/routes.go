@@ -137,13 +137,14 @@ func (c *cleanTable) takeBatch() (batch batchKey, filters []string) {
 	defer c.mu.Unlock()
 	var others []routeKey
 	read, size := 0, 0
-	for ; read < len(c.unannounced) && len(filters) < maxBatchFilters && size <= maxBatchBytes; read++ {
+	for read < len(c.unannounced) && len(filters) < maxBatchFilters && size <= maxBatchBytes {
 		key := c.unannounced[read]
 		rt := c.routes[key] // a route with waiters is never deleted
 		next := batchKey{key.mountpoint, rt.subscribers > 0, rt.allowOverlay}
 		if read == 0 {
 			batch = next
 		}
+		read++
 		if next != batch {
 			others = append(others, key)
 			continue
@@ -172,9 +173,12 @@ func (c *cleanTable) onAnnounced(batch batchKey, filters []string, index uint64,
 		rt := c.routes[key]
 		if err != nil {
 			rt.announced = false
-		} else if rt.index = index; rt.announced != (rt.subscribers > 0) {
-			c.unannounced = append(c.unannounced, key)
-			continue
+		} else {
+			rt.index = index
+			if rt.announced != (rt.subscribers > 0) {
+				c.unannounced = append(c.unannounced, key)
+				continue
+			}
 		}
 		for i, done := range rt.waiters {
 			done <- routeResult{retainedComplete && i < rt.earlyWaiters, err}

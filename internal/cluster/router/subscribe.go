@@ -38,11 +38,11 @@ func (r *Router) Subscribe(ctx context.Context, s session.Subject, subs []messag
 		return nil, translate(refused)
 	}
 	err := r.cfg.Metadata.WaitVisible(ctx, index)
-	settled := r.isRetainedComplete(index)
+	isComplete := r.isRetainedComplete(index)
 	out := make([]session.SubscribeResult, len(subs))
 	for i := range out {
 		if i < len(existed) {
-			out[i] = session.SubscribeResult{Existed: existed[i], RetainedReady: settled}
+			out[i] = session.SubscribeResult{Existed: existed[i], RetainedReady: isComplete}
 		} else { // a refusal does not undo the subscriptions before it
 			out[i].Err = translate(refused)
 		}
@@ -118,7 +118,8 @@ func (r *Router) Subscriptions(id message.SessionID) []message.Subscription {
 
 // CountSubscriptions returns the length of Subscriptions.
 func (r *Router) CountSubscriptions(id message.SessionID) (n int) {
-	if r.clean.readSession(id, func(s *subscriptionMap) { n = s.Len() }); n > 0 {
+	r.clean.readSession(id, func(s *subscriptionMap) { n = s.Len() })
+	if n > 0 {
 		return n
 	}
 	return r.cfg.Subscriptions.CountSubscriptions(id)
@@ -126,7 +127,8 @@ func (r *Router) CountSubscriptions(id message.SessionID) (n int) {
 
 // Subscription returns the element of Subscriptions with this filter.
 func (r *Router) Subscription(id message.SessionID, filter string) (sub message.Subscription, ok bool) {
-	if r.clean.readSession(id, func(s *subscriptionMap) { sub, ok = s.Get(filter) }); ok {
+	r.clean.readSession(id, func(s *subscriptionMap) { sub, ok = s.Get(filter) })
+	if ok {
 		return sub, true
 	}
 	return r.cfg.Subscriptions.Subscription(id, filter)

@@ -143,7 +143,8 @@ func (r *Router) onSessionChanged(e state.SessionChanged) {
 		r.tables.deleteRegistration(e.Old.ID)
 		return
 	}
-	if r.updatePresence(e.New.ID, e.New); e.Old != nil && e.Old.Durable && e.Old.Owner != e.New.Owner {
+	r.updatePresence(e.New.ID, e.New)
+	if e.Old != nil && e.Old.Durable && e.Old.Owner != e.New.Owner {
 		r.outboxes.Wake()
 	}
 	r.tables.updateRegistration(e.New)

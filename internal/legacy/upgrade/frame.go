@@ -34,11 +34,14 @@ type frame struct {
 
 func decodeFrame(key, value []byte) (f frame, err error) {
 	k := fields.Reader{Rest: key[len(prefixSpool):]}
-	if f.node, err = message.ParseNodeID(strings.TrimPrefix(k.Text(), "spool/")); err != nil || len(k.Rest) != 8 {
+	f.node, err = message.ParseNodeID(strings.TrimPrefix(k.Text(), "spool/"))
+	if err != nil || len(k.Rest) != 8 {
 		return f, fields.ErrMalformed
 	}
 	r := fields.Reader{Rest: value}
-	switch f.seq, f.kind, f.applied = binary.BigEndian.Uint64(k.Rest), r.Number(), r.Number(); f.kind {
+	f.seq = binary.BigEndian.Uint64(k.Rest)
+	f.kind, f.applied = r.Number(), r.Number()
+	switch f.kind {
 	case typePublish, typeRepeat:
 	case typeAddressed:
 		r.Number() // the options

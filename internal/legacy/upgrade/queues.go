@@ -69,7 +69,8 @@ func (q *oldQueue) isRedispatch() bool {
 
 func (q *oldQueue) convert(on msgstore.QueueInfo) (err error) {
 	c := q.c
-	if q.ledger, err = queue.ReadStoredLedger(c.Store, q.name); err != nil {
+	q.ledger, err = queue.ReadStoredLedger(c.Store, q.name)
+	if err != nil {
 		return err
 	}
 	if err = q.convertInbound(); err == nil && on.Messages > 0 {
@@ -104,18 +105,21 @@ func (q *oldQueue) convertInbound() error {
 func (q *oldQueue) load() (err error) {
 	store := q.c.Store
 	if s, ok := q.c.Metadata.Session(q.session); ok {
-		if q.copied = findCopied(s, store); s.Owner == q.c.Node {
+		q.copied = findCopied(s, store)
+		if s.Owner == q.c.Node {
 			q.stamp = s.Stamp.Time
 		}
 	}
-	if q.number, q.keptAt, err = store.DescribeOld(q.name); err != nil {
+	q.number, q.keptAt, err = store.DescribeOld(q.name)
+	if err != nil {
 		return err
 	}
 	owner := q.session
 	if q.isRedispatch() {
 		owner = q.name
 	}
-	if q.record, err = store.Session(owner); err != nil {
+	q.record, err = store.Session(owner)
+	if err != nil {
 		return err
 	}
 	q.record = cmp.Or(q.record, &message.SessionRecord{Epoch: message.Epoch{Cluster: q.c.Metadata.ClusterID()}})
@@ -160,7 +164,8 @@ func (q *oldQueue) convertPage(page []msgstore.Stored) error {
 		}
 		c.batch.Dequeue(q.name, s.Seq) // last, so that a shared message is not written again
 	}
-	if q.ledger.Save(c.batch); len(q.segments) > segments {
+	q.ledger.Save(c.batch)
+	if len(q.segments) > segments {
 		c.batch.PutMeta(metaSegments+q.name.Key(), q.segments.AppendBinary(nil))
 	}
 	return c.commitIfFull()

@@ -101,7 +101,8 @@ func (r *Remnants) dropJobs(ctx context.Context, id message.SessionID, upTo msgs
 		return err
 	}
 	for name := range segments {
-		if segments[name], err = r.findJobs(name, upTo); err != nil {
+		segments[name], err = r.findJobs(name, upTo)
+		if err != nil {
 			return err
 		}
 	}
@@ -116,7 +117,8 @@ func (r *Remnants) findJobs(segment message.SessionID, upTo msgstore.Position) (
 	var last ticket.Span
 	err = eachPage(r.store, segment, math.MaxUint64, func(page []msgstore.Stored) error {
 		for _, s := range page {
-			if last = (ticket.Span{After: last.Until, Until: ticket.Time(s.Seq)}); s.Position <= upTo {
+			last = ticket.Span{After: last.Until, Until: ticket.Time(s.Seq)}
+			if s.Position <= upTo {
 				found.Add(last)
 			}
 		}

@@ -106,7 +106,8 @@ func (c *spools) matchSession(id message.SessionID, f *frame) (e msgstore.Entry)
 }
 
 func isMatch(id message.SessionID, sub message.Subscription, m *message.Message) bool {
-	return !topic.IsShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) && (!sub.NoLocal || m.Publisher != id.ClientID)
+	isExcluded := sub.NoLocal && m.Publisher == id.ClientID
+	return !topic.IsShared(sub.Filter) && topic.Match(sub.Filter, m.Topic) && !isExcluded
 }
 
 // addEntry appends a frame to an outbox. Each incarnation has its own run, so its share in the time affects only the order.
@@ -122,7 +123,8 @@ func (c *spools) addEntry(t outbox.Target, f *frame, e msgstore.Entry) error {
 	}
 	incarnation := f.seq >> incarnationShift
 	id := ticket.ID{Run: c.deriveRun(f.node.String(), incarnation), Time: spoolTime + ticket.Time(min(incarnation, 1<<12)<<36+f.seq%(1<<incarnationShift))}
-	if e.Ticket = (ticket.Ticket{ID: id, Previous: id.Time - 1}); b.last.Run == id.Run && c.kept == 0 { // a span must not cover a kept frame
+	e.Ticket = ticket.Ticket{ID: id, Previous: id.Time - 1}
+	if b.last.Run == id.Run && c.kept == 0 { // a span must not cover a kept frame
 		e.Ticket.Previous = b.last.Time
 	}
 	c.batch.Reinsert(t.Name(), msgstore.Stored{Seq: b.next, Entry: e, Message: f.message})

@@ -183,7 +183,8 @@ func (c *converter) countEnded(id message.SessionID, m *message.Message) {
 func eachPage(store *msgstore.Store, name message.SessionID, end uint64, fn func([]msgstore.Stored) error) error {
 	for from := uint64(0); ; {
 		page, err := store.ReadQueue(name, from, pageSize)
-		if page = slices.DeleteFunc(page, func(s msgstore.Stored) bool { return s.Seq >= end }); err != nil || len(page) == 0 {
+		page = slices.DeleteFunc(page, func(s msgstore.Stored) bool { return s.Seq >= end })
+		if err != nil || len(page) == 0 {
 			return err
 		}
 		if err := fn(page); err != nil {

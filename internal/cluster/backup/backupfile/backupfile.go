@@ -134,7 +134,8 @@ func (r *recentMessages) add(id message.ID, encodedSize int, m *message.Message)
 	if id.IsZero() || encodedSize < minShared || encodedSize > sharedBytes {
 		return
 	}
-	for r.bytes += encodedSize; r.bytes > sharedBytes; {
+	r.bytes += encodedSize
+	for r.bytes > sharedBytes {
 		oldest := r.order.PopFront()
 		delete(r.byID, oldest.id)
 		r.bytes -= oldest.size

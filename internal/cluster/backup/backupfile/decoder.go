@@ -118,7 +118,8 @@ func (d *decoder) decodeProvision(encoded []byte) error {
 
 func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
 	s := Session{ID: decodeID(r.GetId()), Expiry: r.GetExpiry(), OfflineSince: r.GetOfflineSince(), SubscriptionsRemoved: r.GetSubscriptionsRemoved()}
-	if !isMQTTString(s.ID.Mountpoint) || !isMQTTString(s.ID.ClientID) || len(d.sessions) > 0 && s.ID.Key() <= d.sessions[len(d.sessions)-1] {
+	isOutOfOrder := len(d.sessions) > 0 && s.ID.Key() <= d.sessions[len(d.sessions)-1]
+	if !isMQTTString(s.ID.Mountpoint) || !isMQTTString(s.ID.ClientID) || isOutOfOrder {
 		return damaged("the session %q is invalid or out of order", s.ID)
 	}
 	d.sessions = append(d.sessions, s.ID.Key())
@@ -131,7 +132,8 @@ func (d *decoder) decodeSession(r *clusterpb.BackupSession) error {
 	for rest := r.GetSubscriptions(); len(rest) > 0; {
 		var sub message.Subscription
 		var err error
-		if sub, rest, err = message.DecodeSubscription(rest); err != nil || sub.QoS > 2 || !isMQTTString(sub.Filter) || topic.ValidateFilter(sub.Filter, 0) != nil {
+		sub, rest, err = message.DecodeSubscription(rest)
+		if err != nil || sub.QoS > 2 || !isMQTTString(sub.Filter) || topic.ValidateFilter(sub.Filter, 0) != nil {
 			return damaged("the session %q has an invalid subscription", s.ID)
 		}
 		s.Subscriptions = append(s.Subscriptions, sub)
@@ -155,13 +157,15 @@ func (d *decoder) decodeQueued(r *clusterpb.BackupMessage) (err error) {
 		q.Session = *d.queue
 	}
 	if r.GetSameAs() == nil {
-		if q.Message, err = decodeMessage(r.GetMessage()); err != nil {
+		q.Message, err = decodeMessage(r.GetMessage())
+		if err != nil {
 			return err
 		}
 		d.recent.add(q.Message.ID, len(r.GetMessage()), q.Message)
 	} else {
 		id, _, err := message.DecodeID(r.GetSameAs())
-		if q.Message = d.recent.byID[id]; err != nil || q.Message == nil {
+		q.Message = d.recent.byID[id]
+		if err != nil || q.Message == nil {
 			return damaged("a queue refers to an unknown message")
 		}
 	}

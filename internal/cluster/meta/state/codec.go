@@ -40,7 +40,8 @@ func DecodeEntry(b []byte) ([]*metapb.Command, error) {
 		return nil, fmt.Errorf("decoding log entry: %w", ErrUnknownCommand)
 	}
 	out := make([]*metapb.Command, 0, 16)
-	for b = b[1:]; len(b) > 0; { // a metapb.Batch, without a copy of each command
+	b = b[1:]
+	for len(b) > 0 { // a metapb.Batch, without a copy of each command
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 || num != batchCommands || typ != protowire.BytesType {
 			return nil, fmt.Errorf("a metadata log entry is damaged after command number %d: %w", len(out), ErrUnknownCommand)

@@ -76,7 +76,8 @@ func (v *View) IsImportNeeded(former *View, e *Session, joined message.NodeID) b
 		return true
 	}
 	p := v.FindParting(former)
-	return e.Owner == joined && e.Epoch.Index < OverlayIndex(0) && (e.Epoch.Generation > p.GetNumber() || e.Epoch.Index > lastKeptIndex(p))
+	isAfterParting := e.Epoch.Generation > p.GetNumber() || e.Epoch.Index > lastKeptIndex(p)
+	return e.Owner == joined && e.Epoch.Index < OverlayIndex(0) && isAfterParting
 }
 
 // HasLostRegistration reports whether a forced recovery has dropped the registration with an epoch, because the
@@ -84,6 +85,7 @@ func (v *View) IsImportNeeded(former *View, e *Session, joined message.NodeID) b
 func (v *View) HasLostRegistration(id message.SessionID, e message.Epoch) bool {
 	s, exists := v.Session(id)
 	return e.Cluster == v.cluster && e.Index < OverlayIndex(0) && slices.ContainsFunc(v.generationEnds, func(end *GenerationEnd) bool {
-		return end.GetNumber() == e.Generation && e.Index > lastKeptIndex(end) && (!exists || s.CleanStartStamp <= end.GetStamp())
+		hasStartedClean := exists && s.CleanStartStamp > end.GetStamp()
+		return end.GetNumber() == e.Generation && e.Index > lastKeptIndex(end) && !hasStartedClean
 	})
 }

@@ -26,8 +26,9 @@ func NewJobSet(ids ...ticket.ID) JobSet {
 
 // Has reports whether a ticket is in the set.
 func (s JobSet) Has(id ticket.ID) bool {
-	for wanted := NewJobSet(id); len(s) >= ticketBytes; s = s[ticketBytes:] {
-		if s[:ticketBytes] == wanted {
+	wanted := NewJobSet(id)
+	for rest := s; len(rest) >= ticketBytes; rest = rest[ticketBytes:] {
+		if rest[:ticketBytes] == wanted {
 			return true
 		}
 	}

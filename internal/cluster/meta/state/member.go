@@ -26,7 +26,10 @@ func (s *State) putMember(c *metapb.Command, p *metapb.Member) Result {
 	n := MemberFromPB(p)
 	old, ok := s.members.Get(n.ID)
 	if ok {
-		n.Incarnation, n.Up, n.JoinedAt, n.Joining = old.Incarnation, old.Up, old.JoinedAt, old.Joining
+		n.Incarnation = old.Incarnation
+		n.Up = old.Up
+		n.JoinedAt = old.JoinedAt
+		n.Joining = old.Joining
 	} else {
 		if n.Level < s.level {
 			return Result{Err: ErrOldMember}
@@ -34,7 +37,9 @@ func (s *State) putMember(c *metapb.Command, p *metapb.Member) Result {
 		n.JoinedAt = c.GetWall()
 		s.outdateReplica(n.ID)
 		o, _ := s.origins.Get(n.ID)
-		n.Incarnation, n.Up, n.Joining = max(n.Incarnation, o.Incarnation), true, n.ID != message.NodeID(c.GetOrigin())
+		n.Incarnation = max(n.Incarnation, o.Incarnation)
+		n.Up = true
+		n.Joining = n.ID != message.NodeID(c.GetOrigin())
 	}
 	s.setMember(old, *n)
 	return Result{}
@@ -139,8 +144,9 @@ func (s *State) endIncarnations(node message.NodeID, inc uint32, wall int64, inc
 	}
 	s.orphanWills(node, inc, inclusive)
 	for _, e := range s.sessions.Copy().Scan { // a copy, because the loop changes the sessions
+		hasEnded := e.Incarnation < inc || inclusive && e.Incarnation == inc
 		switch {
-		case e.Owner != node || e.Incarnation > inc || e.Incarnation == inc && !inclusive:
+		case e.Owner != node || !hasEnded:
 		case !e.Durable:
 			s.removeSession(e, Stamp{Time: max(s.stamp, e.Stamp.Time) + 1, Node: e.Stamp.Node})
 		case e.IsConnected(), e.Absence == AbsenceOwnerDown && !inclusive:

@@ -45,7 +45,9 @@ func (v *View) packRoutes(w *recordWriter) map[string]uint32 {
 			if !w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_PackedRoutes{PackedRoutes: &p}}) {
 				break
 			}
-			p.Keys, p.Clean, p.CleanNodes = p.Keys[:0], p.Clean[:0], p.CleanNodes[:0]
+			p.Keys = p.Keys[:0]
+			p.Clean = p.Clean[:0]
+			p.CleanNodes = p.CleanNodes[:0]
 		}
 	}
 	return numbers
@@ -56,7 +58,10 @@ func (v *View) packSubscriptions(w *recordWriter, numbers map[string]uint32) {
 	var p metapb.PackedSubscriptions
 	flush := func() bool {
 		ok := w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_PackedSubscriptions{PackedSubscriptions: &p}})
-		p.Counts, p.Routes, p.Options, p.Identifiers = p.Counts[:0], p.Routes[:0], p.Options[:0], p.Identifiers[:0]
+		p.Counts = p.Counts[:0]
+		p.Routes = p.Routes[:0]
+		p.Options = p.Options[:0]
+		p.Identifiers = p.Identifiers[:0]
 		p.Stamps, p.StampNodes = p.Stamps[:0], p.StampNodes[:0]
 		return ok
 	}
@@ -117,16 +122,16 @@ func (l *loader) loadPackedSubscriptions(p *metapb.PackedSubscriptions) error {
 	if len(p.GetOptions()) != n || len(p.GetIdentifiers()) != n || len(p.GetStamps()) != n || len(p.GetStampNodes()) != n || len(p.GetCounts()) > len(l.unpacked) {
 		return fmt.Errorf("packed subscriptions: %w", errSnapshot)
 	}
-	i := 0
+	first := 0           // the index of a session's first subscription
 	var all []stampedSub // of one session
 	for _, count := range p.GetCounts() {
 		owner := l.unpacked[0]
 		l.unpacked = l.unpacked[1:]
-		if int(count) > n-i {
+		if int(count) > n-first {
 			return fmt.Errorf("subscriptions of %s: %w", owner.ID, errSnapshot)
 		}
 		all, owner.Large = all[:0], count > largeFrom
-		for end := i + int(count); i < end; i++ {
+		for i := first; i < first+int(count); i++ {
 			number := int(p.GetRoutes()[i])
 			if number >= len(l.gathered) || l.gathered[number].mountpoint() != owner.ID.Mountpoint {
 				return fmt.Errorf("a subscription of session %s refers to the invalid routing table entry %d: %w", owner.ID, number, errSnapshot)
@@ -140,6 +145,7 @@ func (l *loader) loadPackedSubscriptions(p *metapb.PackedSubscriptions) error {
 			all = append(all, stampedSub{sub, Stamp{Time: p.GetStamps()[i], Node: message.NodeID(p.GetStampNodes()[i])}})
 		}
 		l.subs.appendSession(owner.key, all)
+		first += int(count)
 	}
 	return nil
 }

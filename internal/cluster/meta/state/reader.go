@@ -49,12 +49,17 @@ func OpenSnapshot(r io.Reader, payloads message.PayloadStore) (*SnapshotReader, 
 		return nil, fmt.Errorf("the metadata snapshot was written by a development version that is older than the first release: %w", ErrUnknownCommand)
 	}
 	s := New(payloads)
-	s.index, s.cluster, s.stamp, s.level = h.GetIndex(), message.ClusterID(h.GetCluster()), h.GetStamp(), h.GetLevel()
+	s.index = h.GetIndex()
+	s.cluster = message.ClusterID(h.GetCluster())
+	s.stamp = h.GetStamp()
+	s.level = h.GetLevel()
 	if s.level > Level {
 		return nil, fmt.Errorf("level %d: %w", s.level, ErrUnknownCommand)
 	}
 	s.generation = message.Generation{Number: h.GetGeneration(), Random: h.GetGenerationId()}
-	s.generationEnds, s.restore, s.restoredFile = h.GetPartings(), h.GetRestore(), h.GetRestoredFile()
+	s.generationEnds = h.GetPartings()
+	s.restore = h.GetRestore()
+	s.restoredFile = h.GetRestoredFile()
 	s.firstLevel = h.GetFirstLevel()
 	out.loader = &loader{State: s}
 	return out, nil

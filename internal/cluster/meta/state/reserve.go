@@ -59,7 +59,8 @@ func chooseLogin(r *metapb.Register, old *Session) *message.User {
 
 // setLogin makes u the result of n.Login. It has to follow each change of n.User.
 func (s *State) setLogin(n *Session, u *message.User) {
-	if s.level < LevelSeals || u != nil && n.User != nil && *u == *n.User {
+	isSameUser := u != nil && n.User != nil && *u == *n.User
+	if s.level < LevelSeals || isSameUser {
 		u = nil
 	}
 	n.LastLogin = u

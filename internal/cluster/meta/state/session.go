@@ -21,7 +21,8 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 		}
 		return Result{Err: ErrReserved}
 	}
-	if e := r.GetIfEpoch(); e != nil && s.level >= LevelWills && (old == nil || !old.HasEpoch(epochFromPB(e))) {
+	isConditional := r.GetIfEpoch() != nil && s.level >= LevelWills
+	if isConditional && (old == nil || !old.HasEpoch(epochFromPB(r.GetIfEpoch()))) {
 		if old != nil && s.isOverlayMerge(c) { // a survivor has adopted the session, and may have queued messages for it
 			s.addLosingSource(c, r, old)
 		}
@@ -50,11 +51,18 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	}
 	connected := false
 	if old != nil {
-		n.Stamp, n.Previous, n.Large, connected = s.changeStamp(c, old.Stamp), old.Owner, old.Large, old.IsConnected()
+		n.Stamp = s.changeStamp(c, old.Stamp)
+		n.Previous = old.Owner
+		n.Large = old.Large
+		connected = old.IsConnected()
 	}
 	switch {
 	case old != nil && old.Durable && !r.GetCleanStart():
-		n.Present, n.UpperHalf, n.Forgotten, n.Sources, n.CleanStartStamp = true, old.UpperHalf, old.Forgotten, old.Sources, old.CleanStartStamp
+		n.Present = true
+		n.UpperHalf = old.UpperHalf
+		n.Forgotten = old.Forgotten
+		n.Sources = old.Sources
+		n.CleanStartStamp = old.CleanStartStamp
 		n.ResetPending, n.Copied = old.ResetPending, old.Copied
 		s.inheritUser(n, old, r)
 		if old.Owner == n.Owner {
@@ -179,7 +187,10 @@ func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
 		return Result{}
 	}
 	n := *cur
-	n.Durable, n.Expiry, n.OfflineSince, n.Absence = true, r.GetExpiry(), max(r.GetAt(), 1), AbsenceEnded
+	n.Durable = true
+	n.Expiry = r.GetExpiry()
+	n.OfflineSince = max(r.GetAt(), 1)
+	n.Absence = AbsenceEnded
 	s.putSession(cur, &n)
 	return Result{}
 }
@@ -246,7 +257,9 @@ func (s *State) setHalf(r *metapb.SetHalf) Result {
 	case r.GetConfirmed():
 		n.ResetPending = false
 	case r.GetForgotten():
-		n.UpperHalf, n.Forgotten, n.ResetPending = r.GetUpper(), s.index, s.level >= levelResets
+		n.UpperHalf = r.GetUpper()
+		n.Forgotten = s.index
+		n.ResetPending = s.level >= levelResets
 	case cur.UpperHalf != r.GetUpper():
 		n.UpperHalf = r.GetUpper()
 	default:
@@ -278,7 +291,12 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		return s.registrationResult(cur, cur.IsConnected()) // imported before
 	}
 	n := in
-	n.Owner, n.Incarnation, n.Epoch, n.OverlayIndex, n.Since, n.Forgotten = message.NodeID(c.GetOrigin()), c.GetIncarnation(), s.newEpoch(c), 0, s.ownerSince(c), 0
+	n.Owner = message.NodeID(c.GetOrigin())
+	n.Incarnation = c.GetIncarnation()
+	n.Epoch = s.newEpoch(c)
+	n.OverlayIndex = 0
+	n.Since = s.ownerSince(c)
+	n.Forgotten = 0
 	var err error
 	if cur != nil {
 		err = ErrSuperseded
@@ -288,7 +306,8 @@ func (s *State) importSession(c *metapb.Command, r *metapb.ImportSession) Result
 		kept := *cur
 		n = &kept
 		n.ResetPending = n.ResetPending || in.ResetPending
-		if n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved; n.User == nil || in.User == nil || *n.User != *in.User {
+		n.SubscriptionsRemoved = n.SubscriptionsRemoved || in.SubscriptionsRemoved
+		if n.User == nil || in.User == nil || *n.User != *in.User {
 			n.User = nil // the session now has the subscriptions of both users
 			s.setLogin(n, cur.Login())
 		}

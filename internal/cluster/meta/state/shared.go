@@ -61,7 +61,8 @@ func (s *State) leaveShared(c *metapb.Command, r *metapb.LeaveShared) Result {
 	id, left := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}, false
 	if all, ok := s.memberships.Get(id.Key()); ok {
 		m, ok := all.Get(r.GetFilter())
-		if left = ok && m.Node == message.NodeID(c.GetOrigin()); left {
+		left = ok && m.Node == message.NodeID(c.GetOrigin())
+		if left {
 			s.leaveGroup(m)
 		}
 	}
@@ -78,7 +79,8 @@ func (s *State) leaveGroup(m *SharedMember) {
 func (s *State) deleteMembership(id message.SessionID, filter string) {
 	key := id.Key()
 	if all, ok := s.memberships.GetMut(key); ok {
-		if all.Delete(filter); all.Len() == 0 {
+		all.Delete(filter)
+		if all.Len() == 0 {
 			s.memberships.Delete(key)
 		}
 	}

@@ -105,7 +105,8 @@ func (v *View) writeRetained(w *recordWriter) {
 		if w.err == nil {
 			r.Message, w.err = e.Message.AppendBinary(r.GetMessage()[:0])
 		}
-		if r.Stamp, r.StampNode = e.Stamp.Time, uint64(e.Stamp.Node); !w.put(record) {
+		r.Stamp, r.StampNode = e.Stamp.Time, uint64(e.Stamp.Node)
+		if !w.put(record) {
 			return
 		}
 	}

@@ -84,11 +84,21 @@ func New(payloads message.PayloadStore) *State {
 // Copy returns a second state. Both share all data until one of them changes.
 func (s *State) Copy() *State {
 	c := *s
-	c.members, c.sessions, c.subs = s.members.Copy(), s.sessions.Copy(), s.subs.copy()
-	c.routes, c.memberships, c.retained = s.routes.Copy(), s.memberships.Copy(), s.retained.Copy()
-	c.tombstones, c.origins, c.keys = s.tombstones.Copy(), s.origins.Copy(), s.keys.Copy()
-	c.settings, c.bans, c.events = s.settings.Copy(), s.bans.Copy(), nil
-	c.wills, c.orphanedWills, c.replicas = s.wills.Copy(), s.orphanedWills.Copy(), s.replicas.Copy()
+	c.members = s.members.Copy()
+	c.sessions = s.sessions.Copy()
+	c.subs = s.subs.copy()
+	c.routes = s.routes.Copy()
+	c.memberships = s.memberships.Copy()
+	c.retained = s.retained.Copy()
+	c.tombstones = s.tombstones.Copy()
+	c.origins = s.origins.Copy()
+	c.keys = s.keys.Copy()
+	c.settings = s.settings.Copy()
+	c.bans = s.bans.Copy()
+	c.events = nil
+	c.wills = s.wills.Copy()
+	c.orphanedWills = s.orphanedWills.Copy()
+	c.replicas = s.replicas.Copy()
 	c.declared = s.declared.Copy()
 	return &c
 }

@@ -96,8 +96,11 @@ func (s *State) subscribe(c *metapb.Command, r *metapb.Subscribe) Result {
 		sub, st := subFromPB(p), stampOf(c)
 		old, ok := s.subs.get(session, sub.Filter)
 		res.Existed[i] = ok
-		if s.isOverlayMerge(c) && (st.Time < cur.CleanStartStamp || ok && !st.After(old.stamp) || s.isDeletedAfter(tombSub, tombKey(session, sub.Filter), st)) {
-			continue
+		if s.isOverlayMerge(c) {
+			isReplaced := ok && !st.After(old.stamp)
+			if st.Time < cur.CleanStartStamp || isReplaced || s.isDeletedAfter(tombSub, tombKey(session, sub.Filter), st) {
+				continue
+			}
 		}
 		if ok {
 			st = s.changeStamp(c, old.stamp)

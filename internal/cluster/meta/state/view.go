@@ -154,7 +154,8 @@ func (v *View) RoutesFrom(mountpoint, filter string, fn func(Route) bool) {
 	v.routes.Ascend(routeKey(mountpoint, filter), func(_ string, r route) bool {
 		found := Route{Mountpoint: r.mountpoint(), Filter: r.filter()}
 		for _, n := range r.nodes {
-			if found.Node = n.node; !fn(found) {
+			found.Node = n.node
+			if !fn(found) {
 				return false
 			}
 		}

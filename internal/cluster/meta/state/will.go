@@ -98,7 +98,8 @@ func (s *State) dropWill(r *metapb.DropWill) {
 // orphanWills orphans the wills of the incarnations of a node that endIncarnations ends.
 func (s *State) orphanWills(node message.NodeID, inc uint32, inclusive bool) {
 	for _, w := range s.wills.Copy().Scan {
-		if message.NodeID(w.GetNode()) == node && (w.GetIncarnation() < inc || inclusive && w.GetIncarnation() == inc) {
+		hasEnded := w.GetIncarnation() < inc || inclusive && w.GetIncarnation() == inc
+		if message.NodeID(w.GetNode()) == node && hasEnded {
 			s.orphanWill(w)
 		}
 	}
