@@ -69,6 +69,7 @@ func (b *Broker) runDelivery(ctx context.Context) {
 	}
 	var running sync.WaitGroup
 	running.Go(func() { b.outboxes.Run(ctx) })
+	running.Go(func() { b.meta.ReleaseTombstones(ctx, b.outboxes) })
 	running.Go(func() { b.router.AnnounceFullQueues(ctx) })
 	b.groups.Run(ctx)
 	running.Wait()

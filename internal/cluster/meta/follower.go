@@ -121,7 +121,7 @@ func (s *Store) newHello() *metapb.Hello {
 // newReport returns the applied index for the leader. A node that reads the committed state
 // requests a lease with Sent, the time of the report.
 func (s *Store) newReport() *metapb.FromMember {
-	r := &metapb.FromMember{Applied: s.indexes.raftApplied.load(), Overlay: s.proposer.status().late}
+	r := &metapb.FromMember{Applied: s.indexes.raftApplied.load(), Overlay: s.proposer.status().late, Released: s.released.Load()}
 	r.Resigned = s.lease.resigned.Load()
 	if !s.readStatus().Provisional && !r.Resigned {
 		r.Applied, r.Sent = s.indexes.applied.load(), s.monotonic()

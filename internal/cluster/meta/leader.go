@@ -39,6 +39,7 @@ type memberProgress struct {
 	advancedAt   time.Time // time of the last report with progress, or with nothing left to apply
 	applied      uint64
 	lateCommands uint64
+	released     uint64 // see ReleaseTombstones
 	// reported: the member has sent a report to this leader. requested: it asked for a lease, so it
 	// reads the committed state.
 	reported, requested bool
@@ -70,8 +71,8 @@ type leadership struct {
 
 	// trimQueue has the indexes that planTrims left to propose. It belongs to run.
 	trimQueue []uint64
-	// recentlyApplied belongs to delayTrim.
-	recentlyApplied [trimDelay]uint64
+	// lastReleased is the highest result of findReleased so far. It belongs to run.
+	lastReleased uint64
 }
 
 // runLeader is the session with this node as the leader.
@@ -265,6 +266,7 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	pr.requested = r.GetSent() != 0
 	pr.reportedAt = now
 	pr.retainedStored = r.GetSettled()
+	pr.released = r.GetReleased()
 	hasValidLease := pr.reported && pr.validUntil.After(now)
 	holds := pr.requested && (pr.applied >= visible || hasValidLease)
 	pr.reported = true

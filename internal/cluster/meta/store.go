@@ -67,6 +67,7 @@ type Store struct {
 	payloads *payloadfile.File // the large retained payloads of all states
 	indexes  indexes
 	lease    ownLease
+	released atomic.Uint64              // see ReleaseTombstones
 	leading  atomic.Pointer[leadership] // nil while another member leads
 	links    linkTable
 	givenUp  atomic.Bool // see GiveUp

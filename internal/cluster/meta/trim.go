@@ -1,62 +1,87 @@
 package meta
 
 import (
+	"context"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// planTrims plans the deletion of tombstones that every member has applied, if no member has late
-// commands: no older change can then arrive. While a member is unreachable, it plans only the
-// deletion of the oldest above Config.MaxTombstones.
+// A tombstone has two uses. It keeps a late command from undoing a deletion. And it tells the next session of a client that the entries
+// in the outboxes are for its predecessor, which may have finished them. So a tombstone stays until each member has reported that it
+// has no late command, and has released the tombstone.
+
+// Outboxes have entries for sessions. Implemented by outbox.Manager.
+type Outboxes interface {
+	// AwaitOrphansDeleted returns when the entries for the sessions that have ended in a cluster cannot be offered any more.
+	AwaitOrphansDeleted(ctx context.Context, cluster message.ClusterID) error
+}
+
+// ReleaseTombstones tells the leader, until ctx ends, which tombstones the outboxes of this node no longer need. A node of release
+// e86dd4ae releases none, so the tombstones stay during a rolling upgrade.
+func (s *Store) ReleaseTombstones(ctx context.Context, o Outboxes) {
+	for cadence.Sleep(ctx, trimEvery) {
+		applied := s.indexes.applied.load()
+		if s.proposer.status().late > 0 { // a registration that is not committed may hide the end of a session
+			continue
+		}
+		if s.committed().CountTombstones() == 0 || o.AwaitOrphansDeleted(ctx, s.Cluster()) == nil {
+			s.released.Store(applied)
+		}
+	}
+}
+
+// planTrims plans the deletion of the tombstones that no member needs. While a member releases none, it plans only the deletion of
+// the oldest above Config.MaxTombstones.
 func (l *leadership) planTrims() {
 	s := l.store
-	last := s.indexes.applied.load()
-	allApplied := s.proposer.status().late == 0
-	l.mu.Lock()
-	for _, pr := range l.progress {
-		allApplied = allApplied && pr.reported && pr.requested && pr.lateCommands == 0 && pr.validUntil.After(time.Now())
-		last = min(last, pr.applied)
-	}
-	l.mu.Unlock()
+	last := l.findReleased()
 	st := s.committed()
-	for _, r := range st.Replicas() { // the copy of a removed node may offer messages for ended sessions, which a new session would accept
-		_, isMember := st.Member(r.Node)
-		allApplied = allApplied && isMember
-	}
-	last = l.delayTrim(last, allApplied)
 	count := st.CountTombstones()
 	surplus := count - s.cfg.MaxTombstones
-	isDelayed := allApplied && last == 0
-	mustKeepAll := !allApplied && surplus <= 0
-	if count == 0 || isDelayed || mustKeepAll {
+	switch {
+	case count == 0:
 		return
-	}
-	if !allApplied {
+	case last > l.lastReleased:
+		l.lastReleased = last
+	case surplus > 0:
 		surplus += s.cfg.MaxTombstones / 10 // more than needed, so that it does not happen at each call
 		last = st.IndexOfOldestTombstones(surplus)
 		s.counters.tombstonesForgotten.Add(surplus)
-		s.log.Warn("a node has been unreachable for so long that the cluster discarded its records of deleted entries; "+
-			"a deleted entry may reappear if the unreachable node had changed it while cut off from the cluster", "forgotten", surplus)
+		s.log.Warn("a node has been unreachable, or unable to write, for so long that the cluster discarded its records of deleted entries; "+
+			"a deleted entry may reappear if that node had changed it while cut off from the cluster", "forgotten", surplus)
+	default:
+		return
 	}
 	l.trimQueue = st.TrimSteps(last)
 	l.proposeNextTrim()
 }
 
-// trimDelay is the number of rounds for which a tombstone stays after all members have it. They use the time to delete their outbox entries
-// for an ended session, which a new session of that client would otherwise accept.
-const trimDelay = 3
-
-// delayTrim returns the index of trimDelay calls ago, or 0 if a member has been missing since.
-func (l *leadership) delayTrim(applied uint64, allApplied bool) uint64 {
-	recent := l.recentlyApplied[:]
-	if !allApplied {
-		clear(recent)
+// findReleased returns the index up to which no node needs a tombstone, or 0 if one of them cannot tell.
+func (l *leadership) findReleased() uint64 {
+	s := l.store
+	last := min(s.released.Load(), s.indexes.applied.load())
+	if s.proposer.status().late > 0 {
 		return 0
 	}
-	oldest := recent[0]
-	recent[copy(recent, recent[1:])] = applied
-	return oldest
+	st := s.committed()
+	for _, r := range st.Replicas() { // the stand-in of a removed node offers the outboxes in its replica
+		if _, isMember := st.Member(r.Node); !isMember {
+			return 0
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, pr := range l.progress {
+		hasLease := pr.reported && pr.requested && pr.validUntil.After(time.Now())
+		if !hasLease || pr.lateCommands > 0 {
+			return 0
+		}
+		last = min(last, pr.applied, pr.released)
+	}
+	return last
 }
 
 // proposeNextTrim proposes the next planned deletion of tombstones.

@@ -38,12 +38,3 @@ func TestTombstonesAreBounded(t *testing.T) {
 		t.Errorf("%d are counted", n)
 	}
 }
-
-func TestTrimWaitsForSeveralRoundsWithAllMembers(t *testing.T) {
-	var l leadership
-	for i, want := range []uint64{0, 0, 0, 1, 2, 0, 0, 0, 0, 7} {
-		if got := l.delayTrim(uint64(i+1), i != 5); got != want {
-			t.Errorf("round %d trims up to %d, want %d", i+1, got, want)
-		}
-	}
-}

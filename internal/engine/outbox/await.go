@@ -39,7 +39,8 @@ func (m *Manager) FlushAll(ctx context.Context) error { return m.await(ctx, fals
 func (m *Manager) await(ctx context.Context, retries bool, boxes iter.Seq[*box]) error {
 	goals := map[*box]uint64{}
 	txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
-		if goals[b] = b.list.Last(); retries {
+		goals[b] = b.list.Last()
+		if retries {
 			b.pause, b.isPaused = 0, false
 		}
 		b.schedule(tx)
@@ -61,7 +62,8 @@ func (m *Manager) await(ctx context.Context, retries bool, boxes iter.Seq[*box])
 func (m *Manager) HasBacklog(node message.NodeID) (has bool) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for b := range m.busy {
-			if b.target.Kind == ToSession && (b.node == node || b.node == 0) && b.list.CountStored() > 0 {
+			mayBeOwner := b.node == node || b.node == 0
+			if b.target.Kind == ToSession && mayBeOwner && b.list.CountStored() > 0 {
 				has = true
 				return
 			}
@@ -73,7 +75,8 @@ func (m *Manager) HasBacklog(node message.NodeID) (has bool) {
 // FindWaiting returns a node for which entries wait, or 0. It ignores sessions that the cluster does not know.
 func (m *Manager) FindWaiting() (node message.NodeID) {
 	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
-		if b.locate(); b.list.Len() > 0 {
+		b.locate()
+		if b.list.Len() > 0 {
 			node = cmp.Or(b.node, node)
 		}
 	})

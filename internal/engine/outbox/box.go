@@ -61,7 +61,8 @@ const (
 
 func (m *Manager) newBox(t Target, on msgstore.QueueInfo) *box {
 	b := &box{m: m, target: t}
-	if b.list = disklist.New(m.cfg.Store, m.memory, t.Name(), on, b.schedule); t.Kind == ToGroups {
+	b.list = disklist.New(m.cfg.Store, m.memory, t.Name(), on, b.schedule)
+	if t.Kind == ToGroups {
 		b.dispatched = map[ticket.ID]dispatchedJob{}
 	}
 	b.doubtSeq, m.boxes[t] = b.list.Last(), b
@@ -91,7 +92,8 @@ func (b *box) locate() bool {
 	if node != b.node {
 		bytes := b.bytes
 		b.addBytes(-bytes)
-		b.node, b.pause, b.isPaused = node, 0, false
+		b.node = node
+		b.pause, b.isPaused = 0, false
 		b.addBytes(bytes)
 	}
 	return isReachable
@@ -114,14 +116,16 @@ func (b *box) schedule(tx *txn.Tx) {
 
 func (b *box) updateIndexes() {
 	if isBusy := b.list.Len() > 0; isBusy != b.isBusy {
-		if b.isBusy = isBusy; isBusy {
+		b.isBusy = isBusy
+		if isBusy {
 			b.m.busy[b] = struct{}{}
 		} else {
 			delete(b.m.busy, b)
 		}
 	}
 	if has := b.target.Kind == ToCleanSessions && b.list.Len() > b.unanswered; has != b.hasUnsent {
-		if b.hasUnsent = has; has {
+		b.hasUnsent = has
+		if has {
 			b.m.waitingForClean.Add(1)
 		} else {
 			b.m.waitingForClean.Add(-1)
@@ -131,11 +135,13 @@ func (b *box) updateIndexes() {
 
 // advance offers as many entries as it may, and gives up those whose receiver has ended.
 func (b *box) advance(tx *txn.Tx) {
-	if b.list.Len() == 0 || b.unanswered > 0 && len(b.list.Front()) == 0 && !b.list.HasUnread() {
+	areAllOffered := b.unanswered > 0 && len(b.list.Front()) == 0 && !b.list.HasUnread()
+	if b.list.Len() == 0 || areAllOffered {
 		return
 	}
 	isReachable := b.locate() && b.m.isRunning
-	if b.unanswered > 0 && (len(b.failed) > 0 || b.offeredTo != b.node || !isReachable) {
+	isInterrupted := len(b.failed) > 0 || b.offeredTo != b.node || !isReachable
+	if isInterrupted && b.unanswered > 0 { // a new offer could overtake one that is still to fail
 		return
 	}
 	if len(b.failed) > 0 {
@@ -150,7 +156,7 @@ func (b *box) advance(tx *txn.Tx) {
 	if !b.m.isRunning || b.isPaused {
 		return
 	}
-	if len(b.list.Front()) == 0 && b.list.HasUnread() && (isReachable || b.isHeadObsolete()) {
+	if b.needsPage() && (isReachable || b.isHeadObsolete()) {
 		_, err := b.list.Load()
 		b.m.logRead(err)
 	}
@@ -160,8 +166,11 @@ func (b *box) advance(tx *txn.Tx) {
 
 // returnMemory follows advance. An outbox that cannot send leaves the memory to the others.
 func (b *box) returnMemory(tx *txn.Tx) {
-	if len(b.list.Front()) > 0 && (b.isStuck() && !b.list.IsBelowItsPart() || !b.locate()) {
-		b.list.Unload()
+	if len(b.list.Front()) > 0 {
+		hasTooMuch := b.isStuck() && !b.list.IsBelowItsPart()
+		if hasTooMuch || !b.locate() {
+			b.list.Unload()
+		}
 	}
 	b.list.Trim(tx)
 }
@@ -179,13 +188,24 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 			return false
 		}
 		b.giveUp(tx, it)
-	case !isReachable || b.unanswered >= maxUnanswered || b.unansweredBytes >= maxUnansweredBytes || b.pause > 0 && b.unanswered > 0:
+	case !isReachable || b.isWindowFull():
 		return false
 	default:
 		b.offer(it)
 	}
 	return true
 }
+
+// isWindowFull reports whether the next offer has to wait for an answer. After a failure, only one offer is open at a time.
+func (b *box) isWindowFull() bool {
+	if b.pause > 0 {
+		return b.unanswered > 0
+	}
+	return b.unanswered >= maxUnanswered || b.unansweredBytes >= maxUnansweredBytes
+}
+
+// needsPage reports whether the next entry is on disk only.
+func (b *box) needsPage() bool { return len(b.list.Front()) == 0 && b.list.HasUnread() }
 
 // isHeadObsolete reports whether the first unread entry has to be given up.
 func (b *box) isHeadObsolete() bool {
@@ -205,7 +225,8 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 		isRisky := b.target.Kind == ToGroups && it.IsStored && it.Message.QoS == 0 && it.Entry.To.ClientID != ""
 		b.m.groups.OnUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
 	}
-	if b.remove(tx, it); len(b.list.Front()) == 0 && b.list.HasUnread() {
+	b.remove(tx, it)
+	if b.needsPage() {
 		tx.Sync()
 		tx.OnDurable(b.schedule) // the next page
 	}
@@ -214,6 +235,9 @@ func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
 // remove deletes an entry that has left the front.
 func (b *box) remove(tx *txn.Tx, it *disklist.Item) {
 	b.addBytes(-b.bytes / int64(b.list.Len()))
+	if it.IsStored && b.target.Kind == ToSession {
+		b.m.deletions++
+	}
 	b.list.Delete(tx, it)
 	delete(b.jobs, it.Entry.Ticket.ID)
 	tx.Answer(it.TakeDone())
@@ -250,7 +274,8 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	switch isSettled := b.dispatched != nil && !isDispatched; {
 	case a != Accepted && !isSettled:
 		delete(b.dispatched, id)
-		if b.failed = append(b.failed, it); a == Unknown {
+		b.failed = append(b.failed, it)
+		if a == Unknown {
 			b.doubtSeq = max(b.doubtSeq, it.Seq)
 		} else if it.IsStored {
 			b.m.rejected.Inc()
@@ -263,7 +288,8 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	case !isSettled:
 		b.remove(tx, it)
 	}
-	if b.pause = 0; len(b.failed) == 0 {
+	b.pause = 0
+	if len(b.failed) == 0 {
 		b.answered = max(b.answered, it.Seq)
 	}
 }
@@ -271,7 +297,8 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 // restart returns the failed entries to the front, and offers them again after a pause.
 func (b *box) restart() {
 	b.list.PutBack(b.failed)
-	if b.failed = nil; b.offeredTo != b.node {
+	b.failed = nil
+	if b.offeredTo != b.node {
 		return
 	}
 	b.pause, b.isPaused = backoff.Next(b.pause, firstPause, maxPause), true

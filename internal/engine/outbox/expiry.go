@@ -15,16 +15,19 @@ import (
 
 // DropExpired deletes the expired entries that wait for unreachable nodes, and counts them as losses. Jobs are left to their members.
 func (m *Manager) DropExpired(ctx context.Context) {
-	for boxes := maps.Keys(m.busy); ctx.Err() == nil; m.cfg.Txns.AwaitRoom(wake.Waker{}) {
+	boxes := maps.Keys(m.busy)
+	for ctx.Err() == nil {
 		var unfinished []*box
 		txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
 			if m.isRunning && !b.locate() && b.dropExpired(tx) {
 				unfinished = append(unfinished, b)
 			}
 		})
-		if boxes = slices.Values(unfinished); len(unfinished) == 0 {
+		if len(unfinished) == 0 {
 			return
 		}
+		boxes = slices.Values(unfinished)
+		m.cfg.Txns.AwaitRoom(wake.Waker{})
 	}
 }
 

@@ -58,7 +58,8 @@ func (m *Manager) Size(node message.NodeID) int64 {
 func (m *Manager) sumWaiting(isSelected func(message.NodeID) bool) (sum int64) {
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for b := range m.busy {
-			if isSelected(b.node) && (b.list.HasUnread() || len(b.list.Front()) > 0 && b.list.Front()[0].IsReady()) {
+			hasReadyFront := len(b.list.Front()) > 0 && b.list.Front()[0].IsReady()
+			if isSelected(b.node) && (b.list.HasUnread() || hasReadyFront) {
 				sum += b.bytes
 			}
 		}
@@ -69,7 +70,9 @@ func (m *Manager) sumWaiting(isSelected func(message.NodeID) bool) (sum int64) {
 // Check returns the reason why a new message for a target has to be refused, or nil.
 func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	node, isReachable := m.cfg.Network.Locate(t)
-	if b := m.boxes[t]; isReachable && (b == nil || !b.isStuck() && !b.list.HasUnread()) {
+	b := m.boxes[t]
+	hasBacklog := b != nil && (b.isStuck() || b.list.HasUnread())
+	if isReachable && !hasBacklog {
 		return nil
 	}
 	if m.checkFull(tx, node) && !m.cfg.Settings.DropsWhenSpoolIsFull() {
@@ -98,7 +101,8 @@ func (b *box) addBytes(n int64) {
 func (b *box) countNew(tx *txn.Tx, it *disklist.Item, sharers int) {
 	b.isIdle = false
 	b.recordJob(it)
-	if b.addBytes(int64(it.Message.Size()/sharers + entryBytes)); b.list.HasUnread() {
+	b.addBytes(int64(it.Message.Size()/sharers + entryBytes))
+	if b.list.HasUnread() {
 		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))
 		b.m.logUsage(b.node)
 	}

@@ -50,7 +50,8 @@ func DecodeOffer(header []byte, m *message.Message) (*Offer, error) {
 	o := &Offer{Kind: Kind(r.Number()), Message: m}
 	for n := r.Count(); n > 0 && r.Err == nil; n-- {
 		e := Offered{msgstore.ReadEntry(&r), ticket.ReadID(&r)}
-		if o.Entries = append(o.Entries, e); e.Ticket.IsZero() {
+		o.Entries = append(o.Entries, e)
+		if e.Ticket.IsZero() {
 			r.Fail()
 		}
 	}

@@ -30,6 +30,8 @@ type Manager struct {
 	hasOldEntries bool // a previous process has left entries
 	// waitingForClean counts the outboxes of the kind ToCleanSessions that have unsent entries.
 	waitingForClean atomic.Int32
+	// flushedDeletions is the number of deletions that are known to be durable.
+	flushedDeletions atomic.Uint64
 
 	// Guarded by the transaction lock.
 	memory    *disklist.Memory
@@ -38,6 +40,7 @@ type Manager struct {
 	due       []*box            // are sent at the end of the transaction
 	parcels   []*parcel         // the offers of this transaction
 	usage     map[message.NodeID]*usage
+	deletions uint64 // counts the stored entries for sessions that were deleted
 	isRunning bool
 }
 

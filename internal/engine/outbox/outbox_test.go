@@ -299,3 +299,37 @@ func TestEntriesFromBeforeANetsplitAreInDoubt(t *testing.T) {
 		r.expect("offer 1 to 1 in doubt", "offer 2 to 1 follows")
 	})
 }
+
+func TestOrphansAreAwaitedUntilTheirDeletionIsDurable(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		await := func(cluster message.ClusterID) <-chan error {
+			done := make(chan error, 1)
+			go func() { done <- r.AwaitOrphansDeleted(t.Context(), cluster) }()
+			return done
+		}
+		expectWaiting := func(done <-chan error, why string) {
+			t.Helper()
+			r.takeEvents()
+			if len(done) > 0 {
+				t.Fatalf("the wait has ended although %s", why)
+			}
+		}
+		r.change(func() { r.isDown = true })
+		if err := errors.Join(r.add(sessionTarget(), true), <-await(0)); err != nil { // the session exists
+			t.Fatal(err)
+		}
+		r.change(func() { r.owner = 0 })
+		if err := <-await(1); err != nil { // the entry is from another cluster
+			t.Fatal(err)
+		}
+		done := await(0)
+		expectWaiting(done, "the entry is left")
+		resume := r.replica.Delay()
+		r.change(func() { r.hasEnded = true })
+		expectWaiting(done, "the replica still has the entry")
+		resume()
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
+}

@@ -51,10 +51,12 @@ func (m *Manager) addToParcel(b *box, it *disklist.Item, e Offered) {
 // FinishTx sends the outboxes that the transaction has touched. It implements txn.Finisher.
 func (m *Manager) FinishTx(tx *txn.Tx) {
 	for next := 0; next < len(m.due); {
-		for ; next < len(m.due); next++ {
-			m.due[next].isDue = false
-			m.due[next].advance(tx)
-			m.due[next].returnMemory(tx)
+		for next < len(m.due) {
+			b := m.due[next]
+			b.isDue = false
+			b.advance(tx)
+			b.returnMemory(tx)
+			next++
 		}
 		m.sendParcels(tx)
 	}

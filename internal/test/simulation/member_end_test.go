@@ -191,3 +191,43 @@ func TestNewSessionOnASurvivorDoesNotRepeatAJob(t *testing.T) {
 		}
 	})
 }
+
+// The dispatcher cannot store that a job has arrived, and its member ends. The next session of that client begins on a third node, which
+// does not know the job.
+func TestNewSessionOnAnotherNodeDoesNotRepeatAJob(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		home, followers := splitRoles(c)
+		dispatcher, third := followers[0], followers[1]
+		awaitCopies(c)
+		declareJobs(c)
+		publish(c, connect(c, "pub", 5, true, dispatcher), "jobs", "once", 2, false)
+		worker := connect(c, "worker", 5, true, home)
+		c.Net.SetDelay(20 * time.Millisecond)
+		queues := home.Parts().Queues
+		go func() {
+			for {
+				if q, _ := queues.Info(message.SessionID{ClientID: "worker"}); q.Pending+q.Inflight > 0 {
+					dispatcher.FailStore(0, 100)
+					return
+				}
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		subscribe(c, worker, "$share/g/jobs", 2)
+		expect(c, worker, "once")
+		time.Sleep(time.Second)
+		worker.End()
+		time.Sleep(15 * time.Second)
+
+		next := connect(c, "worker", 5, true, third)
+		subscribe(c, next, "$share/g/jobs", 2)
+		dispatcher.Kill()
+		dispatcher.FailStore(0, 0)
+		mustStart(c, dispatcher)
+		expectOnly(c, next)
+		if n := home.Parts().Meta.View().CountTombstones(); n > 0 {
+			c.T.Errorf("%d tombstones are left", n)
+		}
+	})
+}

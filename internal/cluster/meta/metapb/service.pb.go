@@ -39,7 +39,9 @@ type FromMember struct {
 	Resigned bool `protobuf:"varint,6,opt,name=resigned,proto3" json:"resigned,omitempty"`
 	// Every member has the retained messages that this one had routed when it had
 	// applied that index.
-	Settled       bool `protobuf:"varint,7,opt,name=settled,proto3" json:"settled,omitempty"`
+	Settled bool `protobuf:"varint,7,opt,name=settled,proto3" json:"settled,omitempty"`
+	// The member's outboxes need no tombstone that was made up to this index.
+	Released      uint64 `protobuf:"varint,8,opt,name=released,proto3" json:"released,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -121,6 +123,13 @@ func (x *FromMember) GetSettled() bool {
 		return x.Settled
 	}
 	return false
+}
+
+func (x *FromMember) GetReleased() uint64 {
+	if x != nil {
+		return x.Released
+	}
+	return 0
 }
 
 type Hello struct {
@@ -556,7 +565,7 @@ var File_service_proto protoreflect.FileDescriptor
 
 const file_service_proto_rawDesc = "" +
 	"\n" +
-	"\rservice.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xd1\x01\n" +
+	"\rservice.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xed\x01\n" +
 	"\n" +
 	"FromMember\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.mqadmin.meta.HelloR\x05hello\x12\x1a\n" +
@@ -565,7 +574,8 @@ const file_service_proto_rawDesc = "" +
 	"\aoverlay\x18\x04 \x01(\x04R\aoverlay\x12\x12\n" +
 	"\x04sent\x18\x05 \x01(\x03R\x04sent\x12\x1a\n" +
 	"\bresigned\x18\x06 \x01(\bR\bresigned\x12\x18\n" +
-	"\asettled\x18\a \x01(\bR\asettled\"\xa5\x01\n" +
+	"\asettled\x18\a \x01(\bR\asettled\x12\x1a\n" +
+	"\breleased\x18\b \x01(\x04R\breleased\"\xa5\x01\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x18\n" +
