@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -75,6 +76,30 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 func (r *Receiver) hasReplica(node message.NodeID) bool {
 	_, ok := FindReplica(r.cfg.Metadata, node)
 	return ok
+}
+
+// watchReplicas calls Retry from now on whenever FindReplica may have another result, as when the replica of a removed node is
+// dropped. One goroutine does so for all transfers.
+func (r *Receiver) watchReplicas() {
+	known := r.listUsableReplicas()
+	hasChanged := func() bool { return !maps.Equal(known, r.listUsableReplicas()) }
+	r.cfg.Tasks.Go(func() {
+		for r.cfg.Metadata.Changes().Await(r.ctx, hasChanged) {
+			known = r.listUsableReplicas()
+			r.Retry()
+		}
+	})
+}
+
+// listUsableReplicas returns the holder for each node that FindReplica accepts.
+func (r *Receiver) listUsableReplicas() map[message.NodeID]message.NodeID {
+	holders := map[message.NodeID]message.NodeID{}
+	for _, replica := range r.cfg.Metadata.Replicas() {
+		if r.hasReplica(replica.Node) {
+			holders[replica.Node] = replica.Holder
+		}
+	}
+	return holders
 }
 
 // stopWhenDown calls stop if a node becomes unreachable before ctx ends.

@@ -48,7 +48,8 @@ func (s *EndingSessions) Begin(id message.SessionID, e message.Epoch) (onRecorde
 		}
 	}
 	return func(isLate bool) {
-		if end.isLate.Store(isLate); !isLate {
+		end.isLate.Store(isLate)
+		if !isLate {
 			remove()
 		}
 		close(end.recorded)
@@ -96,7 +97,10 @@ func (s *EndingSessions) Await(ctx context.Context, id message.SessionID) error 
 // then too late, because it would delete the messages that were accepted since.
 func (r *Receiver) hasContinuedWithout(id message.SessionID, stay state.Source) bool {
 	s, ok := r.cfg.Metadata.Session(id)
-	return ok && (stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay)) // see choosePacketIDs
+	if !ok {
+		return false
+	}
+	return stay.Copied || s.UpperHalf != stay.UpperHalf || s.HasForgotten(stay) // see choosePacketIDs
 }
 
 // encodeEnded returns a page in which all jobs of an ended session are done, or nil. This node has accounted for them, but a dispatcher

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -36,6 +37,8 @@ type Metadata interface {
 	// RemoveSource removes a source from a session.
 	RemoveSource(ctx context.Context, id message.SessionID, src state.Source) (index uint64, err error)
 	Replica(node message.NodeID) (state.Replica, bool)
+	Replicas() []state.Replica
+	Changes() *latch.Changes
 	// CopySource records that the messages of a source were fetched from its replica.
 	CopySource(ctx context.Context, id message.SessionID, stay message.Epoch, q state.CopiedQueue) error
 	// SetHalf records which half of the packet identifiers the owner uses, and whether the client was
@@ -59,6 +62,8 @@ type Failover interface {
 	AwaitSteady(ctx context.Context, source message.NodeID) Situation
 	// MayHaveSources returns queue.OpenRequest.MayHaveSources. EndDoubts has to follow its change to false.
 	MayHaveSources() bool
+	// HadSplitBrain is as in queue.Failover.
+	HadSplitBrain(id message.SessionID) bool
 	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
 	IsProvisional() bool
 }

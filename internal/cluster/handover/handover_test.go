@@ -554,6 +554,16 @@ func TestMessageWaitsForTheCopyOfARemovedNode(t *testing.T) {
 		if got := client.receive(t, att, 1); got[0] != "new" {
 			t.Errorf("the client got %v", got)
 		}
+
+		synctest.Wait()
+		droppedAt := time.Now()
+		w.mu.Lock()
+		w.replicas = nil
+		w.mu.Unlock()
+		w.changes.Wake()
+		if got := client.receive(t, att, 1); got[0] != "in doubt" || time.Since(droppedAt) >= firstPause/2 {
+			t.Errorf("the client got %v, %v after the copy was dropped", got, time.Since(droppedAt))
+		}
 	})
 }
 
@@ -583,5 +593,22 @@ func TestEndedSourceAccountsForItsJobs(t *testing.T) {
 	a.sender.cfg.Ending.Begin(sid, s.Epoch)(true)
 	if _, err := b.receiver.Open(t.Context(), openRequest(), w.register(b)); !errors.Is(err, ErrEnded) || !b.receiver.cfg.Queues.HasSeen(sid, job.ID) {
 		t.Errorf("the new owner would make a dead letter of the job too; error %v", err)
+	}
+}
+
+// The owner serves its client without a source. The next owner has to learn of that from the queue.
+func TestSkippedSourceIsRecordedAsASplitBrain(t *testing.T) {
+	for _, isSourceDown := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			source, owner := w.nodes[1], w.nodes[2]
+			source.connect()
+			w.setDown(source, isSourceDown)
+			owner.connect()
+			w.change(func(s *state.Session) { s.Sources = nil })
+			if next, _, _ := w.nodes[3].connect(); next.Queue.Info().HasDiverged != isSourceDown {
+				t.Errorf("the source was down: %v, but the history is %+v", isSourceDown, next.Queue.Info().History)
+			}
+		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -44,6 +46,8 @@ type world struct {
 	session *state.Session // never changed, only replaced
 	members []*state.Member
 	down    map[message.NodeID]bool
+
+	changes latch.Changes
 }
 
 // node is a node of a world. It implements the interfaces in Config.
@@ -119,7 +123,7 @@ func (w *world) register(owner *node) state.Registration {
 	if old := w.session; old != nil {
 		s.Present, s.Previous, s.UpperHalf, s.Forgotten, s.Sources = true, old.Owner, old.UpperHalf, old.Forgotten, old.Sources
 		if old.Owner != s.Owner {
-			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, UntilStamp: s.Stamp.Time, UpperHalf: old.UpperHalf})
+			s.Sources = append(slices.Clip(old.Sources), state.Source{Node: old.Owner, Epoch: old.Epoch, Since: old.Since, UntilStamp: s.Stamp.Time, UpperHalf: old.UpperHalf})
 		}
 	}
 	w.session = s
@@ -162,6 +166,14 @@ func (w *world) Member(id message.NodeID) (*state.Member, bool) {
 	return nil, false
 }
 
+func (w *world) Changes() *latch.Changes { return &w.changes }
+
+func (w *world) Replicas() []state.Replica {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Values(w.replicas))
+}
+
 func (w *world) Members() []*state.Member { return w.members }
 
 func (w *world) WaitApplied(context.Context, uint64) error { return nil }
@@ -193,6 +205,7 @@ func (n *node) IsUp(to message.NodeID) bool {
 
 func (n *node) HasAddress(to message.NodeID) bool                   { return n.IsUp(to) }
 func (*node) AwaitSteady(context.Context, message.NodeID) Situation { return Situation{} }
+func (*node) HadSplitBrain(message.SessionID) bool                  { return false }
 func (*node) MayHaveSources() bool                                  { return false }
 func (n *node) IsProvisional() bool                                 { return n.isProvisional.Load() }
 func (n *node) FormerTickets(message.SessionID) ticket.Set          { return n.formerTickets }
@@ -357,6 +370,8 @@ func (n *node) state() transferState {
 
 // Replica reports only the records that a test has set. Package simulation tests moves from replicas.
 func (w *world) Replica(node message.NodeID) (state.Replica, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	r, ok := w.replicas[node]
 	return r, ok
 }

@@ -24,8 +24,12 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 		hasInbound, isAnswering := t.hasInbound[node], !t.hasAsked && t.answeredAt[node].IsZero()
 		r.mu.Unlock()
 		replica, hasReplica := FindReplica(r.cfg.Metadata, node)
-		return !hasInbound && !lastStay(s, node).Copied &&
-			(isAnswering && (hasReplica || r.cfg.Nodes.IsUp(node)) || isUp(node) || hasReplica && replica.IsExact() && isUp(replica.Holder))
+		if hasInbound || lastStay(s, node).Copied {
+			return false
+		}
+		isBeingRead := isAnswering && (hasReplica || r.cfg.Nodes.IsUp(node))
+		hasExactReplica := hasReplica && replica.IsExact() && isUp(replica.Holder)
+		return isBeingRead || isUp(node) || hasExactReplica
 	})
 }
 

@@ -57,14 +57,15 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	if err == nil && answers.storeErr != nil { // the transfer continues as soon as the store works again
 		waiting, cancel := context.WithTimeout(ctx, r.cfg.Settings.EnqueueTimeout()-time.Since(began))
 		defer cancel()
-		cadence.Await(waiting, storePoll, func() bool { return len(t.listMissing()) == 0 })
-		t.releaseDoubtful() // the transfer may still be waiting for a source whose replica is merged
+		t.progress.Await(waiting, func() bool { return len(t.listMissing()) == 0 })
+		t.updateMissing() // the transfer may still be waiting for a source whose replica is merged
 		answers.missing = t.listMissing()
 	}
 	result.Wait = t.countWait(began)
 	if err == nil && len(answers.missing) > 0 {
 		result.PreviousIncomplete = slices.Contains(answers.missing, reg.Previous)
 		result.ReportAsNew, err = r.choosePacketIDs(ctx, result.Queue, reg, answers)
+		r.recordSplitBrain(reg.ID)
 	} else if err == nil && r.sharesHalfWithSealed(reg) {
 		err = r.setHalf(ctx, result.Queue, reg.Epoch, !reg.UpperHalf, false)
 	}
@@ -79,7 +80,7 @@ func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan t
 			err = ErrEnded
 		}
 	case <-limit:
-		t.releaseDoubtful() // a silent source must not hold back what the others have handed over
+		t.updateMissing() // a silent source must not hold back what the others have handed over
 		answers.missing = t.listMissing()
 	case <-ctx.Done():
 		err = ctx.Err()
@@ -98,7 +99,8 @@ func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
 	r.awaitOpening(id)
 	return func() {
 		r.mu.Lock()
-		if r.registrations[id]--; r.registrations[id] == 0 {
+		r.registrations[id]--
+		if r.registrations[id] == 0 {
 			delete(r.registrations, id)
 		}
 		r.mu.Unlock()
@@ -109,7 +111,12 @@ func (r *Receiver) BeginRegistration(id message.SessionID) (end func()) {
 // Expect opens the queue of a session that has moved to this node, in the background, unless a registration will do so. Other
 // nodes keep their entries for the session until then.
 func (r *Receiver) Expect(id message.SessionID) {
-	if s, ok := r.cfg.Metadata.Session(id); ok && s.Durable && (len(s.Sources) > 0 || !r.cfg.Queues.HasQueue(id)) && !r.isRegistering(id) {
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || !s.Durable {
+		return
+	}
+	lacksMessages := len(s.Sources) > 0 || !r.cfg.Queues.HasQueue(id)
+	if lacksMessages && !r.isRegistering(id) {
 		r.cfg.Tasks.AddTask(func() { r.openExpected(id) })
 	}
 }
@@ -208,13 +215,18 @@ func (r *Receiver) openOffline(s *state.Session) error {
 
 // openQueue opens the queue of a registered session. The caller sets ID, Durable, Expiry and Options of o.
 func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queue.Queue, error) {
-	o.Epoch, o.UpperHalf, o.ResetPending, o.Clean = reg.Epoch, reg.UpperHalf, reg.ResetPending, !reg.Present || r.hasEndedQueue(reg)
-	o.WillFetch, o.IsReturning, o.Stamp = len(reg.Sources) > 0, reg.HasSource(r.cfg.Self), reg.Stamp.Time
+	o.Epoch, o.Stamp = reg.Epoch, reg.Stamp.Time
+	o.UpperHalf = reg.UpperHalf
+	o.ResetPending = reg.ResetPending
+	o.Clean = !reg.Present || r.hasEndedQueue(reg)
+	o.WillFetch = len(reg.Sources) > 0
+	o.IsReturning = reg.HasSource(r.cfg.Self)
 	o.SourcesUntil = findSourcesUntil(reg.Sources, r.cfg.Self)
 	o.Durable = o.Durable || o.WillFetch // messages of the sources are stored, even if the session ends with its connection
 	o.Subscriptions = func() []message.Subscription { return r.cfg.Metadata.Subscriptions(o.ID) }
 	o.MayHaveSources = r.cfg.Failover.MayHaveSources()
-	if !reg.Present && o.Durable && (reg.CleanStartStamp == 0 || reg.WithoutQuorum) && r.cfg.Groups != nil {
+	mayLackTombstone := reg.CleanStartStamp == 0 || reg.WithoutQuorum
+	if !reg.Present && o.Durable && mayLackTombstone {
 		o.Done = r.cfg.Groups.FormerTickets(o.ID) // without a tombstone, dispatchers take the session for its predecessor
 	}
 	q, err := r.cfg.Queues.Open(o)
@@ -262,7 +274,7 @@ func (r *Receiver) FetchAll() {
 
 // findSourcesUntil returns queue.OpenRequest.SourcesUntil for the sources that have not answered.
 func findSourcesUntil(sources []state.Source, self message.NodeID) (until uint64) {
-	const beforeAllEntries = 1 // the queue is incomplete, but no entry is doubtful
+	const beforeAllEntries = 1 // the queue is incomplete, but no entry is in doubt
 	for _, src := range sources {
 		if src.Copied || src.Node == self { // what that node has delivered is known already
 			src.UntilStamp = beforeAllEntries

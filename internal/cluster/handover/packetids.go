@@ -26,7 +26,8 @@ func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg stat
 		return false, nil
 	}
 	upper := !reg.UpperHalf
-	if forget = isUsed(upper); forget && a.storeErr != nil { // the client keeps its session if it tries again later, or on another node
+	forget = isUsed(upper)
+	if forget && a.storeErr != nil { // the client keeps its session if it tries again later, or on another node
 		return false, a.storeErr
 	}
 	if err = r.setHalf(ctx, q, reg.Epoch, upper, forget); err == nil && forget {

@@ -21,7 +21,7 @@ func EncodePage(p *queue.Page) []byte {
 	}
 	b := fields.AppendNumbers(nil, uint64(p.Span.After), uint64(p.Span.Until), fields.Flag(p.IsLast), fields.Flag(p.IsSplitBrain), p.Token, p.ConnectedAt)
 	b = fields.AppendStrings(p.Seen.AppendBinary(b), p.History.OfflineReason)
-	b = fields.AppendNumbers(b, p.History.Dropped, fields.Flag(p.History.HasLost), offlineSince, uint64(len(p.Inbound)))
+	b = fields.AppendNumbers(b, p.History.Dropped, fields.Flag(p.History.HasDiverged), offlineSince, uint64(len(p.Inbound)))
 	for pid, in := range p.Inbound {
 		b = appendID(fields.AppendNumbers(b, uint64(pid), fields.Flag(in.Routed), uint64(in.Sum)), in.ID)
 	}
@@ -45,7 +45,7 @@ func DecodePage(b []byte) (p queue.Page, err error) {
 	p = queue.Page{
 		Span: ticket.Span{After: ticket.Time(r.Number()), Until: ticket.Time(r.Number())}, IsLast: r.Number() != 0, IsSplitBrain: r.Number() != 0,
 		Token: r.Number(), ConnectedAt: r.Number(), Seen: ticket.ReadSet(r),
-		History: queue.History{OfflineReason: r.Text(), Dropped: r.Number(), HasLost: r.Number() != 0},
+		History: queue.History{OfflineReason: r.Text(), Dropped: r.Number(), HasDiverged: r.Number() != 0},
 		Inbound: map[uint16]msgstore.Inbound{},
 	}
 	if at := r.Number(); at != 0 {

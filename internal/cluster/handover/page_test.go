@@ -19,7 +19,7 @@ func newFullPage() queue.Page {
 	return queue.Page{
 		Span: ticket.Span{After: 1, Until: 9}, Seen: ticket.Set{{Run: 4, Spans: ticket.Spans{{After: 1, Until: 9}}}},
 		IsLast: true, IsSplitBrain: true, Token: 5, ConnectedAt: 6, Inbound: map[uint16]msgstore.Inbound{7: {ID: id, Sum: 8, Routed: true}},
-		History: queue.History{Dropped: 10, HasLost: true, OfflineSince: time.UnixMilli(11), OfflineReason: "lost"},
+		History: queue.History{Dropped: 10, HasDiverged: true, OfflineSince: time.UnixMilli(11), OfflineReason: "lost"},
 		Entries: []queue.Stored{{
 			Message: &message.Message{ID: id, Topic: "t", Payload: []byte("p"), QoS: 2},
 			Entry: msgstore.Entry{

@@ -203,15 +203,12 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	if !ok || !now.HasEpoch(s.Epoch) {
 		return queue.ErrNotOwner
 	}
-	stay := lastStay(s, source)
-	isForgotten, wasSkipped := now.HasForgottenNode(source), !stay.Copied && now.UpperHalf != stay.UpperHalf
-	// With three nodes, an outbox and its replica can offer an entry to two owners, neither of which has used a replica itself.
-	own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
-	isBeforeWipe, wasConcurrent := stay.Epoch.Cluster != s.Epoch.Cluster, stay.Since == 0 && stay.Until == 0
-	page.MayBeSplitBrain = wasSkipped || isBeforeWipe || wasConcurrent || own.MayGoAlone && len(r.cfg.Metadata.Members()) > 2
-	for i := 0; isForgotten && i < len(page.Entries); i++ {
-		page.Entries[i].Entry = queue.ResetDelivery(page.Entries[i].Entry)
+	if now.HasForgottenNode(source) {
+		for i := range page.Entries {
+			page.Entries[i].Entry = queue.ResetDelivery(page.Entries[i].Entry)
+		}
 	}
+	r.recordSplitBrain(s.ID)
 	r.cfg.Queues.MergeHistory(s.ID, page.History)
 	err := r.cfg.Queues.Merge(ctx, s.ID, page)
 	if err == nil {

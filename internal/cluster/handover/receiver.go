@@ -26,7 +26,8 @@ type Receiver struct {
 	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
 	servers       map[message.NodeID]*server
 
-	fetched message.Table // the large messages that transfers have fetched
+	watchOnce sync.Once     // see watchReplicas
+	fetched   message.Table // the large messages that transfers have fetched
 
 	moved, failures, forgotten, copied, uncertain *metrics.Counter
 }
@@ -102,7 +103,7 @@ func (r *Receiver) Cancel(id message.SessionID) {
 	r.mu.Unlock()
 }
 
-// EndDoubts releases the messages that Failover.MayHaveSources has held back, as soon as their sessions have no missing source.
+// EndDoubts unblocks the messages that were in doubt because of Failover.MayHaveSources, as soon as their sessions have no missing source.
 func (r *Receiver) EndDoubts() {
 	for s := range r.cfg.Metadata.Sessions {
 		if s.Owner == r.cfg.Self && r.cfg.Queues.IsIncomplete(s.ID) {

@@ -2,16 +2,14 @@ package handover
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // transferState is the progress of a transfer. Before the transfer the session is expected: this node owns it and has
@@ -36,6 +34,8 @@ type transfer struct {
 	epoch message.Epoch
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
+	// progress is woken when listMissing may have another result.
+	progress latch.Changes
 
 	// The fields below are guarded by Receiver.mu.
 
@@ -129,42 +129,64 @@ func (t *transfer) end() {
 // run asks all sources until each one is removed from the session, or the session has another
 // registration.
 func (t *transfer) run(ctx context.Context) {
-	defer t.reportAsked(firstAnswers{})
-	for pause := firstPause; ; pause = backoff.Next(pause, firstPause, maxPause) {
-		var nodeBack <-chan struct{}
-		var answers firstAnswers
-		var complete bool
-		for isAsked := false; !isAsked; isAsked = t.finishAsking() {
-			s, ok := t.r.cfg.Metadata.Session(t.id)
-			if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
-				return
-			}
-			nodeBack = t.r.nextRetry()
-			answers, complete = t.askSources(ctx, s, pause == firstPause)
-		}
+	pause := firstPause
+	for {
+		answers, nodeBack, isOver := t.askUntilCurrent(ctx, pause == firstPause)
 		t.reportAsked(answers)
-		if ctx.Err() != nil { // replaced by another transfer, cancelled, or the node stops
+		if isOver || ctx.Err() != nil { // ctx ends if the transfer is replaced or cancelled, or if the node stops
 			return
 		}
-		if complete || answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
+		if answers.onlyRemoved && t.endUnlessWoken(nodeBack) {
 			return
 		}
-		if t.becomeIncomplete(answers); slices.ContainsFunc(answers.missing, t.r.cfg.Nodes.IsUp) {
+		t.becomeIncomplete(answers)
+		if slices.ContainsFunc(answers.missing, t.r.cfg.Nodes.IsUp) {
 			pause = min(pause, 2*firstPause) // nothing announces that a disk works again
 		}
-		if answers.storeErr != nil && t.r.cfg.Txns.Admit() != nil { // new messages would overtake as soon as the store works again
-			cadence.Await(ctx, storePoll, func() bool { return t.r.cfg.Txns.Admit() == nil })
-			continue
+		if wasWoken := t.awaitRetry(ctx, answers, nodeBack, pause); wasWoken {
+			pause = firstPause // the node may not be the missing source
+		} else {
+			pause = backoff.Next(pause, firstPause, maxPause)
 		}
-		select {
-		case <-time.After(pause):
-		case <-nodeBack: // the node may not be the missing source
-			pause = firstPause / 2
-
-		case <-ctx.Done():
+		if ctx.Err() != nil {
 			return
 		}
 	}
+}
+
+// askUntilCurrent asks all sources, and again if the answers are outdated. nodeBack is closed by any Retry since the last
+// questions began. isOver reports that nothing is left to fetch, or that the session has another registration.
+func (t *transfer) askUntilCurrent(ctx context.Context, first bool) (_ firstAnswers, nodeBack <-chan struct{}, isOver bool) {
+	for {
+		s, ok := t.r.cfg.Metadata.Session(t.id)
+		if !ok || s.Owner != t.r.cfg.Self || !s.HasEpoch(t.epoch) {
+			return firstAnswers{}, nil, true
+		}
+		if len(s.Sources) > 0 {
+			t.r.watchOnce.Do(t.r.watchReplicas)
+		}
+		nodeBack = t.r.nextRetry() // before the questions, or a node that returns during them would be missed
+		answers, complete := t.askSources(ctx, s, first)
+		if isCurrent := t.finishAsking(); isCurrent {
+			return answers, nodeBack, complete
+		}
+	}
+}
+
+// awaitRetry waits until the missing sources are to be asked again. It reports whether Retry has ended the pause.
+func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-chan struct{}, pause time.Duration) (wasWoken bool) {
+	isStoreWorking := func() bool { return t.r.cfg.Txns.Admit() == nil }
+	if a.storeErr != nil && !isStoreWorking() { // new messages would overtake as soon as the store works again
+		cadence.Await(ctx, storePoll, isStoreWorking)
+		return false
+	}
+	select {
+	case <-nodeBack:
+		return true
+	case <-time.After(pause):
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // finishAsking records that every source was asked, unless the answers are outdated.
@@ -218,7 +240,8 @@ func (r *Receiver) nextRetry() <-chan struct{} {
 func (t *transfer) becomeIncomplete(a firstAnswers) {
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
-	if t.state = incomplete; a.onlyCopied {
+	t.state = incomplete
+	if a.onlyCopied {
 		t.state = awaitingReturn
 	}
 }
@@ -230,146 +253,4 @@ func (t *transfer) reportAsked(a firstAnswers) {
 	case t.asked <- a:
 	default:
 	}
-}
-
-// askSources asks all sources at the same time, which the merge allows. complete reports that nothing is left to fetch.
-func (t *transfer) askSources(ctx context.Context, s *state.Session, first bool) (a firstAnswers, complete bool) {
-	r, nodes := t.r, listSources(s, t.r.cfg.Self)
-	results, errs := make([]sourceState, len(nodes)), make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, node := range nodes {
-		asking.Go(func() { results[i], errs[i] = t.askWhenSteady(ctx, s, node, first) })
-	}
-	asking.Wait()
-	complete, a.onlyRemoved, a.onlyCopied = true, true, true
-	for i, node := range nodes {
-		isDone, isCopied := errs[i] == nil && results[i] == deleted, results[i] == copied
-		isRemoved := errors.Is(errs[i], errSourceRemoved) || isCopied && !r.isMember(node) && !r.cfg.Nodes.HasAddress(node)
-		complete, a.onlyRemoved = complete && isDone, a.onlyRemoved && (isDone || isRemoved)
-		a.onlyCopied, a.ended = a.onlyCopied && (isDone || isCopied), a.ended || results[i] == ended
-		if errors.Is(errs[i], msgstore.ErrUnavailable) {
-			a.storeErr = errs[i]
-		}
-	}
-	a.missing = t.listMissing()
-	if t.releaseDoubtful(); t.removeOwnStays(ctx) != nil {
-		complete, a.onlyRemoved = false, false
-	}
-	return a, complete
-}
-
-// askWhenSteady is askSource, and has all sources asked again if this one has stopped or returned meanwhile.
-func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node message.NodeID, first bool) (sourceState, error) {
-	t.recordAnswer(node, time.Time{})
-	defer func() { t.recordAnswer(node, time.Now()) }()
-	cfg := &t.r.cfg
-	before := cfg.Failover.AwaitSteady(ctx, node)
-	result, err := t.askSource(ctx, s, node)
-	if err == nil || cfg.Failover.AwaitSteady(ctx, node) != before && t.outdate() {
-		return result, err
-	}
-	if t.r.failures.Inc(); first && ctx.Err() == nil && !errors.Is(err, errSourceRemoved) {
-		cfg.Logger.Warn("some queued messages of a session cannot be fetched now from the node that previously owned the session; "+
-			"retrying", "client", t.id.String(), "node", cfg.nameOf(node), "error", err)
-	}
-	return result, err
-}
-
-// releaseDoubtful releases the messages that no awaited source can have delivered.
-func (t *transfer) releaseDoubtful() {
-	if s, ok := t.findKnownSession(); ok {
-		t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
-	}
-}
-
-// removeOwnStays removes the earlier stays of this node from the sources, because their messages are here. A stay whose replica was used
-// is kept for the remaining merges, to which it shows the split brain.
-func (t *transfer) removeOwnStays(ctx context.Context) error {
-	s, ok := t.findKnownSession()
-	if !ok {
-		return nil
-	}
-	if _, wasCopied := s.CopiedFrom(t.r.cfg.Self); wasCopied && len(t.listAwaited(s)) > 0 {
-		return nil
-	}
-	return t.r.removeSource(ctx, s, t.r.cfg.Self)
-}
-
-// findKnownSession returns false if the session has another registration, or may have sources that the metadata lacks.
-func (t *transfer) findKnownSession() (*state.Session, bool) {
-	s, ok := t.r.cfg.Metadata.Session(t.id)
-	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.Failover.MayHaveSources()
-}
-
-// listAwaited returns the missing stays on members, and on removed nodes with a replica.
-func (t *transfer) listAwaited(s *state.Session) []state.Source {
-	undrained := t.undrained(s)
-	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
-		return src.Copied || !slices.Contains(undrained, src.Node) || !t.r.isMember(src.Node) && !t.r.hasReplica(src.Node)
-	})
-}
-
-// Reasons for which a source is not asked.
-var (
-	errSourceDown    = errors.New("the node is down")
-	errSourceRemoved = errors.New("the node was removed from the cluster")
-)
-
-// askSource fetches the messages of one source, or those in its replica.
-func (t *transfer) askSource(ctx context.Context, s *state.Session, node message.NodeID) (sourceState, error) {
-	r := t.r
-	if r.cfg.Nodes.IsUp(node) {
-		if last, err := t.pullWhileUp(ctx, s, node); err == nil || r.cfg.Nodes.IsUp(node) || !r.hasReplica(node) {
-			return last, err
-		}
-	}
-	switch err := r.askReplica(ctx, s.ID, node); {
-	case err == nil:
-		return copied, nil
-	case !errors.Is(err, errNoReplica) && !r.cfg.Nodes.IsUp(node): // its link may have come up while the holder was asked
-		return missing, err
-	}
-	switch m, isMember := r.cfg.Metadata.Member(node); {
-	case !isMember && !r.cfg.Nodes.HasAddress(node):
-		return missing, errSourceRemoved
-	case isMember && !m.Up:
-		return missing, errSourceDown
-	}
-	return t.pullQueue(ctx, s, node)
-}
-
-// markDrained records that a source has handed over all its messages.
-func (t *transfer) markDrained(node message.NodeID) {
-	t.r.mu.Lock()
-	defer t.r.mu.Unlock()
-	if !slices.Contains(t.drained, node) {
-		t.drained = append(t.drained, node)
-	}
-}
-
-// undrained returns the sources of a session that have not handed over all their messages. Those of this node
-// are here already.
-func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {
-	t.r.mu.Lock()
-	defer t.r.mu.Unlock()
-	for _, src := range s.Sources {
-		q, _ := s.CopiedFrom(src.Node)
-		if src.Node != t.r.cfg.Self && !slices.Contains(t.drained, src.Node) && !(src.Copied && q.Exact) {
-			missing = append(missing, src.Node)
-		}
-	}
-	return missing
-}
-
-// listMissing is undrained for the present sources.
-func (t *transfer) listMissing() []message.NodeID {
-	if s, ok := t.r.cfg.Metadata.Session(t.id); ok {
-		return t.undrained(s)
-	}
-	return nil
-}
-
-func (r *Receiver) isMember(node message.NodeID) bool {
-	_, ok := r.cfg.Metadata.Member(node)
-	return ok
 }

@@ -17,6 +17,7 @@ type Wait struct {
 
 // recordAnswer sets answeredAt.
 func (t *transfer) recordAnswer(node message.NodeID, at time.Time) {
+	defer t.progress.Wake()
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	t.answeredAt[node] = at

@@ -257,3 +257,26 @@ func TestStartingNodeTakesNoOffers(t *testing.T) {
 		p.here.expect("mover", 1, 2)
 	})
 }
+
+// The former owner has the entry in its queue, and the sender in its outbox.
+func TestRepeatedOfferIsLostOnceIfItsSessionEnds(t *testing.T) {
+	withPair(t, func(t *testing.T, p *pair) {
+		id := clientID("mover")
+		p.connectDurable("mover", p.there)
+		resume := p.there.replica.Delay()
+		done := p.here.send(1, session.PublishOptions{})
+		for _, w := range []*world{p.here, p.there} {
+			w.putDurable("mover", state.Session{Owner: self}) // the new owner has not opened the queue
+		}
+		resume()
+		must(t, (<-done).Err)
+		for _, w := range []*world{p.here, p.there} {
+			w.putDurable("mover", state.Session{Owner: self, CleanStartStamp: 5, Stamp: state.Stamp{Time: 5}})
+		}
+		p.there.cfg.Queues.Delete(id)
+		p.here.expect("mover")
+		if here, there := p.here.countLosses(), p.there.countLosses(); here+there != 1 {
+			t.Errorf("the sender has counted %d losses, and the former owner %d", here, there)
+		}
+	})
+}

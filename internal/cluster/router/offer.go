@@ -59,21 +59,40 @@ func (r *Router) receiveOffer(from message.NodeID, o *outbox.Offer, w wake.Waker
 		switch {
 		case refused == len(o.Entries):
 			done(peer.CodeNoSession)
-		case refused > 0 || err != nil || r.hasMoved(o):
+		case refused > 0 || err != nil:
 			done(peer.CodeError)
 		default:
-			done(peer.CodeAccepted)
+			done(r.confirmOffer(o))
 		}
 	})
 }
 
-// hasMoved reports whether a session has left while an offer was being stored. Its owner may have read a replica without the entry, so the
-// sender has to offer it there before any later one. A job stays, because a second version would have to be traced if its member ends.
-func (r *Router) hasMoved(o *outbox.Offer) bool {
-	return o.Kind == outbox.ToSession && slices.ContainsFunc(o.Entries, func(e outbox.Offered) bool {
+// findMoved returns the entries whose sessions have left while an offer was being stored. Such an owner may have read a replica without the
+// entry, so the sender has to offer it there before any later one. A job stays, because a second version would need a probe if its member ends.
+func (r *Router) findMoved(o *outbox.Offer) (moved []*outbox.Offered) {
+	if o.Kind != outbox.ToSession {
+		return nil
+	}
+	for i := range o.Entries {
+		e := &o.Entries[i]
 		s, ok := r.cfg.Metadata.Session(message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID})
-		return ok && e.Job.Since == 0 && s.Owner != r.cfg.Self && !isLaterSession(s, e.To)
-	})
+		if ok && e.Job.Since == 0 && s.Owner != r.cfg.Self && !isLaterSession(s, e.To) {
+			moved = append(moved, e)
+		}
+	}
+	return moved
+}
+
+// confirmOffer returns the answer to an offer whose entries are durable.
+func (r *Router) confirmOffer(o *outbox.Offer) peer.Code {
+	moved := r.findMoved(o)
+	if len(moved) == 0 {
+		return peer.CodeAccepted
+	}
+	for _, e := range moved {
+		r.cfg.Queues.ExpectOfferAgain(message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}, e.Ticket.ID)
+	}
+	return peer.CodeError
 }
 
 func (r *Router) ownsSession(id message.SessionID, to msgstore.Address) bool {

@@ -35,7 +35,9 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		q.m.cfg.Tracer.OnAccepted(q.sessionID(), d.Message)
 	}
 	e := q.newEntry()
-	e.msg, e.size, e.qos, e.retain, e.ready = d.Message, int32(d.Message.Size()), qos, d.Retain, true
+	e.msg, e.size = d.Message, int32(d.Message.Size())
+	e.qos, e.retain = qos, d.Retain
+	e.ready = true
 	if tx == nil || !q.stored || qos == 0 {
 		e.entryOrigin, e.owned = q.originFor(d), d.Owned && q.att != nil && !q.stored
 		q.noteExpiry(e)
@@ -99,7 +101,7 @@ func (in *arrival) admitMessage() (bool, error) {
 		return false, nil
 	}
 	mayExceed := in.dropExpired()
-	if in.qos > 0 && (mayExceed || q.isRefusing() && (q.stored || !q.isOverBudget())) {
+	if in.qos > 0 && (mayExceed || q.keepsEveryArrival()) {
 		in.admitBeyondLimits()
 		return true, nil
 	}
@@ -152,7 +154,9 @@ func (in *arrival) admitBlocked() bool {
 	q := in.q
 	h, o := q.backlog.blocked, q.opts
 	if !q.stored {
-		return (o.MaxOnline < 0 || h.len() < o.MaxOnline) && (o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes)
+		hasCount := o.MaxOnline < 0 || h.len() < o.MaxOnline
+		hasBytes := o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes
+		return hasCount && hasBytes
 	}
 	return (o.MaxOffline < 0 || h.len() < o.MaxOffline) && in.admitToDisk(false)
 }

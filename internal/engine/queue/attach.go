@@ -60,7 +60,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	q.inbound.beginConnection()
 	q.inflight.resendAll()
 	q.backlog.unblockMessages()
-	q.holdDoubtful()
+	q.blockInDoubt()
 	q.applyMaxOnline()
 	q.mu.Unlock()
 	old.close(packet.SessionTakenOver)

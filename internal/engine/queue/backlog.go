@@ -95,7 +95,8 @@ func (b *backlog) insertStored(seq uint64) {
 
 // removeStored removes a waiting message. One that exceeded the limit takes its place.
 func (b *backlog) removeStored(seq uint64) {
-	if b.unloadMemory(); !b.blocked.remove(seq) && b.surplus.count > 0 && seq < b.surplus.end {
+	b.unloadMemory()
+	if !b.blocked.remove(seq) && b.surplus.count > 0 && seq < b.surplus.end {
 		b.surplus.count--
 	} else {
 		b.uncountStored()

@@ -39,7 +39,8 @@ func (o newestFirst) dropOldest(q *Queue) bool {
 	b := &q.backlog
 	switch {
 	case b.onDisk > 0:
-		if e = o.findOldest(q); e == nil {
+		e = o.findOldest(q)
+		if e == nil {
 			return false
 		}
 		b.onDisk--

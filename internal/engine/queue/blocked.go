@@ -22,7 +22,7 @@ type Permissions interface {
 // Guarded by Queue.mu.
 type blocked struct {
 	permissions Permissions     // nil allows everything
-	move        move            // see holdDoubtful
+	move        move            // see blockInDoubt
 	stored      map[uint64]bool // readers skip these messages
 	unchecked   map[uint64]bool // blocked by former permissions, and not read since
 	memory      entryList       // the messages of a clean session
@@ -55,7 +55,7 @@ func (h *blocked) isGroupForbidden(group, filter string) bool {
 func (h *blocked) isDiscarded(group, topic string) bool { return group == "" && h.isDenied("", topic) }
 
 func (h *blocked) isEntryForbidden(e *entry) bool {
-	return h != nil && (h.isForbidden(e.msg.Topic, e.group, e.filter) || h.move.isDoubtful(e))
+	return h != nil && (h.isForbidden(e.msg.Topic, e.group, e.filter) || h.move.isInDoubt(e))
 }
 
 func (h *blocked) len() int {
@@ -177,7 +177,7 @@ func (q *Queue) blockIfForbidden(e *entry) bool {
 		h.stored[e.seq] = true
 		q.backlog.onDisk++
 	}
-	if h.move.isDoubtful(e) {
+	if h.move.isInDoubt(e) {
 		q.reportMerge(e.msg, true)
 	} else {
 		q.m.withheld.Inc()

@@ -84,7 +84,8 @@ func (c *contents) unloadWindow() {
 		return
 	}
 	for _, e := range c.inflight.byID.all() {
-		if c.inflight.removeEntry(e); e.seq != 0 {
+		c.inflight.removeEntry(e)
+		if e.seq != 0 {
 			c.backlog.addStored(e.seq)
 		}
 	}

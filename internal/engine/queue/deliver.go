@@ -41,7 +41,8 @@ func (m *Manager) DeliverUnstored(id message.SessionID, d *Delivery) error {
 // ErrRepeated, the queue is done with the message. Any other error means that nothing has changed.
 func (m *Manager) Enqueue(tx *txn.Tx, at *Place, id message.SessionID, d *Delivery) error {
 	q := m.find(id, at)
-	if q == nil || m.cfg.Store != nil && !q.stored && !d.Clean {
+	needsDisk := m.cfg.Store != nil && !d.Clean
+	if q == nil || needsDisk && !q.stored {
 		return ErrNoSession
 	}
 	return q.deliverToSession(tx, d)
@@ -158,6 +159,7 @@ func (q *Queue) checkDelivery(d *Delivery) error {
 	}
 	switch q.ledger.seen.Judge(d.Ticket.ID, d.Follows) {
 	case ticket.Repeated:
+		delete(q.findReoffered(), d.Ticket.ID)
 		return ErrRepeated
 	case ticket.Early:
 		return ErrEarly

@@ -71,7 +71,8 @@ func (q *Queue) endConnection(o DetachOptions) {
 		q.m.wills.publishLate(q, o.Will, true)
 		return
 	}
-	if q.expiry = o.Expiry; q.expiry == 0 {
+	q.expiry = o.Expiry
+	if q.expiry == 0 {
 		q.absence.will = o.Will
 		cause := endDeleted
 		if o.IsObserver {

@@ -17,20 +17,24 @@ type move struct {
 	isFetching bool
 }
 
-// isDoubtful reports whether a message must wait, because a former owner that is still missing may have delivered it.
-func (v move) isDoubtful(e *entry) bool { return e.qos == 2 && v.mayBeDelivered(e) }
+// isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it.
+func (v move) isInDoubt(e *entry) bool { return e.qos == 2 && v.mayBeDelivered(e) }
 
 // keepsJob reports whether a job must not return to its group yet. A merge would not recognize it under its new ticket.
 func (v move) keepsJob(e *entry) bool { return (e.qos == 2 || v.isFetching) && v.mayBeDelivered(e) }
 
 func (v move) mayBeDelivered(e *entry) bool {
-	return e.seq != 0 && (e.stamp < v.missing || v.doubtsRestored && e.seq < v.restoredEnd)
+	if e.seq == 0 {
+		return false
+	}
+	isRestored := e.seq < v.restoredEnd
+	return e.stamp < v.missing || v.doubtsRestored && isRestored
 }
 
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
 func (v move) isIncomplete() bool { return v.missing != 0 || v.doubtsRestored }
 
-// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are doubtful. q.mu is held.
+// hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt. q.mu is held.
 func (q *Queue) hasLatestState() bool {
 	return q.m.failover.HasLatestState(q.sessionID(), q.move.isIncomplete())
 }
@@ -46,8 +50,8 @@ func (m *Manager) IsIncomplete(id message.SessionID) bool {
 	return q.move.isIncomplete()
 }
 
-// holdDoubtful blocks the doubtful messages for a new connection. q.mu is held.
-func (q *Queue) holdDoubtful() {
+// blockInDoubt blocks the messages in doubt for a new connection. q.mu is held.
+func (q *Queue) blockInDoubt() {
 	b := &q.backlog
 	if b.blocked == nil && q.move.isIncomplete() {
 		b.blocked = newBlocked()
@@ -58,19 +62,20 @@ func (q *Queue) holdDoubtful() {
 	}
 }
 
-// SetMissing releases the doubtful messages that no missing former owner can have. until is OpenRequest.SourcesUntil for these
+// SetMissing unblocks the messages in doubt that no missing former owner can have. until is OpenRequest.SourcesUntil for these
 // owners. The call has no effect unless isCurrent returns true under the queue's lock.
 func (m *Manager) SetMissing(id message.SessionID, until uint64, isCurrent func() bool) {
 	for _, q := range m.queuesOf(id) {
-		q.releaseDoubtful(until, isCurrent)
+		q.setMissing(until, isCurrent)
 	}
 }
 
-func (q *Queue) releaseDoubtful(until uint64, isCurrent func() bool) {
+func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 	q.lock()
 	if v := &q.move; isCurrent() {
 		hasChanged := until < v.missing || v.doubtsRestored
-		v.missing, v.doubtsRestored, v.isFetching = min(v.missing, until), false, false
+		v.missing = min(v.missing, until)
+		v.doubtsRestored, v.isFetching = false, false
 		if h := q.backlog.blocked; h != nil && hasChanged {
 			permissions := h.permissions
 			q.backlog.unblockMessages()

@@ -52,7 +52,11 @@ func (end ending) deleteSession() {
 		end.finishJobs()
 	}
 	if cause != endMoved && cause != endObserved {
+		end.dropReoffered()
 		end.reportLosses()
+	}
+	if q.stored {
+		q.m.reoffered.Delete(q)
 	}
 	hasJobs := len(q.jobs.finished) > 0
 	q.backlog.memory.Clear()
@@ -64,7 +68,8 @@ func (end ending) deleteSession() {
 			if q.stored {
 				tx.Batch().DeleteSession(q.id)
 			}
-			if groups := q.m.groups; groups != nil && cause != endMoved && (q.subs.inGroups || q.jobs.isListed) && len(q.ledger.seen) > 0 {
+			wasMember := q.subs.inGroups || q.jobs.isListed
+			if groups := q.m.groups; groups != nil && cause != endMoved && wasMember && len(q.ledger.seen) > 0 {
 				groups.EndMember(tx, q.id, q.ledger.seen)
 			}
 		})

@@ -122,7 +122,8 @@ func (in *arrival) dropExpired() (mayExceed bool) {
 	if q.stored && q.att == nil && q.opts.MaxOfflineBytes > 0 {
 		in.checkDiskLimit() // for its size
 	}
-	isFull := func() bool { return in.isAtLimit(0) || q.att != nil && in.qos == 0 && q.isMemoryFull() }
+	needsMemory := q.att != nil && in.qos == 0
+	isFull := func() bool { return in.isAtLimit(0) || needsMemory && q.isMemoryFull() }
 	if !q.dropExpiredWhile(isFull) || !in.isAtLimit(0) {
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 type Page struct {
 	Span ticket.Span
 	Seen ticket.Set
-	// To.Stamp of an entry is its Delivery.Stamp. Export omits large messages; see omitted.go.
+	// To.Stamp of an entry is its Delivery.Stamp, and for InDoubt see reoffer.go. Export omits large messages; see omitted.go.
 	Entries []Stored
 	// IsLast: no ticket is later than Span.
 	IsLast bool
@@ -24,8 +24,6 @@ type Page struct {
 	Token uint64
 	// IsSplitBrain: the client may have exchanged packets with one store that the other does not know of.
 	IsSplitBrain bool
-	// MayBeSplitBrain is set by the receiver if the metadata cannot show every split brain.
-	MayBeSplitBrain bool
 
 	// Inbound are the QoS 2 messages without a PUBREL, as of the connection with the stamp ConnectedAt. Only the first page has them.
 	Inbound     map[uint16]msgstore.Inbound
@@ -58,6 +56,7 @@ func (m *Manager) Export(ctx context.Context, id message.SessionID, after ticket
 	if err == nil && after == 0 { // an inbound record must not outlive the entries of its batch
 		err = q.flush(ctx)
 	}
+	q.flagReoffered(&p)
 	return p, err
 }
 
@@ -102,7 +101,11 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	}
 	rest := ticket.Span{After: after, Until: max(after, q.ledger.seen.Latest())}
 	p.Entries, p.Span, err = q.newLister().readSpan(rest, limit)
-	p.Seen, p.IsLast, p.Token, p.IsSplitBrain, p.History = q.ledger.seen.Within(p.Span), p.Span == rest, q.move.token, q.hadSplitBrain(), q.history()
+	p.Seen = q.ledger.seen.Within(p.Span)
+	p.IsLast = p.Span == rest
+	p.Token = q.move.token
+	p.IsSplitBrain = q.m.failover.HadSplitBrain(q.id)
+	p.History = q.history()
 	if after == 0 {
 		p.Inbound, p.ConnectedAt = map[uint16]msgstore.Inbound{}, q.ledger.connectedAt
 		for _, m := range q.inbound.byID.all() {
@@ -114,8 +117,6 @@ func (x export) readPage(after ticket.Time, limit int) (p Page, err error) {
 	return p, err
 }
 
-func (q *Queue) hadSplitBrain() bool { return q.m.failover.HadSplitBrain(q.id) }
-
 // DeleteExported deletes a queue of which the owner has merged all pages with a token. See Export for isTheirs.
 func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs func() bool) error {
 	q, cause := m.Get(id), endMoved
@@ -125,7 +126,11 @@ func (m *Manager) DeleteExported(id message.SessionID, token uint64, isTheirs fu
 	if !q.stored { // its messages were not exported and are lost
 		cause = endReplaced
 	}
-	if !q.endSessionIf(func() bool { return isTheirs() && (!q.stored || token != 0 && token == q.move.token) }, packet.SessionTakenOver, cause) {
+	isDue := func() bool {
+		isUnchanged := token != 0 && token == q.move.token
+		return isTheirs() && (isUnchanged || !q.stored)
+	}
+	if !q.endSessionIf(isDue, packet.SessionTakenOver, cause) {
 		return ErrChanged
 	}
 	return nil

@@ -102,7 +102,8 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 // findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. q.mu is held.
 func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 	for _, e := range q.inflight.entries() {
-		if e.turn != turnBegun || e.request != jobOpen || culprit != nil && culprit.state >= e.state {
+		isBehindCulprit := culprit != nil && culprit.state >= e.state
+		if e.turn != turnBegun || e.request != jobOpen || isBehindCulprit {
 			continue
 		}
 		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {

@@ -17,7 +17,8 @@ func (q *Queue) BeginReset() error {
 		return nil
 	}
 	err := q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
-		if q.resetPending = true; !q.closed {
+		q.resetPending = true
+		if !q.closed {
 			q.putRecord(tx.Batch())
 		}
 		return nil
@@ -70,7 +71,10 @@ func (q *Queue) SetUpperHalf(upper bool) {
 
 // ResetDelivery returns e as if its message had never been sent to the client. A QoS 2 job still may not go to another member.
 func ResetDelivery(e msgstore.Entry) msgstore.Entry {
-	e.Job.IsBound = e.Job.IsBound || e.Job.Since != 0 && e.QoS == 2 && e.PacketID != 0
-	e.PacketID, e.State, e.Order = 0, msgstore.Queued, 0
+	if e.Job.Since != 0 && e.QoS == 2 && e.PacketID != 0 {
+		e.Job.IsBound = true
+	}
+	e.State = msgstore.Queued
+	e.PacketID, e.Order = 0, 0
 	return e
 }

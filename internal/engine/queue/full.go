@@ -29,6 +29,9 @@ func (q *Queue) isRefusing() bool {
 	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
 }
 
+// keepsEveryArrival reports whether the limits were applied to the publisher, and the node can afford the message. q.mu is held.
+func (q *Queue) keepsEveryArrival() bool { return q.isRefusing() && (q.stored || !q.isOverBudget()) }
+
 // isAtLimit reports whether the queue would be full with some more messages.
 func (in *arrival) isAtLimit(more int) bool {
 	switch q := in.q; {

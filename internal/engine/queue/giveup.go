@@ -28,14 +28,16 @@ func (e *entry) isRetired() bool { return e.state == entryReceived && e.msg.Expi
 // retireID replaces a message that has left the queue. was is its entry as it was before. q.mu is held.
 func (q *Queue) retireID(tx *txn.Tx, was *entry) {
 	isHere := was.sentHere && q.att != nil // the client counts it against its receive maximum
-	if was.state < entrySent || was.qos < 2 && !isHere || q.inflight.byID.find(was.pid) != nil {
+	isOpenAtClient := was.state >= entrySent && (was.qos == 2 || isHere)
+	if !isOpenAtClient || q.inflight.byID.find(was.pid) != nil {
 		return
 	}
 	e := &entry{
 		msg:         &message.Message{Mountpoint: q.id.Mountpoint, Topic: strings.Clone(was.msg.Topic), QoS: 2, Expires: retiredExpiry},
 		entryOrigin: &entryOrigin{}, pid: was.pid, qos: was.qos, state: entryReceived, ready: true, sentHere: isHere, sentAt: max(was.sentAt, 1),
 	}
-	if q.inflight.addEntry(e); isHere {
+	q.inflight.addEntry(e)
+	if isHere {
 		q.inflight.sentHere.add(e)
 	}
 	if q.stored && e.qos == 2 {
@@ -48,7 +50,8 @@ func (q *Queue) retireID(tx *txn.Tx, was *entry) {
 
 // carryRetired prepares a retired entry for a new connection, and reports whether that gets its PUBREL.
 func (w *inflight) carryRetired(e *entry) bool {
-	if e.sentHere = false; e.qos < 2 {
+	e.sentHere = false
+	if e.qos < 2 {
 		w.removeEntry(e)
 	} else if w.retired-w.retiredHere > maxRetired {
 		w.retiredHere++
@@ -69,18 +72,20 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 		if position == 0 || cmp.Or(e.seq, q.positions[unstoredID{e, e.msg.ID}]) != position || isRelease(e.msg) {
 			return false
 		}
-		if n, was = 1, *e; !e.isJob() {
+		n, was = 1, *e
+		if !e.isJob() {
 			q.reportDrop(loss.Purged, e.msg)
 		}
 		q.finishJob(e, JobGivenUp)
 		return true
 	}
 	err = q.commitAndWait(ctx, func(tx *txn.Tx) error {
-		if q.closed || q.isBeingDrained() || q.stored && q.hasMoved() {
+		if q.isLeaving() {
 			return ErrMoving
 		}
 		defer q.retireID(tx, &was)
-		if q.takeUnstored(take); !q.stored || n > 0 || position == 0 {
+		q.takeUnstored(take)
+		if !q.stored || n > 0 || position == 0 {
 			return nil
 		}
 		if err := q.loadHead(); err != nil {
@@ -137,9 +142,17 @@ func (m *Manager) TimeOutJobs(id message.SessionID, group, filter string) {
 	}
 }
 
+// isLeaving reports whether the queue has ended, or another node is about to fetch it. q.mu is held.
+func (q *Queue) isLeaving() bool {
+	if q.closed || q.isBeingDrained() {
+		return true
+	}
+	return q.stored && q.hasMoved()
+}
+
 // releaseJobs returns the jobs that another member may get, and ends the others with the outcome ifBound. q.mu is held.
 func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released) error {
-	if q.closed || q.isBeingDrained() || q.stored && q.hasMoved() || !q.hasLatestState() {
+	if q.isLeaving() || !q.hasLatestState() {
 		return ErrMoving
 	}
 	if err := q.loadHead(); err != nil {
@@ -148,7 +161,7 @@ func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released)
 	var taken []entry
 	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) Outcome {
 		o := JobReturned
-		if e.qos == 2 && e.state >= entrySent || e.job.IsBound || q.move.keepsJob(e) {
+		if e.isBound() || q.move.keepsJob(e) {
 			o = ifBound
 			n.Dead++
 		} else {

@@ -9,13 +9,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
-// History has facts about a session for operators. It moves with the queue from node to
-// node. The only logic that depends on it is merger.mayBeOpen.
+// History has facts about a session that move with its queue from node to node. All but HasDiverged are for operators.
 type History struct {
 	// Dropped is the number of messages that limits of the queue have dropped, on all nodes.
 	Dropped uint64
-	// HasLost: a QoS 1 or 2 message was dropped for any reason, on any node.
-	HasLost bool
+	// HasDiverged: the session has had a split brain, or a node has dropped a QoS 1 or 2 message of it; see divergence.go.
+	HasDiverged bool
 	// OfflineSince is the end of the last connection, zero while there is one. OfflineReason
 	// is why it ended.
 	OfflineSince  time.Time
@@ -31,8 +30,6 @@ type dropCounter struct {
 	// beforeMove is the count at that time, on all nodes, saved the count in the
 	// record on disk. Both are guarded by Queue.mu.
 	beforeMove, saved uint64
-	hasLost           atomic.Bool // see History
-	isLossSaved       bool        // guarded by Queue.mu
 }
 
 func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() }
@@ -40,11 +37,12 @@ func (l *dropCounter) total() uint64 { return l.beforeMove + l.sinceMove.Load() 
 // reportLoss reports and counts a message that the session does not get. The connections of a shared session have one
 // dropCounter.
 func (q *Queue) reportLoss(why loss.Reason, m *message.Message) {
-	if q.m.countDrop(why); why == loss.QueueFull {
+	q.m.countDrop(why)
+	if why == loss.QueueFull {
 		q.sessionQueue().drops.sinceMove.Add(1)
 	}
 	if m.QoS > 0 {
-		q.sessionQueue().drops.hasLost.Store(true)
+		q.recordDivergence()
 	}
 	q.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: q.sessionID(), Topic: m.Topic, Message: m})
 }
@@ -55,15 +53,15 @@ func (q *Queue) reportDrop(why loss.Reason, m *message.Message) {
 	q.m.cfg.Observer.OnDropped(q.sessionID(), m, m.QoS, why.String())
 }
 
-// isWorthSaving reports whether the first loss has happened, or the count has doubled. So saving costs next to
+// isWorthSaving reports whether the count has doubled. So saving costs next to
 // nothing per message, and after a crash at least half of the count remains.
 func (l *dropCounter) isWorthSaving() bool {
-	return l.total() > 2*l.saved || l.hasLost.Load() != l.isLossSaved
+	return l.total() > 2*l.saved
 }
 
 // history returns the facts that the next owner of the session gets. q.mu is held.
 func (q *Queue) history() History {
-	return History{Dropped: q.drops.total(), HasLost: q.drops.hasLost.Load(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
+	return History{Dropped: q.drops.total(), HasDiverged: q.divergence.hasHappened.Load(), OfflineSince: q.absence.since, OfflineReason: q.absence.reason}
 }
 
 // MergeHistory merges the history from a former owner of the session. The count is a total, so the
@@ -76,7 +74,9 @@ func (m *Manager) MergeHistory(id message.SessionID, h History) {
 	q.mu.Lock()
 	before := q.history()
 	q.drops.beforeMove = max(q.drops.beforeMove, h.Dropped)
-	q.drops.hasLost.CompareAndSwap(false, h.HasLost)
+	if h.HasDiverged {
+		q.recordDivergence()
+	}
 	if q.att == nil {
 		q.absence.reason = cmp.Or(q.absence.reason, h.OfflineReason)
 		q.absence.since = cmp.Or(q.absence.since, h.OfflineSince)

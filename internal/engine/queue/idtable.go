@@ -81,7 +81,8 @@ func (t *idTable[T]) remove(pid uint16) {
 	if i != t.firstSlot(pid) {
 		t.displaced--
 	}
-	if t.count--; t.count == 0 && len(t.slots) > burstSlots {
+	t.count--
+	if t.count == 0 && len(t.slots) > burstSlots {
 		t.slots = nil
 	}
 	if t.displaced > 0 {

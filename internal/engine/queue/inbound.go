@@ -17,15 +17,15 @@ type inbound struct {
 
 // inboundMessage is a QoS 2 message between PUBLISH and PUBREL.
 type inboundMessage struct {
-	pid        uint16
-	id         message.ID
-	state      InboundState  // InboundRouting, InboundRouted, or InboundResumed
-	stored     bool          // the identifier is on disk or in a batch
-	isDoubtful bool          // see DoubtInbound
-	isOld      bool          // an earlier connection has received the message
-	isUnrouted bool          // an older version has stored the identifier before it routed the message
-	sum        uint32        // of the content; 0 if it is not known
-	waiters    []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
+	pid           uint16
+	id            message.ID
+	state         InboundState  // InboundRouting, InboundRouted, or InboundResumed
+	stored        bool          // the identifier is on disk or in a batch
+	mayBeReleased bool          // see MarkInboundMaybeReleased
+	isOld         bool          // an earlier connection has received the message
+	isUnrouted    bool          // an older version has stored the identifier before it routed the message
+	sum           uint32        // of the content; 0 if it is not known
+	waiters       []func(error) // callbacks of repeated PUBLISHes, which await the result of the routing
 }
 
 // inboundPool has empty messages. Only inbound.byID refers to one that is in use.
@@ -49,11 +49,11 @@ const (
 func (in *inbound) len() int { return in.byID.len() }
 
 // restoreID adds a packet identifier from a store, unless it is in memory already.
-func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, isDoubtful bool) {
+func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, mayBeReleased bool) {
 	if in.byID.find(pid) == nil {
 		in.byID.set(pid, &inboundMessage{
 			pid: pid, id: stored.ID, sum: stored.Sum, state: InboundResumed, stored: true, isOld: true,
-			isDoubtful: isDoubtful, isUnrouted: !stored.Routed,
+			mayBeReleased: mayBeReleased, isUnrouted: !stored.Routed,
 		})
 	}
 }
@@ -62,9 +62,9 @@ func (m *inboundMessage) record() msgstore.Inbound {
 	return msgstore.Inbound{ID: m.id, Sum: m.sum, Routed: !m.isUnrouted}
 }
 
-func (in *inbound) doubtAll() {
+func (in *inbound) markMaybeReleased() {
 	for _, m := range in.byID.all() {
-		m.isDoubtful, m.isOld = true, true
+		m.mayBeReleased, m.isOld = true, true
 	}
 }
 
@@ -83,7 +83,9 @@ func (in *inbound) removeIfReused(p Incoming) {
 		return
 	}
 	isOtherContent := m.sum != 0 && p.Sum != 0 && m.sum != p.Sum
-	if m.isDoubtful && !p.Dup || isOtherContent && (m.isOld || m.state == InboundResumed) {
+	isFirstAttempt := m.mayBeReleased && !p.Dup
+	isFromEarlierConnection := m.isOld || m.state == InboundResumed
+	if isFirstAttempt || isOtherContent && isFromEarlierConnection {
 		in.removeID(p.PacketID)
 	}
 }
@@ -93,7 +95,8 @@ func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.I
 	m := in.byID.find(pid)
 	if m == nil {
 		m = inboundPool.Get().(*inboundMessage)
-		m.pid, m.id, m.state, m.sum = pid, newID(), InboundRouting, sum
+		m.pid, m.sum = pid, sum
+		m.id, m.state = newID(), InboundRouting
 		in.byID.set(pid, m)
 		return m.id, InboundNew
 	}
@@ -101,7 +104,8 @@ func (in *inbound) receivePublish(pid uint16, sum uint32, newID func() message.I
 	case InboundRouting:
 		m.waiters = append(m.waiters, wait)
 	case InboundResumed:
-		if m.state = InboundRouting; m.isUnrouted {
+		m.state = InboundRouting
+		if m.isUnrouted {
 			return m.id, InboundNew
 		}
 		return m.id, InboundResumed

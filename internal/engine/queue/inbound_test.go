@@ -15,11 +15,11 @@ func TestDoubtfulIdentifier(t *testing.T) {
 		record        inboundMessage
 		dup, isReused bool
 	}{
-		"a repetition":              {inboundMessage{isDoubtful: true, sum: 1}, true, false},
+		"a repetition":              {inboundMessage{mayBeReleased: true, sum: 1}, true, false},
 		"other content":             {inboundMessage{isOld: true, sum: 3}, true, true},
 		"other content on disk":     {inboundMessage{state: InboundResumed, sum: 3}, true, true},
-		"no DUP flag":               {inboundMessage{isDoubtful: true, sum: 1}, false, true},
-		"content that is not known": {inboundMessage{isDoubtful: true}, true, false},
+		"no DUP flag":               {inboundMessage{mayBeReleased: true, sum: 1}, false, true},
+		"content that is not known": {inboundMessage{mayBeReleased: true}, true, false},
 		"no netsplit":               {inboundMessage{sum: 3}, false, false}, // [MQTT-4.3.3-10]
 	} {
 		var in inbound

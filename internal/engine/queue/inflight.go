@@ -106,11 +106,13 @@ func firstIDOffset(e message.Epoch) uint16 {
 // setLimits applies the options of a connection. MaxOnlineBytes bounds the window of a stored
 // session only: the others' messages cannot wait on disk, and are dropped beyond it.
 func (w *inflight) setLimits(o Options, stored bool) {
-	w.maxMessages, w.maxPreassigned, w.maxBytes = o.MaxInflight, o.MaxInflight, o.MaxInflightBytes
+	w.maxMessages, w.maxBytes = o.MaxInflight, o.MaxInflightBytes
+	w.maxPreassigned = o.MaxInflight
 	if o.LIFO { // a newer message may take the turn of each waiting one
 		w.maxPreassigned = 0
 	}
-	if stored && o.MaxOnlineBytes > 0 && (w.maxBytes == 0 || o.MaxOnlineBytes < w.maxBytes) {
+	isTighter := o.MaxOnlineBytes > 0 && (w.maxBytes == 0 || o.MaxOnlineBytes < w.maxBytes)
+	if stored && isTighter {
 		w.maxBytes = o.MaxOnlineBytes
 	}
 }
@@ -126,7 +128,8 @@ func (w *inflight) isUnused() bool {
 // may be sent.
 func (w *inflight) hasRoom() bool {
 	n := w.byID.len()
-	return n < idsPerHalf && (w.maxMessages == 0 || n-w.retired+w.retiredHere < w.maxMessages) && !w.isHeavy()
+	isBelowLimit := w.maxMessages == 0 || n-w.retired+w.retiredHere < w.maxMessages
+	return n < idsPerHalf && isBelowLimit && !w.isHeavy()
 }
 
 // isHeavy reports whether the messages have reached the limit in bytes.
@@ -187,7 +190,8 @@ func (w *inflight) assignID(e *entry) {
 			break
 		}
 	}
-	w.lastID, e.pid, e.order = id, id, 0
+	w.lastID = id
+	e.pid, e.order = id, 0
 	w.addEntry(e)
 }
 
@@ -258,7 +262,9 @@ func (w *inflight) removeEntry(e *entry) {
 func (w *inflight) removePreassigned() (early []*entry) {
 	for _, e := range w.entries() {
 		// On disk, a job with an identifier counts as sent, and no other member could get it.
-		if e.state == entryPreassigned || e.state == entryUnsent && (len(early) > 0 || e.isJob() && e.seq != 0) {
+		isStoredJob := e.isJob() && e.seq != 0
+		mustWait := e.state == entryUnsent && (len(early) > 0 || isStoredJob)
+		if e.state == entryPreassigned || mustWait {
 			w.removeEntry(e)
 			e.pid = 0
 			early = append(early, e)

@@ -33,7 +33,9 @@ func (w *inflight) exceedsWindow(o packetOut) bool {
 	if o.pubrel || o.e.qos == 0 || o.e.sentHere {
 		return false
 	}
-	return w.maxMessages > 0 && w.sentHere.messages >= w.maxMessages || w.maxBytes > 0 && int64(w.sentHere.bytes) >= w.maxBytes
+	exceedsCount := w.maxMessages > 0 && w.sentHere.messages >= w.maxMessages
+	exceedsBytes := w.maxBytes > 0 && int64(w.sentHere.bytes) >= w.maxBytes
+	return exceedsCount || exceedsBytes
 }
 
 // sendPubrels adds the PUBRELs behind a PUBLISH that exceeds the window: they do not count
@@ -70,11 +72,14 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 	}
 	e.sentAt = p.instant
 	out := p.addPacket()
-	out.Pubrel, out.PacketID, out.QoS = o.pubrel, e.pid, e.qos
+	out.Pubrel = o.pubrel
+	out.PacketID, out.QoS = e.pid, e.qos
 	if o.pubrel {
 		return
 	}
-	out.Dup, out.Retain, out.Message, out.SubscriptionIDs, out.owned = e.state == entrySent, e.retain, e.msg, e.ids, e.owned
+	out.Dup = e.state == entrySent
+	out.Message, out.owned = e.msg, e.owned
+	out.Retain, out.SubscriptionIDs = e.retain, e.ids
 	out.IsJob = e.isJob()
 	if e.job.ShowsAttempt {
 		out.Attempt = uint32(e.job.Failures) + 1
@@ -116,7 +121,8 @@ func (w *inflight) resendAll() {
 		if e.isRetired() && !w.carryRetired(e) {
 			continue
 		}
-		if e.sentHere = e.state == entryReceived; e.sentHere { // the client has seen its PUBLISH
+		e.sentHere = e.state == entryReceived
+		if e.sentHere { // the client has seen its PUBLISH
 			w.sentHere.add(e)
 		}
 		w.queuePacket(e)

@@ -132,9 +132,12 @@ func (in *arrival) acceptJob() bool {
 	q, d := in.q, &in.d
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
-	if outcome == jobOpen || outcome == JobReturned && q.stored && e.qos > 0 || d.Stamp < q.move.missing && e.qos == 2 {
+	canWaitOnDisk := outcome == JobReturned && q.stored && e.qos > 0
+	isInDoubt := d.Stamp < q.move.missing && e.qos == 2
+	if outcome == jobOpen || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
-		if q.m.messagesIn.Inc(); outcome != jobOpen {
+		q.m.messagesIn.Inc()
+		if outcome != jobOpen {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}
 		return true
@@ -219,12 +222,13 @@ func (q *Queue) indexJobs() error {
 func (end ending) finishJobs() {
 	q := end.q
 	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
+		mayBeSent := e.state == entrySent || q.isBeingDrained() // the next owner may have sent it
 		switch {
 		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
 			return JobFetched
 		case e.state == entryReceived:
 			return JobUnconfirmed
-		case e.qos == 2 && (e.state == entrySent || q.isBeingDrained()) || q.move.isDoubtful(e): // the next owner may have sent it
+		case e.qos == 2 && mayBeSent, q.move.isInDoubt(e):
 			q.m.sharedLost.Inc()
 			return JobAbandoned
 		}
@@ -246,7 +250,10 @@ func (m *Manager) HasSeen(id message.SessionID, entry ticket.ID) bool {
 // offerJobsBack returns the jobs that the client cannot receive, now or as soon as another member is online.
 func (q *Queue) offerJobsBack() {
 	q.mu.Lock()
-	mayHaveJobs := q.contents == nil && q.packed.mayHaveJobs || q.contents != nil && (!q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0)
+	mayHaveJobs := q.packed.mayHaveJobs
+	if q.contents != nil {
+		mayHaveJobs = !q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0
+	}
 	q.mu.Unlock()
 	if mayHaveJobs && q.m.groups != nil {
 		q.returnJobs(false)
@@ -270,7 +277,8 @@ func (m *Manager) ReturnUnsentJobs(id message.SessionID) {
 func (q *Queue) returnJobs(isStalled bool) {
 	defer q.wakeConsumer()
 	q.commit(func(tx *txn.Tx) {
-		if q.m.jobHolders.Delete(q); q.closed || q.isBeingDrained() {
+		q.m.jobHolders.Delete(q)
+		if q.closed || q.isBeingDrained() {
 			return
 		}
 		hasLeft := false
@@ -279,15 +287,21 @@ func (q *Queue) returnJobs(isStalled bool) {
 			hasLeft = hasLeft || !isWanted
 			return isWanted
 		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })
-		if q.m.logCommit(err); err != nil || hasLeft && (!q.isReceiving() || q.backlog.blocked.len() > 0) {
+		q.m.logCommit(err)
+		hasObstacle := !q.isReceiving() || q.backlog.blocked.len() > 0
+		if err != nil || hasLeft && hasObstacle {
 			q.m.jobHolders.Store(q, nil)
 		}
 	})
 }
 
+// isBound reports whether the member may have received a job with QoS 2, so that no other member may get it.
+func (e *entry) isBound() bool { return e.job.IsBound || e.qos == 2 && e.state >= entrySent }
+
 // decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
 func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
-	if e.state >= entrySent && (e.qos == 2 || q.att != nil && e.sentHere) || e.job.IsBound {
+	isWithClient := e.state >= entrySent && q.att != nil && e.sentHere
+	if e.isBound() || isWithClient {
 		return jobOpen
 	}
 	if q.move.keepsJob(e) {
@@ -295,7 +309,8 @@ func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
 		return jobOpen
 	}
 	o := q.findObstacle(e.msg, e.group, e.filter)
-	if o == jobOpen && isStalled && (e.pid == 0 || e.turn == turnParked) && e.job.Policy != "by_topic" { // by_topic would choose this member again
+	isUnsent := e.pid == 0 || e.turn == turnParked
+	if o == jobOpen && isStalled && isUnsent && e.job.Policy != "by_topic" { // by_topic would choose this member again
 		return JobReturned
 	}
 	return o

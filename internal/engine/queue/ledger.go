@@ -76,7 +76,11 @@ func (l *ledger) markUnsaved(index int) { l.unsavedRuns |= 1 << (index % 64) }
 func (l *ledger) add(t ticket.Ticket) uint64 {
 	i := l.seen.Add(t)
 	l.markUnsaved(i)
-	return uint64(t.Time)<<runBits | uint64(i%maxRuns)
+	return sequenceOf(t.Time, i)
+}
+
+func sequenceOf(t ticket.Time, runIndex int) uint64 {
+	return uint64(t)<<runBits | uint64(runIndex%maxRuns)
 }
 
 func (l *ledger) addAll(other ticket.Set) {

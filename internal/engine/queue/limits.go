@@ -39,8 +39,9 @@ func (q *Queue) HasRoom(list ...*message.Packed) bool {
 		}
 		added += m.Size()
 	}
-	fits := func(held int, limit int64) bool {
-		return limit <= 0 || held == 0 && len(list) == 1 || int64(held+added) <= limit/2
+	fits := func(used int, limit int64) bool {
+		isOnlyMessage := used == 0 && len(list) == 1
+		return limit <= 0 || isOnlyMessage || int64(used+added) <= limit/2
 	}
 	waiting := q.backlog.memory.bytes
 	return fits(waiting+q.inflight.bytes, q.opts.MaxOnlineBytes) && fits(waiting, q.m.maxBacklogBytes.Load()) && fits(waiting, maxPacedBytes)
@@ -55,10 +56,11 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 	q.lock()
 	defer q.mu.Unlock()
 	waitsOnDisk := q.stored && d.outgoingQoS(q.opts.UpgradeQoS) > 0
-	if q.backlog.blocked.isDenied(d.Group, d.Message.Topic) {
+	if q.att == nil || q.backlog.blocked.isDenied(d.Group, d.Message.Topic) {
 		return false
 	}
-	return q.att != nil && (q.opts.MaxOnline < 0 || q.countUnblocked() < q.opts.MaxOnline) && (waitsOnDisk || !q.isMemoryFull())
+	hasCount := q.opts.MaxOnline < 0 || q.countUnblocked() < q.opts.MaxOnline
+	return hasCount && (waitsOnDisk || !q.isMemoryFull())
 }
 
 // applyMaxOnline applies max_online_messages to the messages that arrived while the session

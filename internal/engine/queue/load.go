@@ -17,7 +17,9 @@ func (q *Queue) loadExtent() error {
 	if err != nil {
 		return fmt.Errorf("could not read the queue of session %s: %w", q.id, err)
 	}
-	q.extentLoaded, q.backlog.onDisk, q.move.restoredEnd = true, on.Messages, q.ledger.endSeq()
+	q.extentLoaded = true
+	q.backlog.onDisk = on.Messages
+	q.move.restoredEnd = q.ledger.endSeq()
 	if q.expiring != nil {
 		q.assumeExpiries(max(q.ledger.endSeq(), 1) - 1)
 	}

@@ -39,6 +39,7 @@ type Manager struct {
 
 	jobHolders   sync.Map // its keys are the queues that may have jobs to return; see ReturnJobs
 	workers      sync.Map // its keys are the queues that may have jobs; see CountJobs
+	reoffered    sync.Map // from a queue to its reoffered entries, if it has had any
 	full         fullQueues
 	evictions    dueEvictions
 	lastPosition atomic.Uint64 // see listUnstored

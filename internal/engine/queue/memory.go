@@ -49,8 +49,11 @@ func (q *Queue) isTooLarge(size int) bool {
 	if limit == 0 || size <= windowUnit {
 		return false
 	}
+	if int64(size) > limit && q.inflight.len() > 0 {
+		return true
+	}
 	b := q.m.cfg.Budget
-	return int64(size) > limit && q.inflight.len() > 0 || b != nil && b.Pressure() == budget.Exhausted
+	return b != nil && b.Pressure() == budget.Exhausted
 }
 
 // MemoryBytes returns the size of the messages that the queues hold in memory. It is as old as the result of Waiting.
@@ -102,8 +105,9 @@ func (m *Manager) EndShedding() { m.maxBacklogBytes.Store(0) }
 // findCommonLimit returns the highest limit for each queue under which all of list fit into allowed.
 func findCommonLimit(list []backlogSize, allowed int64) int64 {
 	n := len(list)
-	for ; n > 1 && list[n-1].bytes*int64(n) <= allowed; n-- {
+	for n > 1 && list[n-1].bytes*int64(n) <= allowed {
 		allowed -= list[n-1].bytes
+		n--
 	}
 	return max(allowed/int64(max(n, 1)), 1)
 }
@@ -142,7 +146,8 @@ func (s shedding) cutList(memory *entryList, limit int64) bool {
 	count, total, older := memory.Len(), int64(memory.bytes), int64(0)
 	memory.Filter(func(e *entry) bool {
 		ahead := older // the size of the messages that are sent before e
-		if older += int64(e.size); s.q.opts.LIFO {
+		older += int64(e.size)
+		if s.q.opts.LIFO {
 			ahead = total - older
 		}
 		if ahead < limit && !s.q.isTooLarge(int(e.size)) || e.seq != 0 {

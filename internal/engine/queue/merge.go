@@ -42,10 +42,11 @@ func (m *Manager) Merge(ctx context.Context, id message.SessionID, p Page) error
 
 // merger applies ticket.Merge to a queue in one transaction. Queue.mu is held.
 type merger struct {
-	q      *Queue
-	tx     *txn.Tx
-	page   *Page
-	window map[uint64]*entry
+	q         *Queue
+	tx        *txn.Tx
+	page      *Page
+	window    map[uint64]*entry
+	reoffered reoffered // as it was before the page
 	// losers are the versions whose packet identifiers the queue no longer uses, and the client may still hold.
 	losers []Stored
 }
@@ -62,6 +63,9 @@ func (g *merger) mergeFront() error {
 		return ErrChanged // the queue was replaced after ListNeeded
 	}
 	q.eviction = nil // messages may enter before its position
+	if p.IsSplitBrain || p.History.HasDiverged {
+		q.recordDivergence()
+	}
 	g.tx.Sync()
 	g.tx.Issuer().Observe(p.Span.Until)
 	if p.Span.After == 0 {
@@ -71,6 +75,7 @@ func (g *merger) mergeFront() error {
 	theirs, seen := p.Entries[:n], p.Seen.Within(span)
 	p.Entries, p.Span.After = p.Entries[n:], span.Until
 	g.window = q.inflight.entriesBySeq()
+	g.reoffered = q.findReoffered()
 	for _, pair := range ticket.Merge(versionOf(q.ledger.seen, ours), versionOf(seen, theirs)) {
 		g.mergePair(pair, ours, theirs)
 	}
@@ -97,6 +102,7 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	if pair.TheirIndex >= 0 {
 		theirs = theirList[pair.TheirIndex]
 		theirs.Message = cmp.Or(theirs.Message, ours.Message)
+		g.mergeReoffered(pair, &theirs.Entry)
 	}
 	// An exchange that the present connection has begun has to be finished in any case.
 	e := g.window[ours.Seq]
@@ -104,7 +110,8 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	isHigher := pair.Theirs > pair.Ours || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
 	loser := theirs
 	if isHigher && !isOpen {
-		if loser = ours; pair.OurIndex >= 0 {
+		loser = ours
+		if pair.OurIndex >= 0 {
 			g.q.removeStored(ours.Seq, g.window)
 		}
 		if pair.TheirIndex >= 0 {
@@ -117,21 +124,13 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	}
 }
 
-// mayBeOpen reports whether the client may still wait for the PUBREL of a version that has lost. Usually the winner has continued
-// the same exchange. It has not after a split brain, or if it is done because its store has dropped a waiting version.
-func (g *merger) mayBeOpen(m *message.Message) bool {
-	q, p := g.q, g.page
-	mayBeDropped := q.drops.hasLost.Load() || p.History.HasLost || m.Expired(g.tx.Millis())
-	return mayBeDropped || p.IsSplitBrain || p.MayBeSplitBrain || q.hadSplitBrain()
-}
-
 // mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none.
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	isLater := p.ConnectedAt > q.ledger.connectedAt
 	switch {
 	case q.att != nil && q.att.hasClaimed || p.ConnectedAt < q.ledger.connectedAt:
-		q.inbound.doubtAll() // the client may have left this connection, or a clock may be wrong
+		q.inbound.markMaybeReleased() // the client may have left this connection, or a clock may be wrong
 		return
 	case isLater:
 		q.inbound.deleteAll(g.tx, q.id)

@@ -656,8 +656,28 @@ func TestMergeKeepsAJobBound(t *testing.T) {
 
 func TestDropsInARecordOfFormat3CountAsLosses(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, r, _ *rig) {
-		if !r.m.newStoredQueue(&message.SessionRecord{ID: sid, Dropped: 1}).Info().HasLost {
+		if !r.m.newStoredQueue(&message.SessionRecord{ID: sid, Dropped: 1}).Info().HasDiverged {
 			t.Error("a merge would not release the packet identifier of the dropped message")
 		}
 	})
+}
+
+func TestSplitBrainOutlastsARestartAndAMove(t *testing.T) {
+	for name, record := range map[string]func(*rig){
+		"found by the owner": func(r *rig) { r.m.RecordSplitBrain(sid) },
+		"shown by a page":    func(r *rig) { r.merge(Page{IsSplitBrain: true}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoNodes(t, func(t *testing.T, one, two *rig) {
+				one.reopen(OpenRequest{})
+				record(one)
+				one.restart()
+				q := two.reopen(OpenRequest{})
+				two.mergeFrom(one)
+				if !q.Info().HasDiverged {
+					t.Error("a merge with a third store would not release the packet identifiers of the losers")
+				}
+			})
+		})
+	}
 }

@@ -20,7 +20,8 @@ func (m *Manager) newQueue(r OpenRequest) *Queue {
 // applyRequest assigns the queue to a registration. q.mu is held.
 func (q *Queue) applyRequest(r OpenRequest) {
 	q.setOptions(r.Options)
-	q.epoch, q.expiry, q.inflight.upperHalf, q.resetPending = r.Epoch, r.Expiry, r.UpperHalf, r.ResetPending
+	q.epoch, q.expiry = r.Epoch, r.Expiry
+	q.inflight.upperHalf, q.resetPending = r.UpperHalf, r.ResetPending
 	q.move = move{
 		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd,
 		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
@@ -40,7 +41,8 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 			if b, err := m.joinSession(q, r); b != nil || err != nil {
 				return b, err
 			}
-			if r.Clean || r.Durable && !q.stored && m.cfg.Store != nil {
+			becomesStored := r.Durable && !q.stored && m.cfg.Store != nil
+			if r.Clean || becomesStored {
 				q.endSession(packet.SessionTakenOver, endReplaced)
 			} else if err := q.reopen(r); err == nil {
 				q.updateSubscriptions(r.Subscriptions)
@@ -129,7 +131,8 @@ func (q *Queue) reopen(r OpenRequest) error {
 	if w != nil {
 		q.m.wills.delete(q.id, w)
 	}
-	if q.saveRecord(); r.IsReturning { // a node that cannot write could not merge the later stays
+	q.saveRecord()
+	if r.IsReturning { // a node that cannot write could not merge the later stays
 		return q.flush(context.Background())
 	}
 	return q.m.cfg.Txns.ConfirmStore(context.Background())

@@ -35,12 +35,12 @@ func (a *Attachment) claimInbound() {
 	}
 }
 
-// DoubtInbound reports that the client may have released its open packet identifiers on a node that this one cannot
+// MarkInboundMaybeReleased reports that the client may have released its open packet identifiers on a node that this one cannot
 // reach. A PUBLISH with one of them then counts as a repetition only if it has the DUP flag and the same content.
-func (a *Attachment) DoubtInbound() {
+func (a *Attachment) MarkInboundMaybeReleased() {
 	a.q.lock()
 	defer a.q.mu.Unlock()
-	a.q.inbound.doubtAll()
+	a.q.inbound.markMaybeReleased()
 }
 
 // ReceivePublish records a QoS 2 PUBLISH of the client and returns its message id and progress.

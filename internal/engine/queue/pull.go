@@ -53,7 +53,8 @@ func (a *Attachment) pull(dst []Out, limit int, mayRead bool) (packets []Out, is
 		a.startRetryTimer()
 		a.startDueTimer()
 		q.spare.release()
-		read := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread() && (q.inflight.hasRoom() || q.inflight.canPreassign())
+		needsPage := !isStopping && !p.isFull() && q.backlog.memory.Len() == 0 && q.backlog.hasUnread()
+		read := needsPage && (q.inflight.hasRoom() || q.inflight.canPreassign())
 		hasPending := q.hasPendingChanges()
 		q.mu.Unlock()
 		if hasPending {
@@ -76,8 +77,10 @@ func (a *Attachment) sendWaiting(p *pull) {
 	for !p.isFull() && b.memory.Len() > 0 {
 		e := b.order.next(&b.memory)
 		expired := e.msg.Expired(p.now)
-		if e.qos > 0 && !expired && (q.inflight.toSend.Len() > p.limit || !q.inflight.reserveSlot(e)) {
-			break
+		if needsSlot := e.qos > 0 && !expired; needsSlot {
+			if q.inflight.toSend.Len() > p.limit || !q.inflight.reserveSlot(e) {
+				break
+			}
 		}
 		b.order.popNext(&b.memory)
 		switch {

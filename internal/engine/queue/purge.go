@@ -152,7 +152,8 @@ func (q *Queue) listUnstored() (list []WaitingMessage) {
 			continue
 		}
 		id := unstoredID{e, e.msg.ID}
-		if q.positions[id] = former[id]; former[id] == 0 {
+		q.positions[id] = former[id]
+		if former[id] == 0 {
 			q.positions[id] = memoryBase + q.m.lastPosition.Add(1) - 1
 		}
 		e.owned = false // the list refers to the message

@@ -83,6 +83,7 @@ type Queue struct {
 	subs          storedSubscriptions // copy of its subscriptions in the message store
 	startedAt     int64               // Unix nanoseconds
 	drops         dropCounter
+	divergence    divergence
 
 	// The connection.
 	att        *Attachment // nil while the session is offline

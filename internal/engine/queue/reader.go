@@ -49,7 +49,8 @@ func (r entryReader) readPage(o order, behind uint64, limit int) ([]Stored, erro
 		if len(page) > 0 {
 			last = o.place(page[len(page)-1].Seq)
 		}
-		if page = r.writes.applyTo(page, o, behind, last); len(page) > 0 || last == math.MaxUint64 {
+		page = r.writes.applyTo(page, o, behind, last)
+		if len(page) > 0 || last == math.MaxUint64 {
 			return page[:min(len(page), limit)], nil
 		}
 		behind, limit = last, max(limit, r.pageSize)
@@ -75,7 +76,9 @@ func (r entryReader) readSpan(span ticket.Span, limit int) (list []Stored, read 
 		if at > span.Until {
 			return false
 		}
-		if size += s.Size(); len(list) > 0 && at > last && (len(list) >= limit || size > msgstore.PageBytes) {
+		size += s.Size()
+		isFull := len(list) >= limit || size > msgstore.PageBytes
+		if len(list) > 0 && at > last && isFull {
 			read.Until = last
 			return false
 		}

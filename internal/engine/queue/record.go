@@ -38,8 +38,8 @@ func (q *Queue) putRecord(b *msgstore.Batch) {
 	if !q.absence.since.IsZero() {
 		r.OfflineSince, r.OfflineReason = q.absence.since.UnixMilli(), q.absence.reason
 	}
-	r.Dropped, r.HasLost = q.drops.total(), q.drops.hasLost.Load()
-	q.drops.saved, q.drops.isLossSaved = r.Dropped, r.HasLost
+	r.Dropped, r.HasLost = q.drops.total(), q.divergence.hasHappened.Load()
+	q.drops.saved, q.divergence.isSaved = r.Dropped, r.HasLost
 	if q.expiring != nil {
 		r.HasExpiring, q.expiring.isUnsaved = true, false
 	}
@@ -59,8 +59,8 @@ func (m *Manager) newStoredQueue(r *message.SessionRecord) *Queue {
 	}
 	q.absence.hasDefaultExpiry = r.HasDefaultExpiry
 	q.drops.beforeMove, q.drops.saved = r.Dropped, r.Dropped
-	q.drops.isLossSaved = r.HasLost || r.Dropped > 0 // older versions store only the count
-	q.drops.hasLost.Store(q.drops.isLossSaved)
+	q.divergence.isSaved = r.HasLost || r.Dropped > 0 // older versions store only the count
+	q.divergence.hasHappened.Store(q.divergence.isSaved)
 	if r.HasExpiring {
 		q.assumeExpiries(0)
 	}

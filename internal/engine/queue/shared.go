@@ -89,7 +89,8 @@ func (q *Queue) Join(expiry uint32, o Options) (*Queue, error) {
 	own := q.sessionQueue()
 	own.lock()
 	r := OpenRequest{ID: own.id, Epoch: own.epoch, Durable: true, Expiry: expiry, UpperHalf: own.inflight.upperHalf, Options: o}
-	r.Stamp, r.SourcesUntil, r.WillFetch, r.MayHaveSources = own.move.stamp, own.move.missing, own.move.isFetching, own.move.doubtsRestored
+	r.Stamp, r.SourcesUntil = own.move.stamp, own.move.missing
+	r.WillFetch, r.MayHaveSources = own.move.isFetching, own.move.doubtsRestored
 	own.mu.Unlock()
 	return q.m.Open(r)
 }
@@ -175,7 +176,8 @@ func (ss *sharedSession) deliverMessage(tx *txn.Tx, d Delivery) (err error) {
 	case ss.mode == Balance:
 		to = []*Queue{ss.chooseQueue(&d)}
 	}
-	if d.Owned = d.Owned && len(to) == 1; tx != nil {
+	d.Owned = d.Owned && len(to) == 1
+	if tx != nil {
 		d.Ticket, d.Follows = tx.Issue(ss.sessionQueue.id), ticket.ID{} // sharedFrom needs ascending sequence numbers
 	}
 	for i, q := range to {

@@ -76,7 +76,8 @@ func (q *Queue) changePages(ctx context.Context, first, end uint64, change func(
 			}
 			var page []Stored
 			end = min(end, q.ledger.endSeq())
-			if page, err = q.newReader().readPage(oldestFirst{}, from-1, q.m.pageSize); len(page) == 0 {
+			page, err = q.newReader().readPage(oldestFirst{}, from-1, q.m.pageSize)
+			if len(page) == 0 {
 				from = end
 				return
 			}
@@ -100,7 +101,8 @@ func (q *Queue) copyPages(fn func(*txn.Tx, []Stored) error) error {
 			return err
 		}
 		q.m.cfg.Txns.AwaitRoom(wake.Waker{})
-		if q.m.cfg.Txns.Do(func(tx *txn.Tx) { err = fn(tx, page) }); err != nil {
+		q.m.cfg.Txns.Do(func(tx *txn.Tx) { err = fn(tx, page) })
+		if err != nil {
 			return err
 		}
 		behind = page[len(page)-1].Seq

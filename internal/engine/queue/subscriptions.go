@@ -82,7 +82,8 @@ func (q *Queue) updateSubscriptions(list func() []message.Subscription) {
 	}
 	var changed []message.Subscription
 	for _, sub := range list() {
-		if was, ok := old[sub.Filter]; !ok || was != sub || isInGroup(sub) && !inGroups { // the record has to say that it is in a group
+		joinsFirstGroup := isInGroup(sub) && !inGroups // the record has to say that it is in a group
+		if was, ok := old[sub.Filter]; !ok || was != sub || joinsFirstGroup {
 			changed = append(changed, sub)
 		}
 		delete(old, sub.Filter)

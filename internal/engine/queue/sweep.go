@@ -72,7 +72,8 @@ func (w sweep) dropUnstored() (mustReadDisk bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.readLengths().waiting == 0 {
-		if q.expiries = nil; q.contents == nil { // nothing is in flight either
+		q.expiries = nil
+		if q.contents == nil { // nothing is in flight either
 			q.expiring = nil
 		}
 		return false

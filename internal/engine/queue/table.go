@@ -102,10 +102,13 @@ func (q *Queue) Info() Info {
 	i.OfflineSince = q.m.clock().ToWall(i.OfflineSince)
 	for _, further := range q.queues()[1:] {
 		b := further.ownInfo()
-		i.Pending, i.Inflight, i.Inbound = i.Pending+b.Pending, i.Inflight+b.Inflight, i.Inbound+b.Inbound
+		i.Pending += b.Pending
+		i.Inflight += b.Inflight
+		i.Inbound += b.Inbound
 		i.InflightBytes += b.InflightBytes
 		if b.State == Online && i.State == Offline {
-			i.State, i.OfflineSince, i.OfflineReason = Online, time.Time{}, ""
+			i.State = Online
+			i.OfflineSince, i.OfflineReason = time.Time{}, ""
 		}
 	}
 	return i

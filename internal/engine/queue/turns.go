@@ -45,7 +45,8 @@ func (w *inflight) countSpecial(e *entry, change int) {
 		}
 		e.turn, t.hasChanged = turnNone, t.hasChanged || change < 0
 	case e.isRetired():
-		if w.retired += change; e.sentHere {
+		w.retired += change
+		if e.sentHere {
 			w.retiredHere += change
 		}
 	}
@@ -90,7 +91,8 @@ func (a *Attachment) startDueTimer() {
 		q.mu.Lock()
 		if q.att == a {
 			t := &q.inflight.turns
-			t.hasChanged, t.due, t.timerDue = true, 0, 0
+			t.hasChanged = true
+			t.due, t.timerDue = 0, 0
 		}
 		q.mu.Unlock()
 		a.wake()

@@ -219,7 +219,10 @@ func (q *Queue) beginEviction() (_ *evictionRound, isNeeded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	v := q.eviction
-	if v == nil || v.limits == nil || !v.isRefusing && v.debt.isPaid() || q.m.isStopping.Load() {
+	if v == nil || v.limits == nil || q.m.isStopping.Load() {
+		return nil, false
+	}
+	if !v.isRefusing && v.debt.isPaid() {
 		return nil, false
 	}
 	v.progress = searchRunning

@@ -68,7 +68,10 @@ func DecodeWill(b []byte) (w Will, err error) {
 	w.HasExpiry, w.AllowNetsplit = flags&willHasExpiry != 0, flags&willNetsplit != 0
 	r.Rest = r.Rest[min(willClusterBytes, len(r.Rest)):]
 	_, _ = r.Number(), r.Number()
-	w.Delay, w.Due, w.Expiry, w.SharePolicy = time.Duration(r.Number())*time.Millisecond, int64(r.Number()), uint32(r.Number()), r.Text()
+	w.Delay = time.Duration(r.Number()) * time.Millisecond
+	w.Due = int64(r.Number())
+	w.Expiry = uint32(r.Number())
+	w.SharePolicy = r.Text()
 	w.Message, err = message.Decode(r.Rest)
 	if err = cmp.Or(r.Err, err); err != nil {
 		return Will{}, fmt.Errorf("decoding will: %w", err)

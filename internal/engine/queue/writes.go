@@ -60,7 +60,8 @@ func (q *Queue) insertEntry(s Stored) {
 		q.inflight.addEntry(e) // the next connection may acknowledge it at once
 		return
 	}
-	if q.backlog.insertStored(s.Seq); e.pid != 0 {
+	q.backlog.insertStored(s.Seq)
+	if e.pid != 0 {
 		q.inflight.reserveID(e.pid)
 	}
 }
@@ -77,7 +78,7 @@ func (q *Queue) save(tx *txn.Tx) {
 		return
 	}
 	hasFirstExpiry := q.expiring != nil && q.expiring.isUnsaved && q.writes.pending > 0
-	if q.drops.isWorthSaving() || hasFirstExpiry {
+	if q.drops.isWorthSaving() || q.divergence.isUnsaved() || hasFirstExpiry {
 		q.putRecord(tx.Batch())
 	}
 	if n := q.writes.pending; n > 0 {
@@ -91,8 +92,8 @@ func (q *Queue) save(tx *txn.Tx) {
 
 func (l *writeLog) submit(tx *txn.Tx, id message.SessionID) {
 	tx.LazyBatch().Grow(l.pending + 1)
-	for ; l.pending > 0; l.pending-- {
-		switch w := l.list.At(l.list.Len() - l.pending); {
+	for i := l.list.Len() - l.pending; i < l.list.Len(); i++ {
+		switch w := l.list.At(i); {
 		case w.Message == nil:
 			tx.LazyBatch().Dequeue(id, w.Seq)
 		case w.isNew:
@@ -101,6 +102,7 @@ func (l *writeLog) submit(tx *txn.Tx, id message.SessionID) {
 			tx.Batch().SetEntry(id, w.Seq, w.Entry)
 		}
 	}
+	l.pending = 0
 }
 
 // onDurable forgets the n oldest writes, and releases the packets that have waited for them.

@@ -146,7 +146,7 @@ func (c *conn) attachToQueue(registration *Registration, checkSubscriptions bool
 	if err == nil {
 		c.attachment, c.queue = att, registration.Queue
 		if registration.WithoutQuorum || registration.PreviousIncomplete {
-			att.DoubtInbound()
+			att.MarkInboundMaybeReleased()
 		}
 		c.startRestriction()
 		err = c.storeWill(registration.Epoch)

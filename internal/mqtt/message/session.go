@@ -102,7 +102,7 @@ type SessionRecord struct {
 	OfflineReason string
 	// Dropped counts the messages that limits of the queue have dropped.
 	Dropped uint64
-	// HasLost: a QoS 1 or 2 message was dropped for any reason.
+	// HasLost is the stored form of queue.History.HasDiverged.
 	HasLost bool
 	// HasExpiring: the queue may have messages with an expiry.
 	HasExpiring bool
