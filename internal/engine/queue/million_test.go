@@ -18,14 +18,14 @@ import (
 
 // messageCount is how long the long queues are; `make soak` makes them a
 // million. Few messages are larger, so that all of them would show in memory.
-var messageCount = flag.Int("messages", 4000, "length of the long queues")
+var messageCount = flag.Int("messages", 7000, "length of the long queues")
 
 const (
 	// longBytes is the minimum size of a long queue.
-	longBytes = 48 << 20
-	// flatBytes is the permitted growth of memory meanwhile: tables being written, cache,
-	// pages.
-	flatBytes = 36 << 20
+	longBytes = 84 << 20
+	// flatBytes is the permitted growth of memory meanwhile. Depending on the timing of its flushes, Pebble keeps up to
+	// four memory tables of 8 MiB. The rest is for the cache, the write buffer and the last group of batches.
+	flatBytes = 56 << 20
 	// drainBytes is the same while a long queue is emptied, when tables are
 	// rewritten as well; it shows with queues that are longer than that.
 	drainBytes = 128 << 20
