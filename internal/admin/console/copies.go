@@ -7,6 +7,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
 )
 
@@ -62,6 +63,9 @@ func isNew(view *pb.ShowClusterResponse, node string) bool {
 
 // describeQueues says whether the queues of a member that is down are available. It returns "" if the member keeps one copy.
 func describeQueues(m *pb.Member) string {
+	if m.GetCopyUnconfirmed() {
+		return "Its queues are unavailable. " + readiness.ExplainUnconfirmed(m) + ". "
+	}
 	switch m.GetCopyState() {
 	case pb.CopyState_COPY_STATE_CURRENT:
 		return "Its queues are available from their second copy on " + m.GetCopyHolder() + ". "
@@ -80,11 +84,15 @@ func (p nodePage) HasCopies() bool {
 }
 
 // IsCopyCurrent reports whether the node's holder has all its messages.
-func (n node) IsCopyCurrent() bool { return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT }
+func (n node) IsCopyCurrent() bool {
+	return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT && !n.GetCopyUnconfirmed()
+}
 
 // CopyLabel returns the state of the node's second copy.
 func (n node) CopyLabel() string {
 	switch {
+	case n.GetCopyUnconfirmed():
+		return "not in use yet"
 	case n.IsCopyCurrent() && n.Away:
 		return "serves the queues"
 	case n.IsCopyCurrent():

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -41,6 +42,8 @@ func copyLine(m *pb.Member) string {
 	switch s, isDown := m.GetCopyState(), !m.GetRunning(); {
 	case m.GetDiverged(): // it runs in another cluster
 		return ""
+	case m.GetCopyUnconfirmed():
+		return fmt.Sprintf("warning: the queues of %s are unavailable. %s", node, readiness.ExplainUnconfirmed(m))
 	case s == pb.CopyState_COPY_STATE_CURRENT && isDown:
 		return fmt.Sprintf("the queues of %s are available from their second copy on %s", node, holder)
 	case s == pb.CopyState_COPY_STATE_CATCHING_UP && isDown:
@@ -73,9 +76,10 @@ func fetchDownMembers(ctx context.Context, f *command.Factory) (map[string]*pb.M
 // node has a copy. m may be nil. Even a current copy can lack messages, because some nodes may continue without their holder.
 func describeRescue(m *pb.Member, sessions uint64) string {
 	messages := "the messages that it queued for " + plural.Count(sessions, "durable session")
+	if sessions == 0 {
+		messages = "its jobs and messages"
+	}
 	switch s := m.GetCopyState(); {
-	case sessions == 0:
-		return ""
 	case s == pb.CopyState_COPY_STATE_CURRENT:
 		return fmt.Sprintf("%s are recovered from their second copy on %s, except for any that it accepted while it was cut off", messages, m.GetCopyHolder())
 	case s == pb.CopyState_COPY_STATE_CATCHING_UP:
