@@ -84,7 +84,7 @@ func (h bridgeHost) RunsElsewhere(id message.SessionID) string {
 // allow_register_during_netsplit decides whether the bridge runs.
 func (h bridgeHost) IsCatchingUp() bool {
 	s := h.b.meta.Status()
-	return s.Provisional && s.NetsplitSince.IsZero() || h.b.cluster.IsCatchingUp()
+	return s.Provisional && s.NetsplitSince.IsZero() || !h.b.cluster.Failover.Phase().ServesClients()
 }
 
 // HasClient implements bridge.Broker.

@@ -39,9 +39,9 @@ func (b *Broker) openDelivery() (err error) {
 func (b *Broker) connectDelivery() {
 	b.queues.SetCluster(b.cluster)
 	b.queues.SetWills(b.cluster.Wills)
-	b.queues.SetFailover(b.cluster)
-	b.outboxes.SetFailover(b.cluster)
-	b.groups.SetFailover(b.cluster)
+	b.queues.SetFailover(b.cluster.Failover)
+	b.outboxes.SetFailover(b.cluster.Failover)
+	b.groups.SetFailover(b.cluster.Failover)
 	b.groups.SetStandIns(b.standIns)
 }
 
@@ -75,11 +75,13 @@ func (b *Broker) runDelivery(ctx context.Context) {
 	running.Wait()
 }
 
-// lateCluster gives the router the cluster, which is created after it.
+// lateCluster gives the router the failover, which is created after it.
 type lateCluster struct{ b *Broker }
 
-func (l lateCluster) HasCurrentView() bool { return l.b.cluster.HasCurrentView() }
+func (l lateCluster) HasCurrentView() bool  { return l.b.cluster.Failover.HasCurrentView() }
+func (l lateCluster) AcceptsOffers() bool   { return l.b.cluster.Failover.AcceptsOffers() }
+func (l lateCluster) KnowsAllMembers() bool { return l.b.cluster.Failover.KnowsAllMembers() }
 
-func (l lateCluster) IsStarting() bool                       { return l.b.cluster.IsStarting() }
-func (l lateCluster) KnowsAllMembers() bool                  { return l.b.cluster.KnowsAllMembers() }
-func (l lateCluster) CanDispatchTo(node message.NodeID) bool { return l.b.cluster.CanDispatchTo(node) }
+func (l lateCluster) CanDispatchTo(node message.NodeID) bool {
+	return l.b.cluster.Failover.CanDispatchTo(node)
+}

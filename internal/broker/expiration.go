@@ -42,7 +42,7 @@ func sweepExpired(ctx context.Context, b *Broker) {
 	for sweeps := 0; cadence.Sleep(ctx, sweepInterval); {
 		isNeeded := sweeps > 0 || b.routing.Load().MessageExpiry != 0 || b.queues.HasExpiring() || b.sessions.HasSeenExpiry()
 		// A node that is catching up may have messages that another node has delivered.
-		if !isNeeded || b.cluster.IsCatchingUp() {
+		if !isNeeded || !b.cluster.Failover.Phase().ServesClients() {
 			continue
 		}
 		sweeps++

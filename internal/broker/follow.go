@@ -22,6 +22,7 @@ func (b *Broker) followSettings() {
 		b.routing.Store(routerSettings(after))
 		b.reconfigurePlugins(before, after)
 		b.setLogLevel(after)
+		b.cluster.Failover.OnSettingsChanged()
 	})
 }
 

@@ -11,7 +11,7 @@ func (b *Broker) newGroupMonitor() *groupstats.Monitor {
 	return groupstats.NewMonitor(groupstats.Config{
 		Node: b.name, Reports: b.groups.Reports, Declarations: b.meta.Declarations, Metrics: b.metrics,
 		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },
-		DescribeHold: func() (string, time.Time) { return b.cluster.DescribeHold() }, // b.cluster is created later
+		DescribeHold: func() (string, time.Time) { return b.cluster.Failover.DescribeHold() }, // b.cluster is created later
 	})
 }
 

@@ -12,7 +12,7 @@ func newAnnouncer(b *Broker) *presence.Announcer {
 	return presence.New(presence.Config{
 		Clock: b.clock,
 		Self:  b.id.node, Name: b.name, Metadata: b.meta, IsLinked: b.port.IsUp,
-		KnowsAllRegistrations: func() bool { return b.cluster.KnowsAllRegistrations() },
+		KnowsAllRegistrations: func() bool { return b.cluster.Failover.KnowsAllRegistrations() },
 		Publish:               func(m *message.Message, done func(error)) { b.sessions.Publish(m, true, done) },
 		Logger:                b.log.With("part", "presence"),
 	})

@@ -68,7 +68,7 @@ func (b *Broker) metadataChecks() readiness.Checks {
 			Fails: func() bool {
 				st := b.meta.Status()
 				isSearching := !st.Quorum && st.NetsplitSince.IsZero() // for at most netsplit_grace
-				return st.Quorum && st.Provisional || b.meta.IsSlow() || !isSearching && b.cluster.HoldsAllClients()
+				return st.Quorum && st.Provisional || b.meta.IsSlow() || !isSearching && !b.cluster.Failover.Phase().ServesOwnSessions()
 			},
 		},
 		{

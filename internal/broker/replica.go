@@ -52,10 +52,7 @@ func (h replicaHost) OnSuperseded()              { h.b.fail(ErrCopyUsed) }
 func (h replicaHost) OnFetched(isExact bool)     { h.b.onReplicaFetched(isExact) }
 func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreError(holder)) }
 
-func (h replicaHost) OnTakeover(replica.Takeover) {
-	h.b.outboxes.DoubtEntries()
-	h.b.cluster.HoldJobs()
-}
+func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 
 func (h replicaHost) RescueTail(dir string, after msgstore.Position) error {
 	return h.b.standIns.RescueTail(dir, after)

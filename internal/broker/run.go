@@ -161,7 +161,7 @@ func (b *Broker) awaitQuorum(ctx context.Context, waited time.Duration) {
 		if len(b.fatal) > 0 || b.replica.IsRecovering() {
 			return
 		}
-		if b.meta.Status().IsConfirmed() && b.router.IsReady() && !b.cluster.IsCatchingUp() {
+		if b.meta.Status().IsConfirmed() && b.router.IsReady() && b.cluster.Failover.Phase().ServesClients() {
 			break
 		}
 		select {

@@ -108,7 +108,7 @@ func (b *Broker) stepAside(ctx context.Context) {
 	b.disk.isAside.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	b.cluster.StepAside(ctx)
+	b.cluster.Failover.StepAside(ctx)
 	b.port.SetIsolated(true)
 	b.sessions.EvictClients("the disk of the node does not respond or is full")
 }
@@ -159,7 +159,7 @@ func (b *Broker) returnToService(ctx context.Context, rest time.Duration) bool {
 	if b.disk.isStalled.Load() {
 		return false
 	}
-	b.cluster.EndAside()
+	b.cluster.Failover.Resume()
 	b.disk.isAside.Store(false)
 	b.disk.isSlow.Store(false)
 	b.port.SetIsolated(false) // after a stall between two looks

@@ -50,7 +50,7 @@ func (b *Broker) drain(isPlanned bool) {
 func (b *Broker) finishExchanges(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b.cluster.AnnounceClosing(ctx)
+	b.cluster.Failover.AnnounceClosing(ctx)
 	if n := b.sessions.Finish(ctx, shutdownReason); n > 0 {
 		b.log.Warn("some clients did not finish their messages in flight within a third of shutdown_timeout; "+
 			"raise it, or lower max_inflight_messages", "clients", n)
@@ -66,7 +66,7 @@ func (b *Broker) sealStore(ctx context.Context, limit time.Duration) error {
 
 	resting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if err := b.cluster.StopExchanging(resting); err != nil {
+	if err := b.cluster.Failover.StopExchanging(resting); err != nil {
 		b.log.Warn("some messages between this node and others were still unanswered at the shutdown", "error", err)
 	}
 	b.groups.Save()

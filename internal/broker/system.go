@@ -21,7 +21,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
-	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -136,7 +135,7 @@ type Parts struct {
 	Members  *membership.Membership
 	Backups  *backup.Service
 	Replica  *replica.Primary
-	StandIns *standin.Service
+	Holder   *replica.Holder
 	Meta     *meta.Store
 	Store    *msgstore.Store
 	Queues   *queue.Manager
@@ -157,6 +156,6 @@ func (b *Broker) Parts() Parts {
 	return Parts{
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
 		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
-		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, StandIns: b.standIns, Members: b.members,
+		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, Holder: b.holder, Members: b.members,
 	}
 }

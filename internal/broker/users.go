@@ -26,7 +26,7 @@ func newClusterUsers(b *Broker) *clusterUsers {
 	return &clusterUsers{b: b, plugin: users.New(users.Config{
 		Metadata: b.meta, Sessions: b.sessions, Metrics: b.metrics,
 		AllowStale:     b.allowsStaleUsers,
-		IsCatchingUp:   b.cluster.HoldsAllClients,
+		IsCatchingUp:   func() bool { return !b.cluster.Failover.Phase().ServesOwnSessions() },
 		OnHooksChanged: func() { b.hooks.Refresh(users.Name) },
 	})}
 }

@@ -1,7 +1,8 @@
 // Package cluster combines several brokers into one cluster. It is the registry of sessions: it gives every session one
 // owner, and keeps the connections and queues of this node in line with that. It also creates and runs the other parts of a
-// member: package membership adds and removes members, package wills publishes wills, and package handover moves queues to
-// their owners. Package meta replicates the shared state, and package router holds the subscriptions.
+// member: package membership adds and removes members, package failover handles their stops and failures, package wills
+// publishes wills, and package handover moves queues to their owners. Package meta replicates the shared state, and package
+// router holds the subscriptions.
 //
 // The files, by subject:
 //
@@ -18,7 +19,6 @@ package cluster
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,15 +26,13 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/wills"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
 // Reason codes with which the cluster closes connections (MQTT 5.0 §2.4).
@@ -47,6 +45,8 @@ const (
 type Cluster struct {
 	// Membership adds, removes and describes members.
 	Membership *membership.Membership
+	// Failover handles stops, takeovers and returns, and knows the phase of this node.
+	Failover *failover.Failover
 	// Wills publishes the wills of this node's clients, and those of failed nodes.
 	Wills *wills.Publisher
 
@@ -67,18 +67,6 @@ type Cluster struct {
 	willReconcile     atomic.Bool         // see reconcileLater
 	hasUnreadSessions atomic.Bool         // see HasUnreadSessions
 	reconciled        chan struct{}       // closed once this start is announced and reconcile has run
-
-	quorumSince monotonic.Atomic // 0 without a quorum
-
-	// Restarts.
-	catchUp         catchUp
-	isSealUnchecked atomic.Bool      // see holdsOldMessages
-	stopping        sync.Map         // nodes that have announced their stop, until their link is up again
-	jobsHeld        chan struct{}    // see HoldJobs
-	membersLostAt   monotonic.Atomic // see KnowsAllMembers
-	generation      atomic.Uint32    // as of the last Reset
-
-	counters struct{ downs *metrics.Counter }
 }
 
 // New returns a Cluster; Run starts it.
@@ -86,35 +74,32 @@ func New(cfg Config) *Cluster {
 	c := &Cluster{
 		cfg: cfg, log: cfg.Logger, reconciled: make(chan struct{}), reconciling: semaphore.NewWeighted(1),
 	}
-	c.isSealUnchecked.Store(cfg.WasSealed && len(cfg.Meta.Members()) > 1)
-	c.catchUp.merged, c.catchUp.woken = map[message.NodeID]bool{}, make(chan struct{}, 1)
-	c.catchUp.fallBehind()
 	c.node = local.New(local.Config{
 		Self: cfg.Self, Name: cfg.Name, Address: cfg.Address, Version: cfg.Version, Meta: cfg.Meta, Port: cfg.Port, Log: cfg.Logger,
 		Offset: cfg.Offset,
 	})
 	c.ctx = c.node.Context()
-	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: failoverParts{c}, Losses: cfg.Losses, Clock: cfg.Clock})
+	c.Failover = failover.New(failover.Config{
+		Node: c.node, Txns: cfg.Txns, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
+		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Settings: cfg.Settings, Stalls: cfg.Stalls,
+		StoreID: cfg.StoreID, WasSealed: cfg.WasSealed, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
+	})
+	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: c.Failover, Losses: cfg.Losses, Clock: cfg.Clock})
 	c.publishes = &publishGate{node: c.node, sessions: cfg.Sessions}
 	c.replaced = &replacedConnections{node: c.node}
 	c.initHandover()
 	c.initMembership()
-	c.counters.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
-	c.jobsHeld = make(chan struct{}, 1)
-	if cfg.Groups.CountWaiting()+cfg.Outboxes.CountDispatched() > 0 || c.hasGroupMembers() { // other nodes may still offer jobs for them
-		c.keepJobs()
-	}
 	return c
 }
 
 func (c *Cluster) initMembership() {
 	cfg := &c.cfg
-	c.mover = &mover{cfg: cfg, node: c.node, receiver: c.receiver, failover: failoverParts{c}}
+	c.mover = &mover{cfg: cfg, node: c.node, receiver: c.receiver, failover: c.Failover}
 	c.Membership = membership.New(membership.Config{
 		Node: c.node, Seeds: cfg.Seeds, IsSeeking: cfg.IsSeeking, JoinTimeout: cfg.JoinTimeout, DownAfter: cfg.DownAfter,
 		Process: cfg.Process, Listeners: cfg.Listeners, Sessions: cfg.Sessions, Groups: cfg.Groups,
 		Registry: c, Publishes: c.publishes, Mover: c.mover, Receiver: c.receiver, Wills: c.Wills,
-		Failover: failoverParts{c}, Replica: cfg.Replicas, Copies: cfg.Copies,
+		Failover: c.Failover, Replica: cfg.Replicas, Copies: cfg.Copies,
 		Losses: cfg.Losses, Events: cfg.Events, Clock: cfg.Clock,
 	})
 	c.mover.status = c.Membership.Status
@@ -123,7 +108,7 @@ func (c *Cluster) initMembership() {
 // RegisterGRPC adds the cluster's calls to the server of the cluster port.
 func (c *Cluster) RegisterGRPC(r grpc.ServiceRegistrar) {
 	c.Membership.RegisterGRPC(r)
-	clusterpb.RegisterRestartServiceServer(r, restartService{c: c})
+	c.Failover.RegisterGRPC(r)
 	clusterpb.RegisterTransferServiceServer(r, transferService{c: c})
 }
 
@@ -137,17 +122,11 @@ func (c *Cluster) Run(ctx context.Context) error {
 	}
 	c.node.Start()
 	c.Membership.Start()
+	c.Failover.Start()
 	c.node.Go(c.announceStart)
-	c.node.Go(c.watchMembers)
 	c.node.Go(c.publishes.watchLease)
-	c.node.Go(c.watchJournals)
 	c.node.Go(c.removeExpired)
 	c.node.Go(c.Wills.PublishOrphans)
-	c.node.Go(c.releaseJobs)
-	c.node.Go(c.adoptSessions)
-	if c.cfg.WasSealed {
-		c.node.Go(c.releaseOldMessages)
-	}
 	<-ctx.Done()
 	c.node.Close()
 	return nil

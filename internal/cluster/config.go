@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -78,10 +79,23 @@ type Config struct {
 // Settings returns the settings that can change while the node runs.
 type Settings interface {
 	handover.LiveSettings
-	// RegistersAlone returns allow_register_during_netsplit.
-	RegistersAlone() bool
-	// ReassignAfter (message_store.reassign_after) returns how long a member with a replica is down before all its sessions move.
-	ReassignAfter() time.Duration
+	failover.Settings
+}
+
+// Replicas maintains the replica of this node's message store. Implemented by replica.Primary.
+type Replicas interface {
+	failover.Primary
+	membership.Replica
+	// Wake reports that a link has changed.
+	Wake()
+	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
+	IsRecovering() bool
+}
+
+// StandIns serve the queues of nodes that are down. Implemented by standin.Service.
+type StandIns interface {
+	handover.StandIns
+	failover.StandIns
 }
 
 // Sessions closes and inspects the connections of this node. Implemented by session.Manager.

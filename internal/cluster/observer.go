@@ -1,8 +1,9 @@
 package cluster
 
 import (
-	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -19,7 +20,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 		case state.WillTakenOver:
 			c.Wills.OnTakenOver(e)
 		case state.MemberChanged:
-			c.protectJobs(e)
+			c.Failover.OnMemberChanged(e)
 			c.node.AddTask(func() { c.onMemberChanged(e) })
 		case state.ViewConfirmed:
 			c.node.AddTask(c.syncWithView)
@@ -29,28 +30,22 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 
 // Reset implements meta.Observer for a replaced view.
 func (c *Cluster) Reset(_ uint64, v *state.View) {
-	_, g := v.Cluster()
-	if before := c.generation.Swap(g.Number); before < g.Number { // a forced recovery ends the clean sessions of other nodes
-		c.keepJobs()
-	}
+	c.Failover.OnReset(v)
 	c.node.AddTask(c.syncWithView)
 }
 
 // Quorum implements meta.Observer. It only logs the change and pauses publishes if needed; each
 // operation checks the quorum itself.
 func (c *Cluster) Quorum(ok bool) {
-	c.onQuorumChanged(ok)
+	c.Failover.OnQuorum(ok)
 	c.Wills.OnQuorumChanged(ok)
 	if ok {
-		c.quorumSince.CompareAndSwap(0, monotonic.Now())
-		c.isSealUnchecked.Store(false)
+		c.node.AddTask(c.reportLeadership)
 		if isCatchingUp := c.publishes.onQuorumChanged(true); isCatchingUp {
-			c.keepJobs() // a forced recovery ends the clean sessions of other nodes
+			c.Failover.ExpectWorkers() // a forced recovery ends the clean sessions of other nodes
 		}
 		c.log.Info("the cluster has a leader with a majority")
 	} else {
-		c.node.AddTask(c.cfg.Outboxes.DoubtEntries)
-		c.quorumSince.Store(0)
 		c.publishes.onQuorumChanged(false)
 		c.log.Warn("this node cannot reach a leader that a majority of the nodes supports; " +
 			"the node allows only the operations that the allow_..._during_netsplit settings permit")
@@ -79,6 +74,15 @@ func (c *Cluster) onSessionChanged(e state.SessionChanged) {
 		c.node.AddTask(func() { c.deleteMovedQueue(e.New) })
 	case e.New.Owner != c.cfg.Self && e.Old.HasSource(c.cfg.Self) && e.New.CleanStartStamp > e.Old.CleanStartStamp:
 		c.node.AddTask(func() { c.deleteMovedQueue(e.New) })
+	}
+}
+
+// awaitFetchedJobs precedes the deletion of a queue. A journal that is not merged yet may show that another node has fetched the
+// jobs in it, which must then not return to their groups.
+func (c *Cluster) awaitFetchedJobs(id message.SessionID) {
+	q, _ := c.cfg.Queues.Info(id)
+	if q.Durable && q.State != queue.Online && q.Pending+q.Inflight > 0 {
+		_ = c.Failover.Await(c.ctx, phase.Phase.DeletesQueues) // it fails only when the node stops
 	}
 }
 

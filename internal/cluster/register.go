@@ -23,7 +23,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if c.cfg.Meta.IsGivenUp() {
 		return session.Registration{}, session.ErrNotReady
 	}
-	if err := c.awaitSessionKnown(ctx, r.ID); err != nil {
+	if err := c.Failover.AwaitSessionKnown(ctx, r.ID); err != nil {
 		return session.Registration{}, err
 	}
 	if err := c.ending.Await(ctx, r.ID); err != nil {
@@ -46,7 +46,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		return session.Registration{}, sessionError(err)
 	}
 	if reg.WithoutQuorum && reg.Present {
-		c.catchUp.hasAcceptedAlone.Store(true)
+		c.Failover.OnResumedAlone()
 	}
 	if r.OnOwned != nil {
 		r.OnOwned()
@@ -88,7 +88,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		}
 	}
 	return session.Registration{
-		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum || r.AllowNetsplit && c.mayMissRegistrations(),
+		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum || r.AllowNetsplit && c.Failover.MayMissRegistrations(),
 		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: (*session.HandoverWait)(opened.Wait), ExpectsInbound: expectsInbound,
@@ -192,7 +192,7 @@ func isSessionGone(err error) bool {
 // MayExpire reports whether the queue of an offline session may be deleted at its expiry. It may not while the client
 // could have resumed the session on another node, which has yet to fetch the messages.
 func (c *Cluster) MayExpire(id message.SessionID) bool {
-	return !c.HasMoved(id) && c.knowsAllRegistrations()
+	return !c.HasMoved(id) && c.Failover.KnowsAllRegistrations()
 }
 
 // HasMoved reports whether another node owns a session.

@@ -13,7 +13,7 @@ var errUnknownLogin = errors.New("the session is connected to another node, and 
 
 // CheckReservation returns session.ErrReserved if a session belongs to a user other than u.
 func (c *Cluster) CheckReservation(ctx context.Context, id message.SessionID, u message.User) error {
-	if err := c.awaitSessionKnown(ctx, id); err != nil {
+	if err := c.Failover.AwaitSessionKnown(ctx, id); err != nil {
 		return err
 	}
 	if c.checkLogin(id, u) == nil && !c.cfg.Meta.HasLegacyLevel() { // the registration checks it again

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -31,10 +31,10 @@ func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServic
 // checkClaim returns a test that is true for as long as the caller may have the queue of a session.
 func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim) (isTheirs func() bool, err error) {
 	c := s.c
-	if c.isStopping(c.cfg.Self) {
+	if c.Failover.IsStopping(c.cfg.Self) {
 		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", c.cfg.Name)
 	}
-	if err := c.cfg.Replicas.AwaitChecked(ctx); err != nil {
+	if err := c.Failover.Await(ctx, phase.Phase.HandsOverQueues); err != nil {
 		return nil, local.ToStatus(err)
 	}
 	if c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
@@ -63,7 +63,7 @@ func (c *Cluster) awaitJournal(ctx context.Context, owner message.NodeID, claim 
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.DownAfter)
 	defer cancel()
-	cadence.Await(ctx, catchUpPoll, func() bool {
+	c.cfg.Meta.Changes().Await(ctx, func() bool {
 		s, ok := c.cfg.Meta.Session(handover.SessionOf(claim))
 		return ok && s.Owner == owner
 	})
@@ -110,7 +110,7 @@ func (s transferService) FlushOutbox(ctx context.Context, req *clusterpb.FlushOu
 		return nil, err
 	}
 	cfg, id, owner := &s.c.cfg, handover.SessionOf(req.GetClaim()), local.Caller(ctx).Node
-	cadence.Await(ctx, stopPoll, func() bool { return cfg.Port.IsUp(owner) }) // the link in this direction may come up later
+	cfg.Port.Changes().Await(ctx, func() bool { return cfg.Port.IsUp(owner) }) // the link in this direction may come up later
 	cfg.StandIns.FlushOutbox(ctx, id)
 	if err := cfg.Outboxes.Flush(ctx, id); err != nil {
 		return nil, local.ToStatus(err)
@@ -134,7 +134,7 @@ func (s transferService) AnnounceClosing(ctx context.Context, _ *clusterpb.Annou
 	if _, err := s.c.node.CheckCaller(ctx); err != nil {
 		return nil, err
 	}
-	s.c.keepJobs()
+	s.c.Failover.ExpectWorkers()
 	return &clusterpb.AnnounceClosingResponse{}, nil
 }
 

@@ -128,8 +128,8 @@ type Wills interface {
 
 // Failover keeps jobs and queues safe while nodes stop, fail and return.
 type Failover interface {
-	// HoldJobs stops dispatching the stored jobs until the members have reported which of them they have dispatched.
-	HoldJobs()
+	// BeginJoin stops dispatching the stored jobs until the join has ended, and the members have reported which of them they have dispatched.
+	BeginJoin() (end func())
 	// AnnounceClosing tells the members that this node is about to close its connections.
 	AnnounceClosing(ctx context.Context)
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.

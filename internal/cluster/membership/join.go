@@ -71,7 +71,7 @@ func (j *Joiner) Join(ctx context.Context, discovery string, progress func(step 
 	}
 	before := j.status.beginJoin()
 	defer j.status.endJoin()
-	j.cfg.Failover.HoldJobs() // any member may have dispatched them after a removal of this node
+	defer j.cfg.Failover.BeginJoin()()
 	defer j.cfg.Publishes.PauseForMerge(false)
 	former := j.node.Meta.View()
 	if err := j.becomeMember(ctx, conn, other, progress); err != nil {

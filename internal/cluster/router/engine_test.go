@@ -28,7 +28,7 @@ import (
 type fakeCluster struct{ links *fakeLinks }
 
 func (fakeCluster) HasCurrentView() bool                     { return true }
-func (c fakeCluster) IsStarting() bool                       { return c.links.isStarting.Load() }
+func (c fakeCluster) AcceptsOffers() bool                    { return !c.links.isStarting.Load() }
 func (fakeCluster) KnowsAllMembers() bool                    { return true }
 func (c fakeCluster) CanDispatchTo(node message.NodeID) bool { return c.links.IsUp(node) }
 

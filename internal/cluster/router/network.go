@@ -14,12 +14,12 @@ import (
 
 // This file implements outbox.Network and group.Cluster.
 
-// Cluster says how far this node can trust its metadata. Implemented by cluster.Cluster.
+// Cluster says how far this node can trust its metadata. Implemented by failover.Failover.
 type Cluster interface {
 	// HasCurrentView reports whether a session or member that the metadata lacks has ended.
 	HasCurrentView() bool
-	// IsStarting reports whether this node is still learning which of its sessions have moved while it was down.
-	IsStarting() bool
+	// AcceptsOffers is false while this node is still learning which of its sessions have moved while it was down.
+	AcceptsOffers() bool
 	// These are described in group.Cluster.
 	KnowsAllMembers() bool
 	CanDispatchTo(node message.NodeID) bool

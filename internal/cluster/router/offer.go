@@ -97,7 +97,7 @@ func (r *Router) confirmOffer(o *outbox.Offer) peer.Code {
 
 func (r *Router) ownsSession(id message.SessionID, to msgstore.Address) bool {
 	s, ok := r.cfg.Metadata.Session(id)
-	return ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.HasGivenUpView() && !r.cfg.Cluster.IsStarting()
+	return ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.HasGivenUpView() && r.cfg.Cluster.AcceptsOffers()
 }
 
 func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, e *outbox.Offered) error {

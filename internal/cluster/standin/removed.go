@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -25,27 +26,11 @@ const removedInterval = time.Second
 // them. emptied has the records for which the first step is done.
 func (s *Service) finishRemoved(emptied map[state.Replica]bool) {
 	for _, r := range s.cfg.Meta.Replicas() {
-		_, isMember := s.cfg.Meta.Member(r.Node)
-		_, hasHolder := s.cfg.Meta.Member(r.Holder)
-		if isMember || hasHolder && r.Holder != s.cfg.Self {
-			continue
-		}
-		if st := s.cfg.Meta.Status(); !st.Quorum || st.Provisional || st.Merging || !hasHolder && !st.Leads {
+		if !s.isInCharge(r) {
 			continue
 		}
 		var err error
-		if hasHolder && !emptied[r] {
-			err = s.emptyReplica(r.Node)
-		}
-		isLost := !hasHolder || errors.Is(err, errNoReplica)
-		if emptied[r] = err == nil; isLost && r.FormerHolder != 0 {
-			err = s.cfg.Meta.ReturnReplica(s.ctx, r)
-		} else if isLost {
-			err = s.cfg.Meta.DropReplica(s.ctx, r)
-		} else if err == nil && !s.isNeeded(r) {
-			err = s.dropReplica(r.Node)
-			emptied[r] = err == nil
-		}
+		emptied[r], err = s.finishReplica(r, emptied[r])
 		if err != nil && s.ctx.Err() == nil {
 			s.cfg.Logger.Warn("could not deliver all messages from the second copy of a removed node; retrying", "node", r.Node.String(), "error", err)
 		}
@@ -56,10 +41,52 @@ func (s *Service) finishRemoved(emptied map[state.Replica]bool) {
 	})
 }
 
+// isInCharge reports whether a record is of a removed node, and this node has to finish it. The leader does so if the holder is gone too.
+func (s *Service) isInCharge(r state.Replica) bool {
+	if s.isMember(r.Node) {
+		return false
+	}
+	st := s.cfg.Meta.Status()
+	if s.isMember(r.Holder) {
+		return st.IsCurrent() && r.Holder == s.cfg.Self
+	}
+	return st.IsCurrent() && st.Leads
+}
+
+// finishReplica takes the next step for the record of a removed node.
+func (s *Service) finishReplica(r state.Replica, wasEmptied bool) (isEmptied bool, err error) {
+	if !s.isMember(r.Holder) {
+		return false, s.giveUpReplica(r)
+	}
+	if !wasEmptied {
+		err = s.emptyReplica(r.Node)
+	}
+	if errors.Is(err, errNoReplica) {
+		return false, s.giveUpReplica(r)
+	}
+	if err == nil && !s.isNeeded(r) {
+		err = s.dropReplica(r.Node)
+	}
+	return err == nil, err
+}
+
+// giveUpReplica handles a replica that no longer exists. The former holder may still have an older one.
+func (s *Service) giveUpReplica(r state.Replica) error {
+	if r.FormerHolder != 0 {
+		return s.cfg.Meta.ReturnReplica(s.ctx, r)
+	}
+	return s.cfg.Meta.DropReplica(s.ctx, r)
+}
+
+func (s *Service) isMember(node message.NodeID) bool {
+	_, ok := s.cfg.Meta.Member(node)
+	return ok
+}
+
 // listMemberIDs returns the argument for group.Manager.ReturnCounters.
 func (s *Service) listMemberIDs() (ids []uint64) {
 	for _, r := range s.cfg.Meta.Replicas() {
-		if _, isMember := s.cfg.Meta.Member(r.Node); isMember && s.cfg.Port.IsUp(r.Node) {
+		if s.isMember(r.Node) && s.cfg.Port.IsUp(r.Node) {
 			ids = append(ids, uint64(r.Node), r.Store)
 		}
 	}
@@ -77,7 +104,7 @@ func (s *Service) isNeeded(r state.Replica) bool {
 
 // emptyReplica delivers the outboxes and takes the jobs in the replica of a node.
 func (s *Service) emptyReplica(node message.NodeID) error {
-	in, record, err := s.find(s.ctx, node)
+	in, record, err := s.find(s.ctx, replica.TakeoverRequest{Node: node})
 	if err != nil {
 		return err
 	}
@@ -85,7 +112,7 @@ func (s *Service) emptyReplica(node message.NodeID) error {
 	if err := in.revealStays(); err != nil {
 		return err
 	}
-	if err := in.lendJobs(); err != nil {
+	if err := in.dispatchJobs(); err != nil {
 		return err
 	}
 	if err := s.cfg.Groups.EmptyReplica(in.ctx, node, record.Store); err != nil {
@@ -112,7 +139,7 @@ func (in *standIn) revealStays() error {
 
 // dropReplica deletes the queues whose sessions have ended, as their node would have done at its return, and then drops the record.
 func (s *Service) dropReplica(node message.NodeID) error {
-	in, record, err := s.find(s.ctx, node)
+	in, record, err := s.find(s.ctx, replica.TakeoverRequest{Node: node})
 	if err != nil {
 		return err
 	}

@@ -1,17 +1,14 @@
 // Package standin serves the queues of a node that is down, from the replica of its message store.
 //
 // The holder of the replica opens a checkpoint of it as a message store of its own, the stand-in. New owners read their queues
-// from it, its outboxes are sent, and its jobs are lent. The replica stays unchanged, so the stand-in can be discarded at any moment.
+// from it, its outboxes are sent, and its jobs are dispatched. The replica stays unchanged, so the stand-in can be discarded at any moment.
 package standin
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"net"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/semaphore"
@@ -90,42 +87,6 @@ func (s *Service) Run(ctx context.Context) {
 	s.opening.Release(1)
 }
 
-const (
-	// silenceTimeout is how long after one node another one may notice that a third is down.
-	silenceTimeout = 1500 * time.Millisecond
-	silencePoll    = 50 * time.Millisecond
-	// probeTimeout is how long a running node may take to accept a new connection.
-	probeTimeout = 200 * time.Millisecond
-)
-
-// isReachable reports whether a node that another one has lost is still running. A node whose replica is used has to restart, so
-// a link that is only reconnecting is waited for.
-func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
-	defer cancel()
-	port := s.cfg.Port
-	if !port.IsUp(node) {
-		return s.acceptsConnection(ctx, node) && cadence.Await(ctx, silencePoll, func() bool { return port.IsUp(node) })
-	}
-	return !cadence.Await(ctx, silencePoll, func() bool { return !port.IsUp(node) })
-}
-
-// acceptsConnection tries a member only if its replica is about to be used.
-func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bool {
-	_, isMember := s.cfg.Meta.Member(node)
-	record, _ := s.cfg.Meta.Replica(node)
-	isUsed := false
-	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node })
-	if !isMember || record.Behind || isUsed {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	address, _ := s.cfg.Port.Address(node)
-	remote, err := s.cfg.Port.Greet(ctx, address)
-	return err == nil && remote.Node == node
-}
-
 // ReadQueue implements handover.StandIns.
 func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clusterpb.ReadQueueRequest) (*clusterpb.ReadQueueResponse, error) {
 	node, epoch := message.NodeID(req.GetReplicaOf()), req.GetClaim().GetEpoch()
@@ -137,88 +98,26 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 	if s.isReachable(ctx, node) {
 		return nil, status.Error(codes.FailedPrecondition, "the node that holds its second copy can still reach it")
 	}
-	in, record, err := s.find(ctx, node)
+	in, record, err := s.find(ctx, replica.TakeoverRequest{Node: node})
 	if err != nil {
 		return nil, err
 	}
 	defer in.release()
 	if record.MayGoAlone && slices.ContainsFunc(s.cfg.Meta.Subscriptions(handover.SessionOf(req.GetClaim())), isShared) {
-		_ = in.lendJobs() // a worker has lost the node too; the takeover tries again after an error
+		_ = in.dispatchJobs() // a worker has lost the node too; the takeover tries again after an error
 	}
 	resp, err := in.readQueue(ctx, owner, req)
 	if err != nil {
 		return nil, err
 	}
 	resp.Store, resp.Log = record.Store, record.Log // no position; see state.CopiedQueue
-	resp.Exact = record.Log == in.frozen.Log && (record.IsExact() && epoch < state.OverlayIndex(0) || !record.Behind && s.cfg.Holder.Describe(node).IsSealed)
+	isExact := record.IsExact() && epoch < state.OverlayIndex(0) // a registration in a journal has not been ordered with the record
+	isSealed := !record.Behind && s.cfg.Holder.Describe(node).IsSealed
+	resp.Exact = record.Log == in.frozen.Log && (isExact || isSealed)
 	return resp, nil
 }
 
-// find returns the stand-in for a node, which the caller has to release. A replica that is behind is used only after its
-// node was removed: until then the node may return, and its messages then arrive once and in order.
-func (s *Service) find(ctx context.Context, node message.NodeID) (*standIn, state.Replica, error) {
-	if err := s.opening.Acquire(ctx, 1); err != nil {
-		return nil, state.Replica{}, err
-	}
-	defer s.opening.Release(1)
-	record, ok := s.cfg.Meta.Replica(node)
-	_, isMember := s.cfg.Meta.Member(node)
-	switch {
-	case s.ctx.Err() != nil:
-		return nil, record, net.ErrClosed
-	case !ok || record.Holder != s.cfg.Self || isMember && record.Behind:
-		return nil, record, errNoReplica
-	}
-	if in := s.standIns[node]; in != nil {
-		if in.isRemoved != isMember && (in.frozen.Log == record.Log || !isMember) && in.acquire() {
-			return in, record, nil
-		}
-		in.end()
-		<-in.closed
-	}
-	var frozen replica.Frozen
-	takeover, err := s.cfg.Holder.TakeOver(replica.TakeoverRequest{Node: node})
-	if err == nil {
-		frozen, err = s.cfg.Holder.Freeze(node, takeover)
-	}
-	if errors.Is(err, replica.ErrNoReplica) {
-		return nil, record, errNoReplica
-	} else if err != nil {
-		return nil, record, err
-	}
-	in, err := openStandIn(s, node, frozen, !isMember)
-	if err == nil {
-		s.standIns[node] = in
-	}
-	return in, record, err
-}
-
-// Fence reports whether this node has a usable replica of a member that is down. If so, the replica stays usable until the
-// member returns.
-func (s *Service) Fence(node message.NodeID) bool {
-	_, err := s.cfg.Holder.TakeOver(replica.TakeoverRequest{Node: node})
-	return err == nil
-}
-
-// errNoReplica has the code by which the owner of a session knows that asking again is of no use.
-var errNoReplica = status.Error(codes.NotFound, "there is no current second copy of its messages")
-
 func isShared(s message.Subscription) bool { return topic.IsShared(s.Filter) }
-
-// TakeOver sends the outboxes and lends the jobs of a member that is down, if this node has a usable replica of it.
-func (s *Service) TakeOver(node message.NodeID) {
-	if s.isReachable(s.ctx, node) {
-		return
-	}
-	in, _, err := s.find(s.ctx, node)
-	if err == nil {
-		defer in.release()
-		err = in.lendJobs()
-	}
-	if err != nil && !errors.Is(err, errNoReplica) && s.ctx.Err() == nil {
-		s.cfg.Logger.Warn("could not deliver the messages in the second copy of a node that is down; retrying", "node", node.String(), "error", err)
-	}
-}
 
 func (s *Service) eachOpen(fn func(*standIn)) {
 	for key := range s.open.Range {

@@ -43,9 +43,9 @@ type standIn struct {
 	txns     *txn.Manager
 	outboxes *outbox.Manager
 	// isRemoved: the node will not return, so the stand-in counts its losses.
-	isRemoved bool
-	isLending atomic.Bool
-	closed    chan struct{}
+	isRemoved     bool
+	isDispatching atomic.Bool
+	closed        chan struct{}
 
 	// ctx ends when the node has returned, when the store has failed, or when this node stops.
 	ctx   context.Context
@@ -135,15 +135,15 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stor
 	}
 }
 
-// lendJobs adds the jobs of the node to the partitions of this one, once.
-func (in *standIn) lendJobs() error {
-	if in.isLending.Load() {
+// dispatchJobs adds the jobs of the node to the partitions of this one, once.
+func (in *standIn) dispatchJobs() error {
+	if in.isDispatching.Load() {
 		return nil
 	}
-	port := in.s.cfg.Port
 	record, _ := in.s.cfg.Meta.Replica(in.node)
 	return in.s.cfg.Groups.AdoptReplica(in.node, in.store, record.MayGoAlone && !in.isRemoved, func() bool {
-		return (in.isRemoved || !port.IsUp(in.node) && !port.IsHeard(in.node)) && !in.isLending.Swap(true)
+		isGone := in.isRemoved || in.s.isAbsent(in.node)
+		return isGone && !in.isDispatching.Swap(true)
 	})
 }
 

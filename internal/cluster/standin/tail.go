@@ -54,7 +54,7 @@ func readTail(store *msgstore.Store, name message.SessionID, after msgstore.Posi
 }
 
 func (s *Service) rescueEntry(tx *txn.Tx, name message.SessionID, entry msgstore.Stored) {
-	if _, isLane := group.ParseSegment(name); isLane {
+	if _, isSegment := group.ParseSegment(name); isSegment {
 		s.cfg.Groups.RescueJob(tx, name, &entry)
 		return
 	}

@@ -30,8 +30,8 @@ type Failover interface {
 	KnowsAllRegistrations() bool
 	// IsSurvivor reports whether this node is one of two members, and has given up the search for a leader.
 	IsSurvivor() bool
-	// HoldsOldMessages reports whether other nodes may have acted for this one since its last stop, without its knowledge.
-	HoldsOldMessages() bool
+	// MayHaveSources reports whether other nodes may have acted for this one since its last stop, without its knowledge.
+	MayHaveSources() bool
 	// HasEnded reports whether the process of a member is known not to run.
 	HasEnded(node message.NodeID) bool
 }

@@ -208,7 +208,7 @@ func (s *stack) openEngine() {
 		Txns: txns, Outboxes: s.outboxes, Groups: s.groups, StandIns: noStandIns{},
 		Metrics: s.registry, Logger: log,
 	})
-	lateCluster.Cluster = s.cluster
+	lateCluster.Cluster = s.cluster.Failover
 	s.queues.SetCluster(s.cluster)
 	s.queues.SetWills(s.cluster.Wills)
 	plugins := hook.New(hook.Options{})

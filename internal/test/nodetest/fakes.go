@@ -147,7 +147,6 @@ func (fakeRouter) AnnounceAgain()                {}
 type noStandIns struct{ cluster.StandIns }
 
 func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
-func (noStandIns) Fence(message.NodeID) bool                      { return false }
 
 type fakeListeners struct{}
 

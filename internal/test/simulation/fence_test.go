@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -44,8 +45,8 @@ func TestClientWaitsForASourceThatRestartsItself(t *testing.T) {
 		bubble(t, simulation.Options{Nodes: 3}, func(c *simulation.Cluster) {
 			holder, third := holderOf(c, c.Nodes[0])
 			f := newFailover(c, third)
-			standIns, source := holder.Parts().StandIns, f.home.Parts().Node
-			time.AfterFunc(time.Duration(step)*time.Millisecond, func() { standIns.Fence(source) })
+			replicas, source := holder.Parts().Holder, replica.TakeoverRequest{Node: f.home.Parts().Node}
+			time.AfterFunc(time.Duration(step)*time.Millisecond, func() { replicas.TakeOver(source) })
 			f.reconnect(third)
 			if failures := c.History.About(5, "cannot be fetched"); failures != "" {
 				c.T.Errorf("step %d: the client was served without its messages: %s", step, failures)

@@ -73,3 +73,26 @@ func TestSealedNodeAloneReleasesItsBacklog(t *testing.T) {
 		})
 	}
 }
+
+// A majority does not replace the report of the holder, which has dispatched the jobs since the seal.
+func TestSealedNodeWaitsForItsHolderDespiteAMajority(t *testing.T) {
+	t.Parallel()
+	o := pairWith("message_store.reassign_after", "5m")
+	o.Nodes = 3
+	bubble(t, o, func(c *simulation.Cluster) {
+		home := c.Nodes[0]
+		holder, third := holderOf(c, home)
+		jobs := queueBacklog(c, home)
+		home.Stop()
+		worker := newWorker(c, "present", true, third)
+		expect(c, worker, jobs...)
+		holder.Kill()
+		startNode(c, home)
+		other := newWorker(c, "other", true, home)
+		expectOnly(c, other)
+		startNode(c, holder)
+		c.AwaitSettled()
+		expectOnly(c, other)
+		expect(c, worker, jobs...)
+	})
+}

@@ -1,0 +1,150 @@
+package failover
+
+import (
+	"context"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// This file answers the questions of queues, groups, the router and the handover. Each answer is the phase, narrowed by
+// what the metadata says about one session or member.
+
+// AwaitSessionKnown waits until this node can tell where the messages of a session are.
+func (f *Failover) AwaitSessionKnown(ctx context.Context, id message.SessionID) error {
+	isOwn := func() bool {
+		s, ok := f.cfg.Meta.Session(id)
+		return !ok || s.Owner == f.cfg.Self && len(s.Sources) == 0
+	}
+	return f.Await(ctx, func(p phase.Phase) bool { return p.ServesClients() || p.ServesOwnSessions() && isOwn() })
+}
+
+// AcceptsOffers implements router.Cluster.
+func (f *Failover) AcceptsOffers() bool { return f.Phase().AcceptsOffers() }
+
+// HasCurrentView implements router.Cluster.
+func (f *Failover) HasCurrentView() bool {
+	select {
+	case <-f.cfg.Sessions.Reconciled():
+	default:
+		return false
+	}
+	st := f.cfg.Meta.Status()
+	return st.IsCurrent() && st.Overlay == 0 && !f.cfg.Meta.HasGivenUpView() && f.Phase().ServesClients()
+}
+
+// KnowsAllRegistrations reports whether the metadata of this node has the clients that have connected to other members,
+// except for members that a majority has declared down.
+func (f *Failover) KnowsAllRegistrations() bool {
+	members := f.cfg.Meta.Members()
+	if len(members) == 1 {
+		return true
+	}
+	j := f.tracker.current().journals
+	isUnmerged := func(m *state.Member) bool { return f.mayBeRunning(m) && j.find(m.ID).journal != phase.Merged }
+	return f.cfg.Meta.Status().IsConfirmed() && f.cfg.Meta.HasLease() && !slices.ContainsFunc(members, isUnmerged)
+}
+
+// MayMissRegistrations reports whether another member may be accepting clients without a majority.
+func (f *Failover) MayMissRegistrations() bool {
+	return slices.ContainsFunc(f.cfg.Meta.Members(), func(m *state.Member) bool {
+		return m.ID != f.cfg.Self && (!m.Up || !f.cfg.Port.IsUp(m.ID))
+	})
+}
+
+// ExpectWorkers gives the workers that have just lost their clean sessions with a node the time reassign_after to return. Until
+// then, a group without members has not ended.
+func (f *Failover) ExpectWorkers() { f.workersLostAt.Store(monotonic.Now()) }
+
+// KnowsAllMembers implements router.Cluster.
+func (f *Failover) KnowsAllMembers() bool {
+	at := f.workersLostAt.Load()
+	expectsWorkers := at != 0 && monotonic.Now().Sub(at) < f.cfg.Settings.ReassignAfter()
+	// A restore may load the jobs of a group before its members.
+	return !expectsWorkers && f.cfg.Meta.UnfinishedRestore() == 0 && f.HasCurrentView()
+}
+
+// CanDispatchTo implements router.Cluster.
+func (f *Failover) CanDispatchTo(node message.NodeID) bool {
+	return f.cfg.Port.IsUp(node) && !f.IsStopping(node)
+}
+
+// ListNodes implements group.Failover.
+func (f *Failover) ListNodes() (nodes []message.NodeID) {
+	for _, m := range f.cfg.Meta.Members() {
+		nodes = append(nodes, m.ID)
+	}
+	for _, r := range f.cfg.Meta.Replicas() {
+		if f.IsEmptyingReplica(r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// HasLatestState implements queue.Failover.
+func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool {
+	p := f.Phase()
+	s, isRegistered := f.cfg.Meta.Session(id)
+	switch {
+	case !p.ServesClients() || f.isBetweenClusters():
+		return false
+	case isRegistered && s.Owner != f.cfg.Self:
+		return false
+	case exceptSources:
+		return true
+	}
+	awaitsSource := isRegistered && slices.ContainsFunc(s.Sources, f.isAwaited)
+	return p.KnowsSources() && !awaitsSource
+}
+
+// isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other
+// nodes have fetched from the replica. A job that left such a queue would get a new ticket, and be delivered a second time.
+func (f *Failover) isBetweenClusters() bool { return f.cfg.Meta.HasGivenUpView() || f.isInJoin.Load() }
+
+// isAwaited reports whether the messages of a source can still arrive.
+func (f *Failover) isAwaited(src state.Source) bool {
+	if src.Copied || src.Node == f.cfg.Self {
+		return false
+	}
+	_, hasReplica := handover.FindReplica(f.cfg.Meta, src.Node)
+	return hasReplica || f.isMember(src.Node)
+}
+
+// OnResumedAlone is called when a client has resumed its session here without a majority.
+func (f *Failover) OnResumedAlone() { f.hasAcceptedAlone.Store(true) }
+
+// HadSplitBrain implements queue.Failover.
+func (f *Failover) HadSplitBrain(id message.SessionID) bool {
+	s, ok := f.cfg.Meta.Session(id)
+	if !ok {
+		return true // this node was given up
+	}
+	q, isCopied := s.CopiedFrom(f.cfg.Self)
+	return isCopied && (!q.Exact || f.hasAcceptedAlone.Load())
+}
+
+// WasFetched implements queue.Failover.
+func (f *Failover) WasFetched(job ticket.ID) bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	return r.FetchedJobs.Has(job)
+}
+
+// AwaitSteady implements handover.Failover. A source that has announced its stop hands no queue over, so the caller waits until
+// the link is down and it can ask the holder.
+func (f *Failover) AwaitSteady(ctx context.Context, source message.NodeID) handover.Situation {
+	f.awaitChange(ctx, func() bool { return !f.IsStopping(source) || !f.cfg.Port.IsUp(source) })
+	_ = f.Await(ctx, phase.Phase.ServesClients) // the caller notices the end of ctx
+	return handover.Situation{IsSourceUp: f.cfg.Port.IsUp(source), CatchUps: f.tracker.current().resumptions}
+}
+
+// MayHaveSources implements handover.Failover.
+func (f *Failover) MayHaveSources() bool { return !f.Phase().KnowsSources() }
+
+// IsProvisional implements handover.Failover.
+func (f *Failover) IsProvisional() bool { return f.cfg.Meta.Status().Provisional }

@@ -1,0 +1,71 @@
+package failover
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// contacts has what this node knows about the members beyond their metadata and their links. The zero value is ready to use.
+type contacts struct {
+	// stopping has the nodes that have announced their stop, until their link is up again.
+	stopping sync.Map
+	// waitBegan has the time from which the outage of each node counts.
+	waitBegan sync.Map
+}
+
+func (c *contacts) recordLink(node message.NodeID, isUp bool) {
+	c.restartWait(node)
+	if isUp {
+		c.stopping.Delete(node)
+	}
+}
+
+func (c *contacts) restartWait(node message.NodeID) { c.waitBegan.Store(node, time.Now()) }
+
+func (c *contacts) findWaitStart(node message.NodeID) time.Time {
+	at, _ := c.waitBegan.LoadOrStore(node, time.Now())
+	since, _ := at.(time.Time)
+	return since
+}
+
+// IsStopping reports whether a node, which may be this one, has announced its stop and has not returned since.
+func (f *Failover) IsStopping(node message.NodeID) bool {
+	_, ok := f.contacts.stopping.Load(node)
+	return ok
+}
+
+// HasEnded reports whether the process of a member is known not to run. A member that is merely silent may be cut off.
+func (f *Failover) HasEnded(node message.NodeID) bool {
+	if f.cfg.Port.IsUp(node) || f.cfg.Port.IsHeard(node) {
+		return false
+	}
+	return f.IsStopping(node) || f.cfg.Port.IsRefusing(node)
+}
+
+// callLinked calls all reachable members at the same time. It returns them, and the first error.
+func (f *Failover) callLinked(ctx context.Context, call func(context.Context, message.NodeID) error) ([]message.NodeID, error) {
+	var calls errgroup.Group
+	linked := f.cfg.Port.Linked()
+	for _, node := range linked {
+		calls.Go(func() error {
+			ctx, cancel := f.cfg.Port.WhileUp(ctx, node)
+			defer cancel()
+			return call(ctx, node)
+		})
+	}
+	return linked, calls.Wait()
+}
+
+func (f *Failover) restartClientOf(node message.NodeID) clusterpb.RestartServiceClient {
+	return clusterpb.NewRestartServiceClient(f.cfg.ConnTo(node))
+}
+
+func (f *Failover) transferClientOf(node message.NodeID) clusterpb.TransferServiceClient {
+	return clusterpb.NewTransferServiceClient(f.cfg.ConnTo(node))
+}

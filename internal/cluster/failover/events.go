@@ -1,0 +1,89 @@
+package failover
+
+import (
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file turns what happens to the links, the metadata and the replica into events of the state machine.
+
+// OnLink is called when a link goes up or down.
+func (f *Failover) OnLink(node message.NodeID, isUp bool) {
+	f.contacts.recordLink(node, isUp)
+	if f.cfg.ReachesMajority() {
+		f.tracker.changeContact(phase.ContactChanged)
+	} else {
+		f.tracker.changeContact(phase.MajorityLost)
+	}
+}
+
+// OnHolderLinked follows OnLink for the holder of this node's replica, which may have dispatched jobs while the link was down.
+// It can wait for the disk.
+func (f *Failover) OnHolderLinked() { f.holdJobs() }
+
+// OnTakeover is called when this node learns that its replica has been used.
+func (f *Failover) OnTakeover() {
+	f.cfg.Outboxes.DoubtEntries()
+	f.holdJobs()
+}
+
+// BeginJoin precedes a join. Any member may have dispatched the jobs of this node after it was removed from that cluster.
+func (f *Failover) BeginJoin() (end func()) {
+	f.isInJoin.Store(true)
+	f.holdJobs()
+	return func() {
+		f.isInJoin.Store(false)
+		f.tracker.changes.Wake()
+	}
+}
+
+// OnSettingsChanged is called after a change of Settings.
+func (f *Failover) OnSettingsChanged() { f.tracker.changes.Wake() }
+
+// OnQuorum is meta.Observer.Quorum.
+func (f *Failover) OnQuorum(hasLeader bool) {
+	if hasLeader {
+		f.tracker.changeContact(phase.ContactChanged)
+		return
+	}
+	f.tracker.step(phase.MajorityLost) // the time limit keeps running, because no link has changed
+	f.cfg.AddTask(f.cfg.Outboxes.DoubtEntries)
+}
+
+// OnReset is meta.Observer.Reset.
+func (f *Failover) OnReset(v *state.View) {
+	_, generation := v.Cluster()
+	if f.generation.Swap(generation.Number) < generation.Number { // a forced recovery ends the clean sessions of other nodes
+		f.ExpectWorkers()
+	}
+	f.tracker.changes.Wake()
+}
+
+// OnMemberChanged is called for that event of the metadata. It does not block.
+func (f *Failover) OnMemberChanged(e state.MemberChanged) {
+	if f.endsCleanSessions(e) {
+		f.ExpectWorkers()
+	}
+	wasUp, isUp := e.Old != nil && e.Old.Up, e.New != nil && e.New.Up
+	isSelf := e.New != nil && e.New.ID == f.cfg.Self
+	switch {
+	case e.Old == nil:
+	case isSelf && wasUp && !isUp && !e.Old.Joining: // the holder is about to take over
+		f.cfg.AddTask(f.holdJobs)
+	case e.New == nil, !isSelf && !wasUp && isUp:
+		f.tracker.changeContact(phase.ContactChanged)
+	}
+	f.tracker.changes.Wake()
+}
+
+// endsCleanSessions reports whether a member that was serving is down, was removed or has restarted.
+func (f *Failover) endsCleanSessions(e state.MemberChanged) bool {
+	switch {
+	case e.Old == nil || e.Old.Joining || !e.Old.Up:
+		return false
+	case e.New == nil || !e.New.Up:
+		return true
+	}
+	return e.New.ID != f.cfg.Self && e.New.Incarnation != e.Old.Incarnation
+}

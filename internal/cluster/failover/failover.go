@@ -1,0 +1,167 @@
+// Package failover handles the stop, the failure and the return of nodes. Package phase takes its decisions. This package
+// gathers their inputs and carries them out. The rules are in ../DESIGN.md.
+//
+//	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
+//	                     journals.go           what the members have done without a majority
+//	                     report.go             which of its jobs the holder has dispatched
+//	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
+//	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
+//	other packages ask   answers.go, copies.go
+package failover
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/stall"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+)
+
+// Primary maintains the replica of this node's store. Implemented by replica.Primary.
+type Primary interface {
+	// AwaitChecked returns when the store is not suspected of being older than its replica.
+	AwaitChecked(ctx context.Context) error
+}
+
+// StandIns use the replicas that this node holds. Implemented by standin.Service.
+type StandIns interface {
+	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
+	TakeOver(node message.NodeID, acceptsUnconfirmed bool) bool
+	// IsUnconfirmed reports whether a member may have continued without the replica that this node holds.
+	IsUnconfirmed(node message.NodeID) bool
+}
+
+// Sessions is the registry of sessions. Implemented by package cluster.
+type Sessions interface {
+	// MoveOffline gives sessions of a node that is down to the running members.
+	MoveOffline(ctx context.Context, sessions []*state.Session) error
+	// RetryFetches asks again for the queues that are missing.
+	RetryFetches()
+	// ReleaseMessages sends the messages that have waited for phase.Phase.KnowsSources.
+	ReleaseMessages()
+	// Reconciled is closed once this start is announced, and the stored sessions have been compared with the metadata.
+	Reconciled() <-chan struct{}
+}
+
+// Remnants are what older versions have left in the store. Implemented by upgrade.Remnants.
+type Remnants interface {
+	// DropRecorded deletes the messages of a session that such a version has fetched from the replica.
+	DropRecorded(ctx context.Context, s *state.Session) error
+}
+
+// Settings can change at run time.
+type Settings interface {
+	// RegistersAlone returns allow_register_during_netsplit.
+	RegistersAlone() bool
+	// ReassignAfter returns message_store.reassign_after.
+	ReassignAfter() time.Duration
+}
+
+// Config holds the settings and dependencies of a Failover.
+type Config struct {
+	*local.Node
+	Txns     *txn.Manager
+	Outboxes *outbox.Manager
+	Groups   *group.Manager
+	Primary  Primary
+	StandIns StandIns
+	Sessions Sessions
+	Remnants Remnants // may be nil
+	Settings Settings
+	Stalls   *stall.Detector
+	// StoreID identifies the message store, as in state.Replica.
+	StoreID uint64
+	// WasSealed reports that the previous process has sealed the message store.
+	WasSealed bool
+	// Grace is netsplit_grace.
+	Grace   time.Duration
+	Metrics *metrics.Registry
+}
+
+// Failover is the part of one node in all stops, takeovers and returns. Its methods may be called from any goroutine.
+type Failover struct {
+	cfg      Config
+	tracker  *tracker
+	report   collector
+	contacts contacts
+
+	// workersLostAt is explained at ExpectWorkers. generation is that of the last Reset.
+	workersLostAt monotonic.Atomic
+	generation    atomic.Uint32
+	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
+	hasAcceptedAlone atomic.Bool
+	isInJoin         atomic.Bool
+	downs            *metrics.Counter
+}
+
+// New returns a Failover in the first phase. Start lets it proceed.
+func New(cfg Config) *Failover {
+	isSealed := cfg.WasSealed && len(cfg.Meta.Members()) > 1
+	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isSealed))}
+	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
+	hasJobs := cfg.Groups.CountWaiting()+cfg.Outboxes.CountDispatched() > 0
+	if hasJobs || f.hasWorkers() { // other nodes may still offer jobs for those workers
+		f.ExpectWorkers()
+	}
+	return f
+}
+
+// Start starts the goroutines, which end with the node.
+func (f *Failover) Start() {
+	f.cfg.Go(f.tracker.watchStalls)
+	f.cfg.Go(f.answerQuestions)
+	f.cfg.Go(f.followMembers)
+}
+
+// Phase returns the phase of this node. It takes no lock that is held during other calls, so any lock may be held.
+func (f *Failover) Phase() phase.Phase { return f.tracker.current().Phase }
+
+// Await returns when the phase permits something, such as phase.Phase.ServesClients.
+func (f *Failover) Await(ctx context.Context, permits func(phase.Phase) bool) error {
+	if f.tracker.changes.Await(ctx, func() bool { return permits(f.Phase()) }) {
+		return nil
+	}
+	return fmt.Errorf("this node is still receiving the changes that other nodes have made without it: %w", ctx.Err())
+}
+
+// followMembers follows the journal and the outages of each other member, for as long as it is one.
+func (f *Failover) followMembers() {
+	following := map[message.NodeID]context.CancelFunc{}
+	for {
+		changed := f.tracker.changes.Next()
+		for _, m := range f.cfg.Meta.Members() {
+			if m.ID != f.cfg.Self && following[m.ID] == nil {
+				ctx, cancel := context.WithCancel(f.cfg.Context())
+				following[m.ID] = cancel
+				f.cfg.Go(func() { f.followJournal(ctx, m.ID) })
+				f.cfg.Go(func() { f.followOutages(ctx, m.ID) })
+			}
+		}
+		for node, cancel := range following {
+			if !f.isMember(node) {
+				cancel()
+				delete(following, node)
+			}
+		}
+		select {
+		case <-changed:
+		case <-f.cfg.Context().Done():
+			return
+		}
+	}
+}
+
+func (f *Failover) isMember(node message.NodeID) bool {
+	_, ok := f.cfg.Meta.Member(node)
+	return ok
+}

@@ -1,0 +1,171 @@
+package failover
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// A member records in its journal the clients that it accepts and the queues that it fetches without a majority. After each
+// change of contact, this node asks every member whether that journal is committed.
+
+// The pause before a member is asked again, if the call has failed or the member's version does not wait for a change.
+const (
+	firstJournalPause = 10 * time.Millisecond
+	maxJournalPause   = 250 * time.Millisecond
+)
+
+// journals has what the members have reported since one change of contact.
+type journals struct {
+	ctx    context.Context // ends with the next change
+	forget context.CancelFunc
+
+	mu      sync.Mutex // guards reports
+	reports map[message.NodeID]journalReport
+}
+
+type journalReport struct {
+	journal        phase.Journal
+	hasServedAlone bool
+}
+
+func newJournals(ctx context.Context) *journals {
+	j := &journals{reports: map[message.NodeID]journalReport{}}
+	j.ctx, j.forget = context.WithCancel(ctx)
+	return j
+}
+
+func (j *journals) find(node message.NodeID) journalReport {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if r, ok := j.reports[node]; ok {
+		return r
+	}
+	return journalReport{journal: phase.Unanswered}
+}
+
+func (f *Failover) recordJournal(j *journals, node message.NodeID, r journalReport) {
+	j.mu.Lock()
+	j.reports[node] = r
+	j.mu.Unlock()
+	f.tracker.changes.Wake()
+}
+
+// followJournal keeps the report of a member up to date until ctx ends.
+func (f *Failover) followJournal(ctx context.Context, node message.NodeID) {
+	for ctx.Err() == nil {
+		j := f.tracker.current().journals
+		asking, cancel := context.WithCancel(ctx)
+		release := context.AfterFunc(j.ctx, cancel)
+		f.awaitMerge(asking, j, node)
+		<-asking.Done()
+		release()
+	}
+}
+
+// awaitMerge returns when this node has applied the journal of a member, or ctx has ended.
+func (f *Failover) awaitMerge(ctx context.Context, j *journals, node message.NodeID) {
+	var previous *clusterpb.DescribeJournalResponse
+	var pause time.Duration
+	for f.cfg.Port.Changes().Await(ctx, func() bool { return f.cfg.Port.IsUp(node) }) {
+		// The end of the link ends ctx. After an error there is no response, which counts as one without a leader.
+		resp, err := f.restartClientOf(node).DescribeJournal(ctx, &clusterpb.DescribeJournalRequest{Previous: previous})
+		report := journalReport{phase.Stuck, resp.GetServedAlone()}
+		if resp.GetQuorum() {
+			report.journal = phase.Committing
+		}
+		f.recordJournal(j, node, report)
+		if resp.GetMerged() { // in a busy cluster, each further response would have a higher index
+			if f.cfg.Meta.WaitApplied(ctx, resp.GetApplied()) == nil {
+				f.recordJournal(j, node, journalReport{phase.Merged, resp.GetServedAlone()})
+			}
+			return
+		}
+		if err != nil || !differs(resp, previous) {
+			pause = backoff.Next(pause, firstJournalPause, maxJournalPause)
+			if !cadence.Pause(ctx, pause) {
+				return
+			}
+		}
+		previous = resp
+	}
+}
+
+// differs reports whether a response is news to a caller that has the previous one, which may be nil.
+func differs(resp, previous *clusterpb.DescribeJournalResponse) bool {
+	return previous == nil || resp.GetQuorum() != previous.GetQuorum() || resp.GetMerged() != previous.GetMerged() ||
+		resp.GetServedAlone() != previous.GetServedAlone()
+}
+
+// mayBeRunning reports whether another member has a link, or at least has not been declared down.
+func (f *Failover) mayBeRunning(m *state.Member) bool {
+	return m.ID != f.cfg.Self && (m.Up || f.cfg.Port.IsUp(m.ID))
+}
+
+// surveyMembers returns the inputs of phase.State.Judge, apart from the time.
+func (f *Failover) surveyMembers(j *journals) phase.Survey {
+	st, members := f.cfg.Meta.Status(), f.cfg.Meta.Members()
+	survey := phase.Survey{
+		Contact:      f.describeContact(st),
+		IsPair:       len(st.Voters) == 2,
+		HasNoPartner: len(members) <= 1 || st.Merging || f.cfg.Meta.IsGivenUp(),
+	}
+	for _, m := range members {
+		if !f.mayBeRunning(m) || f.HasEnded(m.ID) {
+			continue
+		}
+		r := j.find(m.ID)
+		if r.journal != phase.Merged && !f.cfg.Port.IsUp(m.ID) {
+			r = journalReport{journal: phase.Stuck}
+		}
+		survey.Journal = max(survey.Journal, r.journal)
+		// Among more than two, this node may never reach the leader that the member has found, and must not wait for it.
+		if r.hasServedAlone && (survey.IsPair || r.journal == phase.Stuck) {
+			survey.HasOtherServedAlone = true
+		}
+	}
+	return survey
+}
+
+func (f *Failover) describeContact(st meta.Status) phase.Contact {
+	switch {
+	case st.IsConfirmed():
+		return phase.Current
+	case st.Quorum:
+		return phase.Confirming
+	case st.NetsplitSince.IsZero():
+		return phase.Searching
+	case f.cfg.HasMajority(st.Voters, f.cfg.Port.IsUp):
+		return phase.Electing
+	}
+	return phase.Isolated
+}
+
+// DescribeJournal answers a member that has lost or regained contact.
+func (s restartService) DescribeJournal(ctx context.Context, req *clusterpb.DescribeJournalRequest) (*clusterpb.DescribeJournalResponse, error) {
+	f := s.f
+	if _, err := f.cfg.CheckCaller(ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(f.cfg.Context(), cancel)()
+	var resp *clusterpb.DescribeJournalResponse
+	f.awaitChange(ctx, func() bool { // if it ends early, the last response is still true
+		st := f.cfg.Meta.Status()
+		resp = &clusterpb.DescribeJournalResponse{
+			Quorum: st.Quorum, Merged: st.Quorum && st.Overlay == 0, Applied: f.cfg.Meta.LastCommitted(),
+			ServedAlone: f.tracker.current().HasServedAlone(),
+		}
+		return differs(resp, req.GetPrevious())
+	})
+	return resp, nil
+}

@@ -1,0 +1,151 @@
+package failover
+
+import (
+	"context"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+const (
+	// retryInterval is the time after which a failed step of a takeover is repeated, and workers that have come online are noticed.
+	retryInterval  = time.Second
+	declareTimeout = 5 * time.Second
+)
+
+// outage is the time during which this node has no link to one incarnation of a member.
+type outage struct {
+	*Failover
+	node        message.NodeID
+	incarnation uint32
+	isTakenOver bool
+	adoption    adoption
+}
+
+// followOutages acts whenever the link to a member is down, until ctx ends.
+func (f *Failover) followOutages(ctx context.Context, node message.NodeID) {
+	for ctx.Err() == nil && f.cfg.Port.Changes().Await(ctx, func() bool { return !f.cfg.Port.IsUp(node) }) {
+		o := outage{Failover: f, node: node}
+		if m, ok := f.cfg.Meta.Member(node); ok {
+			o.incarnation = m.Incarnation
+		}
+		f.contacts.restartWait(node) // a new or restarted member gets the whole time to connect
+		o.follow(ctx)
+	}
+}
+
+// follow returns when the member has a link or another incarnation, or ctx has ended.
+func (o *outage) follow(ctx context.Context) {
+	for {
+		changed, linkChanged := o.tracker.changes.Next(), o.cfg.Port.Changes().Next()
+		m, isMember := o.cfg.Meta.Member(o.node)
+		if isMember && m.Incarnation != o.incarnation {
+			return
+		}
+		if o.cfg.Port.IsUp(o.node) {
+			return
+		}
+		deadline := o.findNextDeadline()
+		if isMember {
+			o.act(m)
+		}
+		select {
+		case <-changed:
+		case <-linkChanged:
+		case <-time.After(time.Until(deadline)):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (o *outage) findNextDeadline() time.Time {
+	now, since := time.Now(), o.contacts.findWaitStart(o.node)
+	next := now.Add(retryInterval)
+	for _, limit := range []time.Duration{o.cfg.Grace, o.cfg.Settings.ReassignAfter()} {
+		if at := since.Add(limit); at.After(now) && at.Before(next) {
+			next = at
+		}
+	}
+	return next
+}
+
+// act carries out what package phase decides. This is the only place where a takeover begins without a request for a queue.
+func (o *outage) act(m *state.Member) {
+	r, _ := o.cfg.Meta.Replica(o.node)
+	facts := o.describe(m, r)
+	if facts.MustDeclare() {
+		o.declareDown(m, facts.Role) // the change of the metadata wakes follow
+		return
+	}
+	choice := facts.ChooseTakeover()
+	if choice != phase.NoTakeover && r.Holder == o.cfg.Self && o.Phase().ServesClients() {
+		wasTakenOver := o.isTakenOver
+		o.isTakenOver = o.cfg.StandIns.TakeOver(o.node, choice == phase.TakeUnconfirmed)
+		if o.isTakenOver && !wasTakenOver && choice == phase.TakeUnconfirmed { // the replica was refused until now
+			o.cfg.Sessions.RetryFetches()
+		}
+	}
+	o.moveSessions(m, facts.ChooseMove())
+}
+
+func (o *outage) describe(m *state.Member, r state.Replica) phase.Outage {
+	waited := time.Since(o.contacts.findWaitStart(o.node))
+	// During a stall of this process, the member could not have connected.
+	hasListened := time.Since(o.tracker.current().stalledAt) >= o.cfg.Grace
+	facts := phase.Outage{
+		Role:           o.findRole(),
+		IsDeclared:     !m.Up,
+		HasEnded:       o.HasEnded(o.node),
+		HasGracePassed: hasListened && waited >= o.cfg.Grace,
+		IsOverdue:      hasListened && waited >= o.cfg.Settings.ReassignAfter(),
+		MayGoAlone:     r.MayGoAlone,
+		HasWorkers:     !m.Up && o.hasWorkers(),
+	}
+	if facts.Role == phase.Survivor && o.cfg.Port.IsHeard(o.node) { // it is returning
+		facts.IsOverdue = false
+	}
+	return facts
+}
+
+func (f *Failover) findRole() phase.Role {
+	st, isSurvivor := f.cfg.Meta.Status(), f.IsSurvivor()
+	switch {
+	case isSurvivor && f.cfg.Settings.RegistersAlone():
+		return phase.Survivor
+	case isSurvivor:
+		return phase.Witness
+	case st.Leads:
+		return phase.Leader
+	case st.Quorum:
+		return phase.Follower
+	}
+	return phase.Bystander
+}
+
+// IsSurvivor reports whether this node is one of two members, and has given up the search for a leader.
+func (f *Failover) IsSurvivor() bool {
+	m := f.cfg.Meta
+	isInNetsplit := len(m.Members()) == 2 && !m.Status().NetsplitSince.IsZero()
+	return isInNetsplit && !m.HasLegacyLevel() && !m.IsGivenUp() && f.Phase() != phase.Aside
+}
+
+// declareDown changes the metadata. One of two members has no leader, so it changes only its own view.
+func (o *outage) declareDown(m *state.Member, role phase.Role) {
+	propose := o.cfg.Meta.NodeDownHere
+	if role == phase.Leader {
+		propose = o.cfg.Meta.NodeDown
+	}
+	ctx, cancel := context.WithTimeout(o.cfg.Context(), declareTimeout)
+	defer cancel()
+	_, err := propose(ctx, m.ID, m.Incarnation)
+	switch {
+	case err == nil:
+		o.downs.Inc()
+		o.cfg.Log.Warn("node is down; its clean sessions have ended and its durable sessions are offline", "node", m.Name, "since", o.contacts.findWaitStart(o.node))
+	case o.cfg.Context().Err() == nil:
+		o.cfg.Log.Warn("could not mark an unreachable node as down", "node", m.Name, "error", err)
+	}
+}

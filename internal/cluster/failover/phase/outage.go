@@ -1,0 +1,110 @@
+package phase
+
+// Outage is what a node knows about a member to which it has no link.
+type Outage struct {
+	Role Role
+	// IsDeclared: the metadata says that the member is down. Sessions, groups and bridges all follow that one change.
+	IsDeclared bool
+	// HasEnded: the member has announced its stop, or its host refuses connections. Otherwise it may be cut off and serving.
+	HasEnded bool
+	// HasGracePassed and IsOverdue: netsplit_grace and message_store.reassign_after have passed without a link.
+	HasGracePassed, IsOverdue bool
+	// MayGoAlone: the member acknowledges messages even without its holder and without a majority.
+	MayGoAlone bool
+	// HasWorkers: some shared group has a member.
+	HasWorkers bool
+}
+
+// Role says what a node may decide about other members.
+type Role uint8
+
+const (
+	// Bystander: it has no majority, and is not one of two.
+	Bystander Role = iota
+	// Follower: it has a majority, whose leader is another node.
+	Follower
+	// Leader: it leads a majority.
+	Leader
+	// Witness: it is one of two and has no leader, but may not register clients alone.
+	Witness
+	// Survivor: it is one of two and has no leader, and may register clients alone.
+	Survivor
+)
+
+// MustDeclare reports whether the node records that the member is down. The other of two may be serving behind a cut, and a
+// takeover would then deliver its messages twice. So it gets reassign_after, unless its process has ended.
+func (o Outage) MustDeclare() bool {
+	switch {
+	case o.IsDeclared:
+		return false
+	case o.Role == Leader:
+		return o.HasGracePassed
+	case o.Role == Survivor:
+		return o.HasEnded || o.IsOverdue
+	}
+	return o.Role == Witness && o.HasEnded
+}
+
+// Takeover says whether the holder uses the replica of a member.
+type Takeover uint8
+
+const (
+	// NoTakeover leaves the jobs and outboxes to the member.
+	NoTakeover Takeover = iota
+	// TakeRecent uses the replica if the member cannot have continued without it for long.
+	TakeRecent
+	// TakeUnconfirmed uses it even if the holder has restarted or stalled since it last heard from the member.
+	TakeUnconfirmed
+)
+
+// ChooseTakeover returns what the holder of the member's replica does.
+func (o Outage) ChooseTakeover() Takeover {
+	hasMajority := o.Role == Follower || o.Role == Leader
+	mayTakeOver := hasMajority || o.Role == Survivor
+	// A member whose replica was used has to reopen its store, which a short cut is not worth unless workers wait.
+	isWanted := !o.MayGoAlone && o.HasWorkers
+	switch {
+	case !o.IsDeclared || !mayTakeOver:
+		return NoTakeover
+	case o.IsOverdue:
+		return TakeUnconfirmed
+	case o.HasEnded || isWanted || o.Role == Survivor: // a survivor has waited before it declared the member down
+		return TakeRecent
+	}
+	return NoTakeover
+}
+
+// Move selects the durable sessions of the member that go to other nodes although their clients have not reconnected.
+type Move uint8
+
+const (
+	// MoveNone leaves them where they are.
+	MoveNone Move = iota
+	// MoveWantedWorkers moves the members of those shared groups that have another member online.
+	MoveWantedWorkers
+	// MoveOfflineWorkers moves the members of shared groups that were offline when the node went down.
+	MoveOfflineWorkers
+	// MoveWorkers moves all members of shared groups.
+	MoveWorkers
+	// MoveAll moves every durable session.
+	MoveAll
+)
+
+// ChooseMove returns the sessions that the node moves. Members of shared groups go at once, so that the rest of the group gets
+// their jobs. All others go after reassign_after, which puts their messages on two disks again. Moving them earlier would move a
+// whole store at every reboot.
+func (o Outage) ChooseMove() Move {
+	switch {
+	case !o.IsDeclared:
+		return MoveNone
+	case o.Role == Survivor: // it has no second disk to offer
+		return MoveWantedWorkers
+	case o.Role != Leader:
+		return MoveNone
+	case o.IsOverdue:
+		return MoveAll
+	case o.MayGoAlone && !o.HasEnded: // it may still serve the workers that were connected
+		return MoveOfflineWorkers
+	}
+	return MoveWorkers
+}

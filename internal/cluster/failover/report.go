@@ -1,0 +1,154 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// While this node is down, the holder of its replica dispatches its jobs and records which ones it has taken. This node holds
+// its stored jobs whenever that may have happened, and deletes the reported ones before it dispatches the rest.
+
+// reportPause is the time before a failed call for a report is repeated.
+const reportPause = 250 * time.Millisecond
+
+// collector is the state of the wait for a report.
+type collector struct {
+	// mu is held from a hold to its event, and from an answer to its release, so that the phase agrees with the groups.
+	mu sync.Mutex
+	// edition is the hold for which the report was asked, and holder the holder at its beginning. Only answerQuestions uses them.
+	edition        uint64
+	holder         message.NodeID
+	logWithholding sync.Once
+}
+
+// holdJobs stops dispatching the jobs that are stored now.
+func (f *Failover) holdJobs() {
+	f.report.mu.Lock()
+	defer f.report.mu.Unlock()
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	_, _, isHeld := f.cfg.Groups.ListSegments()
+	if isHeld && !f.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
+		return
+	}
+	f.cfg.Groups.Hold()
+	f.perform(f.tracker.step(phase.JobsHeld))
+}
+
+func (f *Failover) releaseJobs() {
+	f.cfg.Groups.Release(f.report.edition)
+	f.report.holder = 0
+}
+
+func (f *Failover) askHolder(s snapshot) {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	f.report.holder = cmp.Or(f.report.holder, r.Holder)
+	for {
+		result := f.collectReport(s.round)
+		f.report.mu.Lock()
+		f.answer(s, result)
+		f.report.mu.Unlock()
+		if result != phase.ReportMissing {
+			return
+		}
+		if f.canCollect() && !cadence.Pause(s.round, reportPause) {
+			return
+		}
+		if !f.awaitChange(s.round, f.canCollect) {
+			return
+		}
+	}
+}
+
+// canCollect reports whether every node can be asked that has to be.
+func (f *Failover) canCollect() bool {
+	if f.isBetweenClusters() || f.isJoiningMember() { // it lacks the links to some members
+		return false
+	}
+	for _, r := range f.cfg.Meta.Replicas() {
+		hasNotes := r.Node == f.report.holder || r.Store == f.cfg.StoreID // this node may have been removed under another id
+		if hasNotes && f.isBeingEmptied(r.Node) {
+			return false
+		}
+	}
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	return r.MayGoAlone || !f.isMember(r.Holder) || f.cfg.Port.IsUp(r.Holder)
+}
+
+func (f *Failover) isJoiningMember() bool {
+	self, ok := f.cfg.Meta.Member(f.cfg.Self)
+	return ok && self.Joining || f.cfg.Meta.Status().Joining
+}
+
+// collectReport deletes the jobs that other nodes have taken, and returns the answer to phase.AskHolder.
+func (f *Failover) collectReport(ctx context.Context) phase.Event {
+	segments, edition, isHeld := f.cfg.Groups.ListSegments()
+	f.report.edition = edition
+	if !isHeld {
+		return phase.Reported
+	}
+	if !f.canCollect() {
+		return phase.ReportMissing
+	}
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	hasHolder := f.isMember(r.Holder)
+	asked, err := f.deleteTaken(ctx, segments)
+	switch {
+	case err != nil || f.cfg.Meta.HasGivenUpView():
+		return phase.ReportMissing
+	case !hasHolder || slices.Contains(asked, r.Holder):
+		return phase.Reported
+	case r.MayGoAlone:
+		return phase.HolderAbsent
+	}
+	return phase.ReportMissing
+}
+
+// deleteTaken asks all reachable members, because the holder may have changed, and returns them.
+func (f *Failover) deleteTaken(ctx context.Context, segments group.Segments) (asked []message.NodeID, err error) {
+	inherited, err := f.cfg.Groups.ReportTaken(ctx, f.cfg.Self, segments) // the notes of a holder that was removed
+	if err != nil {
+		return nil, err
+	}
+	f.cfg.Groups.DeleteTaken(inherited)
+	asked, err = f.callLinked(ctx, func(ctx context.Context, node message.NodeID) error {
+		resp, err := f.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: segments.AppendBinary(nil)})
+		taken, malformed := group.DecodeSegments(resp.GetLanes())
+		if err := errors.Join(err, malformed); err != nil {
+			return err
+		}
+		f.cfg.Groups.DeleteTaken(taken)
+		return nil
+	})
+	if err != nil || f.cfg.Remnants == nil {
+		return asked, err
+	}
+	for s := range f.cfg.Meta.View().ClientSessions {
+		if err := f.cfg.Remnants.DropRecorded(ctx, s); err != nil {
+			return asked, err
+		}
+	}
+	return asked, nil
+}
+
+// DescribeHold explains why this node holds jobs back. holder is the name of the node whose report it waits for, or "".
+// until is the time at which it stops waiting, or zero if it waits for as long as that node is a member.
+func (f *Failover) DescribeHold() (holder string, until time.Time) {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	if m, ok := f.cfg.Meta.Member(r.Holder); ok {
+		holder = m.Name
+	}
+	if r.MayGoAlone && f.Phase() == phase.Withholding {
+		until = f.findEndOfWithholding()
+	}
+	return holder, until
+}

@@ -1,0 +1,148 @@
+package standin
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// Every use of a replica begins in find: the takeover of a member that is down, a request for one of its queues, and its removal.
+
+// errNoReplica has the code by which the owner of a session knows that asking again is of no use.
+var errNoReplica = status.Error(codes.NotFound, "there is no current second copy of its messages")
+
+// find returns the stand-in for a node, which the caller has to release. A replica that is behind is used only after its
+// node was removed: until then the node may return, and its messages then arrive once and in order.
+func (s *Service) find(ctx context.Context, req replica.TakeoverRequest) (*standIn, state.Replica, error) {
+	if err := s.opening.Acquire(ctx, 1); err != nil {
+		return nil, state.Replica{}, err
+	}
+	defer s.opening.Release(1)
+	record, ok := s.cfg.Meta.Replica(req.Node)
+	_, isMember := s.cfg.Meta.Member(req.Node)
+	switch {
+	case s.ctx.Err() != nil:
+		return nil, record, net.ErrClosed
+	case !ok || record.Holder != s.cfg.Self:
+		return nil, record, errNoReplica
+	case isMember && record.Behind:
+		return nil, record, errNoReplica
+	}
+	if in := s.standIns[req.Node]; in != nil {
+		if in.matches(record, isMember) && in.acquire() {
+			return in, record, nil
+		}
+		in.end()
+		<-in.closed
+	}
+	frozen, err := s.freeze(req)
+	if err != nil {
+		return nil, record, err
+	}
+	in, err := openStandIn(s, req.Node, frozen, !isMember)
+	if err == nil {
+		s.standIns[req.Node] = in
+	}
+	return in, record, err
+}
+
+// matches reports whether the stand-in was opened for the present state of its node.
+func (in *standIn) matches(record state.Replica, isMember bool) bool {
+	if isMember {
+		return !in.isRemoved && in.frozen.Log == record.Log
+	}
+	return in.isRemoved
+}
+
+// freeze records the takeover, and returns a checkpoint of the replica.
+func (s *Service) freeze(req replica.TakeoverRequest) (frozen replica.Frozen, err error) {
+	takeover, err := s.cfg.Holder.TakeOver(req)
+	if err == nil {
+		frozen, err = s.cfg.Holder.Freeze(req.Node, takeover)
+	}
+	if errors.Is(err, replica.ErrNoReplica) {
+		return frozen, errNoReplica
+	}
+	return frozen, err
+}
+
+// TakeOver implements failover.StandIns.
+func (s *Service) TakeOver(node message.NodeID, acceptsUnconfirmed bool) bool {
+	if s.isReachable(s.ctx, node) {
+		return false
+	}
+	in, _, err := s.find(s.ctx, replica.TakeoverRequest{Node: node, AcceptsStale: acceptsUnconfirmed})
+	if err == nil {
+		defer in.release()
+		err = in.dispatchJobs()
+	}
+	if err != nil && !errors.Is(err, errNoReplica) && s.ctx.Err() == nil {
+		s.cfg.Logger.Warn("could not deliver the messages in the second copy of a node that is down; retrying", "node", node.String(), "error", err)
+	}
+	return err == nil
+}
+
+// IsUnconfirmed implements failover.StandIns.
+func (s *Service) IsUnconfirmed(node message.NodeID) bool {
+	return s.cfg.Holder.Describe(node).State == protocol.StateStale
+}
+
+// ListTakenOver returns the names of the members that are down, and whose jobs this node dispatches from their replicas.
+func (s *Service) ListTakenOver() (names []string) {
+	s.eachOpen(func(in *standIn) {
+		m, isMember := s.cfg.Meta.Member(in.node)
+		if isMember && s.isAbsent(in.node) && in.isDispatching.Load() {
+			names = append(names, m.Name)
+		}
+	})
+	return names
+}
+
+// isAbsent reports whether this node has no link to a node in either direction.
+func (s *Service) isAbsent(node message.NodeID) bool {
+	return !s.cfg.Port.IsUp(node) && !s.cfg.Port.IsHeard(node)
+}
+
+const (
+	// silenceTimeout is how long after one node another one may notice that a third is down.
+	silenceTimeout = 1500 * time.Millisecond
+	// probeTimeout is how long a running node may take to accept a new connection.
+	probeTimeout = 200 * time.Millisecond
+)
+
+// isReachable reports whether a node that another one has lost is still running. A node whose replica is used has to restart, so
+// a link that is only reconnecting is waited for.
+func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
+	defer cancel()
+	port := s.cfg.Port
+	if !port.IsUp(node) {
+		return s.acceptsConnection(ctx, node) && port.Changes().Await(ctx, func() bool { return port.IsUp(node) })
+	}
+	return !port.Changes().Await(ctx, func() bool { return !port.IsUp(node) })
+}
+
+// acceptsConnection tries a member only if its replica is about to be used.
+func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bool {
+	_, isMember := s.cfg.Meta.Member(node)
+	record, _ := s.cfg.Meta.Replica(node)
+	isUsed := false
+	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node })
+	if !isMember || record.Behind || isUsed {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	address, _ := s.cfg.Port.Address(node)
+	remote, err := s.cfg.Port.Greet(ctx, address)
+	return err == nil && remote.Node == node
+}

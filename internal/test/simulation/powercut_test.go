@@ -1,0 +1,78 @@
+package simulation_test
+
+import (
+	"testing"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// showMember returns one member as another node sees it.
+func showMember(c *simulation.Cluster, at, member *simulation.Node) *pb.Member {
+	c.T.Helper()
+	conn, err := at.DialAdmin(c.T.Context())
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	view, err := pb.NewClusterServiceClient(conn).ShowCluster(c.T.Context(), &pb.ShowClusterRequest{})
+	for _, m := range view.GetMembers() {
+		if m.GetNode() == member.FullName() {
+			return m
+		}
+	}
+	c.T.Fatalf("%s does not show %s: %v", at.Name, member.Name, err)
+	return nil
+}
+
+// After a power cut of both nodes, the one that returns cannot tell whether the other has continued. It waits for reassign_after.
+func TestSurvivorOfAPowerCutTakesOver(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.reassign_after", "2m"), func(c *simulation.Cluster) {
+		worker := connect(c, "worker", 5, true, c.Nodes[0])
+		subscribe(c, worker, "$share/g/t", 2)
+		worker.Disconnect()
+		f, survivor := newFailover(c, c.Nodes[0]), c.Nodes[1]
+		time.Sleep(time.Second)
+		survivor.PowerOff()
+		f.home.PowerOff()
+		startNode(c, survivor)
+		reconnectAll(c, survivor, f.sub, worker)
+		expectOnly(c, worker)
+		m := showMember(c, survivor, f.home)
+		if wait := time.Until(m.GetCopyUsableAt().AsTime()); !m.GetCopyUnconfirmed() || wait <= 0 || wait > time.Minute {
+			t.Errorf("the copy is unconfirmed: %v, and is used in %v", m.GetCopyUnconfirmed(), wait)
+		}
+
+		time.Sleep(time.Until(m.GetCopyUsableAt().AsTime()) + time.Second)
+		if got := len(worker.Got()) + len(f.sub.Got()); got != 2*len(f.sent) {
+			t.Errorf("%d of %d messages have arrived a second after the announced time", got, 2*len(f.sent))
+		}
+		if showMember(c, survivor, f.home).GetCopyUnconfirmed() {
+			t.Error("the copy is still shown as unconfirmed")
+		}
+		startNode(c, f.home)
+		c.AwaitSettled()
+		expectOnly(c, f.sub, f.sent...)
+		expect(c, worker, f.sent...)
+	})
+}
+
+// The copy may be outdated when it is used. What the other node has accepted alone must still arrive when that node returns.
+func TestUnconfirmedCopyLosesNothing(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.reassign_after", "30s"), func(c *simulation.Cluster) {
+		f, survivor := newFailover(c, c.Nodes[0]), c.Nodes[1]
+		survivor.PowerOff()
+		time.Sleep(10 * time.Second)
+		f.publish(5)
+		f.home.PowerOff()
+		startNode(c, survivor)
+		reconnectAll(c, survivor, f.sub)
+		time.Sleep(30 * time.Second)
+		expect(c, f.sub, f.sent[:5:5]...)
+		startNode(c, f.home)
+		c.AwaitSettled()
+		expectOnly(c, f.sub, f.sent...)
+	})
+}
