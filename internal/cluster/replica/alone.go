@@ -7,115 +7,81 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
 
-// This file has the steps before the gate opens.
+// This file has the actions that precede the opening of the gate.
 
-// inStepFile names a log whose holder has every batch that the store has answered. It is deleted before the gate opens. A
-// store without it may have been alone, like that of an older version, so it never drops a write.
-const inStepFile = "in-step"
+// Files of the primary in Config.Dir.
+const (
+	// inStepFile names a log whose holder has every batch that the store has answered. It is deleted before the gate opens.
+	inStepFile = "in-step"
+	// aloneFile exists while the store may have answered batches that no holder has been compared with. If such a store
+	// turns out to be outdated, replacing it would lose messages.
+	aloneFile = "alone"
+)
 
-func (o *Primary) inStepPath() string { return o.cfg.FS.PathJoin(o.cfg.Dir, inStepFile) }
+func (p *Primary) inStepPath() string { return p.cfg.FS.PathJoin(p.cfg.Dir, inStepFile) }
+func (p *Primary) alonePath() string  { return p.cfg.FS.PathJoin(p.cfg.Dir, aloneFile) }
 
-// markInStep writes inStepFile. The gate is closed, and the holder has all groups that were answered without it.
-func (o *Primary) markInStep() {
-	if o.inStepLog == o.stream.id {
-		return
+func (p *Primary) writeAloneFile() error {
+	if err := atomicfile.MkdirAll(p.cfg.FS, p.cfg.Dir, 0o750); err != nil {
+		return err
 	}
-	o.sentLog, o.isUnmarked = o.stream.id, false
-	if writeLogID(o.cfg.FS, o.inStepPath(), o.stream.id) == nil { // the next update tries again
-		o.inStepLog = o.stream.id
-	}
+	return atomicfile.Replace(p.cfg.FS, p.alonePath(), nil)
 }
 
-// unmarkInStep reports whether inStepFile is gone from the disk.
-func (o *Primary) unmarkInStep() bool {
-	if !o.isUnmarked {
-		err := o.cfg.FS.Remove(o.inStepPath())
-		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			err = atomicfile.SyncDir(o.cfg.FS, o.cfg.Dir)
-		}
-		o.inStepLog, o.isUnmarked = 0, err == nil || errors.Is(err, fs.ErrNotExist)
+// deleteFile returns nil when a file in Config.Dir is gone from the disk.
+func (p *Primary) deleteFile(path string) error {
+	err := p.cfg.FS.Remove(path)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = atomicfile.SyncDir(p.cfg.FS, p.cfg.Dir)
 	}
-	return o.isUnmarked
-}
-
-// mayGoAlone reports whether this node has to answer batches even if it can reach neither the holder nor a majority. Of two
-// members, neither has a majority without the other.
-func (o *Primary) mayGoAlone() bool {
-	return o.cfg.Host.Settings().ServesAlone || len(o.cfg.Metadata.Members()) <= 2 || o.cfg.Metadata.IsGivenUp()
-}
-
-// leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
-// case the metadata has any fence, and refuses Behind until this node has seen it.
-func (o *Primary) leaveLog(ctx context.Context, record state.Replica) bool {
-	mayGoAlone := o.mayGoAlone()
-	if o.inStepLog != 0 && (mayGoAlone || record.MayGoAlone) && (!o.askHolder(ctx, record.Holder) || !o.checkFence(record)) {
-		return false
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	if mayGoAlone {
-		o.goAlone()
-	}
-	return true
+	return err
 }
 
 // stallMemory is how long after a stall a failure of the log may be a result of it.
 const stallMemory = 15 * time.Second
 
-// noticeStall reports whether the process has stalled since the last call, or has disconnected because its disk hangs.
-func (o *Primary) noticeStall() bool {
-	n := o.cfg.Stalls.Count()
-	if n == o.stalls && !o.cfg.Port.IsIsolated() {
-		return false
+// noticeStall records the time if the process has stalled since the last call, or has disconnected because its disk hangs.
+func (p *Primary) noticeStall() {
+	if n := p.cfg.Stalls.Count(); n != p.stalls || p.cfg.Port.IsIsolated() {
+		p.stalls, p.stalledAt = n, time.Now()
 	}
-	o.stalls, o.stalledAt = n, time.Now()
-	return true
 }
 
-// askHolder tells the holder that this node is about to go alone, and learns of a fence. It reports whether the attempt
-// counts: a failure says nothing about the holder if this process has stalled meanwhile, or is stopping.
-func (o *Primary) askHolder(ctx context.Context, holder message.NodeID) bool {
-	limit := min(o.cfg.Host.Settings().Timeout/4, callTimeout) // clients are waiting, and the holder has probably failed
-	if o.noticeStall(); time.Since(o.stalledAt) < stallMemory {
+// leaveLog tells the holder that this node is about to go alone, and learns of a takeover. It makes a new connection, because an
+// old one may fail for a reason that has passed.
+func (p *Primary) leaveLog(ctx context.Context, a protocol.LeaveLog) error {
+	limit := min(p.cfg.Host.Settings().Timeout/4, callTimeout) // clients are waiting, and the holder has probably failed
+	p.noticeStall()
+	if time.Since(p.stalledAt) < stallMemory {
 		limit = requestTimeout
 	}
-	asking, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	o.recordFence(o.callLeaveLog(asking, holder))
-	return !o.noticeStall() && ctx.Err() == nil
-}
-
-// callLeaveLog returns nil if there is no fence or no answer. It makes a new connection, because an old one may fail for a reason that has passed.
-func (o *Primary) callLeaveLog(ctx context.Context, holder message.NodeID) *clusterpb.Fence {
-	address, ok := o.cfg.Port.Address(holder)
+	address, ok := p.cfg.Port.Address(a.Holder)
 	if !ok {
-		return nil
+		return peer.ErrUnknownNode
 	}
-	conn, _, err := o.cfg.Port.DialAddress(ctx, address)
+	conn, _, err := p.cfg.Port.DialAddress(ctx, address)
 	if err != nil {
-		return nil
+		return err
 	}
 	defer func() { _ = conn.Close() }()
-	resp, _ := clusterpb.NewReplicaServiceClient(conn).LeaveLog(ctx, &clusterpb.LeaveLogRequest{Log: o.inStepLog})
-	return resp.GetFence()
+	resp, err := clusterpb.NewReplicaServiceClient(conn).LeaveLog(ctx, &clusterpb.LeaveLogRequest{Log: a.Log})
+	p.reportTakeover(takeoverFromPB(resp.GetFence()))
+	return err
 }
 
-// goAlone opens the gate although the store has a replica.
-func (o *Primary) goAlone() {
-	if (o.isLatest || o.markUncompared()) && o.unmarkInStep() {
-		o.gate.open()
-	}
-}
-
-// openWithoutReplica opens the gate of a store for which the metadata has no record. Outdated metadata may get one later.
-func (o *Primary) openWithoutReplica() {
-	if !o.isLatest && len(o.cfg.Metadata.Members()) > 1 {
-		o.markUncompared()
-	}
-	if o.unmarkInStep() {
-		o.gate.open()
+// reportTakeover passes a takeover to the next view. It ignores the zero value.
+func (p *Primary) reportTakeover(t Takeover) {
+	if t.Log != 0 {
+		p.reported.Store(&t)
 	}
 }

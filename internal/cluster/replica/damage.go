@@ -54,7 +54,8 @@ func (h *Holder) Verify(node message.NodeID, pace pebbledb.Pace) error {
 	db, err := replica.openDatabase()
 	for err == nil {
 		failure, verified := db.Verify(pace), db
-		if db, err = replica.openDatabase(); db == verified { // otherwise a snapshot has replaced it meanwhile
+		db, err = replica.openDatabase()
+		if db == verified { // otherwise a snapshot has replaced it meanwhile
 			err = failure
 			break
 		}

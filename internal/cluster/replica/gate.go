@@ -81,12 +81,13 @@ func (g *gate) Await(p msgstore.Position, onStalled func()) error {
 func (g *gate) check(p msgstore.Position) (changed <-chan struct{}, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	isFailing := func() bool { return g.isLate || g.stream == nil || !g.stream.isWorking() }
 	switch {
 	case g.accepted >= p:
 	case g.isOpen && g.refuses:
 		err = msgstore.ErrNoCopy
 	case g.isOpen:
-	case g.isStopping && (g.isLate || g.stream == nil || !g.stream.isWorking()):
+	case g.isStopping && isFailing():
 		return nil, errStopping
 	default:
 		return g.changed.Next(), nil
@@ -105,6 +106,9 @@ func (g *gate) update(change func()) {
 
 func (g *gate) open() { g.update(func() { g.isOpen = true }) }
 
+// stop fails the batches for which the holder is not about to answer.
+func (g *gate) stop() { g.update(func() { g.isStopping = true }) }
+
 // close returns the last group that may have been answered without the holder.
 func (g *gate) close() (last msgstore.Position) {
 	g.update(func() { g.isOpen, last = false, g.appended })
@@ -115,7 +119,10 @@ func (g *gate) close() (last msgstore.Position) {
 func (g *gate) isObstructing() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.isOpen && g.refuses || !g.isOpen && g.isLate
+	if g.isOpen {
+		return g.refuses
+	}
+	return g.isLate
 }
 
 // accept records that the holder has the groups up to p.

@@ -51,7 +51,8 @@ func (h *held) open() (err error) {
 	if h.isClosed {
 		return net.ErrClosed
 	}
-	if h.closeReplica(); h.damage != nil {
+	h.closeReplica()
+	if h.damage != nil {
 		return h.damage
 	}
 	path := replicaPath(h.cfg, h.node)
@@ -114,7 +115,8 @@ func (h *held) install(dir string, p msgstore.Progress) error {
 		return err
 	}
 	err = next.Apply(nil, p)
-	if next.Close(); err != nil {
+	next.Close()
+	if err != nil {
 		return err
 	}
 	defer lock(h.disk)()

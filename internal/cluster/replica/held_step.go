@@ -19,10 +19,11 @@ func (h *held) handle(event protocol.HolderEvent) (protocol.Answer, error) {
 			if answer, ok := action.(protocol.Answer); ok {
 				return answer, explainRefusal(answer.Refusal, diskErr)
 			}
-			var err error
-			if event, err = h.perform(action); err != nil {
+			result, err := h.perform(action)
+			if err != nil {
 				return protocol.Answer{}, err
 			}
+			event = result
 		}
 	}
 	return protocol.Answer{}, nil

@@ -183,7 +183,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		r, _ := h.cfg.Metadata.Replica(h.node)
 		return req.GetLog() == 0 || r.Holder == h.cfg.Self && r.Log == req.GetLog()
 	}
-	if !cadence.Await(ctx, commitPoll, isRecorded) {
+	if !h.cfg.Metadata.Changes().Await(ctx, isRecorded) {
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
 	defer lock(h.control)()

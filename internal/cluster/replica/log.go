@@ -69,7 +69,7 @@ func (l *changeLog) append(c msgstore.Changes) {
 var errLogFull = errors.New("the changes that the holder lacks exceed message_store.max_copy_log")
 
 // keep adds an entry. mu is held.
-func (l *changeLog) keep(c msgstore.Changes) (err error) {
+func (l *changeLog) keep(c msgstore.Changes) error {
 	e := logEntry{position: c.Position(), size: int64(len(c))}
 	switch {
 	case len(l.entries) == 0 || l.memoryBytes+e.size <= min(maxMemoryBytes, l.maxBytes()):
@@ -79,10 +79,11 @@ func (l *changeLog) keep(c msgstore.Changes) (err error) {
 		return errLogFull
 	default:
 		if l.file == nil {
-			if l.file, err = l.fs.Create(l.path, vfs.WriteCategoryUnspecified); err != nil {
-				l.file = nil
+			file, err := l.fs.Create(l.path, vfs.WriteCategoryUnspecified)
+			if err != nil {
 				return err
 			}
+			l.file = file
 		}
 		if _, err := l.file.Write(slices.Clone(c)); err != nil { // a vfs.File may change the bytes
 			return err

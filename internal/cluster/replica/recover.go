@@ -12,189 +12,96 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// Entries of Config.Dir.
-const (
-	// FetchedDir is the replica of this node's own store, from the end of its transfer until it has replaced the store.
-	FetchedDir = "fetched"
-	// uncomparedFile exists while the store may have answered batches that no holder has been compared with. If such a store
-	// turns out to be outdated, replacing it would lose messages.
-	uncomparedFile = "alone"
-)
+// FetchedDir is the entry of Config.Dir with the replica of this node's own store, from the end of its transfer until it has
+// replaced the store.
+const FetchedDir = "fetched"
 
 // fetchRetry is the pause after a failed transfer of the replica.
 const fetchRetry = 2 * time.Second
 
-// checkStore reports whether the store may be used and may replace the replica. It asks the holder once. If the holder
-// cannot be reached, only the metadata can show that the store is outdated, and the node then waits for the holder.
-func (o *Primary) checkStore(ctx context.Context, record state.Replica) bool {
-	isOutdated := o.stream != nil && o.stream.isOutdated.Load()
-	if !isOutdated && o.comparedBy != record.Holder && o.cfg.isMember(record.Holder) && !o.cfg.Metadata.IsGivenUp() {
-		var err error
-		if isOutdated, err = o.compareWithHolders(ctx, record); err != nil {
-			l := o.cfg.Store.Lineage()
-			return record.Copied == 0 || record.Store == uint64(l.Store) && record.Copied <= uint64(l.Copied)
-		}
-		if !isOutdated {
-			o.comparedBy = record.Holder
-			o.isVerified.Store(true)
-		}
-	}
-	if isOutdated {
-		o.markOutdated()
-	}
-	return !isOutdated
-}
-
-// markOutdated keeps the store and its spools from having any effect until they are replaced.
-func (o *Primary) markOutdated() {
-	o.gate.close()
-	o.cfg.Port.StopSending()
-	o.isOutdated.Store(true)
-}
-
 // compareStore asks a holder whether the store is outdated. It waits for the answer, however slow the holder is, or until the
 // connection fails. Only the first comparison is made without a link, which has had no time to come up then.
-func (o *Primary) compareStore(ctx context.Context, holder message.NodeID) (bool, error) {
-	wasUp := o.cfg.Port.IsUp(holder)
-	if o.checked.IsClosed() && !wasUp {
-		return false, errHolderDown
+func (p *Primary) compareStore(ctx context.Context, holder message.NodeID) protocol.Compared {
+	port := p.cfg.Port
+	wasUp := port.IsUp(holder)
+	if p.checked.IsClosed() && !wasUp {
+		return protocol.Compared{Holder: holder}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { // a link notices a dead host sooner than a call does
 		defer cancel()
-		cadence.Await(ctx, commitPoll, func() bool { return wasUp || o.cfg.Port.IsUp(holder) })
-		cadence.Await(ctx, commitPoll, func() bool { return !o.cfg.Port.IsUp(holder) })
+		port.Changes().Await(ctx, func() bool { return wasUp || port.IsUp(holder) })
+		port.Changes().Await(ctx, func() bool { return !port.IsUp(holder) })
 	}()
-	_, isOutdated, err := o.callHold(ctx, holder, &clusterpb.HoldRequest{})
-	return isOutdated, err
+	resp, err := p.callHold(ctx, holder, &clusterpb.HoldRequest{})
+	return protocol.Compared{Holder: holder, IsAnswered: err == nil, Required: msgstore.Position(resp.GetRequired())}
 }
 
-// callHold adds the lineage of the store to a request. isOutdated says that the replica has messages that the store has lost.
-func (o *Primary) callHold(ctx context.Context, holder message.NodeID, req *clusterpb.HoldRequest) (resp *clusterpb.HoldResponse, isOutdated bool, err error) {
-	conn, err := o.awaitConn(ctx, holder)
+// callHold adds the lineage of the store to a request, and learns of a takeover.
+func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
+	conn, err := p.awaitConn(ctx, holder)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	l := o.cfg.Store.Lineage()
+	l := p.cfg.Store.Lineage()
 	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
-	resp, err = clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
-	o.recordFence(resp.GetFence())
-	return resp, uint64(o.cfg.Store.Lineage().Copied) < resp.GetRequired(), err
+	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
+	p.reportTakeover(takeoverFromPB(resp.GetFence()))
+	return resp, err
 }
 
 // awaitConn is Port.Conn for a node that may be starting, whose port has not learned the members yet.
-func (o *Primary) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
-	cadence.Await(ctx, commitPoll, func() bool {
-		conn, err = o.cfg.Port.Conn(ctx, holder)
-		return !errors.Is(err, peer.ErrUnknownNode) || !o.cfg.isMember(holder)
+func (p *Primary) awaitConn(ctx context.Context, holder message.NodeID) (conn *grpc.ClientConn, err error) {
+	p.await(ctx, func() bool {
+		conn, err = p.cfg.Port.Conn(ctx, holder)
+		return !errors.Is(err, peer.ErrUnknownNode) || !p.cfg.isMember(holder)
 	})
 	return conn, err
 }
 
-// compareWithHolders is compareStore for a record. After a start during a change of holder, the new holder may have
-// nothing to compare with, so the former one is asked too.
-func (o *Primary) compareWithHolders(ctx context.Context, record state.Replica) (bool, error) {
-	isOutdated, err := o.compareStore(ctx, record.Holder)
-	if err != nil || isOutdated || record.FormerHolder == 0 || o.isVerified.Load() {
-		return isOutdated, err
-	}
-	return o.compareStore(ctx, record.FormerHolder)
-}
-
-// markUncompared reports whether uncomparedFile is on the disk. If it cannot be written, neither can a batch.
-func (o *Primary) markUncompared() bool {
-	if !o.isUncompared {
-		err := atomicfile.MkdirAll(o.cfg.FS, o.cfg.Dir, 0o750)
-		o.isUncompared = err == nil && atomicfile.Replace(o.cfg.FS, o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile), nil) == nil
-	}
-	return o.isUncompared
-}
-
-// unmarkUncompared ignores errors, because a file that stays only makes a later recovery ask for the operator.
-func (o *Primary) unmarkUncompared() {
-	if o.isUncompared {
-		_ = o.cfg.FS.Remove(o.cfg.FS.PathJoin(o.cfg.Dir, uncomparedFile))
-		_ = atomicfile.SyncDir(o.cfg.FS, o.cfg.Dir)
-	}
-	o.isUncompared = false
-}
-
-// IsRecovering reports whether the store has lost messages, and is therefore about to be replaced.
-func (o *Primary) IsRecovering() bool { return o.isOutdated.Load() }
-
-// recoverStore fetches the replica in place of an outdated store, unless the store has messages of its own. It tries until
-// ctx ends, because the holder has the only copy of some messages.
-func (o *Primary) recoverStore(ctx context.Context) {
-	if o.stopStream(); o.unmatched != nil {
-		o.matchFence(ctx)
-		return
-	}
-	if !cadence.Await(ctx, fetchRetry, o.unmarkInStep) { // the file describes the store that is lost
-		return
-	}
-	record, _ := o.cfg.Metadata.Replica(o.cfg.Self)
-	holder := o.cfg.nameOf(record.Holder)
-	if !o.cfg.Store.NeedsRepair() && o.mayHaveOwnMessages(record) {
-		o.markUncompared() // the next process has to refuse too
-		o.cfg.Host.OnDiverged(holder)
-		return
-	}
-	o.cfg.Logger.Warn("the message store is damaged, empty or older than its second copy; replacing it with the copy", "holder", holder)
-	isExact, err := o.fetchFrom(ctx, record.Holder)
-	if errors.Is(err, ErrNoReplica) {
-		isExact, err = o.fetchFrom(ctx, record.FormerHolder)
-	}
-	if err == nil || errors.Is(err, ErrNoReplica) { // without a replica, the next start continues with what the store has
-		o.cfg.Host.OnFetched(isExact)
-	}
-}
-
-// fetchFrom repeats fetchReplica until it succeeds, ctx ends, or the result is ErrNoReplica.
-func (o *Primary) fetchFrom(ctx context.Context, holder message.NodeID) (isExact bool, err error) {
-	for o.cfg.isMember(holder) && !o.cfg.Metadata.IsGivenUp() {
-		pause := fetchRetry
-		switch isExact, err := fetchReplica(ctx, &o.cfg, holder, nil); {
-		case err == nil:
-			return isExact, nil
-		case status.Code(err) == codes.NotFound:
-			return false, ErrNoReplica
-		case errors.Is(err, peer.ErrUnknownNode): // this node is still starting
-			pause = commitPoll
-		case ctx.Err() == nil:
-			o.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", o.cfg.nameOf(holder), "error", err)
-		}
-		if !cadence.Pause(ctx, pause) {
-			return false, ctx.Err()
+// fetchStore fetches the replica in place of an outdated store. It tries until ctx ends, because the holder has the only copy of
+// some messages.
+func (p *Primary) fetchStore(ctx context.Context, holder message.NodeID) protocol.Fetched {
+	p.cfg.Logger.Warn("the message store is damaged, empty or older than its second copy; replacing it with the copy", "holder", p.cfg.nameOf(holder))
+	for p.cfg.canAsk(holder) && ctx.Err() == nil {
+		isExact, err := p.fetchReplica(ctx, holder, nil)
+		if result := p.finishFetch(ctx, holder, err); result == protocol.FetchComplete || result == protocol.FetchMissing {
+			return protocol.Fetched{Holder: holder, Result: result, IsExact: isExact}
 		}
 	}
-	return false, ErrNoReplica
+	return protocol.Fetched{Holder: holder, Result: protocol.FetchMissing}
 }
 
-// mayHaveOwnMessages reports whether an outdated store may have acknowledged messages that the replica has never had. An
-// earlier state of the same store has none, unless it has been used since it was put back.
-func (o *Primary) mayHaveOwnMessages(record state.Replica) bool {
-	isUnchanged := !o.isUncompared && !o.isLatest
-	if isUnchanged && record.Store == uint64(o.cfg.Store.Lineage().Store) {
-		return false
+// finishFetch returns the result of one attempt. It pauses after a failure that another attempt may overcome.
+func (p *Primary) finishFetch(ctx context.Context, holder message.NodeID, err error) protocol.FetchResult {
+	switch {
+	case err == nil:
+		return protocol.FetchComplete
+	case status.Code(err) == codes.NotFound:
+		return protocol.FetchMissing
+	case ctx.Err() == nil:
+		p.cfg.Logger.Warn("could not fetch the second copy of the message store; retrying", "holder", p.cfg.nameOf(holder), "error", err)
 	}
-	hasMessages, err := o.cfg.Store.HasMessages()
-	return hasMessages || err != nil
+	cadence.Pause(ctx, fetchRetry)
+	if !p.cfg.Port.IsUp(holder) {
+		return protocol.FetchUnreachable
+	}
+	return protocol.FetchFailed
 }
 
 // fetchReplica writes the replica of this node's store to FetchedDir. With a fence, it accepts only the replica in that state.
-func fetchReplica(ctx context.Context, cfg *Config, holder message.NodeID, fence *clusterpb.Fence) (isExact bool, err error) {
+func (p *Primary) fetchReplica(ctx context.Context, holder message.NodeID, fence *clusterpb.Fence) (isExact bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := cfg.Port.Conn(ctx, holder)
+	cfg := &p.cfg
+	conn, err := p.awaitConn(ctx, holder)
 	if err != nil {
 		return false, err
 	}

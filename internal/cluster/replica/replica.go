@@ -3,16 +3,15 @@
 // Each node runs a Primary for its own store and a Holder for the stores of other nodes. The Primary sends the changes of its
 // store as a log, and lets the store answer a batch only when the holder has it too,
 // or when the metadata says that the replica is behind. Package standin serves the queues of a node that is down from its
-// replica. DESIGN.md has the rules.
+// replica. Package protocol takes the decisions, and this package performs them. DESIGN.md has the rules.
 //
-//	primary.go, placement.go which node holds the replica, and what the metadata says about it
-//	gate.go, alone.go        when a batch is answered
-//	stream.go, transport.go  how the primary sends the log, with log.go and snapshot.go
-//	holder.go, follower.go   the other side, with directory.go
-//	seal.go, takeover.go     a planned restart, and whether a replica may be used
-//	tail.go                  the store continues from a replica that was used
-//	recover.go               an empty, outdated or damaged store is replaced by its replica
-//	damage.go                a damaged replica is replaced by a snapshot
+//	primary.go, primary_step.go  the events and actions of the primary, with placement.go
+//	gate.go, alone.go, seal.go   when a batch is answered
+//	stream.go, transport.go      how the primary sends the log, with log.go and snapshot.go
+//	recover.go, tail.go          how the store takes the state of its replica
+//	holder.go, held_step.go      the events and actions of the holder
+//	held.go, follower.go         how the holder writes a replica, with directory.go and damage.go
+//	takeover.go                  how a replica is used
 package replica
 
 import (
@@ -88,6 +87,9 @@ func (c *Config) isMember(node message.NodeID) bool {
 	_, ok := c.Metadata.Member(node)
 	return ok
 }
+
+// canAsk reports whether a node may ever answer a call. No member answers a node that it has given up.
+func (c *Config) canAsk(node message.NodeID) bool { return c.isMember(node) && !c.Metadata.IsGivenUp() }
 
 func (c *Config) nameOf(node message.NodeID) string {
 	if m, ok := c.Metadata.Member(node); ok {

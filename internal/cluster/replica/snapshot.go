@@ -103,7 +103,8 @@ func extractFile(r io.Reader, fs vfs.FS, name string, buffer []byte) error {
 		return err
 	}
 	for n := int64(syncBytes); n == syncBytes && err == nil; {
-		if n, err = io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r, syncBytes), buffer); err == nil {
+		n, err = io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r, syncBytes), buffer)
+		if err == nil {
 			err = f.Sync()
 		}
 	}

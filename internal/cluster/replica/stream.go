@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -31,14 +32,14 @@ const (
 
 // stream sends one log to one holder. It ends when the process does, when the holder changes, or when changes are missing.
 type stream struct {
-	o      *Primary
-	id     uint64 // of the log
-	holder message.NodeID
+	primary *Primary
+	id      uint64 // of the log
+	holder  message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
 	seal    msgstore.Position
-	sentLog uint64 // Primary.sentLog when the log began
-	// isRecorded: the metadata names the log, so the holder accepts it.
-	isRecorded atomic.Bool
+	sentLog uint64 // see protocol.HoldRequested
+	// recorded is closed when the metadata names the log, so that the holder accepts it.
+	recorded latch.Latch
 
 	log       changeLog
 	transport *transport
@@ -56,37 +57,37 @@ type stream struct {
 	failure atomic.Pointer[error]
 	// hasEnded: the log cannot be continued.
 	hasEnded atomic.Bool
-	// isOutdated: the holder has refused the log, because its replica has messages that the store has lost.
-	isOutdated atomic.Bool
+	// isRefused: the holder has refused the log, because its replica has messages that the store has lost.
+	isRefused atomic.Bool
 }
 
 // startStream begins a log, and connects it to the gate.
-func (o *Primary) startStream(holder message.NodeID, id uint64, seal msgstore.Position) {
-	cfg := &o.cfg
-	s := &stream{o: o, id: id, holder: holder, seal: seal, last: seal, sentLog: o.sentLog, appended: make(chan struct{}, 1), log: changeLog{
+func (p *Primary) startStream(a protocol.StartLog) {
+	cfg := &p.cfg
+	s := &stream{primary: p, id: a.Log, holder: a.Holder, seal: a.After, last: a.After, sentLog: a.SentLog, appended: make(chan struct{}, 1), log: changeLog{
 		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Host.Settings().MaxLogBytes }, logger: cfg.Logger,
-		start: mark{1, seal}, isKeeping: seal != 0,
+		start: mark{1, a.After}, isKeeping: a.After != 0,
 	}}
 	s.transport = newTransport(s.dial, cfg.Logger)
 	go s.run(s.transport.ctx)
-	o.stream = s
-	o.gate.update(func() { o.gate.stream = s })
+	p.stream = s
+	p.gate.update(func() { p.gate.stream = s })
 }
 
 // stopStream ends the log, if there is one.
-func (o *Primary) stopStream() {
-	if s := o.stream; s != nil {
-		o.gate.update(func() { o.gate.stream = nil })
+func (p *Primary) stopStream() {
+	if s := p.stream; s != nil {
+		p.gate.update(func() { p.gate.stream = nil })
 		s.transport.stop()
 		<-s.stopped.Done()
 		s.log.restart() // deletes the file
-		o.stream = nil
+		p.stream = nil
 	}
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
 func (s *stream) dial(ctx context.Context) (net.Conn, error) {
-	c, err := s.o.cfg.Port.DialReplica(ctx, s.holder)
+	c, err := s.primary.cfg.Port.DialReplica(ctx, s.holder)
 	if err != nil {
 		return nil, err
 	}
@@ -111,18 +112,13 @@ func (s *stream) append(c msgstore.Changes) {
 
 func (s *stream) end() {
 	s.hasEnded.Store(true)
-	s.o.Wake()
+	s.primary.Wake()
 }
 
 // run sends the log until ctx ends.
 func (s *stream) run(ctx context.Context) {
 	defer s.stopped.Close()
-	select {
-	case <-s.begun.Done():
-	case <-ctx.Done():
-	}
-	isDue := func() bool { return s.o.cfg.Port.IsUp(s.holder) && s.isRecorded.Load() && !s.hasEnded.Load() }
-	for cadence.Pause(ctx, s.pause) && cadence.Await(ctx, 2*minRetry, isDue) && ctx.Err() == nil {
+	for s.awaitAttempt(ctx) {
 		isHeld, err := s.askToFollow(ctx)
 		if isHeld {
 			err = s.sendLog(ctx)
@@ -134,21 +130,37 @@ func (s *stream) run(ctx context.Context) {
 	}
 }
 
+// awaitAttempt waits until the holder can be asked to follow the log. It returns false if the log or ctx has ended.
+func (s *stream) awaitAttempt(ctx context.Context) bool {
+	for _, ready := range []*latch.Latch{&s.begun, &s.recorded} {
+		select {
+		case <-ready.Done():
+		case <-ctx.Done():
+			return false
+		}
+	}
+	port := s.primary.cfg.Port
+	isUp := cadence.Pause(ctx, s.pause) && port.Changes().Await(ctx, func() bool { return port.IsUp(s.holder) })
+	return isUp && ctx.Err() == nil && !s.hasEnded.Load()
+}
+
 // askToFollow has the holder compare the store with its replica, and reports whether it agrees to follow the log.
 func (s *stream) askToFollow(ctx context.Context) (bool, error) {
 	s.transport.raft.CloseStreams() // they may lead to a former process of the holder
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, isOutdated, err := s.o.callHold(ctx, s.holder, &clusterpb.HoldRequest{
-		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.o.firstPosition), SentLog: s.sentLog,
+	resp, err := s.primary.callHold(ctx, s.holder, &clusterpb.HoldRequest{
+		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.primary.firstPosition), SentLog: s.sentLog,
 	})
 	switch {
 	case err != nil:
 		return false, errors.New(status.Convert(err).Message())
-	case isOutdated:
-		s.isOutdated.Store(true)
+	case protocol.IsOutdated(s.primary.cfg.Store.Lineage(), msgstore.Position(resp.GetRequired())):
+		s.isRefused.Store(true)
 	case resp.GetLogEnded():
-		s.o.recordFence(cmp.Or(resp.GetFence(), &clusterpb.Fence{Log: s.id})) // an older holder names no position
+		if resp.GetFence() == nil { // the holder has lost the replica since it has used it
+			s.primary.reportTakeover(Takeover{Log: s.id})
+		}
 	default:
 		return resp.GetRequired() == 0, nil // otherwise the request was overtaken by the log
 	}
@@ -198,7 +210,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 
 // sendSnapshot sends a checkpoint of the store. It may include later entries than its index, which the replica then skips.
 func (s *stream) sendSnapshot(ctx context.Context) error {
-	cfg := &s.o.cfg
+	cfg := &s.primary.cfg
 	s.hasSnapshot.Store(false)
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")
 	defer func() { _ = cfg.FS.RemoveAll(dir) }() // the next start deletes what is left
@@ -216,26 +228,27 @@ func (s *stream) sendSnapshot(ctx context.Context) error {
 	})
 	err = s.transport.sendSnapshot(end.index, r, size, cfg.Host.Settings().Rate)
 	_ = r.Close() // ends the archive if the node has not read all of it
-	if archiving.Wait(); err != nil {
+	archiving.Wait()
+	if err != nil {
 		return fmt.Errorf("the node did not receive the message store: %w", err)
 	}
-	s.o.snapshots.Inc()
+	s.primary.snapshots.Inc()
 	s.recordAccepted(end.position)
 	return nil
 }
 
-// recordAccepted records that the holder follows the log, and has the groups up to p.
-func (s *stream) recordAccepted(p msgstore.Position) {
+// recordAccepted records that the holder follows the log, and has the groups up to a position.
+func (s *stream) recordAccepted(position msgstore.Position) {
 	s.pause = 0
-	s.o.gate.accept(p)
+	s.primary.gate.accept(position)
 	if !s.hasSnapshot.Swap(true) || s.failure.Load() != nil {
 		s.setFailure(nil)
 	}
 }
 
 func (s *stream) setFailure(err *error) {
-	s.o.gate.update(func() { s.failure.Store(err) })
-	s.o.Wake()
+	s.primary.gate.update(func() { s.failure.Store(err) })
+	s.primary.Wake()
 }
 
 // Reasons for which the holder does not follow.
@@ -248,7 +261,7 @@ var (
 // err returns why the holder does not follow the log, or nil.
 func (s *stream) err() error {
 	switch failure := s.failure.Load(); {
-	case !s.o.cfg.Port.IsUp(s.holder):
+	case !s.primary.cfg.Port.IsUp(s.holder):
 		return errHolderDown
 	case s.hasEnded.Load():
 		return errLogEnded

@@ -69,7 +69,8 @@ func (t *transport) sendEntries(after uint64, list []msgstore.Changes) error {
 // sendSnapshot returns when the holder has installed an archive with the entries up to index.
 func (t *transport) sendSnapshot(index uint64, archive io.Reader, size, bytesPerSecond int64) error {
 	// The transport allows one requestTimeout for this many bytes. It rounds down, so a quarter leaves at least twice the time needed.
-	if t.raft.TimeoutScale = raft.DefaultTimeoutScale; bytesPerSecond > 0 {
+	t.raft.TimeoutScale = raft.DefaultTimeoutScale
+	if bytesPerSecond > 0 {
 		t.raft.TimeoutScale = int(min(float64(bytesPerSecond)*requestTimeout.Seconds()/4, raft.DefaultTimeoutScale))
 	}
 	servers := []raft.Server{{ID: primaryID, Address: primaryID}, {ID: holderID, Address: holderID, Suffrage: raft.Nonvoter}}

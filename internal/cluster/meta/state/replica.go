@@ -15,11 +15,11 @@ type Replica struct {
 	// FormerHolder keeps its replica from a change of holder until the new replica is current; otherwise it is 0.
 	// The state machine sets it, from LevelSeals on.
 	FormerHolder message.NodeID
-	// Store identifies the message store, and Log the Raft log that carries its changes to Holder.
+	// Store identifies the message store, and Log the log that carries its changes to Holder.
 	Store, Log uint64
 	// Copied is a position of the store that its node and a holder have both had. A store that lacks it is outdated.
 	Copied uint64
-	// Fenced is the position at which Holder has begun to use an exact replica, or 0.
+	// Fenced is the position at which Holder has taken an exact replica of Log over, or 0.
 	Fenced uint64
 	// Behind: the node acknowledges messages without waiting for Holder.
 	Behind bool
@@ -75,7 +75,8 @@ func (s *Session) AwaitsNode(node message.NodeID) bool {
 // returned since the last fetch has another log.
 func (s *Session) NeedsReplica(r Replica) bool {
 	q, isCopied := s.CopiedFrom(r.Node)
-	return s.AwaitsNode(r.Node) || isCopied && s.HasSource(r.Node) && q.Log != r.Log
+	hasReturned := isCopied && s.HasSource(r.Node) && q.Log != r.Log
+	return s.AwaitsNode(r.Node) || hasReturned
 }
 
 // forgetCopied is for a session that is imported into a cluster in which some member would not store these fields.
@@ -104,28 +105,47 @@ func (v *View) Replicas() []Replica { return v.replicas.Values() }
 // WasCreatedWithReplicas reports whether the cluster has had LevelReplicas from its beginning.
 func (v *View) WasCreatedWithReplicas() bool { return v.firstLevel >= LevelReplicas }
 
-// putReplica refuses the record of a node that has not seen the fence. That node would acknowledge writes that it has to drop.
+// Replace returns the record after its node has proposed next. It refuses a node that has not seen the takeover, because that
+// node would acknowledge writes that it has to drop.
+func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
+	if r.Fenced != 0 && r.Fenced != next.Fenced {
+		return r, false
+	}
+	if next.Behind {
+		next.Fenced = 0
+	}
+	next.FetchedJobs = r.FetchedJobs
+	return next, true
+}
+
+// Fence returns the record after the holder has taken a log over at a position. It refuses a replica that is no longer current.
+func (r Replica) Fence(log, position uint64) (_ Replica, ok bool) {
+	if r.Log != log || r.Behind {
+		return r, false
+	}
+	r.Fenced = position
+	return r, true
+}
+
 func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) Result {
-	r := replicaFromPB(p)
-	r.Node = message.NodeID(c.GetOrigin())
-	old, _ := s.replicas.Get(r.Node)
-	if old.Fenced != 0 && old.Fenced != r.Fenced {
+	next := replicaFromPB(p)
+	next.Node = message.NodeID(c.GetOrigin())
+	old, _ := s.replicas.Get(next.Node)
+	r, ok := old.Replace(next)
+	if !ok {
 		return Result{Err: ErrSuperseded}
 	}
-	if r.Behind {
-		r.Fenced = 0
-	}
-	r.FormerHolder, r.FetchedJobs = s.chooseFormerHolder(r), old.FetchedJobs
+	r.FormerHolder = s.chooseFormerHolder(r)
 	s.replicas.Set(r.Node, r)
 	return Result{}
 }
 
 func (s *State) fenceReplica(f *metapb.FenceReplica) Result {
-	r, ok := s.replicas.Get(message.NodeID(f.GetNode()))
-	if !ok || r.Log != f.GetLog() || r.Behind {
+	old, exists := s.replicas.Get(message.NodeID(f.GetNode()))
+	r, ok := old.Fence(f.GetLog(), f.GetPosition())
+	if !exists || !ok {
 		return Result{Err: ErrSuperseded}
 	}
-	r.Fenced = f.GetPosition()
 	s.replicas.Set(r.Node, r)
 	return Result{}
 }
@@ -191,7 +211,8 @@ func (s *State) copySource(c *metapb.Command, r *metapb.CopySource) Result {
 		return Result{Err: ErrNoSession}
 	}
 	isInvolved := func(node message.NodeID) bool { return cur.Owner == node || cur.HasSource(node) }
-	if !isInvolved(origin) || !isInvolved(q.Node) || s.isOverlayMerge(c) && c.GetStamp() < cur.CleanStartStamp {
+	precedesCleanStart := s.isOverlayMerge(c) && c.GetStamp() < cur.CleanStartStamp
+	if !isInvolved(origin) || !isInvolved(q.Node) || precedesCleanStart {
 		if !cur.Present { // likewise
 			s.addFetchedJobs(q)
 		}

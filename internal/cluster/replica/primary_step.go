@@ -1,0 +1,205 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file connects a Primary to its protocol.Primary: it reads the view, and performs the actions.
+
+// runRound passes Woken and the results of all following actions to the state machine. A result is dropped once ctx has ended,
+// because a call that has failed then says nothing about the holder.
+func (p *Primary) runRound(ctx context.Context) {
+	p.failure = nil
+	var event protocol.PrimaryEvent = protocol.Woken{}
+	for event != nil && ctx.Err() == nil {
+		next, actions := p.state.Load().Step(p.readView(), event)
+		p.state.Store(&next)
+		event = nil
+		for _, action := range actions {
+			event = p.perform(ctx, action)
+		}
+	}
+}
+
+func (p *Primary) readView() protocol.PrimaryView {
+	cfg, m, g := &p.cfg, p.readMetadata(), p.gate.state()
+	v := protocol.PrimaryView{
+		Record: m.record, HasRecord: m.hasRecord, IsCurrent: m.isCurrent, HasPeers: m.members > 1, CanAskHolder: m.canAskHolder,
+		WantsReplica: p.isCopyWanted(), HasLegacyLevel: cfg.Metadata.HasLegacyLevel(),
+		// Of two members, neither has a majority without the other.
+		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.IsGivenUp(),
+		Store:      cfg.Store.Lineage(), NeedsRepair: cfg.Store.NeedsRepair(), IsSealed: p.isSealed.Load(),
+		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g),
+		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: cfg.Port.IsIsolated(),
+	}
+	// A stream reports a takeover before it ends, so in this order the state machine never sees the end alone.
+	if t := p.reported.Swap(nil); t != nil {
+		v.Reported = *t
+	}
+	return v
+}
+
+var errLate = errors.New("the node has not answered within message_store.copy_timeout")
+
+// readStream also records the reason of a failure.
+func (p *Primary) readStream(g gateState) protocol.Stream {
+	s := p.stream
+	if s == nil {
+		return protocol.StreamFailing
+	}
+	err := s.err()
+	if p.failure == nil {
+		p.failure = err
+	}
+	if p.failure == nil && g.isLate {
+		p.failure = errLate
+	}
+	switch hasEnded := s.hasEnded.Load(); {
+	case s.isRefused.Load():
+		return protocol.StreamRefused
+	case hasEnded:
+		return protocol.StreamEnded
+	case err != nil:
+		return protocol.StreamFailing
+	case g.isOpen && !s.log.isShort():
+		return protocol.StreamLagging
+	}
+	return protocol.StreamWorking
+}
+
+// perform returns the result of an action, or nil if it has none.
+func (p *Primary) perform(ctx context.Context, action protocol.PrimaryAction) protocol.PrimaryEvent {
+	finish := func(err error) protocol.PrimaryEvent {
+		return protocol.Finished{Action: action, HasSucceeded: err == nil}
+	}
+	switch a := action.(type) {
+	case protocol.Compare:
+		return p.compareStore(ctx, a.Holder)
+	case protocol.ChooseHolder:
+		return protocol.HolderChosen{Holder: p.placement.chooseHolder(ctx, a.Present, p.stream)}
+	case protocol.LeaveLog:
+		return finish(p.leaveLog(ctx, a))
+	case protocol.WriteInStep:
+		return finish(writeLogID(p.cfg.FS, p.inStepPath(), a.Log))
+	case protocol.DeleteInStep:
+		return finish(p.deleteFile(p.inStepPath()))
+	case protocol.WriteAlone:
+		return finish(p.writeAloneFile())
+	case protocol.CloseGate:
+		return protocol.GateClosed{Last: p.gate.close()}
+	case protocol.AwaitHolder:
+		return protocol.Finished{Action: a, HasSucceeded: p.awaitAccepted(ctx, a.Position)}
+	case protocol.PutRecord:
+		return finish(p.putRecord(ctx, a))
+	case protocol.DropRecord:
+		return finish(p.commit(ctx, func(ctx context.Context) error { return p.cfg.Metadata.DropReplica(ctx, a.Record) }))
+	case protocol.InspectStore:
+		hasMessages, err := p.cfg.Store.HasMessages()
+		return protocol.StoreInspected{MayHaveMessages: hasMessages || err != nil}
+	case protocol.FetchReplica:
+		return p.fetchStore(ctx, a.Holder)
+	case protocol.MatchReplica:
+		return p.matchReplica(ctx, a)
+	}
+	p.apply(action)
+	return nil
+}
+
+// apply performs an action that has no result.
+func (p *Primary) apply(action protocol.PrimaryAction) {
+	cfg := &p.cfg
+	switch a := action.(type) {
+	case protocol.ReportChecked:
+		p.checked.Close()
+	case protocol.AnnounceTakeover:
+		cfg.Host.OnTakeover(a.Takeover)
+	case protocol.AttachGate:
+		cfg.Store.SetLog(&p.gate)
+	case protocol.DetachGate:
+		cfg.Store.SetLog(nil)
+	case protocol.OpenGate:
+		p.gate.open()
+	case protocol.StartLog:
+		p.startStream(a)
+	case protocol.SendLog:
+		p.stream.recorded.Close()
+		p.writeEmptyGroup()
+	case protocol.StopLog:
+		p.stopStream()
+	case protocol.DeleteAlone:
+		_ = p.deleteFile(p.alonePath())
+	case protocol.Withdraw:
+		p.withdrawStore(a)
+	case protocol.RefuseStore:
+		_ = p.writeAloneFile() // without it, the next process repeats the comparison
+		cfg.Host.OnDiverged(p.nameHolder())
+	case protocol.ReplaceStore:
+		cfg.Host.OnFetched(a.IsExact)
+	case protocol.KeepStore:
+		cfg.Logger.Warn("the second copy of the message store is not available, so messages that were in flight may be delivered twice")
+		_ = p.deleteFile(p.inStepPath()) // otherwise the next process asks the holder again
+	case protocol.Reopen:
+		cfg.Host.OnSuperseded()
+		cfg.Store.Halt(errStopping)
+		p.gate.stop()
+	default:
+		panic(fmt.Sprintf("replica: unknown action %T", action))
+	}
+}
+
+func (p *Primary) nameHolder() string {
+	record, _ := p.cfg.Metadata.Replica(p.cfg.Self)
+	return p.cfg.nameOf(record.Holder)
+}
+
+func (p *Primary) withdrawStore(a protocol.Withdraw) {
+	p.gate.close()
+	p.cfg.Port.StopSending()
+	if a.IsSuperseded {
+		p.cfg.Logger.Warn("the second copy of the message store was used while this node was unreachable; continuing from the state of the copy",
+			"holder", p.nameHolder())
+	}
+}
+
+// awaitAccepted reports whether the holder accepts the groups up to a position within the timeout.
+func (p *Primary) awaitAccepted(ctx context.Context, position msgstore.Position) bool {
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Host.Settings().Timeout)
+	defer cancel()
+	isAccepted := func() bool { return p.gate.state().accepted >= position }
+	p.await(ctx, func() bool { return isAccepted() || !p.stream.isWorking() })
+	return isAccepted()
+}
+
+func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
+	err := p.commit(ctx, func(ctx context.Context) error { return p.cfg.Metadata.PutReplica(ctx, a.Record) })
+	if err != nil {
+		return err
+	}
+	holder := p.cfg.nameOf(a.Record.Holder)
+	switch a.Reason {
+	case protocol.ReasonFailure:
+		p.pauses.Inc()
+		p.cfg.Logger.Warn("the second copy of the message store is not current; new messages are on this node's disk only, "+
+			"or are refused if message_store.without_copy says so", "holder", holder, "reason", p.failure)
+	case protocol.ReasonCaughtUp:
+		p.cfg.Logger.Info("the second copy of the message store is current", "holder", holder)
+	}
+	return nil
+}
+
+// commit limits the wait for a change of the metadata, because the state machine may have something else to do by then.
+func (p *Primary) commit(ctx context.Context, propose func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, tickInterval)
+	defer cancel()
+	err := propose(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		p.Wake()
+	}
+	return err
+}

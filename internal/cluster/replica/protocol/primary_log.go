@@ -1,0 +1,214 @@
+package protocol
+
+import (
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// This file decides when a log begins, when the gate opens and closes, and what the record says.
+
+// maintainReplica is for a store that may be used.
+func (s *primaryStep) maintainReplica() {
+	isFollowed := s.log.isRecorded && s.log.id == s.v.Record.Log && s.v.Stream != StreamEnded
+	switch {
+	case !s.v.WantsReplica:
+		s.giveUpReplica()
+	case s.round.holder == 0:
+		s.ask(ChooseHolder{s.v.Record.Holder})
+	case isFollowed && s.log.holder == s.round.holder:
+		s.followLog()
+	default:
+		s.beginLog(s.round.holder)
+	}
+}
+
+// giveUpReplica returns to one copy.
+func (s *primaryStep) giveUpReplica() {
+	if !s.v.HasRecord {
+		s.stopLog()
+		s.detachGate()
+	} else if s.leaveLog() && s.v.IsCurrent {
+		s.proposal = proposedOther
+		s.ask(DropRecord{s.v.Record})
+	}
+}
+
+// continueLog begins a log that follows the last group of the previous process, so a holder that has the same group needs no
+// snapshot. A store that is neither sealed nor in step may have been repaired.
+func (s *primaryStep) continueLog() {
+	if at := s.opening.OpenedAt; at != 0 && (s.inStep.log != 0 || s.opening.IsSealed) {
+		s.log = ownLog{id: s.v.UnusedLog, holder: s.v.Record.Holder}
+		s.do(StartLog{Holder: s.log.holder, Log: s.log.id, After: at})
+	}
+}
+
+// beginLog replaces the log. The holder keeps its replica until it has the snapshot of the new log.
+func (s *primaryStep) beginLog(holder message.NodeID) {
+	if !s.leaveLog() {
+		return
+	}
+	record := s.v.Record
+	record.Holder, record.Log = holder, s.v.UnusedLog
+	if isContinued := !s.log.isRecorded && s.v.Stream != StreamEnded; isContinued && s.log.holder == holder {
+		record.Log = s.log.id
+	} else {
+		s.stopLog()
+	}
+	s.putRecord(record, ReasonNewLog)
+}
+
+func (s *primaryStep) stopLog() {
+	if s.log.id != 0 {
+		s.log = ownLog{}
+		s.do(StopLog{})
+	}
+}
+
+// followLog opens the gate when the holder fails, and closes it when the holder has caught up.
+func (s *primaryStep) followLog() {
+	if s.v.Stream == StreamFailing || s.v.IsLate {
+		s.round.task = taskInterrupt
+	}
+	switch {
+	case s.round.task == taskInterrupt:
+		s.interruptLog()
+	case s.gate == gateOpen:
+		s.catchUp()
+	case s.v.Accepted >= s.aloneUntil:
+		s.recordCurrent()
+	case s.round.wait == notAwaited:
+		s.ask(AwaitHolder{s.aloneUntil})
+	}
+}
+
+// interruptLog records Behind before the gate opens. In this order nobody takes the replica for exact after a batch was
+// answered without it.
+func (s *primaryStep) interruptLog() {
+	switch {
+	case !s.leaveLog():
+	case !s.v.Record.Behind:
+		s.putRecord(s.v.Record, ReasonFailure)
+	case s.proposal == committedBehind:
+		s.goAlone()
+	default: // an earlier proposal may still clear Behind
+		s.putRecord(s.v.Record, ReasonStillBehind)
+	}
+}
+
+// catchUp closes the gate when the holder is so close that batches can wait for it again.
+func (s *primaryStep) catchUp() {
+	switch {
+	case s.round.wait == notAwaited:
+		s.ask(AwaitHolder{s.v.Appended})
+	case s.round.wait == waitSucceeded && s.v.Stream == StreamWorking:
+		s.gate = gateClosed
+		s.ask(CloseGate{})
+	case !s.v.Record.Behind:
+		s.putRecord(s.v.Record, ReasonStillBehind)
+	}
+}
+
+// recordCurrent is called when the gate is closed, and the holder has the groups that were answered without it.
+func (s *primaryStep) recordCurrent() {
+	switch {
+	case s.inStep.log != s.log.id && !s.round.hasWriteFailed:
+		s.sentLog, s.inStep.isDeleted = s.log.id, false
+		s.ask(WriteInStep{s.log.id})
+	case s.v.Record.Behind:
+		s.putRecord(s.v.Record, ReasonCaughtUp)
+	case s.v.Record.MayGoAlone != s.v.MayGoAlone:
+		s.putRecord(s.v.Record, ReasonSettings)
+	}
+}
+
+// putRecord does nothing without a leader, because the record may be outdated then.
+func (s *primaryStep) putRecord(record state.Replica, reason Reason) {
+	if !s.v.IsCurrent {
+		return
+	}
+	record.Behind = reason != ReasonCaughtUp && reason != ReasonSettings
+	record.Store, record.Copied = uint64(s.v.Store.Store), uint64(s.v.Store.Copied)
+	record.MayGoAlone = s.v.MayGoAlone
+	s.proposal = proposedOther
+	s.ask(PutRecord{record, reason})
+}
+
+func (s *primaryStep) onBehindRecorded(put PutRecord) {
+	s.proposal, s.round.task = committedBehind, taskOpenGate
+	if put.Reason != ReasonNewLog {
+		return
+	}
+	if s.log.id == 0 {
+		s.do(StartLog{Holder: put.Record.Holder, Log: put.Record.Log, SentLog: s.sentLog})
+	}
+	s.log = ownLog{id: put.Record.Log, holder: put.Record.Holder, isRecorded: true}
+	if s.gate == gateDetached {
+		s.gate = gateOpen
+		s.do(AttachGate{})
+	}
+	s.do(SendLog{})
+}
+
+// leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
+// case the metadata has any takeover, and refuses Behind until this node has seen it.
+func (s *primaryStep) leaveLog() bool {
+	mustTellHolder := s.inStep.log != 0 && (s.v.MayGoAlone || s.v.Record.MayGoAlone)
+	hasStalled := s.v.Stalls != s.round.stalls || s.v.IsIsolated
+	switch {
+	case mustTellHolder && !s.round.hasLeft:
+		s.round.hasLeft, s.round.stalls = true, s.v.Stalls
+		s.ask(LeaveLog{s.v.Record.Holder, s.inStep.log})
+	case mustTellHolder && hasStalled: // the call may have failed because of this node, so it says nothing about the holder
+		return false
+	case s.v.MayGoAlone:
+		s.goAlone()
+	}
+	return !s.isWaiting
+}
+
+// goAlone opens the gate although the store has a replica.
+func (s *primaryStep) goAlone() {
+	if s.phase == PhaseConfirmed || s.writeAloneFile() {
+		s.openGate()
+	}
+}
+
+// openWithoutReplica opens the gate of a store for which the metadata has no record. Outdated metadata may get one later.
+func (s *primaryStep) openWithoutReplica() {
+	if s.phase != PhaseConfirmed && s.v.HasPeers {
+		s.writeAloneFile()
+	}
+	if !s.isWaiting {
+		s.openGate()
+	}
+}
+
+func (s *primaryStep) openGate() {
+	if s.deleteInStep() && s.gate == gateClosed {
+		s.gate = gateOpen
+		s.do(OpenGate{})
+	}
+}
+
+func (s *primaryStep) detachGate() {
+	if s.gate == gateOpen {
+		s.gate = gateDetached
+		s.do(DetachGate{})
+	}
+}
+
+// deleteInStep reports whether the file is gone. Otherwise it asks for that, once in a round.
+func (s *primaryStep) deleteInStep() bool {
+	if !s.inStep.isDeleted && !s.round.hasDeleteFailed {
+		s.ask(DeleteInStep{})
+	}
+	return s.inStep.isDeleted
+}
+
+// writeAloneFile reports whether the file exists. Otherwise it asks for it, once in a round.
+func (s *primaryStep) writeAloneFile() bool {
+	if !s.hasAloneFile && !s.round.hasWriteFailed {
+		s.ask(WriteAlone{})
+	}
+	return s.hasAloneFile
+}

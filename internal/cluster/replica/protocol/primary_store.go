@@ -1,0 +1,190 @@
+package protocol
+
+import (
+	"cmp"
+
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// This file decides whether a process may use its store, and replaces a store that it may not use.
+
+// checkStore reports whether the store may be used, and may replace the replica.
+func (s *primaryStep) checkStore() bool {
+	if s.v.HasRecord && !(s.compareStore() && s.checkTakeover()) {
+		return false
+	}
+	if s.phase == PhaseChecking {
+		s.phase = PhaseUnconfirmed
+		s.do(ReportChecked{})
+	}
+	isCompared := !s.v.HasRecord || s.comparedBy == s.v.Record.Holder
+	if s.phase == PhaseUnconfirmed && s.v.IsCurrent && isCompared {
+		s.confirmStore()
+	}
+	if !s.v.HasRecord {
+		s.openWithoutReplica()
+	}
+	return !s.isWaiting
+}
+
+func (s *primaryStep) confirmStore() {
+	s.phase = PhaseConfirmed
+	if s.hasAloneFile {
+		s.hasAloneFile = false
+		s.do(DeleteAlone{})
+	}
+}
+
+// compareStore asks each holder once. If the holder cannot be reached, only the metadata can show that the store is outdated, and
+// the node then waits for the holder.
+func (s *primaryStep) compareStore() (mayBeUsed bool) {
+	record := s.v.Record
+	switch {
+	case s.v.Stream == StreamRefused:
+		s.markOutdated()
+		s.replaceStore()
+		return false
+	case s.comparedBy == record.Holder || !s.v.CanAskHolder:
+		return true
+	case !s.round.isUnreachable:
+		s.ask(Compare{record.Holder})
+		return false
+	}
+	hasCopiedGroups := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
+	return record.Copied == 0 || hasCopiedGroups
+}
+
+func (s *primaryStep) onCompared(e Compared) {
+	former := s.v.Record.FormerHolder
+	switch {
+	case !e.IsAnswered:
+		s.round.isUnreachable = true
+	case IsOutdated(s.v.Store, e.Required):
+		s.markOutdated()
+	case former != 0 && s.round.agreed == 0 && !s.IsVerified(): // the new holder may have nothing to compare with yet
+		s.round.agreed = e.Holder
+		s.ask(Compare{former})
+	default:
+		s.comparedBy = cmp.Or(s.round.agreed, e.Holder)
+		s.round.agreed = 0
+	}
+}
+
+// IsOutdated reports whether Answer.Required shows that a store has lost messages. The lineage has to be read after the
+// answer, because the log may have overtaken the request.
+func IsOutdated(store msgstore.Lineage, required msgstore.Position) bool {
+	return store.Copied < required
+}
+
+// markOutdated distinguishes an earlier state of the same store, which has no messages of its own unless it has been used since
+// it was put back.
+func (s *primaryStep) markOutdated() {
+	mayHaveBeenUsed := s.hasAloneFile || s.phase == PhaseConfirmed
+	if mayHaveBeenUsed || s.v.Record.Store != uint64(s.v.Store.Store) {
+		s.withdraw(PhaseDiverged)
+	} else {
+		s.withdraw(PhaseOutdated)
+	}
+}
+
+func (s *primaryStep) withdraw(next Phase) {
+	s.phase, s.gate = next, gateClosed
+	s.do(Withdraw{IsSuperseded: next == PhaseSuperseded})
+	s.stopLog()
+}
+
+// replaceStore fetches the replica in place of an outdated store, unless the store has messages of its own.
+func (s *primaryStep) replaceStore() {
+	switch {
+	case !s.deleteInStep(): // the file describes the store that is lost
+	case s.phase == PhaseDiverged:
+		s.ask(InspectStore{})
+	default:
+		s.ask(FetchReplica{s.v.Record.Holder})
+	}
+}
+
+func (s *primaryStep) onInspected(e StoreInspected) {
+	if e.MayHaveMessages {
+		s.end(RefuseStore{})
+	} else {
+		s.phase = PhaseOutdated
+	}
+}
+
+func (s *primaryStep) onFetched(e Fetched) {
+	former := s.v.Record.FormerHolder
+	switch {
+	case s.phase == PhaseSuperseded:
+		s.onMatched(e)
+	case e.Result == FetchMissing && former != 0 && former != e.Holder:
+		s.ask(FetchReplica{former})
+	case e.Result == FetchMissing && s.v.CanAskHolder && s.v.Record.Holder != e.Holder && former == 0:
+		s.ask(FetchReplica{s.v.Record.Holder}) // the holder was removed, and the record has passed back to the former one
+	default: // without a replica, the next process continues with what the store has
+		s.end(ReplaceStore{e.IsExact})
+	}
+}
+
+func (s *primaryStep) end(last PrimaryAction) {
+	s.phase = PhaseEnded
+	s.do(last)
+}
+
+// checkTakeover reports whether this process may continue with its store, as far as the known takeovers show. Clients may have
+// repeated their unanswered requests on other nodes, so the store should have exactly those requests that the replica had.
+func (s *primaryStep) checkTakeover() bool {
+	t := s.reported
+	s.reported = Takeover{}
+	if record := s.v.Record; record.Fenced != 0 {
+		mirrored := Takeover{Log: record.Log, Position: msgstore.Position(record.Fenced)}
+		if t.Log == mirrored.Log {
+			mirrored.Number = t.Number
+		}
+		t = mirrored
+	}
+	if t.Log == 0 || t.Log == s.checked.Log {
+		return true
+	}
+	s.checked = t
+	s.do(AnnounceTakeover{t})
+	if !s.isSupersededBy(t) {
+		return true
+	}
+	s.withdraw(PhaseSuperseded)
+	s.ask(MatchReplica{Holder: s.v.Record.Holder, Takeover: t, IsUrgent: t.Log == s.sentLog})
+	return false
+}
+
+func (s *primaryStep) isSupersededBy(t Takeover) bool {
+	switch {
+	case t.Log != s.inStep.log && !s.precedes(t): // the store may have been alone
+		return false
+	case t.Position < max(s.v.Store.Copied, s.v.Accepted): // the holder has lost groups that it had confirmed
+		return false
+	}
+	// A process that has sent the log is past OpenedAt. It ends even without a tail, because repeated requests may be in its sockets.
+	return t.Position != s.opening.OpenedAt
+}
+
+// precedes reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder
+// that has just reported the takeover is sure to have the rest.
+func (s *primaryStep) precedes(t Takeover) bool {
+	isReported := s.v.Record.Fenced == 0 && s.v.Record.Log == t.Log
+	mayHaveBeenAlone := s.inStep.isDeleted || s.v.HasLegacyLevel
+	return isReported && !mayHaveBeenAlone && s.opening.Position < t.Position
+}
+
+// onMatched ends a superseded process. The next one compares the positions again, so it repeats a step that has failed here.
+func (s *primaryStep) onMatched(e Fetched) {
+	mustWait := e.Result == FetchUnreachable && !s.v.MayGoAlone
+	switch {
+	case e.Result == FetchComplete || s.checked.Log == s.sentLog: // connected clients must not wait for a long transfer
+		s.end(Reopen{})
+	case e.Result == FetchFailed || mustWait:
+		s.ask(MatchReplica{Holder: e.Holder, Takeover: s.checked})
+	default:
+		s.do(KeepStore{})
+		s.end(Reopen{})
+	}
+}
