@@ -181,7 +181,7 @@ func (s *holderStep) answerHold(req HoldRequested) {
 	switch {
 	case r.Condition == Unreadable:
 		s.do(Answer{Refusal: RefusedDisk})
-	case r.Copied > 0 && r.Store != req.Store:
+	case r.Condition == Intact && r.Store != req.Store: // the id of a store is on its disk before the first snapshot
 		s.do(Answer{Required: math.MaxUint64})
 	case req.Copied < r.Copied:
 		s.do(Answer{Required: r.Copied})

@@ -51,7 +51,8 @@ func (s *primaryStep) compareStore() (mayBeUsed bool) {
 		return false
 	}
 	hasCopiedGroups := record.Store == uint64(s.v.Store.Store) && record.Copied <= uint64(s.v.Store.Copied)
-	return record.Copied == 0 || hasCopiedGroups
+	wasNeverCurrent := record.Copied == 0 && record.Behind // a crash before its first group gives a store another id
+	return hasCopiedGroups || wasNeverCurrent
 }
 
 func (s *primaryStep) onCompared(e Compared) {
