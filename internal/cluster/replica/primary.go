@@ -144,7 +144,7 @@ func (p *Primary) Run(ctx context.Context) {
 
 // awaitEvent returns when another round is due. Most changes of the metadata concern sessions, and begin none.
 func (p *Primary) awaitEvent(ctx context.Context, linksChanged <-chan struct{}, before ownMetadata) {
-	tick := time.After(cadence.Until(tickInterval))
+	tick := cadence.After(ctx, tickInterval)
 	for {
 		metadataChanged := p.cfg.Metadata.Changes().Next()
 		if p.readMetadata() != before {
