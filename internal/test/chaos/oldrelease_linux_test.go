@@ -5,7 +5,9 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -23,15 +25,7 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 	old := findRelease(t, refusedRelease, *refusedBin)
 	ctx, r := t.Context(), formMixedRing(t, 1, old, old)
 	first, second := r.nodes[0], r.nodes[1]
-	loads := []*traffic{r.ownTraffic(true), r.ownTraffic(false)}
-	for _, f := range loads {
-		f.subscriber(ctx, first)
-		f.subscriber(ctx, second)
-		f.publishers(first)
-		f.send(ctx)
-		f.advance(ctx, 100)
-		f.stopSending()
-	}
+	loads := r.queueOnEachNode(ctx)
 
 	t.Log("an upgraded node does not start next to an old one, and can go back")
 	r.stopToInstall(first, clustertest.Bin())
@@ -44,7 +38,7 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 	t.Log("a join fails in both directions")
 	r.expectJoinsRefused(ctx, second)
 
-	t.Log("an old node that starts later is refused, and keeps its sessions")
+	t.Log("an old node that starts later is refused")
 	r.stopToInstall(first, clustertest.Bin())
 	r.stopToInstall(second, old)
 	r.start(ctx, first)
@@ -67,6 +61,45 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 		f.receive(ctx)
 		r.expectExact(f.finish(ctx))
 	}
+}
+
+// The metadata keeps its old level while a member never starts. The others serve its sessions from its second copy nevertheless.
+func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
+	old := findRelease(t, refusedRelease, *refusedBin)
+	ctx, r := t.Context(), formMixedRing(t, 1, old, old, old)
+	loads := r.queueOnEachNode(ctx)
+	r.awaitCopies(ctx)
+	for _, n := range slices.Backward(r.nodes) {
+		r.stopToInstall(n, clustertest.Bin())
+	}
+	var starting sync.WaitGroup
+	for _, n := range r.nodes[:2] {
+		starting.Go(func() {
+			if err := n.Start(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	starting.Wait()
+	for _, f := range loads {
+		f.receive(ctx)
+		r.expectExact(f.finish(ctx))
+	}
+}
+
+// queueOnEachNode leaves messages for an offline subscriber and for an offline member of a group on each node.
+func (r *ring) queueOnEachNode(ctx context.Context) []*traffic {
+	loads := []*traffic{r.ownTraffic(true), r.ownTraffic(false)}
+	for _, f := range loads {
+		for _, n := range r.nodes {
+			f.subscriber(ctx, n)
+		}
+		f.publishers(r.nodes[0])
+		f.send(ctx)
+		f.advance(ctx, 100)
+		f.stopSending()
+	}
+	return loads
 }
 
 // stopToInstall stops a node, whose next start uses the programs in bin.
