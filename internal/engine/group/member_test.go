@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // A reset takes the packet identifier from a job, but the member may have processed it [MQTT-4.8.2-4, MQTT-4.8.2-5].
@@ -47,5 +48,15 @@ func TestJobFromBeforeAWipeWaitsForItsGroup(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.cfg.Txns.Do(func(*txn.Tx) { r.cluster.hasEnded = false })
 		r.join("other").complete("job")
+	})
+}
+
+// A node of an old release did not settle its jobs when it stopped, so a dead letter could be a job that no member has seen.
+func TestJobForANodeOfAnOldReleaseIsDispatchedAgain(t *testing.T) {
+	withRig(t, func(r *rig) {
+		worker, job := r.join("other"), r.newDispatchedJob("ended")
+		job.Entry.To.Selector, job.Entry.InDoubt = msgstore.SelectByRun(legacyRun), true
+		r.offer(job, 2)
+		worker.complete("job")
 	})
 }
