@@ -137,7 +137,7 @@ type Broker struct {
 	settings      settingsBox
 	routing       atomic.Pointer[router.Settings]
 	onlineOnly    topicFilters
-	gate          gate
+	metaEvents    eventBuffer
 	settingsSync  settingsSync
 
 	isLoaded     atomic.Bool // Run has begun, so other nodes can be reached
@@ -382,10 +382,10 @@ func (b *Broker) openEngine() (err error) {
 	b.port.SetReceiver(b.router)
 	b.followSettings()
 	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
-	b.gate.router.Store(b.router)
+	b.metaEvents.router.Store(b.router)
 	b.users = newClusterUsers(b)
 	// The router sends a session's messages here once the cluster expects them.
 	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence}
-	b.gate.attach(append(observers, b.sys.Observers...)...)
+	b.metaEvents.attach(append(observers, b.sys.Observers...)...)
 	return nil
 }

@@ -146,7 +146,7 @@ func (b *Broker) openMetadata() error {
 		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
 			return b.port.Conn(ctx, node)
 		},
-		Observer: &b.gate, HasCommittedRetained: b.gate.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
+		Observer: &b.metaEvents, HasCommittedRetained: b.metaEvents.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
 		NetsplitGrace: b.cfg.Duration("netsplit_grace"), LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"), MayContinueAlone: b.servesAlone,
 		IsHeard:     func(node message.NodeID) bool { return b.port.IsHeard(node) },
 		IsLoading:   func() bool { return !b.isLoaded.Load() },

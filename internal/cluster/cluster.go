@@ -60,7 +60,7 @@ type Cluster struct {
 	sender            *handover.Sender   // hands over those of sessions that have moved
 	ending            handover.EndingSessions
 	mover             *mover
-	publishes         *publishGate
+	publishes         *publishPauser
 	replaced          *replacedConnections
 	unrecordedEnds    atomic.Int64        // connections whose end is being recorded in the metadata
 	reconciling       *semaphore.Weighted // held by reconcile
@@ -85,7 +85,7 @@ func New(cfg Config) *Cluster {
 		StoreID: cfg.StoreID, WasSealed: cfg.WasSealed, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
 	})
 	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: c.Failover, Losses: cfg.Losses, Clock: cfg.Clock})
-	c.publishes = &publishGate{node: c.node, sessions: cfg.Sessions}
+	c.publishes = &publishPauser{node: c.node, sessions: cfg.Sessions}
 	c.replaced = &replacedConnections{node: c.node}
 	c.initHandover()
 	c.initMembership()

@@ -105,9 +105,9 @@ type Sessions interface {
 	Disconnect(id message.SessionID, o session.DisconnectOptions) bool
 	// SetEpoch sets the epoch of a connected session that was registered again.
 	SetEpoch(id message.SessionID, e message.Epoch)
-	// HoldPublishes delays the PUBLISHes of clients while on is true; without all, only those that
+	// PausePublishes pauses the PUBLISHes of clients while on is true; without all, only those that
 	// allow_publish_during_netsplit would refuse.
-	HoldPublishes(on, all bool)
+	PausePublishes(on, all bool)
 	Each(fn func(session.Info) bool)
 }
 

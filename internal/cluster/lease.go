@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// publishGate pauses the PUBLISHes of clients while this node may lack subscriptions.
+// publishPauser pauses the PUBLISHes of clients while this node may lack subscriptions.
 //
 // A member answers a SUBSCRIBE once every member with a lease has applied it. An isolated member
 // loses its lease after a second, and detects a netsplit after netsplit_grace. Until then, and
@@ -19,13 +19,13 @@ import (
 // SUBACK. If only the process of the leader has ended, nothing is paused: the other members reach each
 // other, and no SUBSCRIBE is answered before the next leader has contacted them all. A voter that is merely
 // silent may be leading behind a cut.
-type publishGate struct {
+type publishPauser struct {
 	node     *local.Node
 	sessions Sessions
 	// isBehind reports that this node has not caught up since a netsplit or a join.
 	isBehind atomic.Bool
 
-	mu        sync.Mutex // held while Sessions.HoldPublishes is called; guards isMerging
+	mu        sync.Mutex // held while Sessions.PausePublishes is called; guards isMerging
 	isMerging bool       // the joined cluster does not have all sessions of this node yet
 }
 
@@ -39,70 +39,70 @@ const (
 // PauseForMerge pauses all PUBLISHes while this node joins another cluster, from before it belongs
 // to the cluster until the cluster has its durable sessions. Those sessions would miss the
 // messages otherwise.
-func (g *publishGate) PauseForMerge(isMerging bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.isMerging = isMerging
+func (p *publishPauser) PauseForMerge(isMerging bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isMerging = isMerging
 	if isMerging {
-		g.sessions.HoldPublishes(true, true)
+		p.sessions.PausePublishes(true, true)
 	} else {
-		g.isBehind.Store(true) // the next check of watchLease resumes them
+		p.isBehind.Store(true) // the next check of watchLease resumes them
 	}
 }
 
 // onQuorumChanged reports whether the node has found a leader, and has yet to catch up with it.
-func (g *publishGate) onQuorumChanged(hasQuorum bool) (isCatchingUp bool) {
+func (p *publishPauser) onQuorumChanged(hasQuorum bool) (isCatchingUp bool) {
 	if !hasQuorum {
-		g.isBehind.Store(true)
+		p.isBehind.Store(true)
 		return false
 	}
-	if !g.isBehind.Load() {
+	if !p.isBehind.Load() {
 		return false
 	}
-	g.sessions.HoldPublishes(true, false) // before the router accepts messages again
+	p.sessions.PausePublishes(true, false) // before the router accepts messages again
 	return true
 }
 
 // watchLease pauses and resumes the PUBLISHes until the node stops.
-func (g *publishGate) watchLease() {
-	defer g.sessions.HoldPublishes(false, false)
+func (p *publishPauser) watchLease() {
+	defer p.sessions.PausePublishes(false, false)
 	isPaused := false
 	for {
-		if isPaused || g.isBehind.Load() || !g.hasLease() {
-			g.mu.Lock()
-			isPaused = g.updateStale(isPaused)
-			if !g.isMerging {
-				g.sessions.HoldPublishes(isPaused, false)
+		if isPaused || p.isBehind.Load() || !p.hasLease() {
+			p.mu.Lock()
+			isPaused = p.updateStale(isPaused)
+			if !p.isMerging {
+				p.sessions.PausePublishes(isPaused, false)
 			}
-			g.mu.Unlock()
+			p.mu.Unlock()
 		}
 		wait := leaseTick
-		if !isPaused && g.node.Meta.HasLeaseFor(calmLeaseTick+2*leaseTick) { // what was granted holds even if the leader fails now
+		if !isPaused && p.node.Meta.HasLeaseFor(calmLeaseTick+2*leaseTick) { // what was granted holds even if the leader fails now
 			wait = calmLeaseTick
 		}
-		if !cadence.Sleep(g.node.Context(), wait) {
+		if !cadence.Sleep(p.node.Context(), wait) {
 			return
 		}
 	}
 }
 
 // hasLease reports whether the leader waits for this node at least until the next check.
-func (g *publishGate) hasLease() bool { return g.node.Meta.HasLeaseFor(2 * leaseTick) }
+func (p *publishPauser) hasLease() bool { return p.node.Meta.HasLeaseFor(2 * leaseTick) }
 
 // updateStale reports whether this node may lack subscriptions that other members have
 // acknowledged. Once stale, it stays so until it has a lease again.
-func (g *publishGate) updateStale(already bool) bool {
-	st := g.node.Meta.Status()
+func (p *publishPauser) updateStale(already bool) bool {
+	st := p.node.Meta.Status()
 	switch {
 	case !st.NetsplitSince.IsZero(): // allow_publish_during_netsplit decides as soon as the router has noticed
 		return already && time.Since(st.NetsplitSince) < leaseTick
-	case g.hasLease():
-		g.isBehind.Store(false)
+	case p.hasLease():
+		p.isBehind.Store(false)
 		return false
 	}
-	isReached := func(id message.NodeID) bool { return !g.node.Port.IsSilent(id) }
+	isReached := func(id message.NodeID) bool { return !p.node.Port.IsSilent(id) }
 	mayLeadUnseen := func(id message.NodeID) bool {
-		return id != g.node.Self && !isReached(id) && !g.node.Port.IsRefusing(id)
+		return id != p.node.Self && !isReached(id) && !p.node.Port.IsRefusing(id)
 	}
-	return already || g.isBehind.Load() || !g.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
+	return already || p.isBehind.Load() || !p.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

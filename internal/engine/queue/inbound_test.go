@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-func TestDoubtfulIdentifier(t *testing.T) {
+func TestIdentifierThatMayBeReleased(t *testing.T) {
 	for name, tc := range map[string]struct {
 		record        inboundMessage
 		dup, isReused bool

@@ -73,8 +73,8 @@ func (r *rig) reopen(o OpenRequest) *Queue {
 	return q
 }
 
-// pullSettled returns the next packet, unless there is none even after the disk has answered. It needs a bubble.
-func pullSettled(a *Attachment) []Out {
+// pullAfterDisk returns the next packet, unless there is none even after the disk has answered. It needs a bubble.
+func pullAfterDisk(a *Attachment) []Out {
 	if out := a.Pull(nil, 1); len(out) > 0 {
 		return out
 	}
@@ -91,7 +91,7 @@ type receiver struct {
 // take handles up to n packets. It does not answer the last one.
 func (c *receiver) take(r *rig, a *Attachment, n int) {
 	for ; n > 0; n-- {
-		out := pullSettled(a)
+		out := pullAfterDisk(a)
 		if len(out) == 0 {
 			return
 		}
@@ -254,7 +254,7 @@ func TestExportAndMergeFailUntilTheyAreDurable(t *testing.T) {
 }
 
 // The missing node has owned the session until the registration with the stamp 20.
-func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
+func TestEntriesInDoubtWaitForTheMissingSource(t *testing.T) {
 	stay := func(stamp uint64) OpenRequest { return OpenRequest{SourcesUntil: 20, Stamp: stamp, WillFetch: true} }
 	offerInDoubt := func(r *rig) {
 		for n := range 2 {
@@ -287,8 +287,8 @@ func TestDoubtfulEntriesWaitForTheMissingSource(t *testing.T) {
 	}
 }
 
-// An entry carries its stamp, so neither a restart nor a move makes it doubtful.
-func TestEntryOfALaterStayIsNeverDoubtful(t *testing.T) {
+// An entry carries its stamp, so neither a restart nor a move puts it in doubt.
+func TestEntryOfALaterStayIsNeverInDoubt(t *testing.T) {
 	withTwoNodes(t, func(_ *testing.T, one, two *rig) {
 		one.reopen(OpenRequest{Stamp: 5})
 		one.offer(1)
@@ -304,7 +304,7 @@ func TestEntryOfALaterStayIsNeverDoubtful(t *testing.T) {
 	})
 }
 
-func TestFurtherConnectionGetsDoubtfulEntriesInTheEnd(t *testing.T) {
+func TestFurtherConnectionGetsEntriesInDoubtInTheEnd(t *testing.T) {
 	withTwoNodes(t, func(_ *testing.T, r, _ *rig) {
 		r.mode = Fanout
 		a, b := r.connect(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true}), r.connect(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true})
@@ -421,7 +421,7 @@ func TestOutdatedVersionNeedsNoRelease(t *testing.T) {
 		b := two.connect(OpenRequest{})
 		c.take(two, b, 99)
 		two.mergeFrom(one)
-		if out := pullSettled(b); len(out) > 0 {
+		if out := pullAfterDisk(b); len(out) > 0 {
 			t.Errorf("the client gets %+v", out)
 		}
 	})
@@ -444,7 +444,7 @@ func TestReturningSessionKnowsItsMessagesInFlight(t *testing.T) {
 		one.connect(OpenRequest{})
 		b := two.connect(OpenRequest{})
 		two.offer(1)
-		sent := pullSettled(b)[0]
+		sent := pullAfterDisk(b)[0]
 		q := one.reopen(OpenRequest{IsReturning: true})
 		one.mergeFrom(two)
 		a, err := q.Attach(newConsumer())
@@ -642,7 +642,7 @@ func TestMergeKeepsAJobBound(t *testing.T) {
 			r.must(r.enqueue(d))
 		}
 		a := one.connect(OpenRequest{})
-		one.same([]string{"1"}, payloadsOf(pullSettled(a)))
+		one.same([]string{"1"}, payloadsOf(pullAfterDisk(a)))
 		detachDurable(a)
 		one.must(a.q.BeginReset())
 		two.mergeFrom(one)

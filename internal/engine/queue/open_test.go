@@ -35,7 +35,7 @@ func TestNewQueueOfAReturningSessionDoubtsNothing(t *testing.T) {
 		returning := OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true, IsReturning: true}
 		one.reopen(returning)
 		one.offer(1)
-		if out := pullSettled(one.connect(returning)); len(out) != 1 {
+		if out := pullAfterDisk(one.connect(returning)); len(out) != 1 {
 			t.Errorf("got %d packets", len(out))
 		}
 	})

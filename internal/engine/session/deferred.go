@@ -236,10 +236,10 @@ type publishPause struct {
 	all   bool // includes clients that may publish without quorum
 }
 
-// HoldPublishes pauses the PUBLISHes of clients, or ends the pause. The cluster calls it while this node may
+// PausePublishes pauses the PUBLISHes of clients, or ends the pause. The cluster calls it while this node may
 // lack subscriptions that other nodes have acknowledged. Without all, clients that may publish
 // without quorum are exempt.
-func (m *Manager) HoldPublishes(on, all bool) {
+func (m *Manager) PausePublishes(on, all bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := m.publishPause.Load()

@@ -51,18 +51,18 @@ func text(topic string, qos byte, id uint16, payload string) *packet.Publish {
 	return &packet.Publish{Topic: topic, QoS: qos, PacketID: id, Payload: []byte(payload)}
 }
 
-// TestAcksPassWaitingPublish: while a PUBLISH waits for a SUBSCRIBE or for HoldPublishes, PINGREQ is
+// TestAcksPassWaitingPublish: while a PUBLISH waits for a SUBSCRIBE or for PausePublishes, PINGREQ is
 // answered and acknowledgements make room in the in-flight window.
 func TestAcksPassWaitingPublish(t *testing.T) {
-	for _, held := range []bool{false, true} {
+	for _, paused := range []bool{false, true} {
 		for _, version := range []byte{packet.V311, packet.V5} {
-			t.Run(fmt.Sprintf("held=%v/%d", held, version), func(t *testing.T) {
+			t.Run(fmt.Sprintf("paused=%v/%d", paused, version), func(t *testing.T) {
 				bubble(t, func(s *Settings) { s.MaxInflight = 1 }, func(n *node) {
 					c := n.join(version, &packet.Connect{ClientID: "c", CleanStart: true, KeepAlive: 10, ReceiveMaximum: 1})
 					c.subscribe("in", 2)
 					n.router.delay = time.Minute
-					if held {
-						n.m.HoldPublishes(true, true)
+					if paused {
+						n.m.PausePublishes(true, true)
 					} else {
 						c.send(subscribeTo("more"))
 					}
@@ -88,10 +88,10 @@ func TestAcksPassWaitingPublish(t *testing.T) {
 							t.Errorf("%v came before the PUBLISH could be handled", got)
 						}
 					}
-					n.m.HoldPublishes(false, false)
+					n.m.PausePublishes(false, false)
 					time.Sleep(10 * time.Second)
 					want := []string{"PUBREC 7", "PUBACK 8", "PUBCOMP 7"}
-					if !held {
+					if !paused {
 						want = append([]string{"*packet.Suback"}, want...)
 					}
 					if d := cmp.Diff(want, kinds(c.settled())); d != "" {

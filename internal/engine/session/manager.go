@@ -158,7 +158,7 @@ type Manager struct {
 	requestRates userRates // max_message_rate of clients without a connection
 
 	lines        lines
-	publishPause atomic.Pointer[publishPause] // nil while clients may publish, see HoldPublishes; mu serializes changes
+	publishPause atomic.Pointer[publishPause] // nil while clients may publish, see PausePublishes; mu serializes changes
 
 	// Observation by operators.
 	tracer        atomic.Pointer[Tracer]

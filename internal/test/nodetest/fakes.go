@@ -57,8 +57,8 @@ func (f *Sessions) CloseAll(context.Context, packet.Reason, string) error { retu
 // PublishWill drops the will.
 func (f *Sessions) PublishWill(_ message.SessionID, _ queue.Will, done func(error)) { done(nil) }
 
-// HoldPublishes does nothing.
-func (f *Sessions) HoldPublishes(bool, bool) {}
+// PausePublishes does nothing.
+func (f *Sessions) PausePublishes(bool, bool) {}
 
 // Connections returns Lingering.
 func (f *Sessions) Connections() int { return int(f.Lingering.Load()) }
