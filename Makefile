@@ -47,7 +47,8 @@ test-short: ## Run the unit tests and a few simulation seeds; needs no root and 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
 	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off -ldflags=-w $(RACE_FLAGS) $(or $(RACE),./...)
 
-lint: ## Run the linters, including go vet
+lint: ## Run the linters, including go vet and the check for plain conditions
+	$(GO) run ./scripts/plain internal/engine internal/cluster
 	lint=$(LINT) && for m in $(MODULES); do (cd $$m && "$$lint" run) || exit 1; done
 
 fmt: ## Format the source code
