@@ -206,7 +206,7 @@ func TestNewSessionOnAnotherNodeDoesNotRepeatAJob(t *testing.T) {
 		c.Net.SetDelay(20 * time.Millisecond)
 		queues := home.Parts().Queues
 		go func() {
-			for {
+			for c.T.Context().Err() == nil {
 				if q, _ := queues.Info(message.SessionID{ClientID: "worker"}); q.Pending+q.Inflight > 0 {
 					dispatcher.FailStore(0, 100)
 					return
