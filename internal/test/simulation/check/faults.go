@@ -42,6 +42,13 @@ func (t trouble) separates(a, b string) bool {
 	return a != b && (crosses(a, b) || crosses(b, a))
 }
 
+// blocks reports whether the trouble is certain to separate two nodes. They still talk during an operator's action, and on a network
+// that is slow for all.
+func (t trouble) blocks(a, b string) bool {
+	isTotal := t.Has(record.Cut) || isCrash(t.Fault)
+	return isTotal && t.hits(a) != t.hits(b) && t.separates(a, b)
+}
+
 // listTroubles counts a bad disk only while operations fail, and a tiny timeout only when it has expired.
 func (k *checker) listTroubles() (all []trouble) {
 	add := func(f record.Fault) {
@@ -126,11 +133,14 @@ func (k *checker) wasStopped(node string, from, to record.Time) bool {
 	})
 }
 
+func isCrash(f record.Fault) bool {
+	return f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout"}, f.Kind)
+}
+
 // findCrash returns the time at which a node next ended abruptly, or record.Never.
 func findCrash(r *record.Run, node string, after record.Time) record.Time {
 	for _, f := range r.Faults {
-		isCrash := f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout"}, f.Kind)
-		if f.From > after && isCrash && slices.Contains(f.Nodes, node) {
+		if f.From > after && isCrash(f) && slices.Contains(f.Nodes, node) {
 			return f.From
 		}
 	}

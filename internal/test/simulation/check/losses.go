@@ -60,7 +60,7 @@ func (k *checker) mayHaveConfirmed(s step, former string, until record.Time) boo
 	goesAlone := k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, s.node, s.at, until)
 	isDurable := goesAlone || k.findAloneSince(s.node, until) > s.at
 	return isDurable && !k.hasTrouble(s.at, s.at, func(t trouble) bool {
-		return former != s.node && t.separates(s.node, former) && t.isInForce(s.at) && t.isInForce(until)
+		return t.blocks(s.node, former) && t.isInForce(s.at) && t.isInForce(until)
 	})
 }
 

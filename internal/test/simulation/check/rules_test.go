@@ -39,6 +39,12 @@ func listLossExamples() []example {
 				s.pub.Messages[9].Attempts[0].Node = "n3"
 			},
 			func(s story) { s.Faults = s.Faults[:2] }},
+		{"lost/destroyed", // n1 is down, so it still has the version that n2 could not confirm
+			func(s story) {
+				s.lose("m9").lackCopy("n2", 0).disturb("n1", record.Down).disturb("n2", lostDisk...)
+				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "new-addresses", 100*sec, 105*sec
+			},
+			func(s story) { s.Faults[0].Kind = "kill" }},
 		{"lost/bound-job",
 			func(s story) { s.interruptWorker().disturb("n2", record.Down) },
 			func(s story) { s.Faults = nil; s.disturb("n2") }},
