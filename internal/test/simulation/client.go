@@ -115,7 +115,7 @@ func (cl *Client) TakeOver(n *Node) (present bool, err error) {
 func (cl *Client) Abort(n *Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), cl.Timeout)
 	defer cancel()
-	conn, err := n.dialAsClient(ctx)
+	conn, err := n.dialAsClient(ctx, cl.ID)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (cl *Client) packet() *packet.Connect {
 func (cl *Client) connect(n *Node) (present bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cl.Timeout)
 	defer cancel()
-	conn, err := n.dialAsClient(ctx)
+	conn, err := n.dialAsClient(ctx, cl.ID)
 	if err != nil {
 		return false, err
 	}

@@ -26,6 +26,7 @@ const window = 4 << 20
 type pipe struct {
 	net      *Network
 	from, to *endpoint
+	delays   *generator
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced on each change
 	segments []segment
@@ -42,8 +43,8 @@ type segment struct {
 	at   time.Time
 }
 
-func newPipe(n *Network, from, to *endpoint) *pipe {
-	return &pipe{net: n, from: from, to: to, changed: make(chan struct{})}
+func newPipe(n *Network, name string, from, to *endpoint) *pipe {
+	return &pipe{net: n, from: from, to: to, delays: n.schedule.newGenerator(name), changed: make(chan struct{})}
 }
 
 // signal wakes all waiting goroutines. p.mu is held.
@@ -83,7 +84,7 @@ func (p *pipe) write(b []byte, closed <-chan struct{}, d *deadline) (n int, torn
 			return len(b), false, nil
 		case p.tear && len(b) > 1:
 			p.tear = false
-			n = 1 + p.net.number(len(b)-1)
+			n = 1 + p.delays.number(len(b)-1)
 			p.put(b[:n])
 			p.mu.Unlock()
 			return n, true, ErrReset
@@ -106,7 +107,7 @@ func (p *pipe) write(b []byte, closed <-chan struct{}, d *deadline) (n int, torn
 
 // put appends a segment; the caller holds mu.
 func (p *pipe) put(b []byte) {
-	at := time.Now().Add(p.net.latency(p.from, p.to))
+	at := time.Now().Add(p.net.latency(p.delays, p.from, p.to))
 	if at.Before(p.last) {
 		at = p.last
 	}
@@ -210,8 +211,8 @@ type Conn struct {
 }
 
 // pair makes the two ends of a connection.
-func (n *Network) pair(from, to *endpoint, local, remote net.Addr) (*Conn, *Conn) {
-	there, back := newPipe(n, from, to), newPipe(n, to, from)
+func (n *Network) pair(name string, from, to *endpoint, local, remote net.Addr) (*Conn, *Conn) {
+	there, back := newPipe(n, name+" there", from, to), newPipe(n, name+" back", to, from)
 	a := &Conn{in: back, out: there, local: local, remote: remote, closed: make(chan struct{})}
 	b := &Conn{in: there, out: back, local: remote, remote: local, closed: make(chan struct{})}
 	a.rd.init()

@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 )
 
@@ -35,6 +36,11 @@ type Disk struct {
 
 // defects are the faults of a disk. They outlast a crash of its host.
 type defects struct {
+	// schedule decides which operations are slow or fail. name identifies the disk there.
+	schedule *schedule
+	name     string
+	syncTime time.Duration // see Options.SyncTime
+
 	full atomic.Bool
 	// badReads and badWrites are the percentages of the message store's reads and writes that fail. The
 	// metadata is spared: Raft panics if it cannot read its log, which would end the whole test.
@@ -46,13 +52,33 @@ type defects struct {
 	hang      atomic.Pointer[hang]
 }
 
-// NewDisk makes an empty disk.
-func NewDisk() *Disk { return newDisk(vfs.NewCrashableMem(), new(defects)) }
-
 func newDisk(mem *vfs.MemFS, defects *defects) *Disk {
 	d := &Disk{mem: mem, defects: defects}
-	d.fs = faultfs.Wrap(shortPadding{mem}, d.inject)
+	d.fs = slowSyncs{faultfs.Wrap(shortPadding{mem}, d.inject), defects}
 	return d
+}
+
+// slowSyncs is a pebbledb.SlowFS.
+type slowSyncs struct {
+	vfs.FS
+	defects *defects
+}
+
+var _ pebbledb.SlowFS = slowSyncs{}
+
+// Delay takes up to half of the sync time. One delay in a hundred is ten times as long, so that a disk is overtaken by several
+// exchanges over the network.
+func (fs slowSyncs) Delay(dir string) {
+	d := fs.defects
+	if d.syncTime == 0 {
+		return
+	}
+	g := d.schedule.find(d.name + dir)
+	delay := g.duration(d.syncTime / 2)
+	if g.number(100) == 0 {
+		delay *= 10
+	}
+	time.Sleep(delay)
 }
 
 // shortPadding shortens the zeros with which pebbledb extends a log in advance. Each sync in memory copies the whole
@@ -98,7 +124,10 @@ func (d *Disk) inject(op errorfs.Op) error {
 
 // failSometimes returns an I/O error for a percentage of the operations on the message store.
 func (d *Disk) failSometimes(path string, percent int32) error {
-	if percent == 0 || d.defects.suspended.Load() || !strings.HasPrefix(path, dataDir+"/messages") || rand.Int32N(100) >= percent {
+	if percent == 0 || d.defects.suspended.Load() || !strings.HasPrefix(path, dataDir+"/messages") {
+		return nil
+	}
+	if d.defects.schedule.find(d.defects.name).number(100) >= int(percent) {
 		return nil
 	}
 	d.defects.hasFailed.Store(true)

@@ -27,9 +27,7 @@ func (n *Node) crash(how string, power bool) {
 	// Nothing leaves the process from here on. Its connections end only after the disk is copied, or it could store its
 	// reaction to that, such as the wills of its clients.
 	n.host.dead.Store(true)
-	n.c.rngMu.Lock()
-	rng := rand.New(rand.NewPCG(n.c.rng.Uint64(), 0))
-	n.c.rngMu.Unlock()
+	rng := rand.New(rand.NewPCG(n.c.Net.schedule.find("crash of "+n.Name).bits(), 0))
 	if power {
 		n.disk = n.disk.AfterPowerLoss(rng)
 	} else {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -16,8 +15,10 @@ import (
 // arrives late, and data for an unreachable host waits until it is reachable or the connection
 // ends.
 type Network struct {
+	schedule *schedule
+
 	mu        sync.Mutex
-	rng       *rand.Rand
+	opened    map[string]int // number of connections so far, by route
 	listeners map[string]*socket
 	hosts     map[string]string // by the addresses on which they have ever listened
 	conns     map[*Conn]*Conn   // each end to the other
@@ -43,28 +44,21 @@ type endpoint struct {
 // NewNetwork returns a network with delays that depend on the seed.
 func NewNetwork(seed uint64) *Network {
 	return &Network{
-		rng: rand.New(rand.NewPCG(seed, 1)), listeners: map[string]*socket{}, hosts: map[string]string{}, conns: map[*Conn]*Conn{},
+		schedule: newSchedule(seed), opened: map[string]int{}, listeners: map[string]*socket{}, hosts: map[string]string{}, conns: map[*Conn]*Conn{},
 		cut: map[direction]int{}, changed: make(chan struct{}), slow: time.Millisecond, port: 50000,
 	}
 }
 
-// number draws from 0 to n-1.
-func (n *Network) number(most int) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.rng.IntN(most)
-}
-
 // latency draws how long a segment takes. Some are lost and sent again.
 // Segments of different connections overtake each other.
-func (n *Network) latency(from, to *endpoint) time.Duration {
+func (n *Network) latency(g *generator, from, to *endpoint) time.Duration {
 	if from.host == to.host {
 		return 0
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := 50*time.Microsecond + time.Duration(n.rng.Int64N(int64(n.slow)))
-	if n.rng.IntN(100) < n.lossy {
+	d := 50*time.Microsecond + g.duration(n.slow)
+	if g.number(100) < n.lossy {
 		d += 200*time.Millisecond + n.slow
 	}
 	return d
@@ -133,7 +127,7 @@ func (n *Network) reopen(selected func(direction) bool) {
 	n.changed = make(chan struct{})
 	n.mu.Unlock()
 	for _, p := range pipes {
-		p.healed(time.Duration(n.number(200)) * time.Millisecond)
+		p.healed(time.Duration(p.delays.number(200)) * time.Millisecond)
 	}
 }
 
@@ -297,8 +291,9 @@ func (l *socket) Close() error {
 // Addr implements net.Listener.
 func (l *socket) Addr() net.Addr { return l.addr }
 
-// dial connects a host to an address. It waits while packets do not pass.
-func (n *Network) dial(ctx context.Context, e *endpoint, address string) (*Conn, error) {
+// dial connects a host to an address. It waits while packets do not pass. The name of the caller selects the connection's delays.
+func (n *Network) dial(ctx context.Context, e *endpoint, caller, address string) (*Conn, error) {
+	route := caller + " to " + address
 	refuse := func(err error) (*Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
@@ -314,14 +309,15 @@ func (n *Network) dial(ctx context.Context, e *endpoint, address string) (*Conn,
 			return refuse(ErrRefused)
 		}
 		if !blocked {
-			timer := time.NewTimer(n.latency(e, l.host) + n.latency(l.host, e))
+			delays := n.schedule.find(route)
+			timer := time.NewTimer(n.latency(delays, e, l.host) + n.latency(delays, l.host, e))
 			select {
 			case <-timer.C:
 			case <-ctx.Done():
 				timer.Stop()
 				return refuse(ctx.Err())
 			}
-			return n.connect(e, l)
+			return n.connect(e, l, route)
 		}
 		select {
 		case <-changed:
@@ -331,14 +327,15 @@ func (n *Network) dial(ctx context.Context, e *endpoint, address string) (*Conn,
 	}
 }
 
-func (n *Network) connect(e *endpoint, l *socket) (*Conn, error) {
+func (n *Network) connect(e *endpoint, l *socket, route string) (*Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if e.dead.Load() || n.listeners[l.addr.String()] != l {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
 	}
 	n.port++
-	a, b := n.pair(e, l.host, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.port}, l.addr)
+	n.opened[route]++
+	a, b := n.pair(fmt.Sprint(route, " #", n.opened[route]), e, l.host, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: n.port}, l.addr)
 	select {
 	case l.queue <- b:
 	default:

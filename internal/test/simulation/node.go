@@ -12,6 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -36,6 +39,8 @@ type Node struct {
 
 	c       *Cluster
 	number  int
+	starts  int
+	offset  cadence.Offset
 	disk    *Disk
 	defects *defects
 	host    *endpoint
@@ -58,8 +63,13 @@ type process struct {
 }
 
 func (c *Cluster) node(number int) *Node {
-	disk := NewDisk()
-	return &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds, c: c, number: number, disk: disk, defects: disk.defects}
+	n := &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds, c: c, number: number}
+	n.defects = &defects{schedule: c.Net.schedule, name: "disk of " + n.Name, syncTime: c.o.SyncTime}
+	n.disk = newDisk(vfs.NewCrashableMem(), n.defects)
+	if c.o.ShiftsTasks {
+		n.offset = cadence.Offset(c.Net.schedule.find("offset of " + n.Name).duration(time.Second))
+	}
+	return n
 }
 
 // address is where clients connect, port where other nodes do.
@@ -70,9 +80,9 @@ func (n *Node) port() string {
 }
 
 // dialAsClient opens a connection to the node's MQTT listener.
-func (n *Node) dialAsClient(ctx context.Context) (*Conn, error) {
+func (n *Node) dialAsClient(ctx context.Context, clientID string) (*Conn, error) {
 	if !n.shutOut.Load() {
-		conn, err := n.c.Net.dial(ctx, n.c.clients, n.address())
+		conn, err := n.c.Net.dial(ctx, n.c.clients, "client "+clientID, n.address())
 		if err != nil || !n.shutOut.Load() { // a partition may have delayed the connection for long
 			return conn, err
 		}
@@ -107,6 +117,8 @@ func (n *Node) config() (*config.Config, error) {
 
 // system returns the environment for the node's broker.
 func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
+	n.starts++
+	caller := fmt.Sprint(n.Name, " after start ", n.starts)
 	listen := func(_, address string) (net.Listener, error) { return n.c.Net.listen(host, address) }
 	return &broker.System{
 		Disk:    disk,
@@ -118,12 +130,14 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
-			conn, err := n.c.Net.dial(ctx, host, address)
+			conn, err := n.c.Net.dial(ctx, host, caller, address)
 			if err != nil {
 				return nil, err
 			}
 			return conn, nil
 		},
+		Offset:    n.offset,
+		DrawID:    n.c.Net.schedule.newGenerator("id of " + caller).bits,
 		Secret:    func(string) peer.Secret { return secret() },
 		WallClock: func() time.Time { return time.Now().Add(time.Duration(n.clockAhead.Load())) },
 	}

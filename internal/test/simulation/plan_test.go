@@ -127,6 +127,7 @@ type plan struct {
 	nodes           int
 	settings        map[string]string
 	delay           time.Duration // the longest that a segment ordinarily takes
+	syncTime        time.Duration // as in simulation.Options
 	faults, actions []step
 	// badStarts: some starts of brokers meet a disk with I/O errors.
 	badStarts bool
@@ -166,6 +167,8 @@ func drawCluster(rng *rand.Rand, seed uint64, isPair bool) plan {
 		seed: seed, nodes: 3, isPair: isPair, settings: map[string]string{"shutdown_timeout": usualShutdownTimeout},
 		delay: pick(rng, time.Millisecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond),
 	}
+	// A generator of its own leaves the other choices of the seed as they are.
+	p.syncTime = pick(rand.New(rand.NewPCG(seed, 94)), 200*time.Microsecond, time.Millisecond, time.Millisecond, 5*time.Millisecond)
 	if isPair {
 		p.nodes = 2
 		maps.Copy(p.settings, pairSettings)
@@ -211,6 +214,7 @@ func (p *plan) drawUnusualCluster(rng *rand.Rand) {
 func (p *plan) keepTimeRunning() {
 	if p.isSet("message_store.max_pending_bytes", "1") {
 		p.settings["message_store.copies"] = "1"
+		p.syncTime = 0
 	}
 }
 

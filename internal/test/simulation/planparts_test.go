@@ -9,8 +9,11 @@ import (
 
 // This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
 
-// partBadStarts is the name of plan.badStarts.
-const partBadStarts = "bad-starts"
+// The names of plan.badStarts and plan.syncTime.
+const (
+	partBadStarts = "bad-starts"
+	partSlowSyncs = "slow-syncs"
+)
 
 // name identifies a step within its plan, for example kill@4.844s.
 func (s step) name() string { return fmt.Sprintf("%s@%v", s.kind, s.at) }
@@ -32,6 +35,9 @@ func (p *plan) listParts() [][]string {
 	if p.badStarts {
 		rest = append(rest, partBadStarts)
 	}
+	if p.syncTime > 0 {
+		rest = append(rest, partSlowSyncs)
+	}
 	return [][]string{faults, actions, rest, settings}
 }
 
@@ -43,6 +49,9 @@ func (p *plan) without(names []string) *plan {
 	rest.faults = slices.DeleteFunc(slices.Clone(p.faults), isRemoved)
 	rest.actions = slices.DeleteFunc(slices.Clone(p.actions), isRemoved)
 	rest.badStarts = p.badStarts && !isNamed(partBadStarts) && !isNamed(string(faultBadDisk))
+	if isNamed(partSlowSyncs) {
+		rest.syncTime = 0
+	}
 	rest.settings = map[string]string{"shutdown_timeout": usualShutdownTimeout}
 	for key, value := range p.settings {
 		if !isNamed(key) {
@@ -56,7 +65,7 @@ func (p *plan) without(names []string) *plan {
 // describe prints the plan, with one line for each step.
 func (p *plan) describe() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d nodes, network delay up to %v, bad starts: %v\nsettings: %v\n", p.nodes, p.delay, p.badStarts, p.settings)
+	fmt.Fprintf(&b, "%d nodes, network delay up to %v, syncs up to %v, bad starts: %v\nsettings: %v\n", p.nodes, p.delay, p.syncTime, p.badStarts, p.settings)
 	for _, s := range slices.Concat(p.faults, p.actions) {
 		node := fmt.Sprint("n", s.node+1)
 		if s.node == theLeader {

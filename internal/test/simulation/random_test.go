@@ -146,7 +146,7 @@ func runPlan(t *testing.T, p *plan) *record.Run {
 			w := newWorkload(simulation.New(t, simulation.Options{
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
-				PadsPayloads: p.seed%3 == 0,
+				PadsPayloads: p.seed%3 == 0, SyncTime: p.syncTime, ShiftsTasks: true,
 			}), *p)
 			w.run()
 			r = w.finish()

@@ -2,7 +2,7 @@
 // as in the program, on disks and a network in memory with faults. Everything runs in one bubble of
 // testing/synctest, so minutes pass in milliseconds, without real disks or sockets.
 //
-// A seed fixes the workload and the faults, but not the order of goroutines: the same seed finds
+// A seed fixes the workload, the faults and the delays, but not the order of goroutines: the same seed finds
 // the same defect often, not always. So a failure prints the seed and the events.
 package simulation
 
@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -32,6 +31,10 @@ type Options struct {
 	// Loss is the percentage of segments that arrive 200 ms late. A scripted test leaves it at 0, because a
 	// late segment changes the order of its steps by chance.
 	Loss int
+	// SyncTime is the longest time that a synced write to a database ordinarily takes; 0 for no time.
+	SyncTime time.Duration
+	// ShiftsTasks gives the periodic tasks of each node an offset of up to a second.
+	ShiftsTasks bool
 	// Apart leaves the nodes clusters of one each.
 	Apart bool
 	// Seeds gives the nodes cluster.seeds with all of them; the test starts them.
@@ -55,8 +58,6 @@ type Cluster struct {
 	History *History
 	Nodes   []*Node
 	o       Options
-	rng     *rand.Rand
-	rngMu   sync.Mutex
 	clients *endpoint
 	mu      sync.Mutex
 	open    map[*Conn]bool // clients' connections
@@ -78,7 +79,7 @@ func New(t *testing.T, o Options) *Cluster {
 	}
 	o.LeaveTimeout = cmp.Or(o.LeaveTimeout, time.Second)
 	c := &Cluster{
-		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o, rng: rand.New(rand.NewPCG(o.Seed, 2)),
+		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o,
 		clients: &endpoint{host: "client"}, open: map[*Conn]bool{}, lost: map[Lost]int{},
 	}
 	c.Net.SetLoss(o.Loss)
@@ -137,11 +138,7 @@ func (c *Cluster) end() {
 }
 
 // Number draws from 0 to n-1.
-func (c *Cluster) Number(n int) int {
-	c.rngMu.Lock()
-	defer c.rngMu.Unlock()
-	return c.rng.IntN(n)
-}
+func (c *Cluster) Number(n int) int { return c.Net.schedule.find("test").number(n) }
 
 // patience bounds a wait, in virtual time.
 const patience = 2 * time.Minute

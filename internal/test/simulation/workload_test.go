@@ -170,6 +170,8 @@ func (w *workload) addGroup(rng *rand.Rand) {
 
 // run subscribes, lets clients and faults run, and then lets every client reconnect.
 func (w *workload) run() {
+	// The time that the cluster takes to form differs between repeats. It must not shift the clients against the delays and the tasks.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	w.c.Net.SetDelay(w.plan.delay)
 	w.addClients()
 	w.connectAll()
