@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/check"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -125,9 +127,19 @@ func formatCommand(test, countFlag string, seed uint64, without []string) string
 	return command
 }
 
-// stallLimit is the real time after which a seed counts as hung. Virtual time stands still in a deadlock
-// or a busy loop, so no timeout of the simulation would end it.
-const stallLimit = 3 * time.Minute
+// stallLimit is the real time for which virtual time may stand still. It does so in a deadlock or a busy loop, which no timeout of the
+// simulation would end.
+const stallLimit = 2 * time.Minute
+
+// watchProgress ends the process, with the stacks of all goroutines, if a count stays the same for stallLimit before ctx ends.
+func watchProgress(ctx context.Context, p *plan, count *atomic.Int64) {
+	for before := int64(-1); cadence.Pause(ctx, stallLimit); before = count.Load() {
+		if count.Load() == before {
+			debug.SetTraceback("all")
+			panic(fmt.Sprintf("seed %d hangs:\n%s", p.seed, p.describe()))
+		}
+	}
+}
 
 // runPlan runs one workload and returns its history.
 func runPlan(t *testing.T, p *plan) *record.Run {
@@ -135,14 +147,19 @@ func runPlan(t *testing.T, p *plan) *record.Run {
 	if err := level.UnmarshalText([]byte(*logLevel)); err != nil {
 		t.Fatalf("-logs: %v", err)
 	}
-	defer time.AfterFunc(stallLimit, func() {
-		debug.SetTraceback("all")
-		panic(fmt.Sprintf("seed %d hangs: %s, %v", p.seed, p.summary(), p.settings))
-	}).Stop()
+	var virtualSeconds atomic.Int64
+	watching, stopWatching := context.WithCancel(t.Context())
+	defer stopWatching()
+	go watchProgress(watching, p, &virtualSeconds)
 	r := &record.Run{Plan: p.summary(), Seed: p.seed, Findings: []record.Finding{{Kind: record.KindStart, Text: "the cluster did not form"}}}
 	// A failed bubble ends its test at once, so it gets a test of its own.
 	t.Run("cluster", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
+			go func() {
+				for cadence.Pause(t.Context(), time.Second) {
+					virtualSeconds.Add(1)
+				}
+			}()
 			w := newWorkload(simulation.New(t, simulation.Options{
 				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
