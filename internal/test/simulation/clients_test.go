@@ -18,17 +18,34 @@ type actor struct {
 	node   *simulation.Node // for its next connection
 	stays  bool             // on that node
 	dialed time.Time        // when its last attempt to connect ended
+	part   int              // of the workload; see workload.source
+	due    time.Time        // when its next round begins
 }
 
 func (w *workload) newActor(id string, part int, durable bool) actor {
 	rng := w.source(part)
-	a := actor{Client: w.c.Client(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, node: w.anyNode(rng)}
+	a := actor{Client: w.c.Client(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, part: part, node: w.anyNode(rng)}
 	a.Timeout = pick(rng, 2*time.Second, 6*time.Second, 12*time.Second)
 	a.ReusesIDs, a.DeliversAtRelease = rng.IntN(2) == 0, rng.IntN(2) == 0
 	if w.plan.lifetime > 0 {
 		a.Lifetime, a.Expiry = w.plan.lifetime, w.plan.lifetime
 	}
 	return a
+}
+
+// planRound returns the time until the next round, which is due d after the last one was. A round that takes longer in a repeat of the
+// seed therefore does not shift the later ones. After a long delay, the rounds begin anew at a whole second.
+func (a *actor) planRound(d time.Duration) time.Duration {
+	if time.Since(a.due).Abs() > time.Second {
+		a.due = time.Now().Truncate(time.Second)
+	}
+	a.due = a.due.Add(d)
+	return max(time.Until(a.due), time.Millisecond)
+}
+
+// beginRound makes the choices of a round independent of the number of choices in earlier ones.
+func (a *actor) beginRound() {
+	a.rng = rand.New(rand.NewPCG(a.w.source(a.part).Uint64(), uint64(a.due.UnixNano())))
 }
 
 // dial connects to the actor's node with Connect or TakeOver.
@@ -83,8 +100,18 @@ func (p *publisher) run() {
 		default:
 			p.send()
 		}
+		p.awaitRound()
+	}
+}
+
+// awaitRound sends a burst whenever the publisher is stirred before its next round.
+func (p *publisher) awaitRound() {
+	defer p.beginRound()
+	due := time.After(p.planRound(between(p.rng, time.Millisecond, p.w.pace(1500*time.Millisecond))))
+	for {
 		select {
-		case <-time.After(between(p.rng, time.Millisecond, p.w.pace(2*time.Second))):
+		case <-due:
+			return
 		case <-p.stirred:
 			for range 3 {
 				pause(p.rng, 2*p.w.plan.delay)
@@ -178,7 +205,8 @@ func (s *subscriber) run() {
 		if s.stays {
 			longest *= 4
 		}
-		s.wait(between(s.rng, 0, s.w.pace(longest)))
+		s.wait(s.planRound(between(s.rng, time.Millisecond, s.w.pace(longest))))
+		s.beginRound()
 		s.changeConnection()
 	}
 }

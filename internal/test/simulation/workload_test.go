@@ -170,11 +170,11 @@ func (w *workload) addGroup(rng *rand.Rand) {
 
 // run subscribes, lets clients and faults run, and then lets every client reconnect.
 func (w *workload) run() {
-	// The time that the cluster takes to form differs between repeats. It must not shift the clients against the delays and the tasks.
-	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+	awaitWholeSecond()
 	w.c.Net.SetDelay(w.plan.delay)
 	w.addClients()
 	w.connectAll()
+	awaitWholeSecond()
 	w.began = time.Now()
 	for _, s := range w.subs {
 		w.wg.Go(s.run)
@@ -191,6 +191,10 @@ func (w *workload) run() {
 	w.repeat("the cluster settles", w.c.CheckSettled)
 	w.connectAll()
 }
+
+// awaitWholeSecond follows a preparation whose length differs between repeats, so that it does not shift the clients and the faults
+// against the delays and the periodic tasks.
+func awaitWholeSecond() { time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) }
 
 // connectAll connects the subscribers, and completes the exchanges of the publishers.
 func (w *workload) connectAll() {
