@@ -109,6 +109,9 @@ func findNodeBefore(steps []step, limit step) (node string) {
 // wasOvertakenOutOfReach reports whether the message waited on or for a node that a fault or a setting had separated from the later one.
 func (k *checker) wasOvertakenOutOfReach(s swap) bool {
 	from, to := s.later.First().At, s.later.copies[0].At
+	if len(k.listSteps(s.delivery, to, withheld)) > 0 { // it is withheld until the next attempt to reach that node, for which Patience allows
+		from = max(s.First().At, from-Patience)
+	}
 	own, later := k.listPath(s.delivery, to), k.listPath(s.later, to)
 	own = append(own, k.listStandIns(s.delivery, own, to)...)
 	return k.haveParted(s) && !k.haveOnePath(s) && slices.ContainsFunc(own, func(node string) bool {

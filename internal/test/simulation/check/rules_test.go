@@ -109,6 +109,11 @@ func listOtherExamples() []example {
 		{"order/unreachable", // both came from the same node
 			overtakeInCut,
 			func(s story) { s.pub.Messages[9].Attempts[0].Node = "n1" }},
+		{"order/unreachable", // the cut had ended too long before
+			func(s story) {
+				s.withhold().disturb("n1", record.Cut).Faults[0].Interval = record.Interval{From: 90 * sec, To: 95 * sec}
+			},
+			func(s story) { s.Faults[0].To = 90 * sec }},
 		{"late/unreachable",
 			func(s story) { s.delayJob().disturb("n1", record.Cut).Faults[0].Peers = []string{"n3"} },
 			func(s story) { s.Faults[0].Nodes = []string{"n4"} }},

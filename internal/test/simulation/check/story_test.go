@@ -151,6 +151,14 @@ func (s story) overtake() story {
 	return s
 }
 
+// withhold lets n2 keep m8 back until it has sent m9. Only the order is judged, because m8 is acknowledged late.
+func (s story) withhold() story {
+	s.Merges = []record.Merge{{Entry: s.Entries[8], IsWaiting: true}}
+	s.pub.Messages[8].Acknowledged = 99 * sec
+	s.lose("m8").receive("m8", 102*sec)
+	return s
+}
+
 // retainStale makes m8 the retained message, although m9 has replaced it.
 func (s story) retainStale() story {
 	s.pub.Messages[8].Retain, s.pub.Messages[9].Retain = true, true
