@@ -86,8 +86,6 @@ type Settings interface {
 type Replicas interface {
 	failover.Primary
 	membership.Replica
-	// Wake reports that a link has changed.
-	Wake()
 	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
 	IsRecovering() bool
 }

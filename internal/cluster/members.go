@@ -13,7 +13,6 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	c.Membership.Links.Record(node, up)
 	c.Failover.OnLink(node, up)
 	c.cfg.Meta.OnLinkChange(node, up)
-	c.cfg.Replicas.Wake()
 	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
 		c.receiver.Retry()
 	}
@@ -33,7 +32,6 @@ func (c *Cluster) CompareClocks(ctx context.Context) {
 
 func (c *Cluster) onMemberChanged(e state.MemberChanged) {
 	c.Membership.Links.Refresh()
-	c.cfg.Replicas.Wake()
 	leads := c.cfg.Meta.Status().Leads // adds the events, so that there is one of each
 	switch {
 	case e.New == nil:

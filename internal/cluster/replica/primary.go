@@ -49,7 +49,7 @@ type Primary struct {
 // NewPrimary returns a Primary. If the store has a replica, it answers no batch from now on until Run allows it.
 func NewPrimary(cfg Config) *Primary {
 	p := &Primary{cfg: cfg, woken: make(chan struct{}, 1), firstPosition: cfg.Store.Lineage().Position}
-	p.gate.wake = p.Wake
+	p.gate.wake = p.wake
 	p.placement.cfg = &p.cfg
 	p.registerMetrics()
 	_, err := cfg.FS.Stat(p.alonePath())
@@ -78,8 +78,8 @@ func (p *Primary) registerMetrics() {
 	})
 }
 
-// Wake begins a round soon. It does not block.
-func (p *Primary) Wake() { latch.Signal(p.woken) }
+// wake begins a round soon. It does not block.
+func (p *Primary) wake() { latch.Signal(p.woken) }
 
 // IsCurrent reports whether everything that this node has acknowledged is on the disk of the holder too.
 func (p *Primary) IsCurrent() bool {
@@ -126,7 +126,7 @@ func (p *Primary) Release(ctx context.Context) (resume func(), err error) {
 
 func (p *Primary) setLeaving(isLeaving bool) {
 	p.isLeaving.Store(isLeaving)
-	p.Wake()
+	p.wake()
 }
 
 // Run maintains the replica until ctx ends. The log continues until Close, for the last writes of the process.

@@ -199,7 +199,7 @@ func (p *Primary) commit(ctx context.Context, propose func(context.Context) erro
 	defer cancel()
 	err := propose(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		p.Wake()
+		p.wake()
 	}
 	return err
 }

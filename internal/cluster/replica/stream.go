@@ -112,7 +112,7 @@ func (s *stream) append(c msgstore.Changes) {
 
 func (s *stream) end() {
 	s.hasEnded.Store(true)
-	s.primary.Wake()
+	s.primary.wake()
 }
 
 // run sends the log until ctx ends.
@@ -248,7 +248,7 @@ func (s *stream) recordAccepted(position msgstore.Position) {
 
 func (s *stream) setFailure(err *error) {
 	s.primary.gate.update(func() { s.failure.Store(err) })
-	s.primary.Wake()
+	s.primary.wake()
 }
 
 // Reasons for which the holder does not follow.
