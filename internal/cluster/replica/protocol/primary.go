@@ -41,8 +41,8 @@ const (
 	PhaseOpening Phase = iota
 	// PhaseChecking means that the store answers no batch, because it may be outdated.
 	PhaseChecking
-	// PhaseUnconfirmed means that nothing shows the store to be outdated, but the holder or a leader could not be asked.
-	PhaseUnconfirmed
+	// PhaseProvisional means that nothing shows the store to be outdated, but the holder or a leader could not be asked.
+	PhaseProvisional
 	// PhaseConfirmed means that current metadata has no record, or names the holder that has compared the store.
 	PhaseConfirmed
 	// PhaseSealed means that the replica is final, so its record must stay as it is.
@@ -59,7 +59,7 @@ const (
 
 // String returns the name of the phase.
 func (p Phase) String() string {
-	return [...]string{"opening", "checking", "unconfirmed", "confirmed", "sealed", "diverged", "outdated", "superseded", "ended"}[p]
+	return [...]string{"opening", "checking", "provisional", "confirmed", "sealed", "diverged", "outdated", "superseded", "ended"}[p]
 }
 
 type gateState uint8
@@ -251,7 +251,7 @@ func (s *primaryStep) openStore() {
 	}
 	if s.gate == gateOpen {
 		s.detachGate()
-		s.phase = PhaseUnconfirmed
+		s.phase = PhaseProvisional
 		s.do(ReportChecked{})
 	} else {
 		s.continueLog()

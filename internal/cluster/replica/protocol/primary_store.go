@@ -14,11 +14,11 @@ func (s *primaryStep) checkStore() bool {
 		return false
 	}
 	if s.phase == PhaseChecking {
-		s.phase = PhaseUnconfirmed
+		s.phase = PhaseProvisional
 		s.do(ReportChecked{})
 	}
 	isCompared := !s.v.HasRecord || s.comparedBy == s.v.Record.Holder
-	if s.phase == PhaseUnconfirmed && s.v.IsCurrent && isCompared {
+	if s.phase == PhaseProvisional && s.v.IsCurrent && isCompared {
 		s.confirmStore()
 	}
 	if !s.v.HasRecord {
