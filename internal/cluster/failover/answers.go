@@ -25,7 +25,7 @@ func (f *Failover) AwaitSessionKnown(ctx context.Context, id message.SessionID) 
 }
 
 // AcceptsOffers implements router.Cluster.
-func (f *Failover) AcceptsOffers() bool { return f.Phase().AcceptsOffers() }
+func (f *Failover) AcceptsOffers() bool { return f.tracker.acceptsOffers.Load() }
 
 // HasCurrentView implements router.Cluster.
 func (f *Failover) HasCurrentView() bool {

@@ -1,6 +1,7 @@
 // Package failover handles the stop, the failure and the return of nodes. Package phase takes its decisions. This package
 // gathers their inputs and carries them out. The rules are in ../DESIGN.md.
 //
+//	something happens    events.go, contacts.go
 //	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
 //	                     journals.go           what the members have done without a majority
 //	                     report.go             which of its jobs the holder has dispatched

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -16,6 +17,8 @@ type tracker struct {
 	stalls *stall.Detector
 	// changes is woken after each transition, and whenever an input of this package changes that has no signal of its own.
 	changes latch.Changes
+	// acceptsOffers is that of state.Phase. Each message from another node reads it, and a stall need not be noticed for it.
+	acceptsOffers atomic.Bool
 
 	mu    sync.Mutex // guards the fields below; no other lock of the node is taken under it
 	state phase.State
@@ -109,6 +112,7 @@ func (t *tracker) adopt(next phase.State, actions phase.Actions) phase.Actions {
 		t.resumptions++
 	}
 	t.state = next
+	t.acceptsOffers.Store(next.Phase.AcceptsOffers())
 	t.changes.Wake()
 	return actions
 }
