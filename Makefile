@@ -121,7 +121,7 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 soak: ## Test large queues and packets, packages, and random clusters for MINUTES (20) (STEPS, FIRST_SEED, MESSAGES)
 	GO="$(GO)" scripts/soak.sh $(MINUTES) $(STEPS)
 
-sabotage: ## Check that the simulation catches six patches that break the broker on purpose (PATCHES)
+sabotage: ## Check that the simulation catches the patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
 check: test test-long test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run

@@ -782,8 +782,8 @@ type Member struct {
 	LinkProblem *LinkProblem `protobuf:"bytes,21,opt,name=link_problem,json=linkProblem,proto3" json:"link_problem,omitempty"`
 	// Whether the node is down and its second copy is not in use, because the node may have continued without the
 	// holder, for example while both were restarting. Only the holder reports this.
-	CopyUnconfirmed bool `protobuf:"varint,22,opt,name=copy_unconfirmed,json=copyUnconfirmed,proto3" json:"copy_unconfirmed,omitempty"`
-	// When the holder begins to use an unconfirmed copy. The field is absent if it waits for the node's return or removal.
+	CopyStale bool `protobuf:"varint,22,opt,name=copy_stale,json=copyStale,proto3" json:"copy_stale,omitempty"`
+	// When the holder begins to use a stale copy. The field is absent if it waits for the node's return or removal.
 	CopyUsableAt  *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=copy_usable_at,json=copyUsableAt,proto3" json:"copy_usable_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -966,9 +966,9 @@ func (x *Member) GetLinkProblem() *LinkProblem {
 	return nil
 }
 
-func (x *Member) GetCopyUnconfirmed() bool {
+func (x *Member) GetCopyStale() bool {
 	if x != nil {
-		return x.CopyUnconfirmed
+		return x.CopyStale
 	}
 	return false
 }
@@ -1880,7 +1880,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xa0\a\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\x94\a\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1905,8 +1905,9 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x11not_ready_reasons\x18\x12 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x13 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
 	"\fcopy_missing\x18\x14 \x01(\bR\vcopyMissing\x12:\n" +
-	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblem\x12)\n" +
-	"\x10copy_unconfirmed\x18\x16 \x01(\bR\x0fcopyUnconfirmed\x12@\n" +
+	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblem\x12\x1d\n" +
+	"\n" +
+	"copy_stale\x18\x16 \x01(\bR\tcopyStale\x12@\n" +
 	"\x0ecopy_usable_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\fcopyUsableAtB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +

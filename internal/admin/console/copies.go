@@ -63,8 +63,8 @@ func isNew(view *pb.ShowClusterResponse, node string) bool {
 
 // describeQueues says whether the queues of a member that is down are available. It returns "" if the member keeps one copy.
 func describeQueues(m *pb.Member) string {
-	if m.GetCopyUnconfirmed() {
-		return "Its queues are unavailable. " + readiness.ExplainUnconfirmed(m) + ". "
+	if m.GetCopyStale() {
+		return "Its queues are unavailable. " + readiness.ExplainStaleCopy(m) + ". "
 	}
 	switch m.GetCopyState() {
 	case pb.CopyState_COPY_STATE_CURRENT:
@@ -85,13 +85,13 @@ func (p nodePage) HasCopies() bool {
 
 // IsCopyCurrent reports whether the node's holder has all its messages.
 func (n node) IsCopyCurrent() bool {
-	return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT && !n.GetCopyUnconfirmed()
+	return n.GetCopyState() == pb.CopyState_COPY_STATE_CURRENT && !n.GetCopyStale()
 }
 
 // CopyLabel returns the state of the node's second copy.
 func (n node) CopyLabel() string {
 	switch {
-	case n.GetCopyUnconfirmed():
+	case n.GetCopyStale():
 		return "not in use yet"
 	case n.IsCopyCurrent() && n.Away:
 		return "serves the queues"

@@ -7,9 +7,9 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// ExplainUnconfirmed says why the holder does not use the second copy of a member that is down, and when it will. The text has
+// ExplainStaleCopy says why the holder does not use the second copy of a member that is down, and when it will. The text has
 // no final period.
-func ExplainUnconfirmed(m *pb.Member) string {
+func ExplainStaleCopy(m *pb.Member) string {
 	holder := m.GetCopyHolder()
 	reason := fmt.Sprintf("Their second copy on %s is not in use, because %s may have continued while %s was not running", holder, m.GetNode(), holder)
 	if at := m.GetCopyUsableAt(); at != nil {

@@ -42,8 +42,8 @@ func copyLine(m *pb.Member) string {
 	switch s, isDown := m.GetCopyState(), !m.GetRunning(); {
 	case m.GetDiverged(): // it runs in another cluster
 		return ""
-	case m.GetCopyUnconfirmed():
-		return fmt.Sprintf("warning: the queues of %s are unavailable. %s", node, readiness.ExplainUnconfirmed(m))
+	case m.GetCopyStale():
+		return fmt.Sprintf("warning: the queues of %s are unavailable. %s", node, readiness.ExplainStaleCopy(m))
 	case s == pb.CopyState_COPY_STATE_CURRENT && isDown:
 		return fmt.Sprintf("the queues of %s are available from their second copy on %s", node, holder)
 	case s == pb.CopyState_COPY_STATE_CATCHING_UP && isDown:

@@ -50,10 +50,10 @@ func (f *Failover) DescribeCopy(node message.NodeID, to *pb.Member) {
 		to.CopyState = pb.CopyState_COPY_STATE_CATCHING_UP
 	default:
 		to.CopyState = pb.CopyState_COPY_STATE_CURRENT
-		to.CopyUnconfirmed = r.Holder == f.cfg.Self && !f.cfg.IsRunning(node) && f.cfg.StandIns.IsUnconfirmed(node)
+		to.CopyStale = r.Holder == f.cfg.Self && !f.cfg.IsRunning(node) && f.cfg.StandIns.IsStale(node)
 	}
 	canTakeOver := f.cfg.Settings.RegistersAlone() || len(f.cfg.Meta.Members()) > 2
-	if to.GetCopyUnconfirmed() && canTakeOver {
+	if to.GetCopyStale() && canTakeOver {
 		to.CopyUsableAt = timestamppb.New(f.contacts.findWaitStart(node).Add(f.cfg.Settings.ReassignAfter()))
 	}
 }

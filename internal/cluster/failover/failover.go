@@ -37,9 +37,9 @@ type Primary interface {
 // StandIns use the replicas that this node holds. Implemented by standin.Service.
 type StandIns interface {
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
-	TakeOver(node message.NodeID, acceptsUnconfirmed bool) bool
-	// IsUnconfirmed reports whether a member may have continued without the replica that this node holds.
-	IsUnconfirmed(node message.NodeID) bool
+	TakeOver(node message.NodeID, acceptsStale bool) bool
+	// IsStale reports whether a member may have continued without the replica that this node holds.
+	IsStale(node message.NodeID) bool
 }
 
 // Sessions is the registry of sessions. Implemented by package cluster.

@@ -83,8 +83,8 @@ func (o *outage) act(m *state.Member) {
 	choice := facts.ChooseTakeover()
 	if choice != phase.NoTakeover && r.Holder == o.cfg.Self && o.Phase().ServesClients() {
 		wasTakenOver := o.isTakenOver
-		o.isTakenOver = o.cfg.StandIns.TakeOver(o.node, choice == phase.TakeUnconfirmed)
-		if o.isTakenOver && !wasTakenOver && choice == phase.TakeUnconfirmed { // the replica was refused until now
+		o.isTakenOver = o.cfg.StandIns.TakeOver(o.node, choice == phase.TakeStale)
+		if o.isTakenOver && !wasTakenOver && choice == phase.TakeStale { // the replica was refused until now
 			o.cfg.Sessions.RetryFetches()
 		}
 	}

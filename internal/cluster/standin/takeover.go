@@ -76,11 +76,11 @@ func (s *Service) freeze(req replica.TakeoverRequest) (frozen replica.Frozen, er
 }
 
 // TakeOver implements failover.StandIns.
-func (s *Service) TakeOver(node message.NodeID, acceptsUnconfirmed bool) bool {
+func (s *Service) TakeOver(node message.NodeID, acceptsStale bool) bool {
 	if s.isReachable(s.ctx, node) {
 		return false
 	}
-	in, _, err := s.find(s.ctx, replica.TakeoverRequest{Node: node, AcceptsStale: acceptsUnconfirmed})
+	in, _, err := s.find(s.ctx, replica.TakeoverRequest{Node: node, AcceptsStale: acceptsStale})
 	if err == nil {
 		defer in.release()
 		err = in.dispatchJobs()
@@ -91,8 +91,8 @@ func (s *Service) TakeOver(node message.NodeID, acceptsUnconfirmed bool) bool {
 	return err == nil
 }
 
-// IsUnconfirmed implements failover.StandIns.
-func (s *Service) IsUnconfirmed(node message.NodeID) bool {
+// IsStale implements failover.StandIns.
+func (s *Service) IsStale(node message.NodeID) bool {
 	return s.cfg.Holder.Describe(node).State == protocol.StateStale
 }
 

@@ -40,16 +40,16 @@ func TestSurvivorOfAPowerCutTakesOver(t *testing.T) {
 		reconnectAll(c, survivor, f.sub, worker)
 		expectOnly(c, worker)
 		m := showMember(c, survivor, f.home)
-		if wait := time.Until(m.GetCopyUsableAt().AsTime()); !m.GetCopyUnconfirmed() || wait <= 0 || wait > time.Minute {
-			t.Errorf("the copy is unconfirmed: %v, and is used in %v", m.GetCopyUnconfirmed(), wait)
+		if wait := time.Until(m.GetCopyUsableAt().AsTime()); !m.GetCopyStale() || wait <= 0 || wait > time.Minute {
+			t.Errorf("the copy is stale: %v, and is used in %v", m.GetCopyStale(), wait)
 		}
 
 		time.Sleep(time.Until(m.GetCopyUsableAt().AsTime()) + time.Second)
 		if got := len(worker.Got()) + len(f.sub.Got()); got != 2*len(f.sent) {
 			t.Errorf("%d of %d messages have arrived a second after the announced time", got, 2*len(f.sent))
 		}
-		if showMember(c, survivor, f.home).GetCopyUnconfirmed() {
-			t.Error("the copy is still shown as unconfirmed")
+		if showMember(c, survivor, f.home).GetCopyStale() {
+			t.Error("the copy is still shown as stale")
 		}
 		startNode(c, f.home)
 		c.AwaitSettled()
@@ -59,7 +59,7 @@ func TestSurvivorOfAPowerCutTakesOver(t *testing.T) {
 }
 
 // The copy may be outdated when it is used. What the other node has accepted alone must still arrive when that node returns.
-func TestUnconfirmedCopyLosesNothing(t *testing.T) {
+func TestStaleCopyLosesNothing(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith("message_store.reassign_after", "30s"), func(c *simulation.Cluster) {
 		f, survivor := newFailover(c, c.Nodes[0]), c.Nodes[1]

@@ -53,8 +53,8 @@ const (
 	NoTakeover Takeover = iota
 	// TakeRecent uses the replica if the member cannot have continued without it for long.
 	TakeRecent
-	// TakeUnconfirmed uses it even if the holder has restarted or stalled since it last heard from the member.
-	TakeUnconfirmed
+	// TakeStale uses it even if the holder has restarted or stalled since it last heard from the member.
+	TakeStale
 )
 
 // ChooseTakeover returns what the holder of the member's replica does.
@@ -67,7 +67,7 @@ func (o Outage) ChooseTakeover() Takeover {
 	case !o.IsDeclared || !mayTakeOver:
 		return NoTakeover
 	case o.IsOverdue:
-		return TakeUnconfirmed
+		return TakeStale
 	case o.HasEnded || isWanted || o.Role == Survivor: // a survivor has waited before it declared the member down
 		return TakeRecent
 	}

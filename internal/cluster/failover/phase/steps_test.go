@@ -296,7 +296,7 @@ func (s *stepper) offerWorkOfB() {
 			choice = s.flaw.takeover(choice)
 		}
 		isRecent := w.isRecent || w.takeover != noTakeover || w.isFromSeal || !s.mayGoAlone()
-		isUsable := choice == phase.TakeUnconfirmed || choice == phase.TakeRecent && isRecent
+		isUsable := choice == phase.TakeStale || choice == phase.TakeRecent && isRecent
 		s.do(b, "takes over"+when, isUsable && w.inCopy && !w.isDispatching && self.state.Phase.ServesClients(), func(w *world) {
 			w.takeover = max(w.takeover, unknownToA)
 			w.isDispatching = true
