@@ -8,7 +8,8 @@ import (
 )
 
 // ExpectsInbound reports whether a source of a session has not handed over its inbound packet identifiers, and is likely to do so. That is
-// a source that is answering now. With trustsMajority it is also one that the cluster considers up, or whose exact replica is on such a node.
+// a source with a link, even if it has just failed to answer, or one whose replica is being read. With trustsMajority it is also
+// one that the cluster considers up, or whose exact replica is on such a node.
 func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) bool {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || s.Owner != r.cfg.Self {
@@ -27,9 +28,9 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 		if hasInbound || lastStay(s, node).Copied {
 			return false
 		}
-		isBeingRead := isAnswering && (hasReplica || r.cfg.Nodes.IsUp(node))
+		isBeingRead := isAnswering && hasReplica
 		hasExactReplica := hasReplica && replica.IsExact() && isUp(replica.Holder)
-		return isBeingRead || isUp(node) || hasExactReplica
+		return r.cfg.Nodes.IsUp(node) || isBeingRead || isUp(node) || hasExactReplica
 	})
 }
 

@@ -100,8 +100,7 @@ func (c *Config) nameOf(node message.NodeID) string {
 
 // hasCurrentMetadata reports whether a leader has confirmed the metadata of this node.
 func (c *Config) hasCurrentMetadata() bool {
-	st := c.Metadata.Status()
-	return st.Quorum && !st.Provisional && !st.Joining && !st.Merging
+	return c.Metadata.Status().IsCurrent()
 }
 
 // callTimeout limits a call to another node.

@@ -66,3 +66,21 @@ func TestResentPublishWaitsForARunningNodeBehindACut(t *testing.T) {
 		expect(c, sub, "once", "next")
 	})
 }
+
+// The former node has a link, so its copy is not used. It hands over the packet identifiers as soon as its disk works again.
+func TestResentPublishWaitsForANodeWithABadDisk(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings}, func(c *simulation.Cluster) {
+		former := c.Nodes[0]
+		pub, worker := connect(c, "pub", 4, true, former), connect(c, "worker", 4, true, c.Nodes[1])
+		subscribe(c, worker, "$share/g/t", 2)
+		leaveBeforePubrec(c, pub, worker)
+		former.FailStore(100, 100)
+		time.AfterFunc(time.Second, func() { former.FailStore(0, 0) })
+		if _, err := pub.Connect(c.Nodes[1]); err != nil {
+			c.T.Fatal(err)
+		}
+		publish(c, pub, "t", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}
