@@ -62,7 +62,9 @@ func (s step) repeats(first step) bool {
 
 // isHidden reports whether a step was only on the disk of its node, and that was out of reach when another node repeated it.
 func (k *checker) isHidden(first, again step) bool {
-	return k.isOutOfReach(first.node, again.node, again.at, again.at) && k.hasOnlyCopy(first.node, first.at, max(first.at+transit, again.at))
+	// A node notices the loss of its copy only after a timeout, so a step that is repeated at once is also judged a little later.
+	isOnOneDisk := k.hasOnlyCopy(first.node, first.at, again.at) || k.hasOnlyCopy(first.node, first.at, max(first.at+transit, again.at))
+	return isOnOneDisk && k.isOutOfReach(first.node, again.node, again.at, again.at)
 }
 
 // wasProgressDestroyed reports whether a node was removed with the only record of a step, which another node has then repeated.

@@ -181,9 +181,20 @@ func (k *checker) findAloneSince(node string, at record.Time) record.Time {
 // one, or the copy had been deleted with the membership of the node or of its holder, and had not been made again.
 func (k *checker) hasOnlyCopy(node string, written, at record.Time) bool {
 	since := k.findAloneSince(node, at)
-	return since < written+transit || since != record.Never && k.hasTrouble(since, at, func(t trouble) bool {
+	if since == record.Never || since < written+transit {
+		return since != record.Never
+	}
+	return k.hasHolderLeft(node, since, at) || k.hasTrouble(since, at, func(t trouble) bool {
 		hitsCopy := t.hits(node) || k.hasHolder(node, t.From, t.From, t.hits)
 		return t.Has(record.Removed) && t.repaired <= at && hitsCopy
+	})
+}
+
+// hasHolderLeft reports whether the holder of a node's copy has left the cluster in order during an interval, and taken the copy along.
+func (k *checker) hasHolderLeft(node string, from, to record.Time) bool {
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		isLeaving := func(holder string) bool { return slices.Contains(f.Nodes, holder) }
+		return f.Kind == "leave" && f.Overlaps(from, to) && k.hasHolder(node, f.From, f.From, isLeaving)
 	})
 }
 

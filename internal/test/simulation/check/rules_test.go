@@ -45,6 +45,12 @@ func listLossExamples() []example {
 				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "new-addresses", 100*sec, 105*sec
 			},
 			func(s story) { s.Faults[0].Kind = "kill" }},
+		{"lost/destroyed", // the holder has only stopped, so its outdated copy still has the message
+			func(s story) {
+				s.lose("m9").disturb("n1").lackCopy("n2", 105*sec).disturb("n2", lostDisk...).sub.Connections[0].To = 99 * sec
+				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "leave", 105*sec, 110*sec
+			},
+			func(s story) { s.Faults[0].Kind = record.PlannedStop }},
 		{"lost/bound-job",
 			func(s story) { s.interruptWorker().disturb("n2", record.Down) },
 			func(s story) { s.Faults = nil; s.disturb("n2") }},
@@ -82,6 +88,12 @@ func listDuplicateExamples() []example {
 		{"twice/split-brain", // only the majority of three serves
 			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
 			func(s story) { s.Nodes = 3 }},
+		{"twice/split-brain", // the cut and the lack of a copy had both ended before the first attempt
+			func(s story) {
+				s.resend().disturb("n1", record.Cut).lackCopy("n1", 90*sec).pub.Messages[9].Attempts[1].At = 100*sec + 100*ms
+				s.Faults[0].From, s.Faults[0].To, s.Outages[0].To = 90*sec, 100*sec, 100*sec+500*ms
+			},
+			func(s story) { s.Faults[0].To, s.Outages[0].To = 95*sec, 96*sec }},
 		{"twice/resent", // the copy knows the first attempt
 			func(s story) { s.resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
 			func(s story) { s.Outages = nil }},
