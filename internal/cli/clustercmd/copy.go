@@ -79,14 +79,15 @@ func describeRescue(m *pb.Member, sessions uint64) string {
 	if sessions == 0 {
 		messages = "its jobs and messages"
 	}
-	switch s := m.GetCopyState(); {
-	case s == pb.CopyState_COPY_STATE_CURRENT:
+	switch m.GetCopyState() {
+	case pb.CopyState_COPY_STATE_CURRENT:
 		return fmt.Sprintf("%s are recovered from their second copy on %s, except for any that it accepted while it was cut off", messages, m.GetCopyHolder())
-	case s == pb.CopyState_COPY_STATE_CATCHING_UP:
+	case pb.CopyState_COPY_STATE_CATCHING_UP:
 		return fmt.Sprintf("%s have a second copy on %s, but that copy is behind, so some or all of them may be lost, and others may arrive twice",
 			messages, m.GetCopyHolder())
+	default:
+		return ""
 	}
-	return ""
 }
 
 // describeHeldCopies returns a further sentence for the removal of a node that holds the copies of nodes that are down, or "".

@@ -144,7 +144,8 @@ func (o *outage) declareDown(m *state.Member, role phase.Role) {
 	switch {
 	case err == nil:
 		o.downs.Inc()
-		o.cfg.Log.Warn("node is down; its clean sessions have ended and its durable sessions are offline", "node", m.Name, "since", o.contacts.findWaitStart(o.node))
+		o.cfg.Log.Warn("node is down; its clean sessions have ended and its durable sessions are offline",
+			"node", m.Name, "since", o.contacts.findWaitStart(o.node))
 	case o.cfg.Context().Err() == nil:
 		o.cfg.Log.Warn("could not mark an unreachable node as down", "node", m.Name, "error", err)
 	}

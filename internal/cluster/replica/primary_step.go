@@ -189,6 +189,7 @@ func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
 			"or are refused if message_store.without_copy says so", "holder", holder, "reason", p.failure)
 	case protocol.ReasonCaughtUp:
 		p.cfg.Logger.Info("the second copy of the message store is current", "holder", holder)
+	default: // the other changes are no news to an operator
 	}
 	return nil
 }

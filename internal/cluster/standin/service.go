@@ -111,7 +111,8 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 		return nil, err
 	}
 	resp.Store, resp.Log = record.Store, record.Log // no position; see state.CopiedQueue
-	isExact := record.IsExact() && epoch < state.OverlayIndex(0) // a registration in a journal has not been ordered with the record
+	// A registration that is only in a journal has no order with the record.
+	isExact := record.IsExact() && epoch < state.OverlayIndex(0)
 	isSealed := !record.Behind && s.cfg.Holder.Describe(node).IsSealed
 	resp.Exact = record.Log == in.frozen.Log && (isExact || isSealed)
 	return resp, nil

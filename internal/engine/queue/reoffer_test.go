@@ -39,7 +39,7 @@ func TestLossOfAReofferedEntryIsCountedOnce(t *testing.T) {
 				former.m.ExpectOfferAgain(sid, offerOf(2).Ticket.ID)
 				c.events(former, owner)
 				owner.m.Delete(sid)
-				if got := owner.m.unhandled.Value(); uint64(got) != c.want {
+				if got := owner.m.unhandled.Value(); got != c.want {
 					t.Errorf("the owner has counted %d losses, want %d", got, c.want)
 				}
 			})

@@ -51,13 +51,17 @@ func findTransitions() transitions {
 
 func joinPhases(phases []phase.Phase) string {
 	slices.Sort(phases)
-	switch len(slices.Compact(slices.Clone(phases))) {
+	var names []string
+	for _, p := range slices.Compact(phases) {
+		names = append(names, p.String())
+	}
+	switch len(names) {
 	case 0:
 		return "none"
 	case int(phase.Aside):
 		return "all others"
 	}
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Compact(phases)), "[]"), " ", ", ")
+	return strings.Join(names, ", ")
 }
 
 // formatTable returns one row for each event.

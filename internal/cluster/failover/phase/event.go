@@ -7,43 +7,43 @@ type Event uint8
 const (
 	// NoEvent changes nothing. A Survey yields it while the node has to keep waiting.
 	NoEvent Event = iota
-	// MajorityLost: the links no longer reach a majority, or no leader was found within netsplit_grace.
+	// MajorityLost means that the links no longer reach a majority, or no leader was found within netsplit_grace.
 	MajorityLost
-	// ContactChanged: any other change of a link, a member that has returned, or a new leader.
+	// ContactChanged is any other change of a link, the return or removal of a member, or a new leader.
 	ContactChanged
-	// Stalled: the process has not run for a while, so the other members may have taken it for dead.
+	// Stalled means that the process has not run for a while, so the other members may have taken it for dead.
 	Stalled
-	// JobsHeld: the stored jobs were held, because the holder may have dispatched them.
+	// JobsHeld means that the stored jobs were held, because the holder may have dispatched them.
 	JobsHeld
-	// SteppedAside: the disk has failed to respond.
+	// SteppedAside means that the disk has failed to respond.
 	SteppedAside
-	// Resumed: it responds again.
+	// Resumed means that the disk responds again.
 	Resumed
 )
 
 // These events answer a Question, and are passed to State.Answer.
 const (
-	// Compared: the store is not older than its replica, or the holder cannot be asked.
+	// Compared means that the store is not older than its replica, or the holder cannot be asked.
 	Compared Event = iota + Resumed + 1
-	// JournalsMerged: the metadata has all changes of the members that may be running.
+	// JournalsMerged means that the metadata has all changes of the members that may be running.
 	JournalsMerged
-	// NothingToMerge: the node is the only member, or is joining a cluster.
+	// NothingToMerge means that the node is the only member, or is joining a cluster.
 	NothingToMerge
-	// PartnerAbsent: the node is one of two and has no leader, and the other one has not reported that it has served alone.
+	// PartnerAbsent means that the node is one of two and has no leader, and the other one has not reported that it has served alone.
 	PartnerAbsent
-	// MajorityAbsent: the node has no leader in any other case.
+	// MajorityAbsent means that the node has no leader in any other case.
 	MajorityAbsent
-	// PartnerServedAlone: both of two nodes have served alone.
+	// PartnerServedAlone means that both of two nodes have served alone.
 	PartnerServedAlone
-	// Reconciled: the queues and connections agree with the metadata.
+	// Reconciled means that the queues and connections agree with the metadata.
 	Reconciled
-	// Reported: the jobs that other members have dispatched are deleted.
+	// Reported means that the jobs that other members have dispatched are deleted.
 	Reported
-	// HolderAbsent: the holder is unreachable, and the node may go on without it.
+	// HolderAbsent means that the holder is unreachable, and the node may go on without it.
 	HolderAbsent
-	// ReportMissing: a member that may have dispatched jobs has not answered in any other case.
+	// ReportMissing means that a member that may have dispatched jobs has not answered in any other case.
 	ReportMissing
-	// Overdue: message_store.reassign_after has passed since the start.
+	// Overdue means that message_store.reassign_after has passed since the start.
 	Overdue
 )
 
@@ -59,7 +59,7 @@ func (e Event) String() string {
 type Question uint8
 
 const (
-	// NoQuestion: only an event from outside ends the phase.
+	// NoQuestion means that only an event from outside ends the phase.
 	NoQuestion Question = iota
 	// AskStore is answered by Compared.
 	AskStore

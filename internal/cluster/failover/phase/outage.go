@@ -19,15 +19,15 @@ type Outage struct {
 type Role uint8
 
 const (
-	// Bystander: it has no majority, and is not one of two.
+	// Bystander is a node that has no majority, and is not one of two.
 	Bystander Role = iota
-	// Follower: it has a majority, whose leader is another node.
+	// Follower is a node in a majority that another node leads.
 	Follower
-	// Leader: it leads a majority.
+	// Leader is the node that leads a majority.
 	Leader
-	// Witness: it is one of two and has no leader, but may not register clients alone.
+	// Witness is one of two nodes without a leader, which may not register clients alone.
 	Witness
-	// Survivor: it is one of two and has no leader, and may register clients alone.
+	// Survivor is one of two nodes without a leader, which may register clients alone.
 	Survivor
 )
 

@@ -13,26 +13,26 @@ package phase
 type Phase uint8
 
 const (
-	// Comparing: the node asks its holder whether the store is older than the replica.
+	// Comparing means that the node asks its holder whether the store is older than the replica.
 	Comparing Phase = iota
 	// Starting is Merging for the first time in this process.
 	Starting
-	// Merging: the node waits until the journals of all members are committed, and it has applied them.
+	// Merging means that the node waits until the journals of all members are committed, and it has applied them.
 	Merging
 	// Ahead is Merging and Reconciling on the survivor of two, whose partner has not served meanwhile.
 	Ahead
-	// Reconciling: the metadata is current, and the node brings its queues and connections into line with it.
+	// Reconciling means that the metadata is current, and the node brings its queues and connections into line with it.
 	Reconciling
-	// Collecting: the node serves, but its stored jobs wait until the holder has reported which of them it has dispatched.
+	// Collecting means that the node serves, but its stored jobs wait until the holder has reported which of them it has dispatched.
 	Collecting
-	// Withholding: after a planned stop, the node cannot ask its holder, which has probably delivered its messages.
+	// Withholding follows a planned stop if the node cannot ask its holder, which has probably delivered its messages.
 	// It serves, but its stored jobs and QoS 2 messages wait.
 	Withholding
-	// Serving: the node has a majority, and has missed nothing.
+	// Serving means that the node has a majority, and has missed nothing.
 	Serving
-	// Alone: the node has no majority, and serves as far as the netsplit settings allow.
+	// Alone means that the node has no majority, and serves as far as the netsplit settings allow.
 	Alone
-	// Aside: the disk hangs or is full, and the node has asked the other members to take over.
+	// Aside means that the disk hangs or is full, and the node has asked the other members to take over.
 	Aside
 )
 

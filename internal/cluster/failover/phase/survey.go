@@ -19,15 +19,15 @@ type Survey struct {
 type Contact uint8
 
 const (
-	// Searching: there is no leader, but netsplit_grace has not passed yet.
+	// Searching means that there is no leader, but netsplit_grace has not passed yet.
 	Searching Contact = iota
-	// Isolated: it has passed, and the links reach no majority.
+	// Isolated means that netsplit_grace has passed, and the links reach no majority.
 	Isolated
-	// Electing: it has passed, but the links reach a majority again, so a leader is about to be elected.
+	// Electing means that it has passed, but the links reach a majority again, so a leader is about to be elected.
 	Electing
-	// Confirming: there is a leader, but the node still reads the metadata that it had before.
+	// Confirming means that there is a leader, but the node still reads the metadata that it had before.
 	Confirming
-	// Current: the node reads the committed metadata.
+	// Current means that the node reads the committed metadata.
 	Current
 )
 
@@ -38,13 +38,13 @@ func (c Contact) HasLeader() bool { return c >= Confirming }
 type Journal uint8
 
 const (
-	// Merged: they are committed, and this node has applied them.
+	// Merged means that the changes are committed, and this node has applied them.
 	Merged Journal = iota
-	// Stuck: the member has no leader or no link, or the call to it has failed.
+	// Stuck means that the member has no leader or no link, or the call to it has failed.
 	Stuck
-	// Committing: the member has a leader, so its changes are on their way.
+	// Committing means that the member has a leader, so its changes are on their way.
 	Committing
-	// Unanswered: the member has a link, and has not answered yet.
+	// Unanswered means that the member has a link, and has not answered yet.
 	Unanswered
 )
 

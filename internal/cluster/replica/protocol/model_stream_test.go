@@ -113,16 +113,17 @@ func (m *model) sendLog() bool {
 	}
 	head := m.head()
 	hasGap := w.replica.position < max(p.accepted, p.after) && w.isReplicaReset
-	if w.replicaLog != p.log || hasGap {
+	switch {
+	case w.replicaLog != p.log || hasGap:
 		m.syncGroup() // a checkpoint is durable
 		w.replicaLog, w.replicaCopied = p.log, w.holder.followerCopied
 		p.unsent, w.hasLeft = 0, false
 		m.stepHolder(protocol.SnapshotInstalled{Log: uint64(p.log)})
-	} else if w.replica.position != head.position {
+	case w.replica.position != head.position:
 		head.messages = w.replica.messages | head.messages&^p.unsent
 		w.replicaCopied = max(w.replicaCopied, head.formerCopied)
 		m.logf("replica", "stores position %d", head.position)
-	} else {
+	default:
 		head = w.replica
 	}
 	w.replica, w.isReplicaReset = head, false

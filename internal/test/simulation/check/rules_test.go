@@ -20,92 +20,132 @@ type example struct {
 
 func listLossExamples() []example {
 	return []example{
-		{"lost/destroyed", // the message had reached a second disk before the copy fell behind
+		{
+			"lost/destroyed", // the message had reached a second disk before the copy fell behind
 			func(s story) { s.lose("m9").lackCopy("n2", 95*sec).disturb("n2", lostDisk...) },
-			func(s story) { s.Outages[0].From, s.Faults[0].From, s.sub.Connections[0].To = 105*sec, 110*sec, 99*sec }},
-		{"lost/destroyed", // the holder's disk survives
+			func(s story) { s.Outages[0].From, s.Faults[0].From, s.sub.Connections[0].To = 105*sec, 110*sec, 99*sec },
+		},
+		{
+			"lost/destroyed", // the holder's disk survives
 			func(s story) { s.lose("m9").disturb("n2", lostDisk...).disturb("n1", lostDisk...) },
-			func(s story) { s.Faults = s.Faults[:1] }},
-		{"lost/destroyed", // the subscriber was ready long before
+			func(s story) { s.Faults = s.Faults[:1] },
+		},
+		{
+			"lost/destroyed", // the subscriber was ready long before
 			func(s story) { s.lose("m9").lackCopy("n2", 0).disturb("n2", lostDisk...) },
-			func(s story) { s.Faults[0].From = 110 * sec }},
-		{"lost/destroyed", // the message turns up on another disk afterwards
+			func(s story) { s.Faults[0].From = 110 * sec },
+		},
+		{
+			"lost/destroyed", // the message turns up on another disk afterwards
 			func(s story) { s.lose("m9").lackCopy("n2", 0).disturb("n2", lostDisk...) },
-			func(s story) { s.enqueue("m9", "n1", 110*sec) }},
-		{"lost/destroyed", // n2 could not confirm m9, so it depended on n3, whose copy was on n2; the disk of n3 survives
+			func(s story) { s.enqueue("m9", "n1", 110*sec) },
+		},
+		{
+			"lost/destroyed", // n2 could not confirm m9, so it depended on n3, whose copy was on n2; the disk of n3 survives
 			func(s story) {
 				s.lose("m9").disturb("n1", record.Cut).disturb("n2", lostDisk...).disturb("n3", lostDisk...)
 				s.Faults[0].From, s.Faults[1].From, s.Faults[2].From = 99*sec, 110*sec, 110*sec
 				s.pub.Messages[9].Attempts[0].Node = "n3"
 			},
-			func(s story) { s.Faults = s.Faults[:2] }},
-		{"lost/destroyed", // n1 is down, so it still has the version that n2 could not confirm
+			func(s story) { s.Faults = s.Faults[:2] },
+		},
+		{
+			"lost/destroyed", // n1 is down, so it still has the version that n2 could not confirm
 			func(s story) {
 				s.lose("m9").lackCopy("n2", 0).disturb("n1", record.Down).disturb("n2", lostDisk...)
 				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "new-addresses", 100*sec, 105*sec
 			},
-			func(s story) { s.Faults[0].Kind = "kill" }},
-		{"lost/destroyed", // the holder has only stopped, so its outdated copy still has the message
+			func(s story) { s.Faults[0].Kind = "kill" },
+		},
+		{
+			"lost/destroyed", // the holder has only stopped, so its outdated copy still has the message
 			func(s story) {
 				s.lose("m9").disturb("n1").lackCopy("n2", 105*sec).disturb("n2", lostDisk...).sub.Connections[0].To = 99 * sec
 				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "leave", 105*sec, 110*sec
 			},
-			func(s story) { s.Faults[0].Kind = record.PlannedStop }},
-		{"lost/bound-job",
+			func(s story) { s.Faults[0].Kind = record.PlannedStop },
+		},
+		{
+			"lost/bound-job",
 			func(s story) { s.interruptWorker().disturb("n2", record.Down) },
-			func(s story) { s.Faults = nil; s.disturb("n2") }},
-		{"lost/limit",
+			func(s story) { s.Faults = nil; s.disturb("n2") },
+		},
+		{
+			"lost/limit",
 			func(s story) { s.lose("m1").drop("m1", "sub", "queue_full") },
-			func(s story) { s.Drops[0].Client = "other" }},
-		{"lost/clean-session",
+			func(s story) { s.Drops[0].Client = "other" },
+		},
+		{
+			"lost/clean-session",
 			func(s story) { s.missSubscription() },
-			func(s story) { s.Settings["allow_publish_during_netsplit"] = "off" }},
-		{"lost/clean-session",
+			func(s story) { s.Settings["allow_publish_during_netsplit"] = "off" },
+		},
+		{
+			"lost/clean-session",
 			func(s story) {
 				s.lose("m9").drop("m9", "sub", "session_ended").disturb("n1", record.Cut).sub.Durable = false
 			},
-			func(s story) { s.Faults = nil }},
-		{"lost/undeclared-group",
+			func(s story) { s.Faults = nil },
+		},
+		{
+			"lost/undeclared-group",
 			func(s story) {
 				s.dispatch().lose("m9").disturb("n1", record.Down)
 				s.Counts.IsDeclared, s.pub.Messages[9].QoS = false, 1
 			},
-			func(s story) { s.Counts.IsDeclared = true }},
-		{"lost/reset",
+			func(s story) { s.Counts.IsDeclared = true },
+		},
+		{
+			"lost/reset",
 			func(s story) { s.reset(110 * sec).sub.Receipts[9].Position = 0 },
-			func(s story) { s.sub.Receipts[9].At = 111 * sec }},
+			func(s story) { s.sub.Receipts[9].At = 111 * sec },
+		},
 	}
 }
 
 func listDuplicateExamples() []example {
 	return []example{
-		{"twice/destroyed",
+		{
+			"twice/destroyed",
 			func(s story) { s.lackCopy("n2", 85*sec).disturb("n2", lostDisk...).move().repeat("m8").Nodes = 3 },
-			func(s story) { s.Outages[0].From = 95 * sec }},
-		{"twice/split-brain", // a crash is no split brain
+			func(s story) { s.Outages[0].From = 95 * sec },
+		},
+		{
+			"twice/split-brain", // a crash is no split brain
 			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
-			func(s story) { s.Faults = nil; s.disturb("n2", record.Down) }},
-		{"twice/split-brain", // only the majority of three serves
+			func(s story) { s.Faults = nil; s.disturb("n2", record.Down) },
+		},
+		{
+			"twice/split-brain", // only the majority of three serves
 			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
-			func(s story) { s.Nodes = 3 }},
-		{"twice/split-brain", // the cut and the lack of a copy had both ended before the first attempt
+			func(s story) { s.Nodes = 3 },
+		},
+		{
+			"twice/split-brain", // the cut and the lack of a copy had both ended before the first attempt
 			func(s story) {
 				s.resend().disturb("n1", record.Cut).lackCopy("n1", 90*sec).pub.Messages[9].Attempts[1].At = 100*sec + 100*ms
 				s.Faults[0].From, s.Faults[0].To, s.Outages[0].To = 90*sec, 100*sec, 100*sec+500*ms
 			},
-			func(s story) { s.Faults[0].To, s.Outages[0].To = 95*sec, 96*sec }},
-		{"twice/resent", // the copy knows the first attempt
+			func(s story) { s.Faults[0].To, s.Outages[0].To = 95*sec, 96*sec },
+		},
+		{
+			"twice/resent", // the copy knows the first attempt
 			func(s story) { s.resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
-			func(s story) { s.Outages = nil }},
-		{"twice/old-data",
+			func(s story) { s.Outages = nil },
+		},
+		{
+			"twice/old-data",
 			func(s story) {
 				s.resend().disturb("n1", record.Down, record.Removed).Faults[0].To = 102 * sec
 				s.sub.Receipts[10].At = 103 * sec
 			},
-			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} }},
-		{"twice/reset", // the exchange had ended long before
+			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} },
+		},
+		{
+			"twice/reset", // the exchange had ended long before
 			func(s story) { s.reset(101*sec).receive("m9", 102*sec) },
-			func(s story) { s.sub.Receipts[10].Payload = "m8" }},
+			func(s story) { s.sub.Receipts[10].Payload = "m8" },
+		},
 	}
 }
 
@@ -115,53 +155,79 @@ func listOtherExamples() []example {
 		s.pub.Messages[9].Attempts[0].Node = "n2"
 	}
 	return []example{
-		{"order/unreachable", // both messages were in one queue, in order
+		{
+			"order/unreachable", // both messages were in one queue, in order
 			overtakeInCut,
-			func(s story) { s.Entries[8].At = 90*sec + ms }},
-		{"order/unreachable", // both came from the same node
+			func(s story) { s.Entries[8].At = 90*sec + ms },
+		},
+		{
+			"order/unreachable", // both came from the same node
 			overtakeInCut,
-			func(s story) { s.pub.Messages[9].Attempts[0].Node = "n1" }},
-		{"order/unreachable", // the cut had ended too long before
+			func(s story) { s.pub.Messages[9].Attempts[0].Node = "n1" },
+		},
+		{
+			"order/unreachable", // the cut had ended too long before
 			func(s story) {
 				s.withhold().disturb("n1", record.Cut).Faults[0].Interval = record.Interval{From: 90 * sec, To: 95 * sec}
 			},
-			func(s story) { s.Faults[0].To = 90 * sec }},
-		{"late/unreachable",
+			func(s story) { s.Faults[0].To = 90 * sec },
+		},
+		{
+			"late/unreachable",
 			func(s story) { s.delayJob().disturb("n1", record.Cut).Faults[0].Peers = []string{"n3"} },
-			func(s story) { s.Faults[0].Nodes = []string{"n4"} }},
-		{"late/bound-job",
+			func(s story) { s.Faults[0].Nodes = []string{"n4"} },
+		},
+		{
+			"late/bound-job",
 			func(s story) {
 				c := &s.delayJob().Subscribers[1].Connections[0]
 				c.To, c.ClosedByClient, c.IsAbandoned = 100*sec, true, true
 			},
-			func(s story) { s.Subscribers[1].Connections[0].IsAbandoned = false }},
-		{"unreleased/destroyed",
+			func(s story) { s.Subscribers[1].Connections[0].IsAbandoned = false },
+		},
+		{
+			"unreleased/destroyed",
 			func(s story) { s.lackCopy("n2", 95*sec).disturb("n2", lostDisk...).sub.Receipts[9].Unreleased = true },
-			func(s story) { s.Outages = nil }},
-		{"session/reset",
+			func(s story) { s.Outages = nil },
+		},
+		{
+			"session/reset",
 			func(s story) { s.reset(110 * sec) },
-			func(s story) { s.Placements[0].Forgotten = 0 }},
-		{"retained/destroyed",
+			func(s story) { s.Placements[0].Forgotten = 0 },
+		},
+		{
+			"retained/destroyed",
 			func(s story) { s.retainStale().disturb("n1", record.Down, record.MetadataLost) },
-			func(s story) { s.Faults[0].From = 110 * sec }},
-		{"counts/destroyed", // the lost disk has seen only ten jobs
+			func(s story) { s.Faults[0].From = 110 * sec },
+		},
+		{
+			"counts/destroyed", // the lost disk has seen only ten jobs
 			func(s story) { s.dispatch().lackCopy("n1", 0).disturb("n1", lostDisk...).Counts.Accepted = 0 },
-			func(s story) { s.Counts.Completed = 11 }},
-		{"counts/unknown-outcome", // only one job was open
+			func(s story) { s.Counts.Completed = 11 },
+		},
+		{
+			"counts/unknown-outcome", // only one job was open
 			func(s story) { s.dispatch().disturb("n2", record.Down).Counts.Completed = 11 },
-			func(s story) { s.Counts.Completed = 12 }},
-		{"will/destroyed",
+			func(s story) { s.Counts.Completed = 12 },
+		},
+		{
+			"will/destroyed",
 			func(s story) { s.addDevice(record.Vanishes).disturb("n1", record.Down, record.MetadataLost) },
-			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} }},
-		{"will/unknown-outcome",
+			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} },
+		},
+		{
+			"will/unknown-outcome",
 			func(s story) { s.addDevice(record.Disconnects).disturb("n1", record.Down).receive("will", 110*sec) },
-			func(s story) { s.Faults[0].From = 105 * sec }},
-		{"will/split-brain",
+			func(s story) { s.Faults[0].From = 105 * sec },
+		},
+		{
+			"will/split-brain",
 			func(s story) {
 				s.addDevice(record.Returns).disturb("n1", record.Cut).Settings["allow_register_during_netsplit"] = "on"
 				s.Devices[0].Returned, s.Devices[0].Online, s.Retained = 105*sec, true, map[string]string{"status": "will"}
 			},
-			func(s story) { clear(s.Settings) }},
+			func(s story) { clear(s.Settings) },
+		},
 	}
 }
 
