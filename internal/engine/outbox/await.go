@@ -21,7 +21,7 @@ func (m *Manager) Flush(ctx context.Context, id message.SessionID) error {
 }
 
 func (m *Manager) flush(ctx context.Context, t Target) error {
-	return m.await(ctx, true, func(yield func(*box) bool) {
+	return m.await(ctx, 0, func(yield func(*box) bool) {
 		if b := m.boxes[t]; b != nil {
 			yield(b)
 		}
@@ -33,16 +33,19 @@ func (m *Manager) FlushDispatched(ctx context.Context, node message.NodeID) erro
 	return m.flush(ctx, Target{Kind: ToGroups, Node: node})
 }
 
-// FlushAll is Flush for all outboxes. It does not wait for owners that keep refusing their entries.
-func (m *Manager) FlushAll(ctx context.Context) error { return m.await(ctx, false, maps.Keys(m.busy)) }
+// FlushAll is Flush for all outboxes. An owner that has kept refusing its entries gets only one more offer. It may have
+// finished its start during the last pause.
+func (m *Manager) FlushAll(ctx context.Context) error {
+	return m.await(ctx, maxPause/2, maps.Keys(m.busy))
+}
 
-func (m *Manager) await(ctx context.Context, retries bool, boxes iter.Seq[*box]) error {
+// await ends the pauses of some outboxes, and waits until each is answered or stuck. They continue as if their last pause had been no
+// longer than lastPause.
+func (m *Manager) await(ctx context.Context, lastPause time.Duration, boxes iter.Seq[*box]) error {
 	goals := map[*box]uint64{}
 	txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
 		goals[b] = b.list.Last()
-		if retries {
-			b.pause, b.isPaused = 0, false
-		}
+		b.pause, b.isPaused = min(b.pause, lastPause), false
 		b.schedule(tx)
 	})
 	if len(goals) == 0 || cadence.Await(ctx, awaitPoll, func() bool {

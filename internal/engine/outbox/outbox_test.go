@@ -333,3 +333,31 @@ func TestOrphansAreAwaitedUntilTheirDeletionIsDurable(t *testing.T) {
 		}
 	})
 }
+
+// An owner refuses offers while it starts. A flush must not take it for stuck afterwards, or later messages overtake these.
+func TestFlushAllOffersOnceMore(t *testing.T) {
+	for name, last := range map[string]Answer{"the owner has started": Accepted, "it still refuses": Refused} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, func(t *testing.T, r *rig) {
+				r.add(sessionTarget(), true)
+				for range 12 {
+					time.Sleep(maxPause)
+					synctest.Wait()
+					r.answer(Refused)
+				}
+				flushed := make(chan error, 1)
+				go func() { flushed <- r.FlushAll(t.Context()) }()
+				time.Sleep(maxPause / 10)
+				synctest.Wait()
+				if len(flushed) > 0 || len(r.answers) != 1 {
+					t.Fatalf("the flush has ended: %v; open offers: %d", len(flushed) > 0, len(r.answers))
+				}
+				r.answer(last)
+				time.Sleep(maxPause / 10)
+				if len(flushed) == 0 {
+					t.Error("the flush still waits")
+				}
+			})
+		})
+	}
+}
