@@ -1,6 +1,7 @@
 package wills
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -32,8 +33,10 @@ const maxOrphansAtOnce = 256
 func (p *Publisher) PublishOrphans() {
 	ctx := p.node.Context()
 	var known map[uint64]*orphan // by token
+	var foundAt map[uint64]time.Time
 	for cadence.Sleep(ctx, checkInterval) {
 		copies := p.node.Meta.OrphanedWills()
+		foundAt = recordFound(foundAt, copies)
 		if len(copies) == 0 || !p.inheritsOrphans() {
 			known = nil
 			continue
@@ -45,8 +48,17 @@ func (p *Publisher) PublishOrphans() {
 				return
 			}
 		}
-		known = p.publishDue(copies, known)
+		known = p.publishDue(copies, known, foundAt)
 	}
+}
+
+// recordFound returns when this node first saw each orphan. All members do that, so that a new leader does not begin a delay again.
+func recordFound(before map[uint64]time.Time, copies []*state.Will) map[uint64]time.Time {
+	foundAt := make(map[uint64]time.Time, len(copies))
+	for _, w := range copies {
+		foundAt[w.GetToken()] = cmp.Or(before[w.GetToken()], time.Now())
+	}
+	return foundAt
 }
 
 func (p *Publisher) inheritsOrphans() bool {
@@ -57,7 +69,7 @@ func (p *Publisher) inheritsOrphans() bool {
 }
 
 // publishDue is one round of PublishOrphans. It returns the orphans that the next round knows.
-func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan) map[uint64]*orphan {
+func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, foundAt map[uint64]time.Time) map[uint64]*orphan {
 	var g errgroup.Group
 	g.SetLimit(maxOrphansAtOnce)
 	next := make(map[uint64]*orphan, len(copies))
@@ -73,7 +85,7 @@ func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan) m
 				continue
 			}
 			w.Token = stored.GetToken()
-			o = &orphan{will: w, foundAt: time.Now()}
+			o = &orphan{will: w, foundAt: foundAt[w.Token]}
 		}
 		next[stored.GetToken()] = o
 		if p.isDue(id, o) && !p.isHandingOver(message.NodeID(stored.GetNode()), id) {
@@ -85,7 +97,7 @@ func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan) m
 }
 
 // minOwnWait is how long a leader measures the delay of a will by its own clock alone, because that of the node which ended the
-// connection may be wrong. Without this limit, each new leader would begin a long delay again.
+// connection may be wrong. Without this limit, a leader that has just restarted would begin a long delay again.
 const minOwnWait = time.Minute
 
 // isDue reports whether the delay of an orphaned will has passed, or its session has ended.

@@ -55,6 +55,17 @@ func TestWillIsPublishedOnce(t *testing.T) {
 			s.expectWills(29*time.Second, 0)
 			s.expectWills(16*time.Second, 1)
 		}},
+		{"its node dies, and the leader changes during the delay", simulation.Options{Nodes: 5}, 30, func(s willScene) {
+			s.node.PowerOff()
+			s.expectWills(25*time.Second, 0)
+			leader := s.Leader()
+			leader.Stop()
+			mustStart(s.Cluster, leader)
+			if s.watcher.Connected() == nil {
+				mustResume(s.Cluster, s.watcher, s.Nodes[0])
+			}
+			s.expectWills(20*time.Second, 1)
+		}},
 		{"its node is declared down while it has a lease", simulation.Options{Nodes: 3, Settings: map[string]string{"netsplit_grace": "0"}}, 0, func(s willScene) {
 			time.Sleep(5 * time.Second) // a new leader publishes no wills
 			s.node.Kill()               // to the others, a node that runs and may publish the will looks the same
