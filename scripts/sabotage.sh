@@ -5,7 +5,7 @@
 # The histories of failed seeds are kept if HISTORY names a directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=50 batch=5 status=0
+go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=200 batch=5 status=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
