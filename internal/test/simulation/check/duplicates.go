@@ -99,20 +99,6 @@ func (k *checker) wasAcceptedAgain(d duplicate) bool {
 	})
 }
 
-// hasComeFromOldData reports whether a node has come back with its disk after a removal or a wipe, which deleted the means to compare
-// that disk with its copy. A fault must have interrupted the first step, or hidden it from the other node.
-func (k *checker) hasComeFromOldData(d duplicate) bool {
-	return k.hasRepeatedStep(d, func(first, again step) bool {
-		return again.node != first.node && k.hasTrouble(first.at, d.second.At, func(t trouble) bool {
-			if t.Has(record.Wiped) {
-				return again.at > t.From && k.areApart(first.node, again.node, first.at, first.at+transit)
-			}
-			hasReturned := t.Has(record.Removed) && !t.Has(record.DiskLost) && t.hits(first.node) && t.repaired < d.second.At+2*transit
-			return hasReturned && first.action == accepted && k.hasSuffered(record.Down, first.node, first.at, first.at+transit)
-		})
-	})
-}
-
 // wasInFlightAtReset reports whether the client was told to forget an exchange whose end its node may not have recorded.
 func (k *checker) wasInFlightAtReset(d duplicate) bool {
 	end := k.findEnd(d.first)

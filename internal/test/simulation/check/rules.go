@@ -29,7 +29,6 @@ const (
 	limitSplitBrain = "Split brain"
 	limitResent     = "Resent messages"
 	limitReset      = "Session reset"
-	limitOldData    = "Old data"
 	limitOvertaking = "Overtaking"
 	limitCounts     = "Group counts"
 )
@@ -75,7 +74,6 @@ func newRules() rules {
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
 			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
 			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
-			chosen("twice/old-data", limitOldData, (*checker).hasComeFromOldData),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
 		},
 		order: []rule[swap]{chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach)},

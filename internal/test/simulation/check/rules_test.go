@@ -134,14 +134,6 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Outages = nil },
 		},
 		{
-			"twice/old-data",
-			func(s story) {
-				s.resend().disturb("n1", record.Down, record.Removed).Faults[0].To = 102 * sec
-				s.sub.Receipts[10].At = 103 * sec
-			},
-			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} },
-		},
-		{
 			"twice/reset", // the exchange had ended long before
 			func(s story) { s.reset(101*sec).receive("m9", 102*sec) },
 			func(s story) { s.sub.Receipts[10].Payload = "m8" },
