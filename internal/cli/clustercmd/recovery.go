@@ -41,6 +41,9 @@ func lostLine(m *pb.LostMember, member *pb.Member) string {
 	if at := m.GetLastContact(); at != nil {
 		line += " since " + at.AsTime().UTC().Format(time.RFC3339)
 	}
+	if m.GetSessions() == 0 {
+		return line + "; it has no durable sessions, and its jobs are lost unless a remaining node has their second copy"
+	}
 	if rescue := describeRescue(member, uint64(max(m.GetSessions(), 0))); rescue != "" {
 		return line + "; " + rescue
 	}
