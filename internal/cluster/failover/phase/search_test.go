@@ -25,6 +25,9 @@ func formatTrace(trace string) (lines string) {
 func nameStep(s search.Step) string { return string(rune('A'+s.Of)) + " " + s.Name }
 
 func TestAllHistories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no goroutines for the race detector; not with -short")
+	}
 	for _, l := range []layout{pair, trio, trioServingAlone} {
 		for _, s := range []subject{theSession, theJob} {
 			t.Run(l.String()+"/"+s.String(), func(t *testing.T) {
@@ -73,6 +76,9 @@ func mistakeJournal(old, with phase.Journal) flaw {
 func mistakeEvent(old, with phase.Event) flaw { return flaw{event: replace(old, with)} }
 
 func TestEachProtectionIsNeeded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and has no goroutines for the race detector; not with -short")
+	}
 	for _, c := range []struct {
 		protection string
 		layout     layout
