@@ -13,7 +13,7 @@ import (
 )
 
 // This file answers the questions of queues, groups, the router and the handover. Each answer is the phase, narrowed by
-// what the metadata says about one session or member.
+// the record of one session or member in the metadata.
 
 // AwaitSessionKnown waits until this node can tell where the messages of a session are.
 func (f *Failover) AwaitSessionKnown(ctx context.Context, id message.SessionID) error {

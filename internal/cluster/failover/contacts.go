@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// contacts has what this node knows about the members beyond their metadata and their links. The zero value is ready to use.
+// contacts has the announced stops of the members, and the starts of their outages. The zero value is ready to use.
 type contacts struct {
 	// stopping has the nodes that have announced their stop, until their link is up again.
 	stopping sync.Map

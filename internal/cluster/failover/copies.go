@@ -8,7 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file says what the replicas are worth at present.
+// This file reports whether the replica of a node is current and can be used.
 
 // HasReplica reports whether the messages of a node can be fetched from a replica whose holder is running.
 func (f *Failover) HasReplica(node message.NodeID) bool {

@@ -6,7 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// This file turns what happens to the links, the metadata and the replica into events of the state machine.
+// This file turns changes of the links, the metadata and the replica into events of the state machine.
 
 // OnLink is called when a link goes up or down.
 func (f *Failover) OnLink(node message.NodeID, isUp bool) {

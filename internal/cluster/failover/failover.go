@@ -3,7 +3,7 @@
 //
 //	something happens    events.go, contacts.go
 //	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
-//	                     journals.go           what the members have done without a majority
+//	                     journals.go           the changes that the members have made without a majority
 //	                     report.go             which of its jobs the holder has dispatched
 //	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
 //	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
@@ -54,7 +54,7 @@ type Sessions interface {
 	Reconciled() <-chan struct{}
 }
 
-// Remnants are what older versions have left in the store. Implemented by upgrade.Remnants.
+// Remnants are the records that older versions have left in the store. Implemented by upgrade.Remnants.
 type Remnants interface {
 	// DropRecorded deletes the messages of a session that such a version has fetched from the replica.
 	DropRecorded(ctx context.Context, s *state.Session) error

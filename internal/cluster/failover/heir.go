@@ -14,7 +14,7 @@ import (
 // This file passes the jobs of a node that stops or leaves to another member, the heir.
 
 const (
-	// flushTimeout limits the wait for the outboxes at a stop. The other side may be stopping too, and what is left stays on disk.
+	// flushTimeout limits the wait for the outboxes at a stop. The other side may be stopping too, and unsent entries stay on disk.
 	flushTimeout = time.Second
 	// passOnPause is the time between two attempts to empty a node that leaves.
 	passOnPause = 50 * time.Millisecond

@@ -72,7 +72,7 @@ func (o *outage) findNextDeadline() time.Time {
 	return next
 }
 
-// act carries out what package phase decides. This is the only place where a takeover begins without a request for a queue.
+// act carries out the decisions of phase.Outage: the declaration, the takeover and the moves of sessions.
 func (o *outage) act(m *state.Member) {
 	r, _ := o.cfg.Meta.Replica(o.node)
 	facts := o.describe(m, r)

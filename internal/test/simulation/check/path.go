@@ -159,8 +159,8 @@ func (k *checker) listPath(d delivery, until record.Time) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// listStandIns returns the holders of the copies of those nodes that have been away since a message was published. They may have
-// delivered it instead.
+// listStandIns returns the holders of the copies of those nodes that have been down or unreachable since a message was published.
+// The holders may have delivered it instead.
 func (k *checker) listStandIns(d delivery, nodes []string, until record.Time) (holders []string) {
 	from := d.First().At
 	for _, h := range k.Holdings {

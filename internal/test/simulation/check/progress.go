@@ -96,7 +96,7 @@ func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due reco
 }
 
 // hasWaitedForOutcome reports whether a node that may have delivered the message was out of reach. It has handled the message, or
-// has held the copy of a node that did, while that one was away.
+// has held the copy of a node that did, while that one was down or unreachable.
 func (k *checker) hasWaitedForOutcome(d delay) bool {
 	from := d.due - Patience
 	path := k.listPath(d.delivery, d.due)
