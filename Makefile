@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
+.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -63,6 +63,10 @@ generated: proto ## Fail if the committed generated code is out of date
 released: ## Record the current API and the results of calls as the baseline for compatibility checks; run it for each release
 	$(GO) tool -modfile=scripts/tools/buf.mod buf build proto --exclude-source-info -o proto/released.binpb
 	RECORD_RELEASED=1 $(GO) test ./internal/test/clustertest -count=1 -run '^TestReleasedCalls$$'
+
+pictures: ## Take the screenshots of the README and the manual; needs Chromium and six minutes
+	UPDATE_GOLDEN=1 $(GO) test -count=1 ./internal/admin/console -run PicturesOfDocs
+	$(GO) test -count=1 ./internal/test/clustertest -run PictureOfWorkQueue -picture
 
 man: ## Write man pages to dist/man and shell completions to dist/completion
 	$(GO) run ./scripts/man -completion dist/completion dist/man
