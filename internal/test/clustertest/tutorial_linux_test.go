@@ -178,20 +178,25 @@ func (r *reader) findHosts(t *testing.T, b block) (hosts []*host) {
 
 func (r *reader) followBlock(t *testing.T, h *host, b block) {
 	t.Helper()
+	commands := b.commands()
 	if slices.Contains(b.where, "in the background") {
-		r.startInBackground(t, h, b)
+		last := len(commands) - 1
+		for _, command := range commands[:last] {
+			h.ok(t, h.atHome(command))
+		}
+		r.startInBackground(t, h, commands[last], b.options["prints"])
 		return
 	}
-	for _, command := range b.commands() {
+	for _, command := range commands {
 		r.run(t, h, b, command)
 	}
 }
 
-// startInBackground runs the command of a block until the end of the page, and waits for its output.
-func (r *reader) startInBackground(t *testing.T, h *host, b block) {
+// startInBackground runs a command until the end of the page, and waits until it has printed want.
+func (r *reader) startInBackground(t *testing.T, h *host, command, want string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	args := h.enter(h.atHome("exec " + b.body[0]))
+	args := h.enter(h.atHome("exec " + command))
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	var out lockedBuffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -200,8 +205,8 @@ func (r *reader) startInBackground(t *testing.T, h *host, b block) {
 		t.Fatal(err)
 	}
 	await(t, func() error {
-		if want := b.options["prints"]; !strings.Contains(out.String(), want) {
-			return fmt.Errorf("%s printed %q, not %q", b.body[0], out.String(), want)
+		if !strings.Contains(out.String(), want) {
+			return fmt.Errorf("%s printed %q, not %q", command, out.String(), want)
 		}
 		return nil
 	})
@@ -216,7 +221,7 @@ func (r *reader) run(t *testing.T, h *host, b block, command string) {
 		must(t, "make -C "+repository+" -n "+target) // the targets have their own tests
 		return
 	}
-	if password := b.options["password"]; password != "" { // the test has no terminal for the prompt
+	if password := b.options["password"]; password != "" && strings.Contains(command, "user add") { // the test has no terminal for the prompt
 		command = "echo " + password + " | " + command + " --password-stdin"
 	}
 	if strings.Contains(command, "cluster replace") { // nor for the confirmation

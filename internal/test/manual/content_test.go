@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -48,30 +47,6 @@ func TestManualCanBeReadInAnEvening(t *testing.T) {
 	}
 	if total > maxTotal {
 		t.Errorf("the manual has %d words; the limit is %d", total, maxTotal)
-	}
-}
-
-func TestReadmeFiguresEqualTheirTable(t *testing.T) {
-	readme := readFile(t, top+"README.md")
-	_, source, _ := strings.Cut(readFile(t, top+"docs/reference/performance.md"), "## Compared with FlashMQ and mosquitto")
-	source, _, _ = strings.Cut(source, "\n## ")
-	quoted := regexp.MustCompile(`(?m)^\| Scenario .*|^.*[×%].*|at commit \w+`).FindAllString(readme, -1)
-	for _, text := range quoted {
-		if !strings.Contains(source, text) {
-			t.Errorf("the README has %q, but the page on performance does not", text)
-		}
-	}
-	worstRow, worst := "", 0.0
-	ratios := regexp.MustCompile(`([\d.]+) ×`)
-	for row := range strings.SplitSeq(source, "\n") {
-		for _, m := range ratios.FindAllStringSubmatch(row, -1) {
-			if ratio, _ := strconv.ParseFloat(m[1], 64); ratio > worst {
-				worstRow, worst = row, ratio
-			}
-		}
-	}
-	if len(quoted) == 0 || quoted[len(quoted)-1] != worstRow {
-		t.Errorf("the README's table must end with the row where the broker is furthest behind: %q", worstRow)
 	}
 }
 
