@@ -77,17 +77,14 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 
 // addActivity makes the answers of all members one. Only topics can be in several.
 func addActivity(answers []answer[*pb.ShowActivityResponse], limit int) *pb.ShowActivityResponse {
-	sum := &pb.ShowActivityResponse{}
+	nodes, failures := splitAnswers(answers)
+	sum := &pb.ShowActivityResponse{Failures: failures}
 	topics := map[[2]string]*pb.TopicActivity{}
-	for _, a := range answers {
-		if a.err != nil {
-			sum.Failures = append(sum.Failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-			continue
-		}
-		sum.Nodes = append(sum.Nodes, a.value.GetNodes()...)
-		sum.Clients = append(sum.Clients, a.value.GetClients()...)
-		sum.Queues = append(sum.Queues, a.value.GetQueues()...)
-		for _, t := range a.value.GetTopics() {
+	for _, node := range nodes {
+		sum.Nodes = append(sum.Nodes, node.GetNodes()...)
+		sum.Clients = append(sum.Clients, node.GetClients()...)
+		sum.Queues = append(sum.Queues, node.GetQueues()...)
+		for _, t := range node.GetTopics() {
 			key := [2]string{t.GetMountpoint(), t.GetTopic()}
 			if known := topics[key]; known != nil {
 				known.Received += t.GetReceived()

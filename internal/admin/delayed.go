@@ -66,12 +66,9 @@ func askForDelayed[Req any, Resp interface{ GetFailures() []*pb.NodeFailure }](c
 			return remote(pb.NewDelayedServiceClient(conn), ctx, req)
 		},
 	}.ask(asking, target{all: true})
-	for _, a := range answers {
-		if a.err != nil {
-			failures = append(failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-		} else {
-			parts, failures = append(parts, a.value), append(failures, a.value.GetFailures()...)
-		}
+	parts, failures = splitAnswers(answers)
+	for _, part := range parts {
+		failures = append(failures, part.GetFailures()...)
 	}
 	return parts, failures, cmp.Or(err, ctx.Err())
 }

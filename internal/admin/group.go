@@ -50,13 +50,7 @@ func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScop
 			return remote(pb.NewGroupServiceClient(conn), ctx, req)
 		},
 	}.ask(ctx, target{all: true})
-	for _, a := range answers {
-		if a.err != nil {
-			failures = append(failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-		} else {
-			parts = append(parts, a.value)
-		}
-	}
+	parts, failures = splitAnswers(answers)
 	return parts, failures, cmp.Or(err, ctx.Err())
 }
 

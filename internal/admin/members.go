@@ -43,6 +43,18 @@ func (a answer[T]) text() string {
 	return a.err.Error()
 }
 
+// splitAnswers returns the values of the members that answered, and the errors of the others.
+func splitAnswers[T any](answers []answer[T]) (values []T, failures []*pb.NodeFailure) {
+	for _, a := range answers {
+		if a.err != nil {
+			failures = append(failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
+		} else {
+			values = append(values, a.value)
+		}
+	}
+	return values, failures
+}
+
 // unreachable reports that the member could not be asked.
 func (a answer[T]) unreachable() bool {
 	c := status.Code(a.err)

@@ -81,13 +81,11 @@ func (v sinkService) ShowSinks(ctx context.Context, req *pb.ShowSinksRequest) (*
 			return pb.NewSinkServiceClient(conn).ShowSinks(ctx, local)
 		},
 	}.ask(ctx, target{all: true})
-	resp := &pb.ShowSinksResponse{}
+	nodes, failures := splitAnswers(answers)
+	resp := &pb.ShowSinksResponse{Failures: failures}
 	var parts []*pb.Group
-	for _, a := range answers {
-		if a.err != nil {
-			resp.Failures = append(resp.Failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-		}
-		for _, part := range a.value.GetSinks() {
+	for _, node := range nodes {
+		for _, part := range node.GetSinks() {
 			parts = append(parts, part.GetGroup())
 		}
 	}
@@ -156,12 +154,10 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 			return pb.NewSinkServiceClient(conn).TestSink(ctx, &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, LocalOnly: true})
 		},
 	}.ask(asking, target{all: true})
-	resp := &pb.TestSinkResponse{}
-	for _, a := range answers {
-		if a.err != nil {
-			resp.Failures = append(resp.Failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-		}
-		resp.Results = append(resp.Results, a.value.GetResults()...)
+	nodes, failures := splitAnswers(answers)
+	resp := &pb.TestSinkResponse{Failures: failures}
+	for _, node := range nodes {
+		resp.Results = append(resp.Results, node.GetResults()...)
 	}
 	return resp, cmp.Or(err, ctx.Err())
 }
