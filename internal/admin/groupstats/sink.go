@@ -15,8 +15,11 @@ import (
 // KindSinkUnavailable is the kind of the finding that the target of a sink takes no jobs from at least one node.
 const KindSinkUnavailable = "sink_unavailable"
 
-// sinkDegraded is the state of a sink whose target is unavailable on only some nodes.
-const sinkDegraded = "degraded"
+// States of a sink in the whole cluster, which no runner reports itself.
+const (
+	sinkDegraded = "degraded" // the target is unavailable on only some nodes
+	sinkStopped  = "stopped"  // the dead letters of a node have reached their limit
+)
 
 // describeSink adds the state of the group's sink on this node to its figures.
 func (m *Monitor) describeSink(out *pb.Group, d *groupinfo.Declaration, now time.Time) {
@@ -37,16 +40,15 @@ func listRunners(g *pb.Group, state groupinfo.SinkState) []*pb.SinkRunner {
 func SummarizeSink(g *pb.Group) (state, lastError string) {
 	down, isRunning := listRunners(g, groupinfo.SinkUnavailable), len(listRunners(g, groupinfo.SinkRunning)) > 0
 	lastError = cmp.Or(findLastError(down), findLastError(g.GetSinkRunners()))
-	if full := judgeDeadLetterLimit(g); full != nil && len(down) == 0 { // the runner does not know why it gets no jobs
-		lastError = strings.TrimSuffix(full.GetText(), ".")
-	}
-	switch {
+	switch full := judgeDeadLetterLimit(g); {
 	case g.GetSettings().GetPaused():
 		return string(groupinfo.SinkPaused), lastError
 	case len(down) > 0 && isRunning:
 		return sinkDegraded, lastError
 	case len(down) > 0:
 		return string(groupinfo.SinkUnavailable), lastError
+	case full != nil:
+		return sinkStopped, strings.TrimSuffix(full.GetText(), ".")
 	case isRunning:
 		return string(groupinfo.SinkRunning), lastError
 	}

@@ -20,7 +20,7 @@ func TestStateOfASink(t *testing.T) {
 		"one node":     {runners: []*pb.SinkRunner{running, down}, state: "degraded", cause: "wrong password", findings: "sink_unavailable"},
 		"all nodes":    {runners: []*pb.SinkRunner{down, down}, state: "unavailable", cause: "wrong password", findings: "sink_unavailable"},
 		"paused":       {runners: []*pb.SinkRunner{down}, isPaused: true, state: "paused", cause: "wrong password", findings: "paused steady"},
-		"dead letters": {runners: []*pb.SinkRunner{running}, isFullOfDead: true, state: "running", cause: "has stopped", findings: "dead_letters_full steady"},
+		"dead letters": {runners: []*pb.SinkRunner{running}, isFullOfDead: true, state: "stopped", cause: "has stopped", findings: "dead_letters_full steady"},
 	} {
 		g := Sum([]*pb.Group{{
 			SinkType: "http", SinkRunners: c.runners, InFlight: 1, Settings: &pb.GroupSettings{Paused: &c.isPaused},
