@@ -55,7 +55,7 @@ func newShowDelayed(f *command.Factory) *cobra.Command {
 	p.addFlags(cmd)
 	bindArgs(cmd, s.listArgs()...)
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "state", "id", "payload")
+	command.MarkMinor(cmd, "state", "payload", "due_at")
 	command.MarkWide(cmd, "mountpoint", "qos", "retain", "publisher", "node", "accepted_at", "expires_at", "payload_size")
 	return cmd
 }
