@@ -106,7 +106,7 @@ func listSections(resp *pb.InspectGroupResponse) []output.Section {
 		members.Title += fmt.Sprintf(" (%d of %d)", len(members.Rows), total)
 	}
 	partitions := output.Section{
-		Title: "Partitions", Columns: []string{"node", "waiting", "waiting_bytes", "retrying", "in_flight", "dead_letters", "max_messages", "max_bytes"},
+		Title: "Jobs by node", Columns: []string{"node", "waiting", "waiting_bytes", "retrying", "in_flight", "dead_letters", "max_messages", "max_bytes"},
 		Minor: []string{"max_bytes", "max_messages", "waiting_bytes"},
 	}
 	if resp.GetGroup().GetRetrying() == 0 {
