@@ -26,7 +26,7 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	for format := 1; format <= 4; format++ {
+	for format := 1; format <= 5; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
@@ -68,6 +68,24 @@ func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir stri
 		expectOutput(t, nodes[1], `"bob-*"`, "user", "show")
 		checkReleasedGroup(t, nodes[1])
 	}
+	if format >= 5 {
+		checkReleasedWork(t, nodes[0])
+	}
+}
+
+// checkReleasedWork expects a paused sink with two jobs. A delayed message and the retry of a job have become due in the archive.
+func checkReleasedWork(t *testing.T, n *clustertest.Node) {
+	expectOutput(t, n, `"paused"`, "sink", "show")
+	await(t, func() error {
+		if g, err := n.Group(t.Context(), "orders"); err != nil || g.GetWaiting() != 2 {
+			return errors.Join(fmt.Errorf("the sink has %d waiting jobs, want 2", g.GetWaiting()), err)
+		}
+		return nil
+	})
+	connect(t, who{Addr: n.MQTT, ID: "lamp", Version: 4, Durable: true}).expect(t, "off")
+	mailer := connect(t, who{Addr: n.MQTT, ID: "mailer", Version: 4})
+	mailer.subscribe(t, "$share/mail/mail", 1)
+	mailer.expect(t, "again")
 }
 
 // checkReleasedGroup expects one dead letter in the declared group, and five waiting jobs from each node.
