@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -51,7 +51,7 @@ func listen(network, address string) (net.Listener, error) {
 		c, err := net.Dial(network, address)
 		if err == nil {
 			c.Close() // in use: Listen says so
-		} else if errors.Is(err, syscall.ECONNREFUSED) {
+		} else if errors.Is(err, neterr.Refused) {
 			os.Remove(address)
 		}
 	}

@@ -3,9 +3,9 @@ package broker
 import (
 	"context"
 	"errors"
-	"syscall"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
@@ -51,5 +51,5 @@ func (p peerProcesses) IsPortClosed(ctx context.Context, name string) bool {
 	if err == nil {
 		_ = conn.Close()
 	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	return errors.Is(err, neterr.Refused)
 }

@@ -5,9 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"syscall"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -97,12 +97,9 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 	return nil, errors.New("during the handshake, this node joined another cluster or was declared down")
 }
 
-// wsaRefused is the error of Windows for a refused connection; no other system uses its number.
-const wsaRefused = syscall.Errno(10061)
-
 // isRefused reports whether the host answered that no process listens at the address.
 func isRefused(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaRefused)
+	return errors.Is(err, neterr.Refused)
 }
 
 // dialHandshake is the dialer's side of the handshake. It returns the record of the acceptor.

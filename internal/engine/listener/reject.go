@@ -8,10 +8,11 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"github.com/mqadmin/mqadmin/internal/base/neterr"
 )
 
 // errHungUp is how connections end that say nothing, such as those of load
@@ -46,7 +47,7 @@ func (e *entry) logRejection(reason error, attrs ...any) {
 
 // isHangUp reports whether the client has ended the connection.
 func isHangUp(err error) bool {
-	return errors.Is(err, errHungUp) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) ||
+	return errors.Is(err, errHungUp) || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, neterr.Reset) ||
 		errors.Is(err, errHandshakeGone)
 }
 
@@ -100,7 +101,7 @@ type serverLog struct {
 // Handle logs one line as the reason of a refusal.
 func (l serverLog) Handle(_ context.Context, r slog.Record) error {
 	err := errors.New(r.Message)
-	for _, end := range []error{io.EOF, syscall.ECONNRESET, errHandshakeGone} {
+	for _, end := range []error{io.EOF, neterr.Reset, errHandshakeGone} {
 		if strings.HasSuffix(r.Message, end.Error()) {
 			err = errors.Join(errHungUp, err)
 		}
