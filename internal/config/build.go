@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mqadmin/mqadmin/internal/base/rundir"
 	"github.com/mqadmin/mqadmin/internal/base/spelling"
+	"github.com/mqadmin/mqadmin/internal/base/sysdir"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
@@ -131,8 +131,8 @@ func (b *builder) chooseDirectories(file string) {
 	}
 	if file != "" {
 		c.dirs = map[string]string{
-			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", rundir.Default()),
-			"<log>": given("log_dir", "/var/log/mqadmin"), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
+			"<data>": given("data_dir", b.defaultDataDir()), "<run>": given("run_dir", sysdir.Run()),
+			"<log>": given("log_dir", sysdir.Log()), "<etc>": filepath.Dir(file), "<share>": "/usr/share/mqadmin",
 		}
 		if b.container != nil {
 			c.dirs["<etc>"] = b.container.path("etc")

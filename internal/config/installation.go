@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/sysdir"
 )
 
 // findInstallation returns DIR for a configuration file DIR/etc/vernemq.conf, and "" for any other.
@@ -30,7 +32,10 @@ const ownData = "mqadmin"
 // defaultDataDir returns data_dir for a file that does not set it. In an installation of VerneMQ that is
 // below its data directory, which may be the only one that is kept, unless an earlier start has used the usual one.
 func (b *builder) defaultDataDir() string {
-	const usual = "/var/lib/mqadmin"
+	usual := sysdir.Data()
+	if usual != sysdir.UnixData && !b.opts.exists(usual) && b.opts.exists(sysdir.UnixData+"/meta") {
+		usual = sysdir.UnixData
+	}
 	home := b.c.home
 	data := filepath.Join(home, "data")
 	own := filepath.Join(data, ownData)

@@ -44,7 +44,8 @@ func nodeSettings() []Setting {
 		{
 			Key: "data_dir", Aliases: []string{"platform_data_dir", "setup.data_dir"}, Type: TypeDir, Default: "<data>",
 			Doc: "The directory for all data that must survive a restart. Without a configuration file, the default is ./data. " +
-				"With a configuration file, the default is /var/lib/mqadmin. If the configuration file is DIR/etc/vernemq.conf and " +
+				"With a configuration file, the default is /var/lib/mqadmin (%ProgramData%\\mqadmin\\data on Windows). " +
+				"If the configuration file is DIR/etc/vernemq.conf and " +
 				"the directory DIR/data exists, the default is DIR/data/mqadmin instead. " +
 				"However, if /var/lib/mqadmin already contains data, it remains the default. " +
 				"Other settings can refer to this directory as <data>.",
@@ -52,12 +53,14 @@ func nodeSettings() []Setting {
 		{
 			Key: "run_dir", Type: TypeDir, Default: "<run>",
 			Doc: "The directory for the pid file and the admin socket. Without a configuration file, the default is <data>/run. " +
-				"With a configuration file, the default is /run/mqadmin (/var/run/mqadmin on macOS). Other settings can refer to this directory as <run>.",
+				"With a configuration file, the default is /run/mqadmin (/var/run/mqadmin on macOS, %ProgramData%\\mqadmin\\run on Windows). " +
+				"Other settings can refer to this directory as <run>.",
 		},
 		{
 			Key: "log_dir", Aliases: []string{"setup.log_dir"}, Type: TypeDir, Default: "<log>",
 			Doc: "The default directory for log files. Without a configuration file, the default is <data>/log. " +
-				"With a configuration file, the default is /var/log/mqadmin. Other settings can refer to this directory as <log>.",
+				"With a configuration file, the default is /var/log/mqadmin (%ProgramData%\\mqadmin\\log on Windows). " +
+				"Other settings can refer to this directory as <log>.",
 		},
 		{
 			Key: "accept_eula",

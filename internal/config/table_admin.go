@@ -71,7 +71,8 @@ func adminSettings() []Setting {
 		{
 			Key: "admin.socket", Type: TypeFile, Default: "<run>/admin.sock",
 			Doc: "The Unix socket through which mqadmin connects to the broker. " +
-				"Two system users have the admin role on this socket: root, and the user that runs the broker.",
+				"Two system users have the admin role on this socket: root, and the user that runs the broker. " +
+				"On Windows, the broker writes the name of its named pipe to this file. Administrators and the broker's account can open the pipe.",
 		},
 		{Key: "admin.socket.group", Doc: "A system group whose members also have the admin role on admin.socket."},
 		{

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
+	"github.com/mqadmin/mqadmin/internal/base/sysdir"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
@@ -27,9 +28,6 @@ const (
 
 // vernemqConfig is where `vernemq` (a symlink to broker) looks for its file.
 const vernemqConfig = "/etc/vernemq/vernemq.conf"
-
-// installedConfig is the file of the broker that is installed on this machine.
-const installedConfig = "/etc/mqadmin/broker.conf"
 
 // Stdio is where a command reads and writes.
 type Stdio struct {
@@ -58,7 +56,7 @@ func Main(ctx context.Context, args []string, stdio Stdio) int {
 }
 
 func execute(ctx context.Context, args []string, stdio Stdio) int {
-	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: installedConfig, stdio: stdio}
+	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: sysdir.ConfigFile(), stdio: stdio}
 	words := c.translate(args[1:])
 	root := c.root()
 	fitHelp(root, output.MeasureRoom(stdio.Out))
@@ -83,7 +81,7 @@ func execute(ctx context.Context, args []string, stdio Stdio) int {
 }
 
 // Tree returns all commands, for the manual pages.
-func Tree() *cobra.Command { return (&command{name: "broker", installed: installedConfig}).root() }
+func Tree() *cobra.Command { return (&command{name: "broker", installed: sysdir.ConfigFile()}).root() }
 
 // usageError is a mistake on the command line.
 type usageError struct{ err error }
@@ -96,7 +94,7 @@ func (c *command) root() *cobra.Command {
 		Use:   c.name,
 		Short: "Clustered MQTT broker",
 		Long: "A clustered broker for MQTT 3.1, 3.1.1 and 5.0.\n\n" +
-			"Without --config, the broker reads " + installedConfig + " if that file exists.\n" +
+			"Without --config, the broker reads " + sysdir.ConfigFile() + " if that file exists.\n" +
 			"If the file does not exist, the broker runs with its default settings. If you give --data-dir or\n" +
 			"--run-dir, the broker does not read that file. With the default settings, the broker accepts\n" +
 			"connections from this machine only, and its data directory is ./data.",

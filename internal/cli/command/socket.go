@@ -4,10 +4,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/rundir"
 	"github.com/mqadmin/mqadmin/internal/base/stopmark"
+	"github.com/mqadmin/mqadmin/internal/base/sysdir"
 )
 
 // places are the paths at which a broker on this host can be found.
@@ -18,7 +19,7 @@ type places struct {
 }
 
 // defaultPlaces are the paths that the broker program uses without flags.
-var defaultPlaces = places{config: "/etc/mqadmin/broker.conf", installed: rundir.Default() + "/admin.sock", local: "./data/run/admin.sock"}
+var defaultPlaces = places{config: sysdir.ConfigFile(), installed: filepath.Join(sysdir.Run(), "admin.sock"), local: "./data/run/admin.sock"}
 
 // socket returns the default socket. If a broker is installed, that is its socket. Otherwise it prefers a broker that
 // was started in this directory. That socket must belong to the caller or to root, because its owner sees the commands.
