@@ -1,4 +1,4 @@
-// Package client connects a Go program to the admin API of a broker: through its Unix socket, through its
+// Package client connects a Go program to the admin API of a broker: through its admin socket, through its
 // TLS listener, or with a context that "mqadmin context add" has saved.
 //
 // Pass the connection to the service clients of package github.com/mqadmin/mqadmin/api/mqadmin/v1.
@@ -26,7 +26,7 @@ const maxResponse = 512 << 20
 
 // Config describes how to reach a broker. Set either Socket, or Address with a client certificate or an API key.
 type Config struct {
-	// Socket is the path of the broker's admin socket.
+	// Socket is the path of the broker's admin socket. On Windows that is a file with the name of the broker's named pipe.
 	Socket string `yaml:"socket,omitempty"`
 	// Address is the host:port of an admin listener, or a comma-separated list of them. They are tried in order.
 	Address string `yaml:"address,omitempty"`
@@ -81,9 +81,7 @@ func Dial(ctx context.Context, c Config) (*grpc.ClientConn, error) {
 	case (c.Socket == "") == (c.Address == ""):
 		return nil, errors.New("exactly one of a socket and an address is required")
 	case c.Socket != "":
-		return connect(ctx, []string{c.Socket}, func(ctx context.Context, path string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", path)
-		})
+		return connect(ctx, []string{c.Socket}, dialSocket)
 	}
 	addresses, err := c.Addresses()
 	if err != nil {

@@ -229,7 +229,7 @@ func New(cfg Config) (*Server, error) {
 }
 
 // Serve answers calls on l until Shutdown, when it returns nil, or until l fails. The transport,
-// UnixTransport or TLSTransport, identifies the callers.
+// SocketTransport or TLSTransport, identifies the callers.
 func (s *Server) Serve(l net.Listener, transport credentials.TransportCredentials) error {
 	opts := append(s.ServerOptions(),
 		grpc.Creds(transport),

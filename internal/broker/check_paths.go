@@ -68,7 +68,7 @@ func (o output) findExisting() (path string, isDir bool) {
 
 // checkPaths refuses paths that no user can open.
 func checkPaths(cfg *config.Config) error {
-	errs := []error{checkSocketPath("admin.socket", cfg.String("admin.socket"), "run_dir or admin.socket")}
+	errs := []error{checkAdminSocket(cfg.String("admin.socket"))}
 	for _, l := range cfg.Listeners() {
 		if key := "listener." + l.Type + "." + l.Name; l.Network == "unix" {
 			errs = append(errs, checkSocketPath(key, l.Address, key))

@@ -5,10 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"os/user"
-	"path/filepath"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -230,7 +226,7 @@ func (b *Broker) isMember(node message.NodeID) bool {
 	return ok
 }
 
-// serveAdmin serves mqadmin on the unix socket and, where configured, on TCP
+// serveAdmin serves mqadmin on the admin socket and, where configured, on TCP
 // with TLS.
 func (b *Broker) serveAdmin(group *errgroup.Group) error {
 	srv, err := admin.New(b.adminConfig(nil))
@@ -246,7 +242,7 @@ func (b *Broker) serveAdmin(group *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	creds, err := admin.UnixTransport(b.cfg.String("admin.socket.group"))
+	creds, err := admin.SocketTransport(b.cfg.String("admin.socket.group"))
 	if err != nil {
 		return err
 	}
@@ -275,53 +271,8 @@ func (b *Broker) serveAdmin(group *errgroup.Group) error {
 	return nil
 }
 
-// listenUnix opens a unix socket for the owner and a group, by default that of
-// the process. The data
-// directory's lock says that no other broker uses a file left at the path.
-func listenUnix(path, group string) (net.Listener, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("creating the run directory: %w", err)
-	}
-	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		c.Close()
-		return nil, fmt.Errorf("admin.socket %s is in use by another broker; use --run-dir to give this broker its own run directory", path)
-	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("could not remove the stale admin socket: %w", err)
-	}
-	ln, err := net.Listen("unix", path)
-	if err != nil {
-		return nil, bindError("admin.socket", path, err)
-	}
-	if err := os.Chmod(path, 0o660); err != nil {
-		ln.Close()
-		return nil, fmt.Errorf("could not set the mode of %s: %w", path, err)
-	}
-	if err := giveTo(path, group); err != nil {
-		ln.Close()
-		return nil, err
-	}
-	return ln, nil
-}
-
-// giveTo changes the group of a file, if one is named.
-func giveTo(path, group string) error {
-	if group == "" {
-		return nil
-	}
-	g, err := user.LookupGroup(group)
-	if err != nil {
-		return fmt.Errorf("admin.socket.group: %w", err)
-	}
-	gid, err := strconv.Atoi(g.Gid)
-	if err != nil {
-		return fmt.Errorf("admin.socket.group: %w", err)
-	}
-	if err := os.Chown(path, -1, gid); err != nil {
-		return fmt.Errorf("admin.socket.group: assigning %s to the group %s: %w; the broker's user must be a member of that group (with systemd: "+
-			"SupplementaryGroups=)", path, group, err)
-	}
-	return nil
+func errSocketInUse(path string) error {
+	return fmt.Errorf("admin.socket %s is in use by another broker; use --run-dir to give this broker its own run directory", path)
 }
 
 // registrar breaks the circle between sessions and cluster, which need each

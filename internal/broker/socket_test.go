@@ -18,7 +18,7 @@ func TestSocketBelongsToItsGroup(t *testing.T) {
 		t.Skip("needs root and the group daemon")
 	}
 	path := filepath.Join(t.TempDir(), "admin.sock")
-	ln, err := listenUnix(path, g.Name)
+	ln, err := listenAdmin(path, g.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestSocketBelongsToItsGroup(t *testing.T) {
 	if gid := st.Sys().(*syscall.Stat_t).Gid; strconv.Itoa(int(gid)) != g.Gid || st.Mode().Perm() != 0o660 {
 		t.Errorf("group %d, mode %v", gid, st.Mode())
 	}
-	if _, err := listenUnix(filepath.Join(t.TempDir(), "s"), "no-such-group"); err == nil {
+	if _, err := listenAdmin(filepath.Join(t.TempDir(), "s"), "no-such-group"); err == nil {
 		t.Error("an unknown group is taken")
 	}
 }

@@ -107,7 +107,7 @@ func operatingSystem() *System {
 			}
 			return closerFunc(l.Release), nil
 		},
-		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenUnix, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs,
+		Listen: listen, AcceptDelay: acceptDelay * time.Second, ListenAdmin: listenAdmin, Dial: dialer.DialContext, Addresses: net.InterfaceAddrs,
 		MarkStopped: stopmark.Set,
 		Secret:      peer.NewSecret,
 		DialBridge:  (&net.Dialer{}).DialContext,

@@ -119,7 +119,7 @@ func serve(env *testscript.Env, path string) error {
 	if err != nil {
 		return err
 	}
-	creds, err := admin.UnixTransport("")
+	creds, err := admin.SocketTransport("")
 	if err != nil {
 		return err
 	}

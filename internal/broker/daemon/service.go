@@ -4,10 +4,12 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/winservice"
 )
 
 // ServiceName is the name of the broker among the services and in the event log of Windows.
-const ServiceName = "mqadmin"
+const ServiceName = winservice.Name
 
 // ExitConfig is the exit code of a process with a wrong configuration or wrong arguments.
 const ExitConfig = 2

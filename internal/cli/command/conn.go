@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -117,19 +118,22 @@ func (f *Factory) socket() (string, error) {
 }
 
 func socketError(path string, err error) error {
-	if sys, ok := errors.AsType[syscall.Errno](err); ok {
-		err = sys // the rest repeats the path
+	message := err.Error()
+	if sys, ok := errors.AsType[syscall.Errno](err); ok { // the rest repeats the path
+		message = fmt.Sprintf("cannot reach a broker at %s: %v", path, sys)
 	}
 	f := &Failure{
-		Code: ExitUnreachable, Reason: "UNREACHABLE",
-		Message: fmt.Sprintf("cannot reach a broker at %s: %v", path, err),
-		Hint:    "start the broker with \"broker start\", or select another socket with --socket PATH or " + SocketEnv,
+		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message,
+		Hint: "start the broker with \"broker start\", or select another socket with --socket PATH or " + SocketEnv,
 	}
 	f.isStopped = errors.Is(err, fs.ErrNotExist) && stopmark.Exists(path)
 	if errors.Is(err, fs.ErrPermission) {
 		f.Code, f.Reason = ExitNotAllowed, "NOT_ALLOWED"
 		f.Message = fmt.Sprintf("permission denied for the socket %s", path)
 		f.Hint = "run the command as root (sudo) or as the user that runs the broker"
+		if runtime.GOOS == "windows" {
+			f.Hint = "run the command in a console that was opened with \"Run as administrator\", or as the user that runs the broker"
+		}
 	}
 	return f
 }

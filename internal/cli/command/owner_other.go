@@ -4,5 +4,5 @@ package command
 
 import "io/fs"
 
-// isOwn returns true, because files have no Unix owner on this platform.
+// isOwn returns true, because on Windows the connection itself is checked: see package namedpipe.
 func isOwn(fs.FileInfo) bool { return true }
