@@ -3,12 +3,14 @@ package brokercmd
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os/exec"
+	"strings"
 	"sync"
 	"time"
 
@@ -122,10 +124,6 @@ func (o deployOptions) sendBundle(ctx context.Context, h setup.Host, bundle setu
 	if err != nil {
 		return err
 	}
-	var args []string
-	if o.user != "" {
-		args = []string{"-l", o.user}
-	}
 	remote := "broker deploy --local - --wait " + o.wait.String()
 	if o.cookie {
 		remote += " --cookie"
@@ -133,7 +131,7 @@ func (o deployOptions) sendBundle(ctx context.Context, h setup.Host, bundle setu
 	if o.user != "root" {
 		remote = "sudo " + remote
 	}
-	ssh := exec.CommandContext(ctx, "ssh", append(args, string(h), remote)...)
+	ssh := exec.CommandContext(ctx, "ssh", append(o.listLoginArguments(h), remote)...)
 	var diagnostics bytes.Buffer
 	ssh.Stdin, ssh.Stderr = bytes.NewReader(input), &diagnostics
 	output, err := ssh.StdoutPipe()
@@ -141,7 +139,7 @@ func (o deployOptions) sendBundle(ctx context.Context, h setup.Host, bundle setu
 		err = ssh.Start()
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w; %s", h, err, o.describeManualWay(h))
+		return fmt.Errorf("%s: %w; you can also %s", h, err, o.describeManualWay(h))
 	}
 	for lines := bufio.NewScanner(output); lines.Scan(); {
 		onLine(lines.Text())
@@ -158,11 +156,41 @@ func (o deployOptions) explainFailure(h setup.Host, err error, diagnostics []byt
 	if _, remote, ok := bytes.Cut(append([]byte("\n"), diagnostics...), []byte("\nerror: ")); ok {
 		return fmt.Errorf("%s: %s", h, bytes.TrimSpace(remote))
 	}
-	return fmt.Errorf("%s: ssh ended with %w: %s; %s", h, err, bytes.TrimSpace(diagnostics), o.describeManualWay(h))
+	text := strings.TrimSuffix(strings.Join(strings.Fields(string(diagnostics)), " "), ".")
+	switch {
+	case isFailureOfSSH(err):
+		return fmt.Errorf("%s: ssh has failed: %s; check that %q logs you in, or %s",
+			h, cmp.Or(text, err.Error()), "ssh "+strings.Join(o.listLoginArguments(h), " "), o.describeManualWay(h))
+	case reportsMissingProgram(text, "broker"):
+		return fmt.Errorf("%s: the program broker was not found; install the package on that host, or copy the program to /usr/bin", h)
+	case reportsMissingProgram(text, "sudo"):
+		return fmt.Errorf("%s: sudo is not installed; install it, or log in with --user root", h)
+	case strings.Contains(text, "sudo: a password is required"):
+		return fmt.Errorf("%s: sudo asks for a password; log in with --user root, or %s", h, o.describeManualWay(h))
+	}
+	return fmt.Errorf("%s: ssh ended with %w: %s; you can also %s", h, err, text, o.describeManualWay(h))
+}
+
+// isFailureOfSSH recognizes the exit code that ssh uses for its own errors. All others are those of the remote command.
+func isFailureOfSSH(err error) bool {
+	var exit interface{ ExitCode() int }
+	return errors.As(err, &exit) && exit.ExitCode() == 255
+}
+
+// reportsMissingProgram recognizes the messages of sudo, bash and dash.
+func reportsMissingProgram(text, program string) bool {
+	return strings.Contains(text, program+": command not found") || strings.Contains(text, program+": not found")
+}
+
+func (o deployOptions) listLoginArguments(h setup.Host) []string {
+	if o.user == "" {
+		return []string{string(h)}
+	}
+	return []string{"-l", o.user, string(h)}
 }
 
 func (o deployOptions) describeManualWay(h setup.Host) string {
-	return fmt.Sprintf("you can also copy %s to that host, and run there: sudo broker deploy --local %s", setup.Dir(o.dir).Folder(h), h)
+	return fmt.Sprintf("copy %s to that host, and run there: sudo broker deploy --local %s", setup.Dir(o.dir).Folder(h), h)
 }
 
 // hostPrinter merges the output of several hosts.
