@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -91,10 +92,33 @@ func describeRowError(err error) error {
 	return fmt.Errorf("%s (SQLSTATE %s)", strings.ToValidUTF8(message, ""), e.Code)
 }
 
+// describeAttempts names each cause once. The driver tries every address with and without TLS, and repeats the address in each error.
+func describeAttempts(e *pgconn.ConnectError) string {
+	attempts := []error{e.Unwrap()}
+	var joined interface{ Unwrap() []error }
+	if errors.As(e, &joined) {
+		attempts = joined.Unwrap()
+	}
+	var causes []string
+	for _, attempt := range attempts {
+		cause := strings.Join(strings.Fields(attempt.Error()), " ")
+		if dial, ok := errors.AsType[*net.OpError](attempt); ok && dial.Op == "dial" && dial.Addr != nil {
+			cause = dial.Addr.String() + ": " + strings.TrimPrefix(dial.Err.Error(), "connect: ")
+		}
+		if !slices.Contains(causes, cause) {
+			causes = append(causes, cause)
+		}
+	}
+	return strings.Join(causes, "; ")
+}
+
 // explain adds the remedy to an error that pauses the sink, and puts it on one line.
 func explain(err error) error {
 	text := strings.Join(strings.Fields(err.Error()), " ")
-	_, isConnecting := errors.AsType[*pgconn.ConnectError](err)
+	refusal, isConnecting := errors.AsType[*pgconn.ConnectError](err)
+	if isConnecting {
+		text = "cannot connect: " + describeAttempts(refusal)
+	}
 	var advice string
 	switch {
 	case hasCode(err, invalidPassword, invalidAuthorization, unknownDatabase):

@@ -165,6 +165,24 @@ func TestServerHangs(t *testing.T) {
 	checkWrite(ctx, t, target, newJobs("a"), "U", "check that the server is running")
 }
 
+// The driver tries each address with and without TLS, and names the user, which is hidden wherever the URL is shown.
+func TestRefusedConnectionIsReportedOnce(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := listener.Addr().String()
+	listener.Close()
+	target, err := New("test", groupinfo.Sink{Table: "t", URL: redact.Secret("postgres://u:hunter2@" + address)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := "cannot connect: " + address + ": connection refused; check that the server is running, and that the URL is correct"
+	if _, err := target.Test(t.Context()); err == nil || err.Error() != want {
+		t.Errorf("got the error %q, want %q", err, want)
+	}
+}
+
 func TestSystemPrivateAuthority(t *testing.T) {
 	db := emptyDatabase(t)
 	_, authority := db.Secure()
