@@ -3,6 +3,8 @@ package sink
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -21,6 +23,16 @@ type Target interface {
 
 // Opener creates the target of a sink without connecting to it. If the definition is invalid, it returns a *groupinfo.FieldError.
 type Opener func(name string, definition groupinfo.Sink) (Target, error)
+
+// ExplainCAFile returns the error for a CA file that cannot be used. The other files of "sink add" are read by mqadmin, so
+// people expect that of this one too.
+func ExplainCAFile(err error) *groupinfo.FieldError {
+	rule := "cannot be used: " + err.Error()
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
+		rule += "; the broker reads this file on each node, so give the full path of a file that its user can read"
+	}
+	return &groupinfo.FieldError{Field: "ca_file", Rule: rule}
+}
 
 // Job is a message for a target, which must not change it.
 type Job = worker.Job

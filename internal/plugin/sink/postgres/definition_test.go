@@ -54,6 +54,7 @@ func TestInvalidDefinitions(t *testing.T) {
 		{withURL("postgres://u:hunter2@/db"), "url must name a host"},
 		{withURL(valid + "?sslmode=yes"), "sslmode is invalid"},
 		{groupinfo.Sink{URL: valid, Table: "t", CAFile: "missing.pem"}, "ca_file cannot be used: open missing.pem"},
+		{groupinfo.Sink{URL: valid, Table: "t", CAFile: "missing.pem"}, "the broker reads this file on each node"},
 		{withTable("t; DROP TABLE u"), "table must be a name"},
 		{withTable("a.b.c"), "table must be a name"},
 		{withTable(`"a"b"`), "table must be a name"},

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
 // connectTimeout limits the attempt on each host of a URL, unless the URL has connect_timeout.
@@ -46,7 +47,7 @@ func (s server) buildConfig() (*pgconn.Config, error) {
 	}
 	if s.caFile != "" {
 		if err := requireAuthority(config, s.caFile); err != nil {
-			return nil, &groupinfo.FieldError{Field: "ca_file", Rule: "cannot be used: " + err.Error()}
+			return nil, sink.ExplainCAFile(err)
 		}
 	}
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)

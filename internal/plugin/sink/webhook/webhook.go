@@ -37,7 +37,7 @@ func New(_ string, d groupinfo.Sink) (sink.Target, error) {
 	}
 	secure, err := clienttls.Options{CAFile: d.CAFile}.Config()
 	if err != nil {
-		return nil, &groupinfo.FieldError{Field: "ca_file", Rule: "cannot be used: " + err.Error()}
+		return nil, sink.ExplainCAFile(err)
 	}
 	return &target{endpoint: e, transport: &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,

@@ -303,6 +303,7 @@ func TestInvalidDefinitions(t *testing.T) {
 		{groupinfo.Sink{URL: "https://u:hunter2@127.0.0.1", Headers: "Authorization: a"}, "if the URL has a user"},
 		{groupinfo.Sink{URL: valid, Body: "xml"}, "body must be payload or json"},
 		{groupinfo.Sink{URL: valid, CAFile: "missing.pem"}, "ca_file cannot be used"},
+		{groupinfo.Sink{URL: valid, CAFile: "missing.pem"}, "the broker reads this file on each node"},
 		{groupinfo.Sink{URL: "http://127.0.0.1", CAFile: "ca.pem"}, "ca_file needs a URL"},
 	} {
 		_, err := New("test", c.definition)
