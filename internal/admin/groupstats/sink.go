@@ -39,7 +39,7 @@ func listRunners(g *pb.Group, state groupinfo.SinkState) []*pb.SinkRunner {
 // SummarizeSink returns the state of a sink in the whole cluster, and the cause of its outage or else its last error.
 func SummarizeSink(g *pb.Group) (state, lastError string) {
 	down, isRunning := listRunners(g, groupinfo.SinkUnavailable), len(listRunners(g, groupinfo.SinkRunning)) > 0
-	lastError = cmp.Or(findLastError(down), findLastError(g.GetSinkRunners()))
+	lastError = cmp.Or(findLastFailed(down).GetError(), describePastError(findLastFailed(g.GetSinkRunners())))
 	switch full := judgeDeadLetterLimit(g); {
 	case g.GetSettings().GetPaused():
 		return string(groupinfo.SinkPaused), lastError
@@ -55,14 +55,23 @@ func SummarizeSink(g *pb.Group) (state, lastError string) {
 	return string(groupinfo.SinkStarting), lastError
 }
 
-func findLastError(runners []*pb.SinkRunner) string {
+// findLastFailed returns the runner with the latest error, or nil.
+func findLastFailed(runners []*pb.SinkRunner) *pb.SinkRunner {
 	var last *pb.SinkRunner
 	for _, r := range runners {
 		if r.GetError() != "" && (last == nil || r.GetErrorSeconds() < last.GetErrorSeconds()) {
 			last = r
 		}
 	}
-	return last.GetError()
+	return last
+}
+
+// describePastError adds the age, without which a sink that has recovered would seem to be failing still.
+func describePastError(r *pb.SinkRunner) string {
+	if r == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s (%s ago)", r.GetError(), FormatSeconds(r.GetErrorSeconds()))
 }
 
 func judgeSink(g *pb.Group) *pb.GroupFinding {
@@ -78,7 +87,7 @@ func judgeSink(g *pb.Group) *pb.GroupFinding {
 	return &pb.GroupFinding{
 		Kind: KindSinkUnavailable, IsProblem: true, Command: formatCommand("sink test name", g),
 		Text: fmt.Sprintf("The target of the sink has been unavailable on %s for %s: %s.",
-			strings.Join(nodes, ", "), FormatSeconds(seconds), strings.TrimSuffix(findLastError(down), ".")),
+			strings.Join(nodes, ", "), FormatSeconds(seconds), strings.TrimSuffix(findLastFailed(down).GetError(), ".")),
 		Help: `The jobs wait and use up no attempts. Repair the target, or correct the sink with "mqadmin sink set". It then continues by itself.`,
 	}
 }

@@ -15,7 +15,7 @@ func TestStateOfASink(t *testing.T) {
 		isPaused, isFullOfDead bool
 		state, cause, findings string
 	}{
-		"running":      {runners: []*pb.SinkRunner{running}, state: "running", cause: "bad row", findings: "steady"},
+		"running":      {runners: []*pb.SinkRunner{running}, state: "running", cause: "bad row (1 s ago)", findings: "steady"},
 		"starting":     {runners: []*pb.SinkRunner{{State: "starting"}}, state: "starting", findings: "no_members steady"},
 		"one node":     {runners: []*pb.SinkRunner{running, down}, state: "degraded", cause: "wrong password", findings: "sink_unavailable"},
 		"all nodes":    {runners: []*pb.SinkRunner{down, down}, state: "unavailable", cause: "wrong password", findings: "sink_unavailable"},
