@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -108,7 +109,11 @@ func (l *sizedListener) Accept() (net.Conn, error) {
 
 // bindError names the address, the cause and the key to change.
 func bindError(key, address string, err error) error {
-	return fmt.Errorf("%s cannot listen on %s: %w; stop the program that uses this address, or set %s to another address", key, address, err, key)
+	remedy := "stop the program that uses this address, or set " + key + " to another address"
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		remedy = "this host does not have that address, so set " + key + " to one of its own"
+	}
+	return fmt.Errorf("%s cannot listen on %s: %w; %s", key, address, err, remedy)
 }
 
 // openMetadata opens this node's replica of the metadata.

@@ -4,6 +4,7 @@ package broker
 
 import (
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -38,5 +39,13 @@ func TestClusterPortBuffers(t *testing.T) {
 	// Linux doubles the requested size, other systems round it.
 	if send < 8<<10 || send > 16<<10 || receive < 12<<10 || receive > 24<<10 {
 		t.Errorf("send buffer %d, receive buffer %d", send, receive)
+	}
+}
+
+func TestRemedyForAnAddressOfAnotherHost(t *testing.T) {
+	for cause, want := range map[error]string{syscall.EADDRINUSE: "stop the program", syscall.EADDRNOTAVAIL: "does not have that address"} {
+		if err := bindError("admin.listener", "203.0.113.77:8889", cause); !strings.Contains(err.Error(), want) {
+			t.Errorf("got %q, want %q", err, want)
+		}
 	}
 }
