@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -71,7 +73,7 @@ func (c *command) deployLocally(cmd *cobra.Command, o deployOptions) error {
 		return fmt.Errorf("there is no cookie to replace: %w", noCookie)
 	}
 	if _, err := os.Stat(target.config); errors.Is(err, fs.ErrNotExist) {
-		return d.installNode(o.wait)
+		return d.installNode(next, o.wait)
 	}
 	former, err := target.load()
 	if err != nil {
@@ -86,7 +88,7 @@ func (c *command) deployLocally(cmd *cobra.Command, o deployOptions) error {
 		return fmt.Errorf("%s configures the node %s, which other machines may be using; to replace it, stop that broker and move the file away",
 			target.config, former.String("nodename"))
 	}
-	return d.installNode(o.wait)
+	return d.installNode(next, o.wait)
 }
 
 func readBundle(folder string, stdin io.Reader) (setup.Bundle, error) {
@@ -137,8 +139,28 @@ func (d deployment) checkBundle() (*config.Config, error) {
 	return cfg, nil
 }
 
+// checkAddresses refuses a configuration for an IP address that belongs to a router, as the public address of a cloud server does.
+func checkAddresses(cfg *config.Config) error {
+	for _, l := range cfg.Listeners() {
+		address, err := netip.ParseAddrPort(l.Address)
+		if err != nil {
+			continue // a Unix socket or a host name
+		}
+		trial, err := net.Listen("tcp", netip.AddrPortFrom(address.Addr(), 0).String()) // the former broker may still use the port
+		if err != nil {
+			return fmt.Errorf("nothing was installed, because this host cannot listen on %s: %w; behind NAT, run \"broker init\" "+
+				"with a host name, or with the host's own address and the public one in --name", address.Addr(), errors.Unwrap(err))
+		}
+		_ = trial.Close()
+	}
+	return nil
+}
+
 // installNode installs all files, and starts the broker with them.
-func (d deployment) installNode(wait time.Duration) error {
+func (d deployment) installNode(next *config.Config, wait time.Duration) error {
+	if err := checkAddresses(next); err != nil {
+		return err
+	}
 	if err := d.stopBackgroundBroker(); err != nil {
 		return err
 	}
@@ -179,7 +201,8 @@ func (d deployment) startBroker() error {
 		return d.broker.start(d.cmd)
 	}
 	if out, err := exec.CommandContext(d.cmd.Context(), "systemctl", "restart", serviceName).CombinedOutput(); err != nil {
-		return fmt.Errorf("restarting the service: %w: %s; for details, run: journalctl -u %s", err, bytes.TrimSpace(out), serviceName)
+		return fmt.Errorf("the files are installed, but the service has not started; \"journalctl -u %s\" has the cause; systemctl ended with %w: %s",
+			serviceName, err, bytes.TrimSpace(out))
 	}
 	d.report("restarted the service %s", serviceName)
 	return nil
