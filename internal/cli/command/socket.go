@@ -43,7 +43,8 @@ func (p places) socket() (string, error) {
 	case foreign:
 		return "", unreachable(p.local+" belongs to another user, who could read your commands", "start your own broker with \"broker console\"")
 	}
-	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed, "start a broker with \"broker console\"", p.local, p.installed)
+	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed,
+		"start a broker with \"broker console\", connect to another host with \"mqadmin context add\"", p.local, p.installed)
 }
 
 // exists reports whether there is such a file, perhaps one that cannot be seen.

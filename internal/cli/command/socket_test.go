@@ -3,6 +3,7 @@
 package command
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,5 +48,13 @@ func TestWhichSocketIsMeant(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestHostWithoutBrokerIsToldAboutContexts(t *testing.T) {
+	dir := t.TempDir()
+	_, err := places{filepath.Join(dir, "config"), filepath.Join(dir, "installed"), filepath.Join(dir, "local")}.socket()
+	if failure, ok := errors.AsType[*Failure](err); !ok || !strings.Contains(failure.Hint, "mqadmin context add") {
+		t.Errorf("got %#v, want a hint about contexts", err)
 	}
 }
