@@ -24,8 +24,8 @@ func logSettings() []Setting {
 		{Key: "log.error", Type: TypeFlag, Default: on, Doc: "Also write errors to a separate file."},
 		{Key: "log.error.file", Type: TypeFile, Default: "<log>/error.log", Doc: "The file of the error log."},
 		{Key: "log.error.file.format", Type: TypeEnum, Words: formats, Default: "text", Doc: "The format of the error log."},
-		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Use a separate log file for internal errors (Go panics) from which the broker recovers. " +
-			"Each of these errors closes one connection."},
+		{Key: "log.crash", Type: TypeFlag, Default: on, Doc: "Use a separate log file for internal errors (Go panics). " +
+			"Such an error either closes one connection or ends the broker."},
 		{Key: "log.crash.file", Type: TypeFile, Default: "<log>/crash.log", Doc: "The file of the crash log."},
 		{
 			Key: "log.crash.maximum_message_size", Type: TypeBytes, Default: "64KB",

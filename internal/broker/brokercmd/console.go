@@ -45,6 +45,9 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		return err
 	}
 	defer func() { _ = log.Close() }()
+	if err := log.CaptureFatalErrors(); err != nil {
+		log.Warn("a crash of the broker will not be written to the crash log", "error", err)
+	}
 	for _, w := range cfg.Warnings() {
 		log.Warn(fmt.Sprint(w))
 	}

@@ -31,7 +31,7 @@ func unitValues(t *testing.T, key string) (values []string) {
 }
 
 // A broker that waits for its seeds says so to systemd. When the watchdog aborts it, it ends with a status for
-// which the unit allows a restart.
+// which the unit allows a restart, and leaves a report in the crash log.
 func TestUnderSystemd(t *testing.T) {
 	dir := t.TempDir()
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(dir, "notify"))
@@ -64,6 +64,9 @@ func TestUnderSystemd(t *testing.T) {
 	cmd.Wait()
 	if code := cmd.ProcessState.ExitCode(); code == 0 || slices.Contains(unitValues(t, "RestartPreventExitStatus"), strconv.Itoa(code)) {
 		t.Errorf("an aborted broker ends with %v, and is not restarted", cmd.ProcessState)
+	}
+	if report, err := os.ReadFile(filepath.Join(dir, "log", "crash.log")); !strings.Contains(string(report), "SIGABRT") {
+		t.Errorf("the crash log has %q: %v", report, err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -27,6 +28,8 @@ type rotating struct {
 	due    time.Time // zero: never
 	retry  time.Time // no rotation before, because the last one failed
 	closed bool
+	// takesFatalErrors is set if the Go runtime also writes to the file.
+	takesFatalErrors bool
 }
 
 // rotateRetry lies between a rotation that failed and the next attempt.
@@ -145,7 +148,8 @@ func (r *rotating) rotate(now time.Time, reason string) {
 	// An empty write makes timberjack open the file that it is to rename.
 	_, err := r.out.Write(nil)
 	if err == nil {
-		err = r.out.RotateWithReason(reason)
+		r.detachRuntime()
+		err = errors.Join(r.out.RotateWithReason(reason), r.attachRuntime())
 	}
 	if err != nil {
 		r.retry = now.Add(rotateRetry)
@@ -166,7 +170,10 @@ func (r *rotating) reopen() error {
 	if err := r.out.Close(); err != nil {
 		return fmt.Errorf("closing %s: %w", r.file.Path, err)
 	}
-	return r.open()
+	if err := r.open(); err != nil {
+		return err
+	}
+	return r.attachRuntime()
 }
 
 // Close waits for compression that is under way.
