@@ -45,6 +45,13 @@ dpkg -i new.deb
 systemctl start mqadmin
 [ "$(fetch late)" = 'a job' ] || fail "a queued message is lost by removing and installing again"
 
+echo "--- install without systemd, over a log that root has left"
+systemctl stop mqadmin
+chown root:root /var/log/mqadmin/audit.log
+unshare --mount sh -c 'mount -t tmpfs tmpfs /run/systemd && dpkg -i new.deb'
+[ "$(stat -c %U /var/log/mqadmin/audit.log)" = mqadmin ] || fail "the broker's user cannot write the audit log"
+systemctl start mqadmin
+
 echo "--- VerneMQ's names"
 mkdir /etc/vernemq
 cat >/etc/vernemq/vernemq.conf <<-'END'

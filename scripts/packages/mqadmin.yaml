@@ -19,7 +19,7 @@ overrides:
   deb:
     depends: [passwd]
   rpm:
-    depends: [shadow-utils]
+    depends: [shadow-utils, findutils]
 contents:
   - {src: "${BUILD}/${ARCH}/broker", dst: /usr/bin/broker, expand: true, file_info: {mode: 0755}}
   - {src: "${BUILD}/${ARCH}/mqadmin", dst: /usr/bin/mqadmin, expand: true, file_info: {mode: 0755}}
@@ -29,6 +29,8 @@ contents:
   - {src: "${BUILD}/completion/zsh/", dst: /usr/share/zsh/site-functions/, expand: true, file_info: {mode: 0644}, packager: rpm}
   - {src: "${BUILD}/completion/fish/", dst: /usr/share/fish/vendor_completions.d/, expand: true, file_info: {mode: 0644}}
   - {src: scripts/packages/files/mqadmin.service, dst: /usr/lib/systemd/system/mqadmin.service, file_info: {mode: 0644}}
+  - {dst: /usr/lib/mqadmin, type: dir, file_info: {mode: 0755}}
+  - {src: scripts/packages/files/reclaim-files.sh, dst: /usr/lib/mqadmin/reclaim-files, file_info: {mode: 0755}}
   - {dst: /etc/mqadmin, type: dir, file_info: {mode: 0755}}
   - {src: scripts/packages/files/broker.conf, dst: /etc/mqadmin/broker.conf, type: config|noreplace, file_info: {mode: 0640}}
   - {src: scripts/packages/files/vmq.acl, dst: /etc/mqadmin/vmq.acl, type: config|noreplace, file_info: {mode: 0640}}
