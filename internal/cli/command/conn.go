@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"runtime"
 	"strings"
 	"sync"
@@ -124,7 +125,7 @@ func socketError(path string, err error) error {
 	}
 	f := &Failure{
 		Code: ExitUnreachable, Reason: "UNREACHABLE", Message: message,
-		Hint: "start the broker with \"broker start\", or select another socket with --socket PATH or " + SocketEnv,
+		Hint: "start the broker with " + quoteStartCommand(os.DirFS("/")) + ", or select another socket with --socket PATH or " + SocketEnv,
 	}
 	f.isStopped = errors.Is(err, fs.ErrNotExist) && stopmark.Exists(path)
 	if errors.Is(err, fs.ErrPermission) {

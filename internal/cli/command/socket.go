@@ -28,7 +28,8 @@ func (p places) socket() (string, error) {
 		if exists(p.installed) {
 			return p.installed, nil
 		}
-		return "", unreachable("the broker configured in "+p.config+" is not running: there is no socket "+p.installed, "start it with \"broker start\"", p.installed)
+		return "", unreachable("the broker configured in "+p.config+" is not running: there is no socket "+p.installed,
+			"start it with "+quoteStartCommand(os.DirFS("/")), p.installed)
 	}
 	foreign := false
 	if info, err := os.Stat(p.local); err == nil {
@@ -45,6 +46,17 @@ func (p places) socket() (string, error) {
 	}
 	return "", unreachable("no broker is running on this host: found no socket at "+p.local+" or "+p.installed,
 		"start a broker with \"broker console\", connect to another host with \"mqadmin context add\"", p.local, p.installed)
+}
+
+// quoteStartCommand returns the command that starts the broker on the host with this file system. Where systemd has the
+// packaged service, "broker start" would run a broker outside it.
+func quoteStartCommand(root fs.FS) string {
+	for _, path := range []string{"run/systemd/system", "usr/lib/systemd/system/mqadmin.service"} {
+		if _, err := fs.Stat(root, path); err != nil {
+			return `"broker start"`
+		}
+	}
+	return `"systemctl start mqadmin"`
 }
 
 // exists reports whether there is such a file, perhaps one that cannot be seen.
