@@ -72,6 +72,7 @@ systemctl restart mqadmin
 mosquitto_pub -p 1883 -q 1 -t a -m b
 
 echo "--- purge"
+echo secret >/etc/mqadmin/cookie # as "broker deploy" leaves it
 dpkg -P mqadmin
 for left in /var/lib/mqadmin /var/log/mqadmin /etc/mqadmin /etc/systemd/system/multi-user.target.wants/mqadmin.service; do
 	[ ! -e $left ] && [ ! -L $left ] || fail "$left is still there"
