@@ -8,10 +8,11 @@ import (
 	"net"
 	"os"
 	"sync"
-	"unsafe"
 
 	"github.com/Microsoft/go-winio"
 	"golang.org/x/sys/windows"
+
+	"github.com/mqadmin/mqadmin/internal/base/private"
 )
 
 // ErrInUse means that another process serves the path.
@@ -30,11 +31,15 @@ const bufferSize = 64 << 10
 // Listen creates a pipe, and writes its name to the file at path. The members of group can connect too, unless it is empty.
 // Windows refuses clients on other machines.
 func Listen(path, group string) (net.Listener, error) {
-	own, err := describeOwnAccess()
+	own, err := private.DescribeAccess()
 	if err != nil {
 		return nil, err
 	}
-	access := own
+	owner, err := chooseOwner()
+	if err != nil {
+		return nil, err
+	}
+	access := "O:" + owner.String() + own
 	if group != "" {
 		sid, _, _, err := windows.LookupSID("", group)
 		if err != nil {
@@ -45,26 +50,20 @@ func Listen(path, group string) (net.Listener, error) {
 	return listen(path, access, own+"(A;;FR;;;AU)") // any user may read the name, and is then refused by the pipe
 }
 
-// describeOwnAccess returns a security descriptor in SDDL that gives all rights to the system, to administrators and to this account.
-func describeOwnAccess() (string, error) {
-	user, err := windows.GetCurrentProcessToken().GetTokenUser()
-	if err != nil {
-		return "", fmt.Errorf("reading the account of this process: %w", err)
-	}
-	owner := user.User.Sid.String()
-	if isAdministrator() {
-		owner = "BA" // so that other administrators trust the pipe
-	}
-	return fmt.Sprintf("O:%sD:P(A;;FA;;;SY)(A;;FA;;;BA)(A;;FA;;;%s)", owner, user.User.Sid), nil
-}
-
-func isAdministrator() bool {
+// chooseOwner prefers the group of administrators to the account of this process, so that other users trust the pipe.
+func chooseOwner() (*windows.SID, error) {
 	administrators, err := windows.CreateWellKnownSid(windows.WinBuiltinAdministratorsSid)
 	if err != nil {
-		return false
+		return nil, err
 	}
-	isMember, err := windows.Token(0).IsMember(administrators)
-	return err == nil && isMember
+	if isMember, err := windows.Token(0).IsMember(administrators); err == nil && isMember {
+		return administrators, nil
+	}
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil {
+		return nil, fmt.Errorf("reading the account of this process: %w", err)
+	}
+	return user.User.Sid, nil
 }
 
 // listener keeps the file open. Windows does not delete an open file, so a second broker cannot take the path.
@@ -86,7 +85,7 @@ func listen(path, pipeAccess, fileAccess string) (net.Listener, error) {
 		return nil, err
 	}
 	useUpFirstInstance(name)
-	file, err := createFile(path, fileAccess)
+	file, err := private.CreateFile(path, fileAccess)
 	if err != nil {
 		return nil, errors.Join(err, pipe.Close())
 	}
@@ -103,24 +102,6 @@ func useUpFirstInstance(name string) {
 	if h, err := windows.CreateFile(windows.StringToUTF16Ptr(name), windows.GENERIC_READ, 0, nil, windows.OPEN_EXISTING, 0, 0); err == nil {
 		_ = windows.CloseHandle(h)
 	}
-}
-
-func createFile(path, access string) (*os.File, error) {
-	descriptor, err := windows.SecurityDescriptorFromString(access)
-	if err != nil {
-		return nil, err
-	}
-	attributes := &windows.SecurityAttributes{SecurityDescriptor: descriptor}
-	attributes.Length = uint32(unsafe.Sizeof(*attributes))
-	name, err := windows.UTF16PtrFromString(path)
-	if err != nil {
-		return nil, err
-	}
-	h, err := windows.CreateFile(name, windows.GENERIC_WRITE, windows.FILE_SHARE_READ, attributes, windows.CREATE_NEW, windows.FILE_ATTRIBUTE_NORMAL, 0)
-	if err != nil {
-		return nil, &fs.PathError{Op: "create", Path: path, Err: err}
-	}
-	return os.NewFile(uintptr(h), path), nil
 }
 
 // Close closes the pipe and deletes the file.

@@ -10,7 +10,7 @@ import (
 )
 
 // keepOwner gives a new file the owner of the one that it replaces.
-func keepOwner(path string, former fs.FileInfo) error {
+func keepOwner(path, _ string, former fs.FileInfo) error {
 	st, ok := former.Sys().(*syscall.Stat_t)
 	if !ok || int(st.Uid) == os.Geteuid() && int(st.Gid) == os.Getegid() {
 		return nil

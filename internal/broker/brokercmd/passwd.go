@@ -171,5 +171,5 @@ func writeNew(tmp, former string, data []byte) error {
 	if err := os.Chmod(tmp, info.Mode().Perm()); err != nil {
 		return err
 	}
-	return keepOwner(tmp, info)
+	return keepOwner(tmp, former, info)
 }

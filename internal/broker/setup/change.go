@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/private"
 )
 
 // Modes of the files.
@@ -41,7 +43,7 @@ func (c *change) makeFolder(path string) {
 	if c.err != nil {
 		return
 	}
-	if c.err = os.Mkdir(path, folderMode); c.err == nil {
+	if c.err = private.Mkdir(path, folderMode); c.err == nil {
 		c.undo = append(c.undo, func() error { return os.Remove(path) })
 	}
 }

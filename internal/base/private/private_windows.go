@@ -1,0 +1,74 @@
+package private
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+)
+
+// DescribeAccess returns the access list of a private object, in the security descriptor definition language (SDDL).
+func DescribeAccess() (string, error) { return describeAccess("") }
+
+func describeAccess(inheritance string) (string, error) {
+	user, err := windows.GetCurrentProcessToken().GetTokenUser()
+	if err != nil {
+		return "", fmt.Errorf("reading the account of this process: %w", err)
+	}
+	return fmt.Sprintf("D:P(A;%[1]s;FA;;;SY)(A;%[1]s;FA;;;BA)(A;%[1]s;FA;;;%[2]s)", inheritance, user.User.Sid), nil
+}
+
+// Mkdir is like os.Mkdir. The files and directories in the new directory inherit its access list.
+func Mkdir(path string, _ fs.FileMode) error {
+	access, err := describeAccess("OICI")
+	if err != nil {
+		return err
+	}
+	return create(path, access, windows.CreateDirectory)
+}
+
+// CreateTemp is like os.CreateTemp, for a pattern with one asterisk.
+func CreateTemp(dir, pattern string) (*os.File, error) {
+	access, err := DescribeAccess()
+	if err != nil {
+		return nil, err
+	}
+	return CreateFile(filepath.Join(dir, strings.Replace(pattern, "*", rand.Text(), 1)), access)
+}
+
+// CreateFile creates a file with a security descriptor in SDDL. The file must not exist. While it is open, nobody can change or delete it.
+func CreateFile(path, access string) (*os.File, error) {
+	var h windows.Handle
+	err := create(path, access, func(name *uint16, attributes *windows.SecurityAttributes) (err error) {
+		h, err = windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.FILE_SHARE_READ, attributes,
+			windows.CREATE_NEW, windows.FILE_ATTRIBUTE_NORMAL, 0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(h), path), nil
+}
+
+// create passes the access list to the call that creates the object. Set afterwards, it would not stop a user who has opened it meanwhile.
+func create(path, access string, call func(*uint16, *windows.SecurityAttributes) error) error {
+	descriptor, err := windows.SecurityDescriptorFromString(access)
+	if err != nil {
+		return fmt.Errorf("parsing the access list %s: %w", access, err)
+	}
+	attributes := &windows.SecurityAttributes{SecurityDescriptor: descriptor}
+	attributes.Length = uint32(unsafe.Sizeof(*attributes))
+	name, err := windows.UTF16PtrFromString(path)
+	if err == nil {
+		err = call(name, attributes)
+	}
+	if err != nil {
+		return &fs.PathError{Op: "create", Path: path, Err: err}
+	}
+	return nil
+}
