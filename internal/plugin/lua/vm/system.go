@@ -62,7 +62,7 @@ func (s *State) execute(L *lua.LState) int {
 	}
 	command := value.CheckString(L, 1)
 	var err error
-	s.Wait(func() { err = exec.CommandContext(L.Context(), "/bin/sh", "-c", command).Run() })
+	s.Wait(func() { err = newShellCommand(L.Context(), command).Run() })
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		L.Push(lua.LNil)
 		L.Push(lua.LString("exit"))
