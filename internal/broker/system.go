@@ -99,7 +99,7 @@ func operatingSystem() *System {
 	}
 	return &System{
 		OpenFiles: int(min(limit, math.MaxInt32)),
-		Disk:      meta.SystemDisk(),
+		Disk:      systemDisk(),
 		LockDir: func(dir string) (io.Closer, error) {
 			l, err := daemon.LockDir(dir)
 			if err != nil {
