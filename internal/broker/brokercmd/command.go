@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/sysdir"
@@ -44,6 +45,7 @@ type command struct {
 	installed                       string // the file that is meant without --config, if it exists
 	stdio                           Stdio
 	config, dataDir, runDir, logDir string
+	isForService                    bool // the command acts on the Windows service, and has its flags
 }
 
 // Main runs the command line args (program name first) and returns the exit
@@ -104,11 +106,7 @@ func (c *command) root() *cobra.Command {
 		Args:          noArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	f := root.PersistentFlags()
-	f.StringVar(&c.config, "config", "", "configuration `file`")
-	f.StringVar(&c.dataDir, "data-dir", "", "`directory` for metadata and messages")
-	f.StringVar(&c.runDir, "run-dir", "", "`directory` for the admin socket and the pid file")
-	f.StringVar(&c.logDir, "log-dir", "", "`directory` for log files")
+	c.bindFlags(root.PersistentFlags())
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
 	root.CompletionOptions.HiddenDefaultCmd = true
 	add := func(use, short, example string, run func(cmd *cobra.Command) error) {
@@ -118,13 +116,13 @@ func (c *command) root() *cobra.Command {
 		})
 	}
 	add("console", "Run the broker in the foreground", "console --config broker.conf", c.console)
-	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.start)
-	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.stop)
-	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.restart)
-	add("reload", "Make the running broker reload its files, and report mistakes in them", "reload --config broker.conf", c.reload)
-	add("getpid", "Print the process id of the broker", "getpid", c.getpid)
-	add("ping", "Check whether the broker is running", "ping", c.ping)
-	add("chkconfig", "Check the configuration without starting the broker", "chkconfig --config broker.conf", c.chkconfig)
+	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.withService(c.start))
+	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.withService(c.stop))
+	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.withService(c.restart))
+	add("reload", "Make the running broker reload its files, and report mistakes in them", "reload --config broker.conf", c.withService(c.reload))
+	add("getpid", "Print the process id of the broker", "getpid", c.withService(c.getpid))
+	add("ping", "Check whether the broker is running", "ping", c.withService(c.ping))
+	add("chkconfig", "Check the configuration without starting the broker", "chkconfig --config broker.conf", c.withService(c.chkconfig))
 	add("version", "Print the version", "version", func(cmd *cobra.Command) error {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), version.String())
 		return err
@@ -132,6 +130,13 @@ func (c *command) root() *cobra.Command {
 	root.AddCommand(c.configCommand(), c.passwdCommand(), c.initCommand(), c.deployCommand())
 	root.AddCommand(c.serviceCommands()...)
 	return root
+}
+
+func (c *command) bindFlags(f *pflag.FlagSet) {
+	f.StringVar(&c.config, "config", "", "configuration `file`")
+	f.StringVar(&c.dataDir, "data-dir", "", "`directory` for metadata and messages")
+	f.StringVar(&c.runDir, "run-dir", "", "`directory` for the admin socket and the pid file")
+	f.StringVar(&c.logDir, "log-dir", "", "`directory` for log files")
 }
 
 // noArgs refuses stray words with the nearest command.

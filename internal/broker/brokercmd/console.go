@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/mqadmin/mqadmin/internal/base/private"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
@@ -25,11 +28,19 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 			notify.Failed(err)
 		}
 	}()
+	if daemon.IsService(cmd.Context()) {
+		if err := c.enterConfigDir(); err != nil {
+			return err
+		}
+	}
 	cfg, err := c.load()
 	if err != nil {
 		return err
 	}
 	if err := broker.CheckStart(cfg); err != nil {
+		return err
+	}
+	if err := createPrivateDirs(cfg); err != nil {
 		return err
 	}
 	options, err := broker.LogOptions(cfg)
@@ -81,6 +92,28 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 		}
 		log.Warn("the broker is restarting")
 	}
+}
+
+// createPrivateDirs keeps other users of Windows out of the data and the logs. On Unix, the modes of the files do that.
+// A directory that exists keeps its permissions.
+func createPrivateDirs(cfg *config.Config) error {
+	if runtime.GOOS != "windows" {
+		return nil
+	}
+	for _, key := range []string{"data_dir", "log_dir"} {
+		dir := filepath.Clean(cfg.String(key))
+		if _, err := os.Stat(dir); err == nil {
+			continue
+		}
+		err := os.MkdirAll(filepath.Dir(dir), 0o755)
+		if err == nil {
+			err = private.Mkdir(dir, 0o750)
+		}
+		if err != nil {
+			return fmt.Errorf("creating %s: %w", key, err)
+		}
+	}
+	return nil
 }
 
 // onTerminal adds standard output to where the console log goes.

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
+	"github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 	"github.com/mqadmin/mqadmin/internal/config"
 )
@@ -28,7 +32,7 @@ func (c *command) start(cmd *cobra.Command) error {
 	if pid, err := daemon.Ping(pidFile(cfg)); err == nil {
 		return fmt.Errorf("the broker is already running (pid %d)", pid)
 	}
-	if daemon.HasService() {
+	if c.isForService {
 		return startService(cmd)
 	}
 	_, message, err := daemon.Start(cmd.Context(), daemon.StartOptions{Args: c.childArgs(), Env: c.childEnv(), Timeout: startTimeout})
@@ -65,16 +69,10 @@ func (c *command) childEnv() []string { return c.stdio.Environ }
 
 func (c *command) stop(cmd *cobra.Command) error {
 	cfg, err := c.load()
-	if err != nil {
-		return err
-	}
-	timeout := cfg.Duration("shutdown_timeout") + 10*time.Second
-	if daemon.HasService() {
-		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-		defer cancel()
-		err = daemon.StopService(ctx)
-	} else {
-		err = daemon.Stop(cmd.Context(), pidFile(cfg), timeout)
+	if c.isForService {
+		err = stopService(cmd.Context(), cfg)
+	} else if err == nil {
+		err = stopProcess(cmd.Context(), cfg)
 	}
 	if err != nil {
 		return err
@@ -83,7 +81,51 @@ func (c *command) stop(cmd *cobra.Command) error {
 	return err
 }
 
+// defaultStopTimeout bounds how long `stop` waits if it cannot read shutdown_timeout.
+const defaultStopTimeout = time.Minute
+
+// stopService stops the service of Windows. cfg is nil if its configuration has a mistake.
+func stopService(ctx context.Context, cfg *config.Config) error {
+	timeout := defaultStopTimeout
+	if cfg != nil {
+		timeout = cfg.Duration("shutdown_timeout") + closeTimeout
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := daemon.StopService(limited); err != nil || cfg == nil {
+		return err
+	}
+	if err := stopProcess(ctx, cfg); !errors.Is(err, daemon.ErrNotRunning) { // "broker console" may run in place of the service
+		return err
+	}
+	return nil
+}
+
+// stopProcess stops the broker of the pid file. Windows has no signal for that, so there it uses the admin API.
+func stopProcess(ctx context.Context, cfg *config.Config) error {
+	timeout := cfg.Duration("shutdown_timeout") + closeTimeout
+	if runtime.GOOS != "windows" {
+		return daemon.Stop(ctx, pidFile(cfg), timeout)
+	}
+	return daemon.StopWith(ctx, pidFile(cfg), timeout, func(pid int) error {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		conn, err := client.Dial(ctx, client.Config{Socket: cfg.String("admin.socket")})
+		if err == nil {
+			defer func() { _ = conn.Close() }()
+			_, err = pb.NewNodeServiceClient(conn).StopNode(ctx, &pb.StopNodeRequest{})
+		}
+		if err != nil {
+			return fmt.Errorf("could not ask process %d to stop: %s; press Ctrl+C in its console", pid, status.Convert(err).Message())
+		}
+		return nil
+	})
+}
+
 func (c *command) restart(cmd *cobra.Command) error {
+	if runtime.GOOS == "windows" && !c.isForService {
+		return errors.New("on Windows, only the service can be restarted; use \"broker stop\" and \"broker console\"")
+	}
 	if err := c.stop(cmd); err != nil && !errors.Is(err, daemon.ErrNotRunning) {
 		return err
 	}

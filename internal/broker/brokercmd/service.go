@@ -1,12 +1,17 @@
 package brokercmd
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/mqadmin/mqadmin/internal/base/winservice"
 	"github.com/mqadmin/mqadmin/internal/broker/daemon"
 )
 
@@ -20,11 +25,14 @@ func (c *command) serviceCommands() []*cobra.Command {
 			"\"broker start\" and \"broker stop\" control the service. Run this command as an administrator.",
 		Example: "  " + c.name + " install --config broker.conf",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := c.load()
+			args, err := c.serviceArgs()
 			if err != nil {
 				return err
 			}
-			args, err := c.serviceArgs()
+			if err := c.adoptService(args); err != nil {
+				return err
+			}
+			cfg, err := c.load()
 			if err != nil {
 				return err
 			}
@@ -68,4 +76,76 @@ func (c *command) serviceArgs() ([]string, error) {
 		args = append(args, f.flag, path)
 	}
 	return args, nil
+}
+
+// withService makes a command act on the Windows service if one is installed, unless a flag names another broker.
+func (c *command) withService(run func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(cmd *cobra.Command) error {
+		service, err := winservice.Query()
+		if errors.Is(err, winservice.ErrNotInstalled) {
+			return run(cmd)
+		}
+		if err == nil && c.matchesService(service.Args) {
+			err = c.adoptService(service.Args)
+		}
+		if err != nil {
+			return err
+		}
+		return run(cmd)
+	}
+}
+
+// matchesService reports whether each path that the user gave is also in the arguments of the service.
+func (c *command) matchesService(args []string) bool {
+	var service command
+	if service.parseFlags(args) != nil {
+		return true // adoptService reports it
+	}
+	config := c.configFile()
+	if c.config == "" && config == c.installed {
+		config = ""
+	}
+	for _, p := range [][2]string{{config, service.config}, {c.dataDir, service.dataDir}, {c.runDir, service.runDir}, {c.logDir, service.logDir}} {
+		if given, own := p[0], p[1]; given != "" && !isSamePath(given, own) {
+			return false
+		}
+	}
+	return true
+}
+
+// isSamePath also compares paths that do not exist yet, as Windows would.
+func isSamePath(given, absolute string) bool {
+	a, errA := os.Stat(given)
+	b, errB := os.Stat(absolute)
+	if errA == nil && errB == nil {
+		return os.SameFile(a, b)
+	}
+	path, err := filepath.Abs(given)
+	return err == nil && strings.EqualFold(path, absolute)
+}
+
+// adoptService makes this command see the same configuration as a service with these arguments.
+func (c *command) adoptService(args []string) error {
+	if err := c.parseFlags(args); err != nil {
+		return fmt.Errorf("reading the arguments of the service %s: %w; register it again with \"broker install\"", daemon.ServiceName, err)
+	}
+	c.isForService = true
+	return c.enterConfigDir()
+}
+
+func (c *command) parseFlags(args []string) error {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	c.bindFlags(flags)
+	return flags.Parse(args)
+}
+
+// enterConfigDir makes the relative paths in the configuration file refer to its directory. Windows starts a service in System32.
+func (c *command) enterConfigDir() error {
+	if c.config == "" {
+		return nil
+	}
+	if err := os.Chdir(filepath.Dir(c.config)); err != nil && !errors.Is(err, os.ErrNotExist) { // load names a missing file
+		return fmt.Errorf("changing to the directory of the configuration file: %w", err)
+	}
+	return nil
 }

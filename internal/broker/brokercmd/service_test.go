@@ -26,3 +26,26 @@ func TestServiceArgsAreAbsolute(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagsOfAnotherBrokerDoNotMeanTheService(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	service := []string{"console", "--config", filepath.Join(dir, "broker.conf"), "--run-dir", dir}
+	for _, c := range []struct {
+		command command
+		want    bool
+	}{
+		{command{}, true},
+		{command{installed: dir}, true}, // the default file exists, but the service has another one
+		{command{config: "broker.conf"}, true},
+		{command{config: "BROKER.CONF", runDir: "."}, true},
+		{command{config: "other.conf"}, false},
+		{command{config: "broker.conf", runDir: "other"}, false},
+		{command{dataDir: "data"}, false},
+		{command{stdio: Stdio{Environ: []string{"BROKER_CONFIG=other.conf"}}}, false},
+	} {
+		if got := c.command.matchesService(service); got != c.want {
+			t.Errorf("%+v: %v, want %v", c.command, got, c.want)
+		}
+	}
+}

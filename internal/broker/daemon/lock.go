@@ -83,7 +83,6 @@ func readPID(path string) (int, error) {
 
 // PIDFile is a file with this process's id.
 type PIDFile struct {
-	path string
 	file *os.File
 }
 
@@ -106,7 +105,7 @@ func WritePIDFile(path string) (*PIDFile, error) {
 		pid, _ := readPID(path)
 		return nil, fmt.Errorf("%w: process %d (%s)", ErrRunning, pid, path)
 	}
-	p := &PIDFile{path: path, file: f}
+	p := &PIDFile{file: f}
 	if err := writePID(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("writing pid file: %w", err), p.Remove())
 	}
@@ -131,12 +130,7 @@ func (p *PIDFile) Remove() error {
 	if p == nil || p.file == nil {
 		return nil
 	}
-	// Removed while still locked, so that it cannot be a successor's.
-	err := os.Remove(p.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	err = errors.Join(err, p.file.Close())
+	err := removeLocked(p.file)
 	p.file = nil
 	return err
 }

@@ -5,6 +5,7 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"syscall"
@@ -74,3 +75,12 @@ func RaiseFileLimit(want uint64) (got uint64, err error) {
 }
 
 func closeOnExec(f *os.File) { unix.CloseOnExec(int(f.Fd())) }
+
+// removeLocked deletes a file and closes it. It deletes it while it is still locked, so that it cannot be a successor's.
+func removeLocked(f *os.File) error {
+	err := os.Remove(f.Name())
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return errors.Join(err, f.Close())
+}

@@ -17,6 +17,13 @@ func lockFile(f *os.File) error {
 		0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
 }
 
+// removeLocked closes a file and deletes it. Windows does not delete an open file, so it stays if a successor or a reader has it.
+func removeLocked(f *os.File) error {
+	err := f.Close()
+	os.Remove(f.Name())
+	return err
+}
+
 func processExists(pid int) bool {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, uint32(pid))
 	if err != nil {
@@ -32,7 +39,9 @@ func terminate(pid int) error {
 	return fmt.Errorf("stopping process %d: %w", pid, ErrUnsupported)
 }
 
-func detach(*exec.Cmd) error { return ErrUnsupported }
+func detach(*exec.Cmd) error {
+	return fmt.Errorf("%w, or register it as a service with \"broker install\" and the same flags", ErrUnsupported)
+}
 
 func dup2(*os.File) error { return ErrUnsupported }
 

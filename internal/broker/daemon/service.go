@@ -41,6 +41,9 @@ func ReportReady(ctx context.Context) {
 	}
 }
 
+// IsService reports whether ctx is that of a Windows service (see Serve).
+func IsService(ctx context.Context) bool { return ctx.Value(readyKey{}) != nil }
+
 // lastWords keeps the end of the output of a process without a terminal.
 type lastWords struct {
 	mu   sync.Mutex

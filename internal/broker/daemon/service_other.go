@@ -17,9 +17,6 @@ func Install([]string, time.Duration) error { return errNoService }
 // Uninstall removes the service of Install.
 func Uninstall(context.Context) error { return errNoService }
 
-// HasService reports whether Install has registered the broker.
-func HasService() bool { return false }
-
 // StartService starts the service of Install.
 func StartService(context.Context) error { return errNoService }
 

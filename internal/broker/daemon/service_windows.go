@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 	"time"
 	"unsafe"
 
@@ -15,6 +16,8 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/eventlog"
 	"golang.org/x/sys/windows/svc/mgr"
+
+	"github.com/mqadmin/mqadmin/internal/base/winservice"
 )
 
 // restartPause is how long Windows waits until it starts a service that has failed again.
@@ -37,7 +40,7 @@ func Install(args []string, stopTimeout time.Duration) error {
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.CreateService(ServiceName, program, mgr.Config{
-		DisplayName: "mqadmin MQTT broker", Description: "Clustered MQTT broker", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
+		DisplayName: "mqadmin MQTT broker", Description: "Clustered MQTT broker", StartType: mgr.StartAutomatic,
 	}, args...)
 	if errors.Is(err, windows.ERROR_SERVICE_EXISTS) {
 		return fmt.Errorf("the service %s already exists; remove it first with \"broker uninstall\"", ServiceName)
@@ -52,11 +55,16 @@ func Install(args []string, stopTimeout time.Duration) error {
 	return nil
 }
 
-// configureService sets the restart after failures, the time to stop, and the source in the event log.
+// configureService sets the delayed start, the restart after failures, the time to stop, and the source in the event log.
 func configureService(s *mgr.Service, stopTimeout time.Duration) error {
-	err := errors.Join(
+	delayed := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1} // so that the network has its addresses
+	err := windows.ChangeServiceConfig2(s.Handle, windows.SERVICE_CONFIG_DELAYED_AUTO_START_INFO, (*byte)(unsafe.Pointer(&delayed)))
+	if err := ignoreUnknownOption(err); err != nil {
+		return fmt.Errorf("could not delay the start of the service: %w", err)
+	}
+	err = errors.Join(
 		s.SetRecoveryActions([]mgr.RecoveryAction{{Type: mgr.ServiceRestart, Delay: restartPause}}, uint32(time.Hour.Seconds())),
-		s.SetRecoveryActionsOnNonCrashFailures(true),
+		ignoreUnknownOption(s.SetRecoveryActionsOnNonCrashFailures(true)),
 	)
 	if err != nil {
 		return fmt.Errorf("could not configure the service to restart after a failure: %w", err)
@@ -72,6 +80,14 @@ func configureService(s *mgr.Service, stopTimeout time.Duration) error {
 	return nil
 }
 
+// ignoreUnknownOption accepts a service manager that lacks an option. Windows has all of them, but Wine does not.
+func ignoreUnknownOption(err error) error {
+	if errors.Is(err, windows.ERROR_INVALID_LEVEL) {
+		return nil
+	}
+	return err
+}
+
 // Uninstall stops the service and removes it.
 func Uninstall(ctx context.Context) error {
 	err := withService(func(s *mgr.Service) error {
@@ -84,11 +100,6 @@ func Uninstall(ctx context.Context) error {
 		return fmt.Errorf("could not remove the event source %s from the Windows event log: %w", ServiceName, err)
 	}
 	return nil
-}
-
-// HasService reports whether Install has registered the broker.
-func HasService() bool {
-	return withService(func(*mgr.Service) error { return nil }) == nil
 }
 
 // StartService starts the registered service and waits until it runs.
@@ -121,7 +132,9 @@ func withService(do func(*mgr.Service) error) error {
 	}
 	defer func() { _ = m.Disconnect() }()
 	s, err := m.OpenService(ServiceName)
-	if err != nil {
+	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
+		return winservice.ErrNotInstalled
+	} else if err != nil {
 		return fmt.Errorf("opening the service %s: %w", ServiceName, err)
 	}
 	defer s.Close()
@@ -129,6 +142,9 @@ func withService(do func(*mgr.Service) error) error {
 }
 
 func stopService(ctx context.Context, s *mgr.Service) error {
+	if _, err := awaitState(ctx, s, svc.Running, svc.Stopped); err != nil { // in between, Windows refuses the request
+		return fmt.Errorf("the service is still starting or stopping: %w", err)
+	}
 	if _, err := s.Control(svc.Stop); err != nil && !errors.Is(err, windows.ERROR_SERVICE_NOT_ACTIVE) {
 		return fmt.Errorf("stopping the service: %w", err)
 	}
@@ -158,14 +174,33 @@ func awaitState(ctx context.Context, s *mgr.Service, states ...svc.State) (svc.S
 // Serve runs a program. If Windows has started it as a service, the context ends when the service
 // has to stop, and the output before a failure is in the event log, as there is no terminal.
 func Serve(ctx context.Context, errs io.Writer, run func(context.Context, io.Writer) int) int {
-	if is, err := svc.IsWindowsService(); err != nil || !is {
+	if !strings.EqualFold(findParentName(), "services.exe") { // svc.IsWindowsService also requires session 0, which Wine lacks
 		return run(ctx, errs)
 	}
 	s := &service{ctx: ctx, run: run}
-	if err := svc.Run(ServiceName, s); err != nil {
+	if err := svc.Run(ServiceName, s); errors.Is(err, windows.ERROR_FAILED_SERVICE_CONTROLLER_CONNECT) {
+		return run(ctx, errs) // the parent only has the name of the service manager
+	} else if err != nil {
 		return 1
 	}
 	return s.code
+}
+
+// findParentName returns the file name of the program that has started this process, or "" if it is unknown.
+func findParentName() string {
+	processes, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPPROCESS, 0)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = windows.CloseHandle(processes) }()
+	parent := uint32(os.Getppid())
+	p := windows.ProcessEntry32{Size: uint32(unsafe.Sizeof(windows.ProcessEntry32{}))}
+	for err := windows.Process32First(processes, &p); err == nil; err = windows.Process32Next(processes, &p) {
+		if p.ProcessID == parent {
+			return windows.UTF16ToString(p.ExeFile[:])
+		}
+	}
+	return ""
 }
 
 type service struct {

@@ -16,11 +16,16 @@ const pollInterval = 20 * time.Millisecond
 // Stop asks the process of pidfile to end (SIGTERM) and waits for it at most
 // timeout (ErrTimeout). ErrNotRunning if there is none.
 func Stop(ctx context.Context, pidfile string, timeout time.Duration) error {
+	return StopWith(ctx, pidfile, timeout, terminate)
+}
+
+// StopWith is Stop with another way to ask the process, for a system without signals.
+func StopWith(ctx context.Context, pidfile string, timeout time.Duration, ask func(pid int) error) error {
 	pid, err := Ping(pidfile)
 	if err != nil {
 		return err
 	}
-	if err := terminate(pid); err != nil {
+	if err := ask(pid); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
