@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth damage queues hostile raftlog packets bridges jobs packages systemd containers kubernetes backup viewers phases replicas delayed)
+fixed=(growth damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases replicas delayed)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -38,6 +38,7 @@ run_step() {
 	systemd) run_tests ./scripts/packages -run SystemDebian -qemu ;;
 	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 10) ;;
 	kubernetes) run_tests ./scripts/deploy -kubernetes ;;
+	windows) run_tests ./internal/test/chaos -run TestWindows -windows ;;
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
 	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
 	phases) run_tests ./internal/cluster/failover/phase -run AllHistories -faults 3 ;;

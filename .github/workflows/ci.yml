@@ -62,6 +62,8 @@ jobs:
           go-version: 1.26.x
       - name: Build
         run: go build -o bin/ ./cmd/broker ./cmd/mqadmin
+      - name: Test the named pipe, whose access list Wine does not apply
+        run: go test -v ./internal/base/namedpipe
       - name: Install and start the service
         run: |
           mkdir C:/mqadmin
@@ -73,15 +75,17 @@ jobs:
           log_dir = C:/mqadmin/log
           EOF
           bin/broker.exe install --config C:/mqadmin/broker.conf
-          bin/broker.exe start --config C:/mqadmin/broker.conf
+          bin/broker.exe start
       - name: Check that it serves
         run: |
           sc.exe query mqadmin | grep RUNNING
           curl --fail --silent --show-error http://127.0.0.1:8888/health
           bin/mqadmin.exe --socket C:/mqadmin/run/admin.sock cluster show --wait-ready
+          bin/broker.exe reload
+          bin/mqadmin.exe --socket C:/mqadmin/run/admin.sock audit show | grep 'sid S-1-'
       - name: Stop and remove the service
         run: |
-          bin/broker.exe stop --config C:/mqadmin/broker.conf
+          bin/broker.exe stop
           bin/broker.exe uninstall
       - name: Show the logs
         if: failure()
