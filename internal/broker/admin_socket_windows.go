@@ -13,7 +13,8 @@ import (
 
 func checkAdminSocket(path string) error {
 	if strings.HasPrefix(strings.ToLower(filepath.FromSlash(path)), `\\.\pipe\`) {
-		return fmt.Errorf("admin.socket = %s cannot be used: the broker chooses the name of its pipe; set the path of a file, to which it writes that name", path)
+		return fmt.Errorf("admin.socket = %s cannot be used: the broker chooses the name of its pipe; "+
+			"set the path of a file, to which it writes that name", path)
 	}
 	return nil
 }

@@ -280,8 +280,12 @@ func startBacklog(ctx context.Context, r *ring) *traffic {
 // testService installs the service with a configuration file that has a relative path, and controls it from another directory.
 func (w *wine) testService(t *testing.T) {
 	ctx := t.Context()
+	w.stopServer(t) // after its first start, Wine gives services another environment than consoles
+	w.startServer(t)
 	w.enter(t, "the service")
-	settings := []string{"listener.tcp.default = 127.0.0.1:1883", "allow_anonymous = on", "vmq_acl.acl_file = rules.acl", "plugins.vmq_passwd = off", "log.syslog = on"}
+	settings := []string{
+		"listener.tcp.default = 127.0.0.1:1883", "allow_anonymous = on", "vmq_acl.acl_file = rules.acl", "plugins.vmq_passwd = off", "log.syslog = on",
+	}
 	writeText(t, "broker.conf", settings...)
 	writeText(t, "rules.acl", "topic #")
 	w.expect(t, 0, "is installed", "broker", "install", "--config", "broker.conf")
@@ -289,7 +293,7 @@ func (w *wine) testService(t *testing.T) {
 
 	w.enter(t, "elsewhere")
 	w.expect(t, 0, "is running", "broker", "start")
-	w.expect(t, 1, "already running", "broker", "start")
+	w.expect(t, 1, `already running \(pid`, "broker", "start")
 	w.expect(t, 0, "pong", "broker", "ping")
 	w.expect(t, 0, "ok", "broker", "reload")
 	w.expect(t, 0, "Done", "mqadmin", "group", "add", "name=jobs", "topic=jobs")
