@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"time"
 
 	"golang.org/x/sys/windows"
 )
@@ -17,10 +18,16 @@ func lockFile(f *os.File) error {
 		0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
 }
 
-// removeLocked closes a file and deletes it. Windows does not delete an open file, so it stays if a successor or a reader has it.
+// removeLocked closes a file and deletes it. Windows does not delete an open file. That protects the file of a successor, but
+// ReadPID also has it open for a moment.
 func removeLocked(f *os.File) error {
 	err := f.Close()
-	os.Remove(f.Name())
+	for range 100 {
+		if !errors.Is(os.Remove(f.Name()), windows.ERROR_SHARING_VIOLATION) {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
 	return err
 }
 
