@@ -1,0 +1,12 @@
+//go:build unix
+
+package clustertest
+
+import "syscall"
+
+// Hang stops the process's clock, as a virtual machine that is not scheduled
+// any more; Resume lets it go on.
+func (n *Node) Hang() error { return n.cmd.Process.Signal(syscall.SIGSTOP) }
+
+// Resume ends Hang.
+func (n *Node) Resume() error { return n.cmd.Process.Signal(syscall.SIGCONT) }
