@@ -27,6 +27,7 @@ type jobs struct {
 	name     string // of the group and its topic
 	machines []*machine
 	sent     atomic.Int64
+	sessions atomic.Int64 // connections that began a new session
 
 	mu       sync.Mutex
 	received map[int64]int // by the number of the job
@@ -71,6 +72,11 @@ func (j *jobs) connect(role string, index int) *autopaho.ConnectionManager {
 	}
 	client, err := autopaho.NewConnection(j.t.Context(), autopaho.ClientConfig{
 		ServerUrls: servers, KeepAlive: 30, SessionExpiryInterval: 3600, ReconnectBackoff: autopaho.NewConstantBackoff(time.Second),
+		OnConnectionUp: func(_ *autopaho.ConnectionManager, ack *paho.Connack) {
+			if !ack.SessionPresent {
+				j.sessions.Add(1)
+			}
+		},
 		ClientConfig: paho.ClientConfig{
 			ClientID: fmt.Sprintf("%s-%s-%d", j.name, role, index), PacketTimeout: patience,
 			OnPublishReceived: []func(paho.PublishReceived) (bool, error){j.count},
@@ -153,7 +159,9 @@ func (j *jobs) publish(client *autopaho.ConnectionManager, padding int) {
 			continue
 		}
 		if err != nil || response.ReasonCode != 0 {
-			j.t.Errorf("publishing job %d: %v, response %+v", number, err, response)
+			// A client that gets a new session abandons its jobs in flight. That can happen if the host is so busy
+			// that the nodes lose contact.
+			j.t.Errorf("publishing job %d: %v, response %+v; %d clients have begun %d sessions", number, err, response, 2*len(j.machines), j.sessions.Load())
 		}
 		return
 	}

@@ -145,7 +145,7 @@ func buildOldPackages(t *testing.T) string {
 	run(t, env, "sh", "-ec", `
 		git -C ../.. archive "$COMMIT" | tar -x -C "$SOURCE"
 		"$SOURCE/scripts/packages/build.sh" "$DIR.new"
-		rm -r "$DIR.new/programs"
+		rm -rf "$DIR.new/programs"
 		mv "$DIR.new" "$DIR"`)
 	return dir
 }

@@ -3,6 +3,7 @@ package packages
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -99,7 +100,7 @@ func (m *machine) reboot(t *testing.T, command string) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = execute(former, command) // the answer may never come
+		_, _ = execute(former, command, io.Discard) // the answer may never come
 	}()
 	await(t, func() error {
 		shell, err := m.dial(30 * time.Second)
@@ -107,7 +108,7 @@ func (m *machine) reboot(t *testing.T, command string) {
 			return err
 		}
 		defer shell.Close()
-		now, err := execute(shell, readBootID)
+		now, err := execute(shell, readBootID, io.Discard)
 		if err == nil && now == before {
 			return errors.New("the machine has not rebooted")
 		}
@@ -118,14 +119,15 @@ func (m *machine) reboot(t *testing.T, command string) {
 	m.logIn(t)
 }
 
-// execute runs a script that ends at its first failing command, and returns what it printed.
-func execute(shell *ssh.Client, script string) (string, error) {
+// execute runs a script that ends at its first failing command, and returns its standard output.
+func execute(shell *ssh.Client, script string, stderr io.Writer) (string, error) {
 	session, err := shell.NewSession()
 	if err != nil {
 		return "", err
 	}
 	defer session.Close()
-	out, err := session.CombinedOutput("set -e\n" + script)
+	session.Stderr = stderr
+	out, err := session.Output("set -e\n" + script)
 	return strings.TrimSpace(string(out)), err
 }
 
@@ -134,8 +136,9 @@ func (m *machine) try(t *testing.T, script string) (string, error) {
 	t.Helper()
 	hung := time.AfterFunc(patience, func() { m.shell.Close() })
 	defer hung.Stop()
-	out, err := execute(m.shell, script)
-	t.Logf("%s# %s\n%s", m.address, strings.TrimSpace(script), out)
+	var stderr strings.Builder
+	out, err := execute(m.shell, script, &stderr)
+	t.Logf("%s# %s\n%s%s", m.address, strings.TrimSpace(script), &stderr, out)
 	return out, err
 }
 

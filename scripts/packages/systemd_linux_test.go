@@ -99,7 +99,7 @@ func (p pair) install(t *testing.T) {
 		p[1]: "dpkg -i new/mqadmin_*.deb; dpkg -i new/mqadmin-vernemq_*.deb",
 	}
 	p.onBoth(t, func(t *testing.T, m *machine) {
-		if strings.Contains(m.run(t, commands[m]), "failed") {
+		if strings.Contains(m.run(t, "exec 2>&1; "+commands[m]), "failed") {
 			t.Error("the installation reports a failure")
 		}
 		m.expect(t, "dpkg -s mqadmin-vernemq | grep Status", "Status: install ok installed")
