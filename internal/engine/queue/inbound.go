@@ -48,6 +48,11 @@ const (
 
 func (in *inbound) len() int { return in.byID.len() }
 
+func (in *inbound) isRouting(pid uint16) bool {
+	m := in.byID.find(pid)
+	return m != nil && m.state == InboundRouting
+}
+
 // restoreID adds a packet identifier from a store, unless it is in memory already.
 func (in *inbound) restoreID(pid uint16, stored msgstore.Inbound, mayBeReleased bool) {
 	if in.byID.find(pid) == nil {

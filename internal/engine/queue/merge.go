@@ -124,24 +124,35 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	}
 }
 
-// mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none.
+// mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none. An open connection need not be the
+// later one, because a majority keeps a connection that its client has left unnoticed. Its identifiers stay too, in case a clock is wrong.
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	isLater := p.ConnectedAt > q.ledger.connectedAt
+	isInUse := q.att != nil && q.att.hasClaimed
 	switch {
-	case q.att != nil && q.att.hasClaimed || p.ConnectedAt < q.ledger.connectedAt:
-		q.inbound.markMaybeReleased() // the client may have left this connection, or a clock may be wrong
-		return
+	case isLater && isInUse:
+		q.inbound.markMaybeReleased()
+		q.ledger.recordConnection(p.ConnectedAt)
 	case isLater:
 		q.inbound.deleteAll(g.tx, q.id)
 		q.ledger.recordConnection(p.ConnectedAt)
+	case isInUse || p.ConnectedAt < q.ledger.connectedAt:
+		q.inbound.markMaybeReleased() // the client may have left this connection, or a clock may be wrong
+		return
 	}
 	if q.opts.Mode != Exclusive {
 		q.m.inboundForgotten.Add(len(p.Inbound)) // see joinSession
 		return
 	}
 	for pid, in := range p.Inbound {
-		q.inbound.restoreID(pid, in, p.IsSplitBrain || !isLater)
+		if isLater {
+			if q.inbound.isRouting(pid) { // the connection waits for the result
+				continue
+			}
+			q.inbound.removeID(pid)
+		}
+		q.inbound.restoreID(pid, in, p.IsSplitBrain || !isLater || isInUse)
 		g.tx.Batch().PutInbound(q.id, pid, q.inbound.byID.find(pid).record())
 	}
 }

@@ -346,6 +346,52 @@ func TestMergeDoubtsTheIdentifiersOfAnOpenConnection(t *testing.T) {
 	})
 }
 
+// The client has left this connection unnoticed, and has published on the other side of a split brain.
+func TestOpenConnectionKeepsTheIdentifiersOfALaterOne(t *testing.T) {
+	const here, there = 11, 13 // the contents of the messages
+	send := func(a *Attachment, p Incoming) (message.ID, InboundState) {
+		return a.ReceivePublish(p, func() message.ID { return message.ID{Origin: message.NodeID(p.Sum), Sequence: uint64(p.PacketID)} }, nil)
+	}
+	publish := func(r *rig, a *Attachment, sum uint32, pids ...uint16) {
+		for _, pid := range pids {
+			id, _ := send(a, Incoming{PacketID: pid, Sum: sum})
+			r.must(r.storeInbound(a, pid, id))
+			a.q.FinishRouting(pid, id, RoutingResult{})
+		}
+	}
+	for name, tc := range map[string]struct {
+		otherStamp uint64
+		restarts   bool
+		packet     Incoming
+		want       InboundState
+	}{
+		"resent":                   {20, false, Incoming{PacketID: 3, Dup: true, Sum: there}, InboundResumed},
+		"resent after a restart":   {20, true, Incoming{PacketID: 3, Dup: true, Sum: there}, InboundResumed},
+		"used on both sides":       {20, true, Incoming{PacketID: 2, Dup: true, Sum: there}, InboundResumed},
+		"used only here":           {20, true, Incoming{PacketID: 1, Dup: true, Sum: here}, InboundResumed},
+		"still being routed here":  {20, false, Incoming{PacketID: 4, Dup: true, Sum: here}, InboundRouting},
+		"no DUP flag":              {20, false, Incoming{PacketID: 3, Sum: there}, InboundNew},
+		"of an earlier connection": {5, false, Incoming{PacketID: 3, Dup: true, Sum: there}, InboundNew},
+		"of the same connection":   {10, false, Incoming{PacketID: 3, Dup: true, Sum: there}, InboundNew},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoNodes(t, func(t *testing.T, one, two *rig) {
+				open := one.connect(OpenRequest{Stamp: 10})
+				publish(one, open, here, 1, 2)
+				send(open, Incoming{PacketID: 4, Sum: here})
+				publish(two, two.connect(OpenRequest{Stamp: tc.otherStamp}), there, 2, 3, 4)
+				one.mergeFrom(two)
+				if tc.restarts {
+					one.restart()
+				}
+				if _, got := send(one.connect(OpenRequest{Stamp: 30}), tc.packet); got != tc.want {
+					t.Errorf("the PUBLISH has the state %d, want %d", got, tc.want)
+				}
+			})
+		})
+	}
+}
+
 // The client would ignore the next message with an identifier that it still holds.
 func TestSplitBrainReleasesTheIdentifierOfTheLoser(t *testing.T) {
 	withTwoNodes(t, func(t *testing.T, one, two *rig) {

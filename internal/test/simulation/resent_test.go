@@ -84,3 +84,30 @@ func TestResentPublishWaitsForANodeWithABadDisk(t *testing.T) {
 		expectOnly(c, worker, "once", "next")
 	})
 }
+
+// The majority keeps a connection that the client has left unnoticed, and closes the later one on the node that was cut off.
+func TestResentPublishIsKnownFromTheLosingSideOfACut(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: pairSettings}, func(c *simulation.Cluster) {
+		alone, majority := c.Nodes[0], c.Nodes[1]
+		pub, worker := connect(c, "pub", 4, true, alone), connect(c, "worker", 4, true, alone)
+		subscribe(c, worker, "$share/g/t", 2)
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		mustResume(c, pub, majority)
+		publish(c, pub, "other", "first", 2, false)
+		if _, err := pub.TakeOver(alone); err != nil {
+			c.T.Fatal(err)
+		}
+		pub.Publish("t", "once", 2, false)
+		pub.Drop()
+		expect(c, worker, "once")
+		c.Heal()
+		c.AwaitSettled()
+		time.Sleep(5 * time.Second)
+		mustResume(c, worker, alone) // the node has closed its connections
+		mustResume(c, pub, majority)
+		publish(c, pub, "t", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}
