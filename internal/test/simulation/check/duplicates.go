@@ -67,6 +67,13 @@ func (k *checker) isHidden(first, again step) bool {
 	return isOnOneDisk && k.isOutOfReach(first.node, again.node, again.at, again.at)
 }
 
+// isBeyondCut reports whether a node without a majority has repeated a step while both disks with its record were out of reach.
+func (k *checker) isBeyondCut(first, again step) bool {
+	isInReach := func(node string) bool { return !k.isOutOfReach(node, again.node, again.at, again.at) }
+	hasCopyInReach := k.hasHolder(first.node, again.at, again.at, isInReach)
+	return k.hasOutage(record.NoQuorum, again.node, again.at, again.at) && !isInReach(first.node) && !hasCopyInReach
+}
+
 // wasProgressDestroyed reports whether a node was removed with the only record of a step, which another node has then repeated.
 func (k *checker) wasProgressDestroyed(d duplicate) bool {
 	return k.hasRepeatedStep(d, func(first, again step) bool {
@@ -81,7 +88,7 @@ func (k *checker) wasProgressDestroyed(d duplicate) bool {
 
 // wasHandledOnBothSides reports whether nodes that may work without a majority have both handled the message, without contact.
 func (k *checker) wasHandledOnBothSides(d duplicate) bool {
-	return d.QoS == 2 && k.maySplit() && k.hasRepeatedStep(d, k.isHidden)
+	return d.QoS == 2 && k.maySplit() && (k.hasRepeatedStep(d, k.isHidden) || k.hasRepeatedStep(d, k.isBeyondCut))
 }
 
 // wasAcceptedAgain reports whether a node has accepted a resent PUBLISH, although it could not learn the outcome of the earlier

@@ -129,6 +129,16 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Faults[0].To, s.Outages[0].To = 95*sec, 96*sec },
 		},
 		{
+			"twice/split-brain", // the holder of the copy was within reach
+			func(s story) { s.isolate().move().repeat("m9") },
+			func(s story) { s.Holdings[1].Holder, s.Faults[0].From = "n1", 102*sec },
+		},
+		{
+			"twice/split-brain", // a node with a majority has to wait for one of the two disks
+			func(s story) { s.isolate().move().repeat("m9") },
+			func(s story) { s.Outages = nil },
+		},
+		{
 			"twice/resent", // the copy knows the first attempt
 			func(s story) { s.resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
 			func(s story) { s.Outages = nil },

@@ -132,6 +132,14 @@ func (s story) repeat(payload string) story {
 	return s
 }
 
+// isolate cuts n1 off from n2, and from n3, which holds the copy of n2. It serves without a majority.
+func (s story) isolate() story {
+	s.disturb("n1", record.Cut).Faults[0].Peers = []string{"n2", "n3"}
+	s.Nodes, s.Settings["allow_register_during_netsplit"], s.Holdings[1].Holder = 3, "on", "n3"
+	s.Outages = []record.Outage{{Interval: s.Faults[0].Interval, Lack: record.NoQuorum, Node: "n1"}}
+	return s
+}
+
 // reset tells the subscriber to discard its messages in flight, because a former owner of its session has been removed.
 func (s story) reset(at record.Time) story {
 	s.disturb("n3", record.Down, record.Removed).sub.Connections[0].To = at
