@@ -78,6 +78,7 @@ func (k *checker) describeRoute(d delivery) string {
 func (k *checker) haveParted(s swap) bool {
 	overtaken := s.later.copies[0]
 	own, stops := k.listSteps(s.delivery, overtaken.At, queued), k.listSteps(s.later, overtaken.At, queued)
+	own = slices.DeleteFunc(own, func(entry step) bool { return k.wasNeverStored(s.delivery, entry) })
 	if len(stops) == 0 { // a queue that reads from a spool leaves no entry
 		return s.First().Node != s.later.Last().Node
 	}
@@ -93,6 +94,16 @@ func (k *checker) haveParted(s swap) bool {
 		}
 		stop.at = max(stop.at, overtaken.by.Connections[overtaken.Connection].Accepted-k.Delay)
 		return stop.node == overtaken.Node && findNodeBefore(own, stop) != stop.node
+	})
+}
+
+// wasNeverStored reports whether a crash has interrupted the write of an entry. The publisher then had to send the message again, and the
+// same node has queued it again, but it has arrived only once.
+func (k *checker) wasNeverStored(d delivery, entry step) bool {
+	crash := findCrash(k.Run, entry.node, entry.at-transit)
+	isInterrupted := crash < entry.at+transit && entry.at < d.Last().At && crash < d.Last().At
+	return isInterrupted && len(d.copies) == 1 && slices.ContainsFunc(k.listSteps(d, d.copies[0].At, queued), func(again step) bool {
+		return again.node == entry.node && again.at >= d.Last().At
 	})
 }
 
