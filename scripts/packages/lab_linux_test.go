@@ -30,7 +30,7 @@ const (
 )
 
 // patience only ends a test that hangs. Emulated machines are slow, and slower still on a busy host.
-const patience = 10 * time.Minute
+const patience = 20 * time.Minute
 
 // enterLab reports whether this process is inside the lab: a network without a way out, on which it has the address
 // 192.168.100.1. Outside, it prepares the disks and runs the test again inside.
