@@ -131,7 +131,7 @@ func onTerminal(console string) string {
 func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.Broker, notify *daemon.Notifier, reloads <-chan os.Signal) error {
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
-	reportStop := sync.OnceFunc(func() { notify.Stopping(cfg.Duration("shutdown_timeout") + closeTimeout) })
+	reportStop := sync.OnceFunc(func() { notify.Stopping(readStopTimeout(cfg)) })
 	b.SetLifecycle(broker.Lifecycle{OnStop: reportStop, Supervise: func(serve context.Context) {
 		go notify.FollowStatus(serve, b.DescribeStatus, b.StallError)
 		reloadOnSignal(serve, reloads, b, notify)
@@ -171,6 +171,11 @@ func run(cmd *cobra.Command, cfg *config.Config, log *logging.Logger, b *broker.
 // closeTimeout is how long a broker that cannot go on may take to close its files.
 const closeTimeout = 10 * time.Second
 
+// readStopTimeout returns the time that a broker has to disconnect its clients and close its files.
+func readStopTimeout(cfg *config.Config) time.Duration {
+	return cfg.Duration("shutdown_timeout") + closeTimeout
+}
+
 // endAfterFailure ends the process of a broker that cannot go on, should that not come to
 // its end by itself: closing files waits for a disk that hangs.
 func endAfterFailure(ended <-chan struct{}, cfg *config.Config, log *logging.Logger, b *broker.Broker) {
@@ -182,7 +187,7 @@ func endAfterFailure(ended <-chan struct{}, cfg *config.Config, log *logging.Log
 	select {
 	case <-ended:
 		return
-	case <-time.After(cfg.Duration("shutdown_timeout") + closeTimeout):
+	case <-time.After(readStopTimeout(cfg)):
 	}
 	log.Error("the broker did not shut down in time; exiting immediately")
 	os.Exit(exitFailed)

@@ -88,7 +88,7 @@ const defaultStopTimeout = time.Minute
 func stopService(ctx context.Context, cfg *config.Config) error {
 	timeout := defaultStopTimeout
 	if cfg != nil {
-		timeout = cfg.Duration("shutdown_timeout") + closeTimeout
+		timeout = readStopTimeout(cfg)
 	}
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -103,7 +103,7 @@ func stopService(ctx context.Context, cfg *config.Config) error {
 
 // stopProcess stops the broker of the pid file. Windows has no signal for that, so there it uses the admin API.
 func stopProcess(ctx context.Context, cfg *config.Config) error {
-	timeout := cfg.Duration("shutdown_timeout") + closeTimeout
+	timeout := readStopTimeout(cfg)
 	if runtime.GOOS != "windows" {
 		return daemon.Stop(ctx, pidFile(cfg), timeout)
 	}

@@ -189,7 +189,7 @@ func (d deployment) stopBackgroundBroker() error {
 	if err != nil {
 		return err
 	}
-	err = daemon.Stop(d.cmd.Context(), pidFile(cfg), cfg.Duration("shutdown_timeout")+closeTimeout)
+	err = daemon.Stop(d.cmd.Context(), pidFile(cfg), readStopTimeout(cfg))
 	if err != nil && !errors.Is(err, daemon.ErrNotRunning) {
 		return fmt.Errorf("stopping the former broker: %w", err)
 	}

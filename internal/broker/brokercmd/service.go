@@ -36,7 +36,7 @@ func (c *command) serviceCommands() []*cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := daemon.Install(args, cfg.Duration("shutdown_timeout")+closeTimeout); err != nil {
+			if err := daemon.Install(args, readStopTimeout(cfg)); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the service %s is installed; start it with: %s start\n", daemon.ServiceName, c.name)
