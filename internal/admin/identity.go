@@ -24,7 +24,7 @@ type Identity struct {
 	Role pb.Role
 	// Key is the API key that the caller has sent, if any. Its calls end when the key does.
 	Key *apikey.Key
-	// IsOnSocket is set for callers on the admin socket, who have limits of their own.
+	// IsOnSocket is set for callers on the admin socket. Their calls are limited separately from those of remote callers.
 	IsOnSocket bool
 }
 

@@ -18,8 +18,8 @@ func checkAdminSocket(path string) error {
 }
 
 // listenAdmin opens a unix socket for the owner and a group, by default that of
-// the process. The data
-// directory's lock says that no other broker uses a file left at the path.
+// the process. It deletes a socket that is left at the path, unless another
+// broker still answers on it.
 func listenAdmin(path, group string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("creating the run directory: %w", err)

@@ -55,7 +55,8 @@ func CreateFile(path, access string) (*os.File, error) {
 	return os.NewFile(uintptr(h), path), nil
 }
 
-// create passes the access list to the call that creates the object. Set afterwards, it would not stop a user who has opened it meanwhile.
+// create passes the access list to the call that creates a file or directory. If the list were set afterwards, another user
+// could open the file first, and would keep that access.
 func create(path, access string, call func(*uint16, *windows.SecurityAttributes) error) error {
 	descriptor, err := windows.SecurityDescriptorFromString(access)
 	if err != nil {
