@@ -34,7 +34,7 @@ type partition struct {
 	surplus   surplus
 	// lastSince is the Job.Since of the latest job with the policy by_topic.
 	lastSince ticket.Time
-	wakesAt   ticket.Time // see wakeAt
+	wakeUp    txn.Alarm // see wakeAt
 	// These keep the log short; see logWarnings.
 	unloggedUnconfirmed int
 	hasLoggedNoRoom     bool

@@ -2,7 +2,6 @@ package group
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -83,14 +82,7 @@ const maxMoves = 1024
 // wakeAt schedules the partition at a time before the next tick. Jobs that are due close together share one wake-up.
 func (p *partition) wakeAt(tx *txn.Tx, due ticket.Time) {
 	wait := timeOf(due).Sub(timeOf(tx.Time()))
-	if wait > tickInterval || p.wakesAt != 0 && p.wakesAt <= due {
-		return
+	if wait <= tickInterval {
+		p.wakeUp.Set(p.m.cfg.Txns, max(wait, memoryTime), p.schedule)
 	}
-	p.wakesAt = due
-	time.AfterFunc(max(wait, memoryTime), func() {
-		p.m.cfg.Txns.Do(func(tx *txn.Tx) {
-			p.wakesAt = 0
-			p.schedule(tx)
-		})
-	})
 }

@@ -137,3 +137,22 @@ func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
 		}))
 	})
 }
+
+// Steady failures with different pauses keep moving the next wake-up forward.
+func TestRetriesShareOneTimer(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const jobs, transactionsPerJob = 200, 10
+		r.cfg.Txns.Do(func(*txn.Tx) { r.cluster.declaration.RetryDelay = 110 * time.Millisecond })
+		for i := range jobs {
+			r.cfg.Txns.Do(func(tx *txn.Tx) { r.fail(tx, "job", 4-i%4) })
+			time.Sleep(50 * time.Millisecond)
+			if n := r.cfg.Txns.CountBegun(); n > jobs*transactionsPerJob {
+				r.t.Fatalf("%d retries took %d transactions", i+1, n)
+			}
+		}
+		time.Sleep(time.Second)
+		if got := r.Reports()[0]; got.Waiting != jobs {
+			r.t.Errorf("%d jobs are waiting and %d are retrying", got.Waiting, got.Retrying)
+		}
+	})
+}
