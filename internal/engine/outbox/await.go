@@ -45,7 +45,8 @@ func (m *Manager) await(ctx context.Context, lastPause time.Duration, boxes iter
 	goals := map[*box]uint64{}
 	txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
 		goals[b] = b.list.Last()
-		b.pause, b.isPaused = min(b.pause, lastPause), false
+		b.pause = min(b.pause, lastPause)
+		b.resumption.Stop()
 		b.schedule(tx)
 	})
 	if len(goals) == 0 || cadence.Await(ctx, awaitPoll, func() bool {

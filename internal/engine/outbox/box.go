@@ -38,8 +38,10 @@ type box struct {
 	// The entries up to doubtSeq may have arrived. That matters even on the same node, which the session may have left meanwhile.
 	doubtSeq uint64
 
-	pause                                      time.Duration // after the last failure; 0 after a success
-	isPaused, isDue, isIdle, isBusy, hasUnsent bool
+	pause      time.Duration // after the last failure; 0 after a success
+	resumption txn.Alarm     // set during a pause
+
+	isDue, isIdle, isBusy, hasUnsent bool
 }
 
 type dispatchedJob struct {
@@ -93,7 +95,8 @@ func (b *box) locate() bool {
 		bytes := b.bytes
 		b.addBytes(-bytes)
 		b.node = node
-		b.pause, b.isPaused = 0, false
+		b.pause = 0
+		b.resumption.Stop()
 		b.addBytes(bytes)
 	}
 	return isReachable
@@ -153,7 +156,7 @@ func (b *box) advance(tx *txn.Tx) {
 	if !isReachable || b.isStuck() {
 		b.list.SecureAll(tx)
 	}
-	if !b.m.isRunning || b.isPaused {
+	if !b.m.isRunning || b.resumption.IsSet() {
 		return
 	}
 	if b.needsPage() && (isReachable || b.isHeadObsolete()) {
@@ -301,13 +304,8 @@ func (b *box) restart() {
 	if b.offeredTo != b.node {
 		return
 	}
-	b.pause, b.isPaused = backoff.Next(b.pause, firstPause, maxPause), true
-	time.AfterFunc(b.pause, func() {
-		b.m.cfg.Txns.Do(func(tx *txn.Tx) {
-			b.isPaused = false
-			b.schedule(tx)
-		})
-	})
+	b.pause = backoff.Next(b.pause, firstPause, maxPause)
+	b.resumption.Set(b.m.cfg.Txns, b.pause, b.schedule)
 }
 
 // recallDispatched returns the unsettled entries to the front.

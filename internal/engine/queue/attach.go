@@ -14,10 +14,11 @@ type Attachment struct {
 	consumer Consumer
 
 	// Guarded by q.mu.
-	hasClaimed   bool // see claimInbound
-	defersJobs   bool
-	isDrained    bool // see Drain
-	isPublishing bool
+	hasClaimed    bool // see claimInbound
+	defersJobs    bool
+	isDrained     bool // see Drain
+	isPublishing  bool
+	willRetryRead bool
 }
 
 // wake wakes the connection. A session without one has a nil Attachment.

@@ -113,6 +113,7 @@ func (w *inflight) queuePacket(e *entry) {
 func (w *inflight) resendAll() {
 	w.toSend.Clear()
 	w.sentHere = tally{}
+	w.turns.stopDueTimer()
 	w.turns, w.retiredHere = turns{suspects: w.turns.suspects}, 0
 	for _, e := range w.entries() {
 		if e.isJob() {

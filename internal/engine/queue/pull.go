@@ -113,11 +113,11 @@ func (a *Attachment) startRetryTimer() {
 func (a *Attachment) resendUnacknowledged() {
 	q := a.q
 	q.lock()
-	q.retryTimer = nil
-	if q.att != a || q.closed {
+	if q.att != a || q.closed { // retryTimer may belong to the next connection
 		q.mu.Unlock()
 		return
 	}
+	q.retryTimer = nil
 	q.inflight.resendOlder(monotonic.Of(time.Now().Add(-q.opts.RetryInterval)))
 	a.startRetryTimer()
 	q.mu.Unlock()
@@ -137,7 +137,7 @@ func (a *Attachment) readPage() bool {
 	page, err := q.newReader().readPage(b.order, b.position, q.m.pageSize)
 	if err != nil {
 		q.m.logCommit(err)
-		time.AfterFunc(readRetryPause, a.wake) // nothing else may wake the connection
+		a.retryReadLater()
 		return false
 	}
 	if len(page) == 0 { // a merge may have deleted surplus messages
@@ -145,6 +145,20 @@ func (a *Attachment) readPage() bool {
 	}
 	a.placePage(page)
 	return len(page) > 0
+}
+
+// retryReadLater wakes the connection after a pause, because nothing else may do so. q.mu is held.
+func (a *Attachment) retryReadLater() {
+	if a.willRetryRead {
+		return
+	}
+	a.willRetryRead = true
+	time.AfterFunc(readRetryPause, func() {
+		a.q.mu.Lock()
+		a.willRetryRead = false
+		a.q.mu.Unlock()
+		a.wake()
+	})
 }
 
 // readRetryPause is the pause after which a failed read is repeated.

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,8 +18,9 @@ type turns struct {
 	parked   []packetOut
 	// hasChanged: a job has left the window since the packets were parked.
 	hasChanged bool
-	// due is the latest time for which a parked job waits, and timerDue the latest one for which a timer was started.
+	// due is the earliest time for which a parked job waits, and timerDue the time for which dueTimer is set. Zero means none.
 	due, timerDue ticket.Time
+	dueTimer      *time.Timer
 }
 
 // isSuspect reports whether a job may have broken a connection.
@@ -59,7 +61,7 @@ func (w *inflight) withhold(o packetOut, now int64) bool {
 		return !e.sentHere && e.isRetired()
 	case e.turn != turnNone:
 	case !o.pubrel && int64(e.job.Due)/1000 > now:
-		t.due = max(t.due, e.job.Due)
+		t.due = min(cmp.Or(t.due, e.job.Due), e.job.Due)
 		t.park(o)
 	case t.suspects > 0 && t.begun > 0 || w.isGroupWindowFull(e):
 		t.park(o)
@@ -87,9 +89,11 @@ func (a *Attachment) startDueTimer() {
 		q.correctDueTimes()
 	}
 	t.timerDue = t.due
-	time.AfterFunc(q.m.clock().Until(time.UnixMicro(int64(t.due))), func() {
+	t.stopDueTimer()
+	var timer *time.Timer
+	timer = time.AfterFunc(q.m.clock().Until(time.UnixMicro(int64(t.due))), func() {
 		q.mu.Lock()
-		if q.att == a {
+		if q.att == a && q.inflight.turns.dueTimer == timer {
 			t := &q.inflight.turns
 			t.hasChanged = true
 			t.due, t.timerDue = 0, 0
@@ -97,15 +101,23 @@ func (a *Attachment) startDueTimer() {
 		q.mu.Unlock()
 		a.wake()
 	})
+	t.dueTimer = timer
+}
+
+func (t *turns) stopDueTimer() {
+	if t.dueTimer != nil {
+		t.dueTimer.Stop()
+	}
 }
 
 // correctDueTimes keeps the parked jobs from waiting for the time by which the clock has been set back. q.mu is held.
 func (q *Queue) correctDueTimes() {
 	t := &q.inflight.turns
-	t.due = 1 // the timer has to run, even if no job waits any more
 	for _, o := range t.parked {
-		o.e.job.Due = CorrectDue(q.m.clock(), &o.e.job, q.m.groups.FindDeclaration(new(o.e.asStored())))
-		t.due = max(t.due, o.e.job.Due)
+		due := CorrectDue(q.m.clock(), &o.e.job, q.m.groups.FindDeclaration(new(o.e.asStored())))
+		if due != o.e.job.Due {
+			o.e.job.Due, t.due = due, min(t.due, max(due, 1)) // zero would mean that no job waits
+		}
 	}
 }
 
