@@ -39,8 +39,10 @@ const (
 	LevelFineLimits
 	// LevelSinks: a declared group can have a sink.
 	LevelSinks
+	// LevelV06 has every command and stored format that release 0.6 adds. From that release on, each has one level.
+	LevelV06
 	// Level is the highest level that this version knows.
-	Level = LevelSinks
+	Level = LevelV06
 	// LevelOfPreviousRelease is the lowest level that a running member can have, because the handshake refuses older nodes.
 	// The lower levels remain for stored logs and snapshots, which have to be applied as their release did.
 	LevelOfPreviousRelease = LevelSeals
