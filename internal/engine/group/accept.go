@@ -70,7 +70,7 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	}
 	if p.measure((*segment).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
 		if w := p.choose(tx, &it); w != nil {
-			p.dispatch(tx, w, &it, origin{isOwned: a.IsOwned})
+			p.dispatch(tx, w, &it, a.IsOwned)
 			return true
 		}
 	}

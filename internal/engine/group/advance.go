@@ -40,7 +40,7 @@ func (p *partition) advance(tx *txn.Tx) {
 		p.advanceClass(tx, classDead, false)
 		p.trimSegments(tx)
 	}
-	p.reviewFlows(tx)
+	p.reviewTopics(tx)
 }
 
 // advanceClass reports whether the jobs of later segments may be dispatched.
@@ -108,7 +108,7 @@ func (p *partition) advanceSegment(tx *txn.Tx, s *segment, mayDispatch bool) boo
 			return false
 		}
 		if w := p.choose(tx, it); w != nil {
-			p.dispatch(tx, w, s.take(tx, it), origin{})
+			p.dispatch(tx, w, s.take(tx, it), false)
 			continue
 		}
 		if !hasWaited(tx, it, localTime) {
@@ -186,14 +186,9 @@ func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *dispatch.Worker {
 	})
 }
 
-// origin describes where a job comes from.
-type origin struct {
-	isOwned      bool // see Arrival
-	wasAttempted bool // see claim
-}
-
-// dispatch moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk.
-func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, from origin) {
+// dispatch moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk. isOwned is
+// Arrival.IsOwned.
+func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, isOwned bool) {
 	m, job := p.m, it.Stored
 	e := &job.Entry
 	e.QoS, e.SubscriptionIDs = w.QoS, w.SubscriptionIDs
@@ -201,10 +196,6 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Selector: msgstore.SelectByStamp(w.Stamp)}
 	p.pool.RecordDispatch(w, e.Job.DispatchID)
 	e.Job.LeavesRoom = w.HasRoom()
-	var c *claim
-	if p.isByTopic(&e.Job) {
-		c = p.addClaim(w, &job, from.wasAttempted)
-	}
 	isKept := p.isKeptByMember(w, it.Message)
 	target := p.targetOf(w, isKept)
 	m.cfg.Cluster.CountDispatch(w.Node)
@@ -213,7 +204,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	if w.Node == m.cfg.Self && p.mayBypassOutbox(tx, target, it, isKept) {
 		d := queue.DeliveryOf(it.Message, e)
-		d.Clean, d.Owned = !w.IsDurable, from.isOwned
+		d.Clean, d.Owned = !w.IsDurable, isOwned
 		if err := m.EnqueueJob(tx, m.cfg.Self, p.sessionOf(w), &d); err == nil {
 			tx.Answer(it.TakeDone())
 			return
@@ -228,9 +219,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	offered := &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: *e}, IsStored: it.IsStored, Done: it.TakeDone()}
 	m.cfg.Outboxes.Add(tx, target, offered, 1)
-	if c != nil {
-		c.target, c.ticket = target, offered.Entry.Ticket.ID
-	}
+	p.claimTopic(w, &offered.Stored)
 }
 
 // isKeptByMember reports whether the queue of a member stores a job. No queue stores QoS 0, so the dispatcher keeps such a job as it

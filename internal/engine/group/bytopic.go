@@ -5,56 +5,83 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/engine/group/order"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// With the policy by_topic, a job waits while an earlier job of its topic is with another member, or waits for another attempt. In a
-// group with retries it waits for its own member too, because the earlier job may still fail. The partition passes over such jobs.
+// This file keeps the topic index of a partition in step with its segments, and dispatches the jobs that the index selects.
 
 func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == dispatch.ByTopic }
 
-// isBlocked reports whether a job has to wait before it goes to a member.
-func (p *partition) isBlocked(f *flow, since ticket.Time, w *dispatch.Worker) bool {
-	isStrict := p.declared != nil && p.declared.HasRetries()
-	isHere := w.Node == p.m.cfg.Self
-	return slices.ContainsFunc(f.inFlight, func(job inFlightJob) bool {
-		isWithSameMember := isHere && job.member == w.Hash()
-		return job.since < since && (isStrict || !isWithSameMember)
-	}) || slices.ContainsFunc(f.claims, func(c *claim) bool {
-		return c.first < since && (isStrict || c.worker != w)
-	})
+func (p *partition) describeGroup() order.Group {
+	return order.Group{Pool: &p.pool, HasRetries: p.declared != nil && p.declared.HasRetries()}
+}
+
+func identify(msg *message.Message, j *msgstore.Job) order.Job {
+	return order.Job{Since: j.Since, Origin: msg.ID.Origin}
+}
+
+// Kind implements order.Segment.
+func (s *segment) Kind() order.Kind {
+	switch s.class {
+	case classReturned:
+		return order.Returned
+	case classRetry:
+		return order.Retrying
+	default:
+		return order.Fresh
+	}
+}
+
+// hasAttempted reports whether the jobs of a segment may have been with a member.
+func (s *segment) hasAttempted() bool { return s.Kind() != order.Fresh }
+
+func (s *segment) locate(it *disklist.Item) (topic uint64, ref order.Ref[*segment]) {
+	return dispatch.HashTopic(it.Message.Topic), order.Ref[*segment]{Job: identify(it.Message, &it.Entry.Job), Segment: s, Seq: it.Seq}
+}
+
+// addToIndex records the job that follows s.indexed.
+func (s *segment) addToIndex(it *disklist.Item) {
+	s.indexed = it.Seq
+	if !s.isWithheld(it) {
+		s.p.topics.Add(s.locate(it))
+	}
+}
+
+// removeFromIndex has to be called for each job that leaves a segment.
+func (s *segment) removeFromIndex(it *disklist.Item) {
+	if it.Seq <= s.indexed {
+		s.p.topics.Remove(s.locate(it))
+	}
+}
+
+// resetIndex forgets the waiting jobs, because segments have come or gone, or may no longer be dispatched.
+func (p *partition) resetIndex() {
+	for _, s := range p.segments {
+		s.indexed = 0
+	}
+	p.topics.RemoveAll()
+}
+
+// isBeingIndexed reports whether scanSegment is going to add attempted jobs of the segment to the index.
+func (s *segment) isBeingIndexed() bool {
+	if !s.hasAttempted() || s.isHeld || s.indexed == s.Last() || s.p.isLookAheadFull() {
+		return false
+	}
+	if head := s.findHead(); head != nil {
+		return s.p.isByTopic(&head.Entry.Job)
+	}
+	return s.HasUnread()
 }
 
 // chooseByTopic returns the member for a job that is in no segment, or nil.
 func (p *partition) chooseByTopic(it *disklist.Item) *dispatch.Worker {
-	topic := dispatch.HashTopic(it.Message.Topic)
-	w := p.pool.FindByTopic(topic, nil)
-	if w == nil || !w.HasRoom() || p.measure((*segment).isRetrying).count > 0 {
+	if p.measure((*segment).isRetrying).count > 0 {
 		return nil
 	}
-	if f := p.topics.flows[topic]; f != nil && p.isBlocked(f, it.Entry.Job.Since, w) {
-		return nil
-	}
-	return w
-}
-
-// findReceiver returns the member for the first job of a topic, even if it has no room. It returns nil if the job has to wait for
-// something else.
-func (p *partition) findReceiver(f *flow) *dispatch.Worker {
-	ref, ok := f.first()
-	if !ok || ref.segment.isRetrying() {
-		return nil
-	}
-	w := p.pool.FindByTopic(f.topic, f.refusers)
-	if w == nil && p.pool.HaveAllRefused(f.refusers) { // dispatchFirst drops the job in this member's turn
-		w = p.pool.FindByTopic(f.topic, nil)
-	}
-	if w == nil || p.isBlocked(f, ref.since, w) {
-		return nil
-	}
-	return w
+	return p.topics.Choose(p.describeGroup(), dispatch.HashTopic(it.Message.Topic), identify(it.Message, &it.Entry.Job))
 }
 
 // advanceByTopic is the rest of advanceSegment for this policy.
@@ -93,11 +120,7 @@ func (p *partition) scanSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
 			}
 		}
 		for _, it := range page {
-			if s.isWithheld(it) {
-				s.indexed = it.Seq
-			} else {
-				p.topics.add(s, it)
-			}
+			s.addToIndex(it)
 		}
 		if !s.hasAttempted() {
 			mayDispatch = p.dispatchIndexed(tx)
@@ -115,34 +138,25 @@ func (s *segment) finishScan() bool {
 }
 
 func (p *partition) isLookAheadFull() bool {
-	if p.topics.size == 0 {
+	if p.topics.Len() == 0 {
 		return false
 	}
 	limit := p.m.cfg.Settings.GroupSettings().LookAhead
-	return limit > 0 && p.topics.size >= limit
+	return limit > 0 && p.topics.Len() >= limit
 }
 
-// dispatchIndexed dispatches the jobs in the index while their members have room. The topics of a member take turns. It returns false if
-// work is left for a later transaction.
+// dispatchIndexed dispatches the jobs in the index while their members have room. It returns false if work is left for a later
+// transaction.
 func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
-	x := &p.topics
 	for range maxMoves {
-		if !p.reviewFlows(tx) {
+		if !p.reviewTopics(tx) {
 			return false
 		}
-		if x.woken.Len() == 0 {
+		if !p.topics.HasTurns() {
 			return true
 		}
-		w := x.woken.Front()
-		line := x.lines[w]
-		if line.Len() == 0 || !w.HasRoom() {
-			x.woken.PopFront()
-			continue
-		}
-		f := line.PopFront()
-		f.isInLine = false
-		x.markChanged(f)
-		if p.findReceiver(f) == w && !p.dispatchFirst(tx, f, w) {
+		turn, ok := p.topics.TakeTurn(p.describeGroup())
+		if ok && !p.dispatchTurn(tx, turn) {
 			return false
 		}
 	}
@@ -150,46 +164,43 @@ func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
 	return false
 }
 
-// reviewFlows lines up the flows that have changed, and reports whether it has finished.
-func (p *partition) reviewFlows(tx *txn.Tx) bool {
-	x := &p.topics
-	for n := 0; x.changed.Len() > 0; n++ {
-		if n == maxPages*maxMoves {
-			p.continueLater(tx)
-			return false
-		}
-		f := x.changed.PopFront()
-		f.isChanged = false
-		p.answerClaimants(tx, f)
-		if !f.isInLine {
-			if w := p.findReceiver(f); w != nil {
-				x.lineUp(f, w)
-			}
-		}
-		x.deleteIfUnused(f)
+// reviewTopics looks at the topics that have changed, and reports whether it has finished. It waits while attempted jobs are being
+// indexed, because the index would take the missing ones for finished.
+func (p *partition) reviewTopics(tx *txn.Tx) bool {
+	p.sendTopicNotes(tx) // those for this node change claims
+	if !p.topics.HasChanges() {
+		return true
+	}
+	if slices.ContainsFunc(p.segments, (*segment).isBeingIndexed) {
+		return false
+	}
+	p.topics.Review(p.describeGroup(), maxPages*maxMoves)
+	p.sendTopicNotes(tx)
+	if p.topics.HasChanges() {
+		p.continueLater(tx)
+		return false
 	}
 	return true
 }
 
-// dispatchFirst returns false if the first job of a topic cannot be read yet.
-func (p *partition) dispatchFirst(tx *txn.Tx, f *flow, w *dispatch.Worker) bool {
-	ref, _ := f.first()
-	s := ref.segment
-	it, err := s.Find(ref.seq)
+// dispatchTurn returns false if the job cannot be read yet.
+func (p *partition) dispatchTurn(tx *txn.Tx, t order.Turn[*segment]) bool {
+	s := t.Ref.Segment
+	it, err := s.Find(t.Ref.Seq)
 	if it == nil {
 		s.logRead(err)
 		if err != nil || !s.IsReadable() {
 			return false
 		}
-		p.topics.removeRef(f, ref)
+		p.topics.Remove(t.Topic, t.Ref)
 		return true
 	}
 	if why, ok := p.findDropReason(tx, it, false); ok {
 		p.discard(tx, s.take(tx, it), why)
-	} else if refusers := it.Entry.Job.Refusers; slices.Contains(refusers, w.Hash()) {
-		f.refusers = refusers
+	} else if refusers := it.Entry.Job.Refusers; slices.Contains(refusers, t.Worker.Hash()) {
+		p.topics.SetRefusers(t, refusers)
 	} else {
-		p.dispatch(tx, w, s.take(tx, it), origin{wasAttempted: s.hasAttempted()})
+		p.dispatch(tx, t.Worker, s.take(tx, it), false)
 	}
 	return true
 }

@@ -28,10 +28,7 @@ func (p *partition) isPaused() bool { return p.declared != nil && p.declared.Pau
 func (p *partition) policyOf(j *msgstore.Job) dispatch.Policy { return findPolicy(p.declared, j) }
 
 func findPolicy(declared *groupinfo.Declaration, j *msgstore.Job) dispatch.Policy {
-	if declared != nil && declared.Policy != "" {
-		return dispatch.Policy(declared.Policy)
-	}
-	return dispatch.Policy(j.Policy)
+	return dispatch.Policy(declared.ChoosePolicy(j.Policy))
 }
 
 // isOverdue applies the message expiry of the group. A job may come from a node whose clock is ahead.

@@ -62,7 +62,7 @@ type Settings struct {
 	// MaxDeadLetters and MaxDeadLetterBytes limit the dead letters of a partition. Only the second is off with 0.
 	MaxDeadLetters     int
 	MaxDeadLetterBytes int64
-	// LookAhead limits the jobs in the topicIndex of a partition; 0 means no limit.
+	// LookAhead limits the jobs in the topic index of a partition; 0 means no limit.
 	LookAhead int
 	// MaxDelayed and MaxDelayedBytes limit the delayed messages that a node accepts; 0 means no limit.
 	MaxDelayed      int

@@ -61,6 +61,9 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 		if err := m.EnqueueJob(tx, from, member, &d); err == nil {
 			return nil
 		}
+		a := m.findAccount(tx, member, keyOf(job))
+		arrival := m.describeArrival(from, a, &d)
+		arrival.record(tx, a)
 		m.recoverJob(tx, job, false)
 	}
 	m.settle(tx, e.Job.DispatchID, true)

@@ -94,16 +94,11 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
 	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
-	if findPolicy(a.declared, &d.Job) == dispatch.ByTopic {
-		dispatched.Topic = dispatch.HashTopic(d.Message.Topic)
-	}
+	arrival := m.describeArrival(dispatcher, a, d)
+	dispatched.Topic, d.MustReturn = arrival.topic, arrival.wouldOvertake()
 	isOverloaded := a.builtIn.isOverloaded(a.Bytes())
 	a.builtIn.recordSize(dispatched.Bytes)
 	isNew := a.Open(d.Job.DispatchID, dispatched)
-	if isNew && dispatched.Topic != 0 {
-		job := inFlightJob{dispatchID: d.Job.DispatchID, member: dispatch.Hash(id.ClientID), since: d.Job.Since}
-		m.findPartition(a.key).recordInFlight(tx, dispatcher, dispatched.Topic, job)
-	}
 	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil && a.declared.HasRetries()
 	// Partitions may use the same free place at once. The queue then holds the surplus back.
 	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
@@ -121,7 +116,9 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	} else if !m.isDraining || !d.Clean {
 		err = m.cfg.Queues.Enqueue(tx, &a.place, id, d)
 	}
-	if err != nil && isNew {
+	if err == nil {
+		arrival.record(tx, a)
+	} else if isNew {
 		m.closeJob(tx, a, d.Job.DispatchID)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
 	}
@@ -132,7 +129,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, bool) {
 	dispatched, ok := a.Close(id)
 	if dispatched.Topic != 0 {
-		m.findPartition(a.key).forgetInFlight(tx, dispatched.Topic, id)
+		m.findPartition(a.key).recordDeparture(tx, dispatched.Topic, id)
 	}
 	return dispatched, ok
 }

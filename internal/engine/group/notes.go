@@ -94,7 +94,7 @@ func (m *Manager) recordCredit(tx *txn.Tx, from message.NodeID, k Key, clientID 
 	if p := m.partitions[k]; p != nil {
 		if w := p.pool.Find(clientID); w != nil && w.Node == from {
 			p.pool.RecordCredit(w, run, credit)
-			p.topics.wake(w)
+			p.topics.Wake(w)
 			p.schedule(tx)
 		}
 	}

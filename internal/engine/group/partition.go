@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/order"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -30,7 +31,7 @@ type partition struct {
 	endedAt time.Time
 	// displaced is the room that the oldest jobs have to make for newer ones; see makeRoom.
 	displaced amount
-	topics    topicIndex
+	topics    order.Index[*segment]
 	surplus   surplus
 	// lastSince is the Job.Since of the latest job with the policy by_topic.
 	lastSince ticket.Time
@@ -167,7 +168,7 @@ func (p *partition) updateMembers(tx *txn.Tx, r Roster) {
 		p.linkEdition = edition
 		p.replaceMembers(tx, r)
 	}
-	p.topics.dissolveLines()
+	p.topics.Reassign()
 }
 
 func (p *partition) setDeclaration(d *groupinfo.Declaration) {

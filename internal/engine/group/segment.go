@@ -33,7 +33,7 @@ type segment struct {
 	taken *takenJobs
 	// mayBeSplitBrain: that node may be dispatching the same jobs.
 	mayBeSplitBrain bool
-	// indexed is the sequence number up to which its jobs are in the topicIndex.
+	// indexed is the sequence number up to which its jobs are in the topic index.
 	indexed uint64
 	// For classRetry: the run in its name, and the time at which its last job is due.
 	run     ticket.Run
@@ -98,7 +98,7 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 		}
 	}
 	if s.hasAttempted() && s.indexed == it.Seq-1 && p.isByTopic(&e.Job) { // later jobs of the topic have to wait from now on
-		p.topics.add(s, it)
+		s.addToIndex(it)
 	}
 	p.schedule(tx)
 }
@@ -148,7 +148,7 @@ func (s *segment) take(tx *txn.Tx, it *disklist.Item) *disklist.Item {
 }
 
 func (s *segment) remove(tx *txn.Tx, it *disklist.Item) {
-	s.p.topics.remove(s, it)
+	s.removeFromIndex(it)
 	s.Take(it)
 	if s.isOwn() {
 		s.Delete(tx, it)

@@ -37,7 +37,7 @@ func (s *segment) prepareSweep(tx *txn.Tx) bool {
 // newExpirer returns the function that counts an expired job of the segment.
 func (s *segment) newExpirer(tx *txn.Tx) func(*disklist.Item) bool {
 	return func(it *disklist.Item) bool {
-		s.p.topics.remove(s, it)
+		s.removeFromIndex(it)
 		s.p.drop(tx, it, loss.Expired)
 		return true
 	}

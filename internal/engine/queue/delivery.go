@@ -29,6 +29,8 @@ type Delivery struct {
 	Stamp uint64
 	// IsReceived: the session has had the message without this ticket, so the queue only records the ticket.
 	IsReceived bool
+	// MustReturn: the job would overtake an older one of its topic, so the queue records the ticket and returns the job to its group.
+	MustReturn bool
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool

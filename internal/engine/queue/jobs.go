@@ -133,6 +133,9 @@ func (in *arrival) acceptJob() bool {
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
 	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
 	canWaitOnDisk := outcome == JobReturned && q.stored && e.qos > 0
+	if d.MustReturn {
+		outcome, canWaitOnDisk = JobReturned, false
+	}
 	isInDoubt := d.Stamp < q.move.missing && e.qos == 2
 	if outcome == jobOpen || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
@@ -310,8 +313,12 @@ func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
 	}
 	o := q.findObstacle(e.msg, e.group, e.filter)
 	isUnsent := e.pid == 0 || e.turn == turnParked
-	if o == jobOpen && isStalled && isUnsent && e.job.Policy != "by_topic" { // by_topic would choose this member again
+	if o == jobOpen && isStalled && isUnsent && !q.isByTopic(e) { // by_topic would choose this member again
 		return JobReturned
 	}
 	return o
+}
+
+func (q *Queue) isByTopic(e *entry) bool {
+	return q.m.groups.FindDeclaration(new(e.asStored())).ChoosePolicy(e.job.Policy) == "by_topic"
 }

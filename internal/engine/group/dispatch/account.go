@@ -97,6 +97,12 @@ func (a *Account) RecordCompletion(job Job, now, boundWork ticket.Time) {
 	a.window.recordCompletion(job, len(a.jobs), now, boundWork)
 }
 
+// Has reports whether the member holds a job.
+func (a *Account) Has(id ticket.ID) bool {
+	_, ok := a.jobs[id]
+	return ok
+}
+
 // Len returns the number of jobs that the member holds.
 func (a *Account) Len() int { return len(a.jobs) }
 

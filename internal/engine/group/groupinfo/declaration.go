@@ -90,6 +90,14 @@ const DefaultMaxRetryDelay = 10 * time.Minute
 // HasRetries reports whether the group pauses between attempts, or retries rejected jobs.
 func (d *Declaration) HasRetries() bool { return d.RetryDelay > 0 || d.RetriesRejected }
 
+// ChoosePolicy returns the policy for a job whose publisher has the given one. d is nil for a group that is not declared.
+func (d *Declaration) ChoosePolicy(ofPublisher string) string {
+	if d == nil {
+		return ofPublisher
+	}
+	return cmp.Or(d.Policy, ofPublisher)
+}
+
 // PauseAfter returns the time that a job waits after a number of failed attempts.
 func (d *Declaration) PauseAfter(failures int) time.Duration {
 	longest := cmp.Or(d.MaxRetryDelay, max(DefaultMaxRetryDelay, d.RetryDelay))
