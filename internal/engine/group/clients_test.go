@@ -70,6 +70,13 @@ var (
 	durable1, durable2 = profile{qos: 1, isDurable: true}, profile{qos: 2, isDurable: true}
 )
 
+func expiryOf(isDurable bool) uint32 {
+	if isDurable {
+		return 1 << 20
+	}
+	return 0
+}
+
 // client is a member of workKey that does only what the test says.
 type client struct {
 	*queue.Attachment
@@ -95,7 +102,7 @@ func (w *client) isClosed() bool { return len(w.closedBy) > 0 }
 func (n *node) join(id string, p profile) *client {
 	n.t.Helper()
 	options := queue.Options{MaxOnline: -1, MaxOffline: -1, MaxInflight: p.receiveMax}
-	q, err := n.cfg.Queues.Open(queue.OpenRequest{ID: message.SessionID{ClientID: id}, Durable: p.isDurable, Options: options})
+	q, err := n.cfg.Queues.Open(queue.OpenRequest{ID: message.SessionID{ClientID: id}, Durable: p.isDurable, Expiry: expiryOf(p.isDurable), Options: options})
 	n.must(err)
 	w := &client{n: n, held: map[string]queue.Out{}, closedBy: make(chan packet.Reason, 1)}
 	w.Attachment, err = q.Attach(w)
@@ -116,11 +123,8 @@ func (w *client) subscribe(k Key) {
 
 // disconnect ends the connection by a fault of the client, and with it a clean session.
 func (w *client) disconnect() {
-	o, c := queue.DetachOptions{HasFailed: true}, w.n.c
-	if w.member.IsDurable {
-		o.Expiry = 1 << 20
-	}
-	w.Detach(o)
+	c := w.n.c
+	w.Detach(queue.DetachOptions{HasFailed: true, Expiry: expiryOf(w.member.IsDurable)})
 	w.member.IsOnline = false
 	c.change(func() { c.rosters[workKey].apply(dispatch.Change{Member: w.member, HasLeft: !w.member.IsDurable}) })
 }

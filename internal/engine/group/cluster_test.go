@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -18,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/storetest"
@@ -45,6 +47,7 @@ type conditions struct {
 	queues                                  queue.Options
 	onlineOnlyTopic                         string
 	isCutOff, losesNotes, hasOldPeers       bool
+	losesOffers, losesAnswers               bool
 	mayLackMembers, hasStaleView, isRemoved bool
 }
 
@@ -61,6 +64,8 @@ type node struct {
 func withNode(t *testing.T, test func(c *testCluster, a *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		// The nodes tick for ever, so synctest would not notice a test that hangs.
+		defer time.AfterFunc(time.Hour, func() { panic(t.Name() + " hangs") }).Stop()
 		c := &testCluster{t: t, rosters: map[Key]*testRoster{}, owners: map[string]message.NodeID{}, links: map[[2]message.NodeID]*link{}}
 		c.declare(groupinfo.Declaration{})
 		defer func() { // before any store is closed
@@ -246,7 +251,7 @@ func (c *testCluster) delayLink(from, to *node) (resume func()) {
 	c.send(from.id, to.id, func(*node) { <-resumed })
 	return func() {
 		close(resumed)
-		rest()
+		pause()
 	}
 }
 
@@ -303,6 +308,9 @@ func (s surroundings) SendNotes(to message.NodeID, notes []byte, _ wake.Waker, o
 	if !s.CanDispatchTo(to) {
 		return false
 	}
+	if s.own().hasOldPeers && !areReadableByOldNodes(notes) {
+		s.c.t.Errorf("release 0.4.0 cannot read the notes %q", notes)
+	}
 	isLost := s.own().losesNotes
 	s.c.send(s.n.id, to, func(receiver *node) {
 		if isLost {
@@ -311,6 +319,23 @@ func (s surroundings) SendNotes(to message.NodeID, notes []byte, _ wake.Waker, o
 			s.c.t.Errorf("node %d cannot read the notes of node %d: %v", to, s.n.id, err)
 		}
 	})
+	return true
+}
+
+func areReadableByOldNodes(notes []byte) bool {
+	for r := (&fields.Reader{Rest: notes}); len(r.Rest) > 0; {
+		switch kind := r.Number(); kind {
+		case noteQuestion:
+			readMember(r)
+		case noteCredit:
+			readMember(r)
+			readCredit(r, kind)
+		case noteSettled:
+			ticket.ReadID(r)
+		default:
+			return false
+		}
+	}
 	return true
 }
 
@@ -332,12 +357,18 @@ func (s surroundings) SendOffer(to message.NodeID, sent *outbox.Offer, _ wake.Wa
 	if err := o.Decode(sent.AppendHeader(nil), sent.Message); err != nil {
 		s.c.t.Error(err)
 	}
+	own := s.own()
 	s.c.send(s.n.id, to, func(receiver *node) {
+		if own.losesOffers {
+			return
+		}
 		answer := outbox.Accepted
 		if receiver.cfg.Txns.DoAndWait(context.Background(), func(tx *txn.Tx) error { return receiver.receiveOffer(tx, s.n.id, &o) }) != nil {
 			answer = outbox.Refused
 		}
-		s.c.send(to, s.n.id, func(*node) { p.Answer(answer, wake.Waker{}) })
+		if !own.losesAnswers {
+			s.c.send(to, s.n.id, func(*node) { p.Answer(answer, wake.Waker{}) })
+		}
 	})
 	return true
 }

@@ -1,0 +1,157 @@
+package group
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+)
+
+// askHolder does what a node does after its return.
+func (n *node) askHolder(holder *node) {
+	segments, edition, _ := n.ListSegments()
+	taken, err := holder.ReportTaken(n.t.Context(), n.id, segments)
+	n.must(err)
+	taken, err = DecodeSegments(taken.AppendBinary(nil))
+	n.must(err)
+	n.DeleteTaken(taken)
+	n.Release(edition)
+	rest()
+}
+
+func TestEachJobIsDoneOnceAcrossATakeover(t *testing.T) {
+	for _, policy := range []string{"", byTopic} {
+		withPair(t, func(c *testCluster, a, b *node) {
+			const taken = (maxPages + 1) * disklist.PageSize
+			jobs := numbered("t:", taken+3)
+			a.addDead("dead")
+			a.publish(jobs...)
+			a.crash()
+			c.declare(groupinfo.Declaration{Policy: policy, Window: taken})
+			w := b.join("w", durable2)
+			b.must(b.AdoptReplica(a.id, a.store, false, func() bool { return false }))
+			w.expect()
+			b.adopt(a)
+			b.adopt(a)
+			w.expect(jobs[:taken]...)
+			c.expect(figures{waiting: 3, inFlight: taken, dead: 1})
+			left, dead, err := b.CountInReplica(a.store)
+			b.must(err)
+			expectEqual(c.t, "jobs and dead letters in the replica", []int{left, dead}, []int{3, 1})
+
+			a.restart()
+			_, _, isHeld := a.ListSegments()
+			expectEqual(c.t, "held after the restart", isHeld, true)
+			a.askHolder(b)
+			w.acknowledge(jobs[:taken]...)
+			w.complete(jobs[taken:]...)
+			c.expect(figures{completed: len(jobs), dead: 1})
+			awaitTicks(2)
+			a.askHolder(b)
+			b.restart()
+			expectEqual(c.t, "records of taken jobs", len(b.taken), 0)
+		})
+	}
+}
+
+func TestReplicasOfTwoNodesAreIndependent(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		holder := c.addNode()
+		for n, jobs := range map[*node][]string{a: {"a"}, b: {"b1", "b2"}} {
+			n.publish(jobs...)
+			n.crash()
+			holder.adopt(n)
+		}
+		holder.publish("own")
+		holder.must(holder.EmptyReplica(c.t.Context(), a.id, 77))
+		c.expect(figures{waiting: 4})
+		holder.DropReplica(a.id)
+		c.expect(figures{waiting: 4})
+		holder.DropReplica(b.id)
+		holder.restart()
+		c.expect(figures{waiting: 2})
+		holder.ReturnCounters([]uint64{uint64(b.id)})
+		c.expect(figures{waiting: 2})
+		holder.ReturnCounters([]uint64{uint64(a.id), 77})
+		expectEqual(c.t, "accepted jobs after the store has returned", holder.report().Accepted, 1)
+	})
+}
+
+func TestJobsWithQoS0StayInTheReplicaOfANodeThatMayBeServing(t *testing.T) {
+	for _, policy := range []string{"", byTopic} {
+		for mayBeSplitBrain, want := range map[bool][]string{true: {"t:1", "t:3"}, false: {"t:1", "t:2", "t:3"}} {
+			withPair(t, func(c *testCluster, a, b *node) {
+				c.declare(groupinfo.Declaration{Policy: policy, Window: 5})
+				a.publish("t:1")
+				a.publishWith(func(a *Arrival) { a.Message.QoS = 0 }, "t:2")
+				a.publish("t:3")
+				a.crash()
+				b.must(b.AdoptReplica(a.id, a.store, mayBeSplitBrain, func() bool { return true }))
+				b.join("w", clean1).expect(want...)
+			})
+		}
+	}
+}
+
+func TestHeirKnowsWhichJobsARemovedHolderHasTaken(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		heir := c.addNode()
+		c.declare(groupinfo.Declaration{Window: 1})
+		a.publish("1", "2")
+		segments, _, _ := a.ListSegments()
+		a.crash()
+		b.adopt(a)
+		b.join("first", durable2).expect("1")
+		b.crash()
+		heir.must(heir.InheritNotes(b.id, b.store))
+		for name := range segments {
+			jobs, err := a.store.ReadQueue(name, 0, 10)
+			a.must(err)
+			for _, job := range jobs {
+				heir.cfg.Txns.Do(func(tx *txn.Tx) { heir.RescueJob(tx, name, &job) })
+			}
+		}
+		heir.join("second", durable2).complete("2")
+	})
+}
+
+func TestJobThatARemovedNodeHasSettledDoesNotReturn(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		w := b.join("w", clean1)
+		a.publish("job")
+		b.set(func(c *conditions) { c.losesNotes = true })
+		w.complete("job")
+		b.crash()
+		a.must(a.InheritNotes(b.id, b.store))
+		b.set(func(c *conditions) { c.isRemoved = true })
+		expectEqual(c.t, "jobs that are left", a.CountWaiting()+a.cfg.Outboxes.CountDispatched(), 0)
+	})
+}
+
+func TestRecordOfTakenJobsStaysSmallBehindABlockedTopic(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		c.declare(groupinfo.Declaration{Policy: byTopic, RetriesRejected: true, Window: 1000})
+		const rounds = maxGaps + 20
+		var jobs []string
+		for i := range rounds {
+			jobs = append(jobs, fmt.Sprint("blocked:", i), fmt.Sprint("free", i))
+		}
+		a.publish(jobs...)
+		a.crash()
+		b.adopt(a)
+		w := b.join("w", durable1)
+		w.read()
+		c.expect(figures{waiting: rounds - 1, inFlight: rounds + 1})
+		b.cfg.Txns.Do(func(*txn.Tx) {
+			for _, taken := range b.taken {
+				expectEqual(c.t, "spans in the record", len(taken.seqs), maxGaps)
+			}
+		})
+		blocked := slices.DeleteFunc(w.answerAll(w.acknowledge), func(job string) bool { return strings.HasPrefix(job, "free") })
+		expectEqual(c.t, "the jobs of the blocked topic", blocked, numbered("blocked:", rounds))
+	})
+}
