@@ -55,7 +55,7 @@ linters:
             - {pkg: github.com/hashicorp/raft, desc: package meta replicates the state machine}
             - {pkg: github.com/mqadmin/mqadmin/internal/cluster/meta$, desc: package meta replicates the state machine}
         pure: # the tests search all states of these packages
-          files: ['**/internal/mqtt/ticket/*.go', '**/internal/engine/group/dispatch/*.go', '**/internal/engine/group/order/*.go', '**/internal/cluster/replica/protocol/*.go', '!$test']
+          files: ['**/internal/mqtt/ticket/*.go', '**/internal/engine/group/dispatch/*.go', '**/internal/engine/group/fate/*.go', '**/internal/engine/group/order/*.go', '**/internal/cluster/replica/protocol/*.go', '!$test']
           deny:
             - {pkg: time$, desc: the caller passes the time}
             - {pkg: sync, desc: the caller holds the lock}

@@ -37,19 +37,6 @@ func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death)
 	p.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: member, Topic: job.Message.Topic, Message: job.Message})
 }
 
-// discard is drop, except that a job which is too large for all members becomes a dead letter. In a declared group, so does a job
-// that no member may read.
-func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
-	switch {
-	case why == loss.TooLarge:
-		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonTooLarge, Member: p.findLastRefuser(&it.Entry.Job)})
-	case why == loss.NotAuthorized && p.declared != nil:
-		p.bury(tx, &it.Stored, msgstore.Death{Reason: groupinfo.ReasonNotAuthorized})
-	default:
-		p.drop(tx, it, why)
-	}
-}
-
 // findLastRefuser returns a client id, or "" if that member has left.
 func (p *partition) findLastRefuser(j *msgstore.Job) string {
 	for w := range p.pool.Members() {

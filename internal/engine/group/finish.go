@@ -1,100 +1,89 @@
 package group
 
 import (
-	"math"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file decides what becomes of a job that leaves its member.
+// This file carries out the decisions of package fate.
 
 // FinishJob implements queue.Groups.
 func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.Stored, end queue.JobEnd) {
 	k, id := keyOf(job), job.Entry.Job.DispatchID
 	a, p := m.findAccount(tx, member, k), m.findPartition(k)
 	dispatched, isKnown := m.closeJob(tx, a, id)
-	if end.Outcome == queue.JobCompleted {
-		if isKnown {
-			a.RecordCompletion(dispatched, tx.Time(), ticket.Time(end.Work.Microseconds()))
-		}
-		p.complete(tx, a)
-	} else {
-		p.endAttempt(tx, a, job, end)
+	isConfirmed := end.IsConfirmed()
+	if !isConfirmed { // only then does the fate depend on the declaration
+		a.declared = m.findDeclaration(k)
 	}
-	m.settle(tx, id, end.Outcome != queue.JobCompleted || a.declared != nil) // the counters of a declared group have to survive a crash
+	f := fate.Decide(end.Event, end.Job, a.declared)
+	p.applyFate(tx, f, member.ClientID, job, end)
+	if f.Action == fate.Complete {
+		a.completed, a.lastAck = a.completed+1, tx.Now()
+	}
+	if isConfirmed && isKnown {
+		a.RecordCompletion(dispatched, tx.Time(), ticket.Time(end.Work.Microseconds()))
+	}
+	m.settle(tx, id, !isConfirmed || a.declared != nil) // the counters of a declared group have to survive a crash
 }
 
-func (p *partition) complete(tx *txn.Tx, a *account) {
-	p.count(tx).Completed++
-	a.completed, a.lastAck = a.completed+1, tx.Now()
-}
-
-// endAttempt handles every outcome but queue.JobCompleted.
-func (p *partition) endAttempt(tx *txn.Tx, a *account, job *msgstore.Stored, end queue.JobEnd) {
-	j, declared := &job.Entry.Job, p.m.findDeclaration(p.key)
-	bury := func(reason string) {
-		p.bury(tx, job, msgstore.Death{Reason: reason, Member: a.id.ClientID, Code: end.Code, Error: end.Error})
+// applyFate counts a job that is in no queue or segment, and stores it unless it has ended. member is the client that had it last.
+func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgstore.Stored, end queue.JobEnd) {
+	j := &job.Entry.Job
+	if f.IsFailure {
+		queue.CountFailure(tx, j, p.m.findDeclaration(p.key))
 	}
-	switch end.Outcome {
-	case queue.JobReturned:
-		p.takeBack(tx, job)
-	case queue.JobForbidden, queue.JobUnfit:
-		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(a.id.ClientID))
-		j.IsTooLarge = j.IsTooLarge || end.Outcome == queue.JobUnfit
-		p.takeBack(tx, job)
-	case queue.JobPostponed:
-		p.retry(tx, a.id.ClientID, job, end)
-	case queue.JobRejected, queue.JobRefused:
-		if end.Outcome == queue.JobRejected && declared != nil && declared.RetriesRejected {
-			p.retry(tx, a.id.ClientID, job, end)
-			return
-		}
-		j.Failures = min(j.Failures, math.MaxUint16-1) + 1
-		bury(groupinfo.ReasonRejected)
-	case queue.JobResumed:
+	if f.IsUnconfirmed {
 		p.countUnconfirmed(tx)
-		if declared != nil && declared.BuriesUnconfirmed {
-			bury(groupinfo.ReasonUnconfirmed)
-		} else {
-			p.complete(tx, a)
-		}
-	case queue.JobInterrupted:
-		p.countUnconfirmed(tx)
-		bury(groupinfo.ReasonUnconfirmed)
-	case queue.JobUnconfirmed:
-		p.countUnconfirmed(tx)
-		if declared != nil {
-			bury(groupinfo.ReasonSessionEnded)
-		} else {
-			p.complete(tx, a) // as MQTT sees it
-		}
-	case queue.JobFetched:
-	case queue.JobDropped:
+	}
+	if f.ExcludesMember {
+		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(member))
+		j.IsTooLarge = j.IsTooLarge || end.Event == fate.TooLarge
+	}
+	switch f.Action {
+	case fate.Complete:
+		p.count(tx).Completed++
+	case fate.Return:
+		p.m.returned.Inc()
+		p.addStored(tx, classReturned, job)
+	case fate.Retry:
+		p.m.retried.Inc()
+		j.WasRefused, j.IsBound = true, false
+		p.addStored(tx, classReturned, job)
+	case fate.Bury:
+		p.bury(tx, job, msgstore.Death{Reason: f.Reason, Member: member, Code: end.Code, Error: end.Error})
+	case fate.Drop:
 		p.count(tx).Dropped++
-	case queue.JobFailed:
-		bury(groupinfo.ReasonDeliveryLimit)
-	case queue.JobTimedOut:
-		bury(groupinfo.ReasonAckTimeout)
-	case queue.JobGivenUp:
-		bury(groupinfo.ReasonOperator)
-	case queue.JobTooLarge:
-		bury(groupinfo.ReasonTooLarge)
-	default:
-		bury(groupinfo.ReasonSessionEnded)
+	case fate.Forget:
 	}
 }
 
-func (p *partition) takeBack(tx *txn.Tx, job *msgstore.Stored) {
-	p.m.returned.Inc()
-	p.addStored(tx, classReturned, job)
+// discard ends a job that has left its segment because no member will get it.
+func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
+	end, member := queue.JobEnd{Job: fate.Job{Stage: fate.Unwanted}}, ""
+	switch why {
+	case loss.TooLarge:
+		end.Event, member = fate.TooLarge, p.findLastRefuser(&it.Entry.Job)
+	case loss.NotAuthorized:
+		end.Event = fate.Forbidden
+	default:
+		end.Event = fate.Deleted
+	}
+	if f := fate.Decide(end.Event, end.Job, p.declared); f.Action == fate.Drop {
+		p.drop(tx, it, why) // no queue has reported the loss
+	} else {
+		p.applyFate(tx, f, member, &it.Stored, end)
+	}
 }
 
 func (p *partition) countUnconfirmed(tx *txn.Tx) {
@@ -134,11 +123,10 @@ func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stor
 
 // recoverJob handles a job whose member has ended without reporting on it, or whose new partition is gone (see PassOn).
 func (m *Manager) recoverJob(tx *txn.Tx, job *msgstore.Stored, mayHaveArrived bool) {
-	p := m.findPartition(keyOf(job))
-	if isDispatched := job.Entry.To.ClientID != ""; isDispatched && mayHaveArrived && IsBound(job) {
+	k, member, end := keyOf(job), job.Entry.To.ClientID, queue.JobEnd{Event: fate.Unavailable}
+	if member != "" && mayHaveArrived && IsBound(job) {
 		m.lost.Inc()
-		p.bury(tx, job, msgstore.Death{Reason: groupinfo.ReasonSessionEnded, Member: job.Entry.To.ClientID})
-		return
+		end.Job.Stage = fate.Bound
 	}
-	p.takeBack(tx, job)
+	m.findPartition(k).applyFate(tx, fate.Decide(end.Event, end.Job, m.findDeclaration(k)), member, job, end)
 }

@@ -1,9 +1,6 @@
 package group
 
 import (
-	"cmp"
-
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -14,19 +11,6 @@ import (
 // to know when to wake up. A job goes to a segment in which it would be the last one due. Jobs with the same pause are due in the order
 // of their arrival, so a partition has about one segment for each step of the schedule. Being segments, they fail over and move like the
 // others.
-
-// retry counts an attempt that a member has refused, and keeps the job for the next one.
-func (p *partition) retry(tx *txn.Tx, member string, job *msgstore.Stored, end queue.JobEnd) {
-	rules := cmp.Or(p.m.findDeclaration(p.key), new(groupinfo.NewDeclaration(p.key)))
-	j := &job.Entry.Job
-	j.WasRefused, j.IsBound = true, false
-	if !queue.CountFailure(tx, j, rules) {
-		p.bury(tx, job, msgstore.Death{Reason: groupinfo.ReasonDeliveryLimit, Member: member, Code: end.Code, Error: end.Error})
-		return
-	}
-	p.m.retried.Inc()
-	p.addStored(tx, classReturned, job)
-}
 
 // openRetrySegment returns the segment of a run that stays sorted with a job, and leaves the smallest gap before it.
 func (p *partition) openRetrySegment(tx *txn.Tx, due ticket.Time, run ticket.Run) (best *segment) {

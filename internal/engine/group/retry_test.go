@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -33,7 +34,7 @@ func (s *countingStore) ListQueue(name message.SessionID, from uint64, limit int
 func (r *rig) fail(tx *txn.Tx, payload string, failures int) {
 	job := &msgstore.Stored{Message: newMessage(payload), Entry: msgstore.Entry{Group: jobsKey.Name, Filter: jobsKey.Filter}}
 	job.Entry.Job = msgstore.Job{Since: tx.Time(), Failures: uint16(failures - 1)}
-	r.findPartition(jobsKey).retry(tx, "worker", job, queue.JobEnd{})
+	r.findPartition(jobsKey).applyFate(tx, fate.Fate{Action: fate.Retry, IsFailure: true}, "worker", job, queue.JobEnd{})
 }
 
 func TestRetryingJobsStayOnDiskUntilTheyAreDue(t *testing.T) {
@@ -123,7 +124,7 @@ func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.cfg.Txns.Do(func(tx *txn.Tx) {
 			r.cfg.Versions = oldNodes{}
-			for _, end := range []queue.JobEnd{{Outcome: queue.JobRejected, Code: 0x80}, {Outcome: queue.JobResumed}} {
+			for _, end := range []queue.JobEnd{{Event: fate.Rejected, Code: 0x80}, {Event: fate.Acknowledged, Job: fate.Job{Stage: fate.Received}}} {
 				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newDispatchedJob("worker")), end)
 			}
 		})

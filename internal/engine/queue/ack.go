@@ -3,38 +3,39 @@ package queue
 import (
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
 // Puback completes a QoS 1 message. It returns ErrUnknownPacketID if no message with the
 // identifier is in flight, and ErrWrongAck if that message has another QoS.
 func (a *Attachment) Puback(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobCompleted, packet.Success)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, fate.Acknowledged, packet.Success)
 }
 
 // Reject is Puback with a reason code of 0x80 or above.
 func (a *Attachment) Reject(pid uint16, code packet.Reason) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, JobRejected, code)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 1 }, fate.Rejected, code)
 }
 
 // Pubcomp completes a QoS 2 message.
 func (a *Attachment) Pubcomp(pid uint16) error {
-	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, JobCompleted, packet.Success)
+	return a.acknowledge(pid, func(e *entry) bool { return e.state == entryReceived }, fate.Acknowledged, packet.Success)
 }
 
 // Pubrec answers a QoS 2 message with PUBREL; in a durable session PUBREL waits until PUBREC
 // is on disk. With a code of 0x80 or above it completes the message [MQTT-4.3.3-4].
 func (a *Attachment) Pubrec(pid uint16, code packet.Reason) error {
-	outcome := jobOpen
+	event := fate.None
 	if code.Failed() {
-		outcome = JobRejected
+		event = fate.Rejected
 	}
-	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, outcome, code)
+	return a.acknowledge(pid, func(e *entry) bool { return e.qos == 2 }, event, code)
 }
 
 // acknowledge finds the message with identifier pid, checks it with fits, and completes it
 // or records its PUBREC. It does not wait for the disk: the next Pull commits the change.
-func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Outcome, code packet.Reason) (err error) {
+func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.Event, code packet.Reason) (err error) {
 	q := a.q
 	q.lock()
 	switch e := q.inflight.byID.find(pid); {
@@ -44,10 +45,10 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, outcome Out
 		err = ErrUnknownPacketID
 	case !fits(e):
 		err = ErrWrongAck
-	case outcome != jobOpen:
+	case event != fate.None:
 		q.inflight.recordProgress(e)
 		e.recordAnswer(code)
-		q.finishJob(e, outcome)
+		q.finishJob(e, event)
 		q.completeEntry(e)
 	default:
 		q.inflight.recordProgress(e)
@@ -112,9 +113,11 @@ func (c *contents) recordPubrec(e *entry) {
 // Discard completes a message that cannot be sent: it is larger than what the
 // client accepts [MQTT-3.1.2-25].
 func (a *Attachment) Discard(o *Out) {
-	outcome := JobUnfit
-	if o.Dup && o.QoS == 2 { // a former connection may have received it
-		outcome = JobTooLarge
+	bind := func(e *entry) bool {
+		if e.isJob() && o.Dup && o.QoS == 2 { // a former connection may have received it
+			e.job.IsBound = true
+		}
+		return true
 	}
-	_ = a.acknowledge(o.PacketID, func(*entry) bool { return true }, outcome, packet.Success) // an error means that the message is not in flight any more
+	_ = a.acknowledge(o.PacketID, bind, fate.TooLarge, packet.Success) // an error means that the message is not in flight any more
 }

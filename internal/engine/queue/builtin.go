@@ -1,10 +1,13 @@
 package queue
 
-import "github.com/mqadmin/mqadmin/internal/engine/txn"
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+)
 
 // EndJobs acknowledges jobs for a built-in member, which has them at QoS 1 and can say more than a PUBACK does. It ignores the
 // packet identifiers that the connection does not hold any more. Like Puback, it does not wait for the disk.
-func (a *Attachment) EndJobs(pids []uint16, o Outcome, errorText string) {
+func (a *Attachment) EndJobs(pids []uint16, event fate.Event, r fate.Request, errorText string) {
 	q := a.q
 	q.lock()
 	for i := 0; i < len(pids) && q.att == a; i++ {
@@ -13,7 +16,8 @@ func (a *Attachment) EndJobs(pids []uint16, o Outcome, errorText string) {
 			continue
 		}
 		if e.isJob() {
-			q.finishJob(e, o)
+			e.request = r
+			q.finishJob(e, event)
 			q.jobs.finished[len(q.jobs.finished)-1].end.Error = errorText
 		}
 		q.completeEntry(e)
@@ -31,11 +35,11 @@ func (a *Attachment) Drain() {
 			return
 		}
 		a.isDrained = true
-		q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
+		q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
 			if e.state < entrySent {
-				return JobReturned
+				return fate.Unavailable
 			}
-			return jobOpen
+			return fate.None
 		}))
 	})
 }

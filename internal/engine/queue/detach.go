@@ -3,6 +3,7 @@ package queue
 import (
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -120,7 +121,7 @@ func (q *Queue) detachConsumer() *Attachment {
 	q.backlog.unloadMemory()
 	memory.Filter(func(e *entry) bool {
 		if e.qos == 0 && e.isJob() {
-			q.finishJob(e, JobReturned)
+			q.finishJob(e, fate.Unavailable)
 		} else if e.qos == 0 {
 			q.m.unhandled.Inc()
 			q.reportLoss(loss.Offline, e.msg)

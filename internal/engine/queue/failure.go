@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -94,7 +95,7 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 			continue
 		}
 		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && d.BuriesUnconfirmed {
-			q.endJob(tx, e, JobInterrupted)
+			q.endJob(tx, e, fate.Interrupted)
 		}
 	}
 }
@@ -103,7 +104,7 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 	for _, e := range q.inflight.entries() {
 		isBehindCulprit := culprit != nil && culprit.state >= e.state
-		if e.turn != turnBegun || e.request != jobOpen || isBehindCulprit {
+		if e.turn != turnBegun || e.request != fate.NoRequest || isBehindCulprit {
 			continue
 		}
 		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {
@@ -118,35 +119,36 @@ func (q *Queue) chargeJob(tx *txn.Tx, e *entry, rules *groupinfo.Declaration) {
 		q.inflight.turns.suspects++
 	}
 	e.job.WasRefused = false
-	if CountFailure(tx, &e.job, rules) {
+	wasLast := fate.IsLastAttempt(e.job.Failures, rules)
+	CountFailure(tx, &e.job, rules)
+	if wasLast {
+		q.endJob(tx, e, fate.Exhausted)
+	} else {
 		q.updateStored(e)
-		return
 	}
-	q.endJob(tx, e, JobFailed)
 }
 
 // endJob removes a job from the window, although its exchange is not over.
-func (q *Queue) endJob(tx *txn.Tx, e *entry, o Outcome) {
+func (q *Queue) endJob(tx *txn.Tx, e *entry, event fate.Event) {
 	was := *e
-	q.finishJob(e, o)
+	q.finishJob(e, event)
 	q.inflight.removeEntry(e)
 	q.deleteStored(e.seq)
 	q.retireID(tx, &was)
 }
 
-// CountFailure records a failed attempt and the time of the next one. It returns false if the job has reached the delivery limit.
-func CountFailure(tx *txn.Tx, job *msgstore.Job, rules *groupinfo.Declaration) (mayRetry bool) {
+// CountFailure records a failed attempt and the time of the next one. rules may be nil.
+func CountFailure(tx *txn.Tx, job *msgstore.Job, rules *groupinfo.Declaration) {
 	if job.Failures < math.MaxUint16 {
 		job.Failures++
 	}
 	job.Due = 0
-	if rules.DeliveryLimit > 0 && int(job.Failures) >= rules.DeliveryLimit {
-		return false
+	if rules == nil {
+		return
 	}
 	if pause := rules.PauseAfter(int(job.Failures)); pause > 0 {
 		job.Due = tx.Time() + ticket.Time(pause.Microseconds())
 	}
-	return true
 }
 
 // CorrectDue returns the time of a job's next attempt, also if the clock has been set back since CountFailure. rules may be nil.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -76,7 +77,7 @@ func (m *Manager) GiveUp(ctx context.Context, id message.SessionID, position uin
 		if !e.isJob() {
 			q.reportDrop(loss.Purged, e.msg)
 		}
-		q.finishJob(e, JobGivenUp)
+		q.finishJob(e, fate.GivenUp)
 		return true
 	}
 	err = q.commitAndWait(ctx, func(tx *txn.Tx) error {
@@ -116,7 +117,7 @@ func (m *Manager) ReleaseJobs(ctx context.Context, id message.SessionID, r Relea
 	for _, q := range queues {
 		var att *Attachment
 		err = cmp.Or(err, q.commitAndWait(ctx, func(tx *txn.Tx) error {
-			if err := q.releaseJobs(tx, r, JobGivenUp, &n); err != nil || r.IsDryRun || q.att == nil {
+			if err := q.releaseJobs(tx, r, fate.GivenUp, &n); err != nil || r.IsDryRun || q.att == nil {
 				return err
 			}
 			att = q.att
@@ -135,7 +136,7 @@ func (m *Manager) TimeOutJobs(id message.SessionID, group, filter string) {
 			if q.att != nil {
 				return
 			}
-			if err := q.releaseJobs(tx, Release{Group: group, Filter: filter}, JobTimedOut, new(Released)); !errors.Is(err, ErrMoving) {
+			if err := q.releaseJobs(tx, Release{Group: group, Filter: filter}, fate.TimedOut, new(Released)); !errors.Is(err, ErrMoving) {
 				m.logCommit(err)
 			}
 		})
@@ -150,8 +151,8 @@ func (q *Queue) isLeaving() bool {
 	return q.stored && q.hasMoved()
 }
 
-// releaseJobs returns the jobs that another member may get, and ends the others with the outcome ifBound. q.mu is held.
-func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released) error {
+// releaseJobs returns the jobs that another member may get, and ends the others with the event ifBound. q.mu is held.
+func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound fate.Event, n *Released) error {
 	if q.isLeaving() || !q.hasLatestState() {
 		return ErrMoving
 	}
@@ -159,19 +160,19 @@ func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound Outcome, n *Released)
 		return err
 	}
 	var taken []entry
-	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) Outcome {
-		o := JobReturned
+	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) fate.Event {
+		event := fate.Unavailable
 		if e.isBound() || q.move.keepsJob(e) {
-			o = ifBound
+			event = ifBound
 			n.Dead++
 		} else {
 			n.Returned++
 		}
 		if r.IsDryRun {
-			return jobOpen
+			return fate.None
 		}
 		taken = append(taken, *e)
-		return o
+		return event
 	})
 	for i := range taken {
 		q.retireID(tx, &taken[i])

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -131,45 +132,45 @@ func (q *Queue) reportCapacity() {
 func (in *arrival) acceptJob() bool {
 	q, d := in.q, &in.d
 	e := &entry{msg: d.Message, qos: in.qos, retain: d.Retain}
-	outcome := q.findObstacle(d.Message, d.Group, d.Filter)
-	canWaitOnDisk := outcome == JobReturned && q.stored && e.qos > 0
+	event := q.findObstacle(d.Message, d.Group, d.Filter)
+	canWaitOnDisk := event == fate.Unavailable && q.stored && e.qos > 0
 	if d.MustReturn {
-		outcome, canWaitOnDisk = JobReturned, false
+		event, canWaitOnDisk = fate.Unavailable, false
 	}
 	isInDoubt := d.Stamp < q.move.missing && e.qos == 2
-	if outcome == jobOpen || canWaitOnDisk || isInDoubt {
+	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
 		q.m.messagesIn.Inc()
-		if outcome != jobOpen {
+		if event != fate.None {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}
 		return true
 	}
 	e.entryOrigin = q.originFor(d)
-	q.finishJob(e, outcome)
+	q.finishJob(e, event)
 	return false
 }
 
-// findObstacle returns the outcome for a job that the client cannot receive at present, and otherwise jobOpen. q.mu is held.
-func (q *Queue) findObstacle(m *message.Message, group, filter string) Outcome {
+// findObstacle returns the event for a job that the client cannot receive at present, and otherwise fate.None. q.mu is held.
+func (q *Queue) findObstacle(m *message.Message, group, filter string) fate.Event {
 	switch h := q.backlog.blocked; {
 	case !q.isReceiving() || q.att.isDrained || h.isGroupForbidden(group, filter):
-		return JobReturned
+		return fate.Unavailable
 	case h.isForbidden(m.Topic, group, filter):
-		return JobForbidden
+		return fate.Forbidden
 	}
-	return jobOpen
+	return fate.None
 }
 
 // finishJob reports the end of e with the next transaction, if e is a job.
-func (c *contents) finishJob(e *entry, o Outcome) {
+func (c *contents) finishJob(e *entry, event fate.Event) {
 	if !e.isJob() {
 		return
 	}
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
-	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), e.describeEnd(o), e.owned})
+	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), e.describeEnd(event), e.owned})
 }
 
 // reportFinished passes the finished jobs to their groups.
@@ -177,7 +178,7 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 	for i := 0; groups != nil && i < len(j.finished); i++ {
 		f := &j.finished[i]
 		groups.FinishJob(tx, member, &f.Stored, f.end)
-		if f.isOwned && f.end.Outcome == JobCompleted {
+		if f.isOwned && f.end.IsConfirmed() {
 			f.Message.Release()
 		}
 	}
@@ -185,17 +186,17 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 	j.finished = j.finished[:0]
 }
 
-// takeJobs removes the jobs of the wanted groups for which decide returns an outcome. q.mu is held.
-func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) Outcome) error {
+// takeJobs removes the jobs of the wanted groups for which decide returns an event. q.mu is held.
+func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) fate.Event) error {
 	take := func(e *entry) bool {
 		if !e.isJob() || !isWanted(groupKey{e.group, e.filter}) {
 			return false
 		}
-		o := decide(e)
-		if o != jobOpen {
-			q.finishJob(e, o)
+		event := decide(e)
+		if event != fate.None {
+			q.finishJob(e, event)
 		}
-		return o != jobOpen
+		return event != fate.None
 	}
 	q.takeUnstored(take)
 	if err := q.indexJobs(); err != nil {
@@ -224,18 +225,17 @@ func (q *Queue) indexJobs() error {
 // finishJobs finishes all jobs of a session that has ended. q.mu is held.
 func (end ending) finishJobs() {
 	q := end.q
-	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) Outcome {
+	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
 		mayBeSent := e.state == entrySent || q.isBeingDrained() // the next owner may have sent it
 		switch {
 		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
-			return JobFetched
-		case e.state == entryReceived:
-			return JobUnconfirmed
+			return fate.Fetched
+		case e.state == entryReceived: // MQTT does not count it as lost
 		case e.qos == 2 && mayBeSent, q.move.isInDoubt(e):
 			q.m.sharedLost.Inc()
-			return JobAbandoned
+			e.job.IsBound = true
 		}
-		return JobReturned
+		return fate.Unavailable
 	}))
 }
 
@@ -289,7 +289,7 @@ func (q *Queue) returnJobs(isStalled bool) {
 			isWanted := q.m.groups.WantsBack(tx, q.sessionID(), g.group, g.filter, q.att == nil) && q.hasLatestState()
 			hasLeft = hasLeft || !isWanted
 			return isWanted
-		}, func(e *entry) Outcome { return q.decideReturn(e, isStalled) })
+		}, func(e *entry) fate.Event { return q.decideReturn(e, isStalled) })
 		q.m.logCommit(err)
 		hasObstacle := !q.isReceiving() || q.backlog.blocked.len() > 0
 		if err != nil || hasLeft && hasObstacle {
@@ -302,21 +302,21 @@ func (q *Queue) returnJobs(isStalled bool) {
 func (e *entry) isBound() bool { return e.job.IsBound || e.qos == 2 && e.state >= entrySent }
 
 // decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
-func (q *Queue) decideReturn(e *entry, isStalled bool) Outcome {
+func (q *Queue) decideReturn(e *entry, isStalled bool) fate.Event {
 	isWithClient := e.state >= entrySent && q.att != nil && e.sentHere
 	if e.isBound() || isWithClient {
-		return jobOpen
+		return fate.None
 	}
 	if q.move.keepsJob(e) {
 		q.reportMerge(e.msg, true)
-		return jobOpen
+		return fate.None
 	}
-	o := q.findObstacle(e.msg, e.group, e.filter)
+	event := q.findObstacle(e.msg, e.group, e.filter)
 	isUnsent := e.pid == 0 || e.turn == turnParked
-	if o == jobOpen && isStalled && isUnsent && !q.isByTopic(e) { // by_topic would choose this member again
-		return JobReturned
+	if event == fate.None && isStalled && isUnsent && !q.isByTopic(e) { // by_topic would choose this member again
+		return fate.Unavailable
 	}
-	return o
+	return event
 }
 
 func (q *Queue) isByTopic(e *entry) bool {

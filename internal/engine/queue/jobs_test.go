@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -19,11 +20,11 @@ import (
 type fakeGroups struct {
 	Groups
 	hasOtherMember bool
-	finished       map[Outcome][]string
+	finished       map[fate.Action][]string
 }
 
 func (g *fakeGroups) FinishJob(_ *txn.Tx, _ message.SessionID, job *Stored, end JobEnd) {
-	o := end.Outcome
+	o := fate.Decide(end.Event, end.Job, nil).Action
 	g.finished[o] = append(g.finished[o], string(job.Message.Payload))
 }
 
@@ -37,8 +38,8 @@ func (*fakeGroups) CountWaiting() int64                              { return 0 
 
 // The member holds "1" in flight with QoS 1, "2" in flight with QoS 2, and "3" unsent. "4" is not a job.
 func TestJobsLeaveTheirMember(t *testing.T) {
-	type outcomes = map[Outcome][]string
-	ended := outcomes{JobReturned: {"1", "3"}, JobAbandoned: {"2"}}
+	type outcomes = map[fate.Action][]string
+	ended := outcomes{fate.Return: {"1", "3"}, fate.Bury: {"2"}}
 	for name, c := range map[string]struct {
 		event        func(*rig, *Attachment, *fakeGroups)
 		want         outcomes
@@ -47,18 +48,18 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 		"acknowledged": {func(r *rig, a *Attachment, _ *fakeGroups) {
 			r.must(errors.Join(a.Puback(1), a.Pubrec(2, packet.UnspecifiedError)))
 			r.expect(a, "3", "4")
-		}, outcomes{JobCompleted: {"1", "3"}, JobRejected: {"2"}}, false},
+		}, outcomes{fate.Complete: {"1", "3"}, fate.Bury: {"2"}}, false},
 		"session ends":                 {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.Delete(sid) }, ended, false},
 		"clean start elsewhere":        {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.DeleteMoved(sid, alwaysTheirs) }, ended, false},
 		"session ends after a restart": {func(r *rig, _ *Attachment, _ *fakeGroups) { r.restart(); r.m.Delete(sid) }, ended, true},
-		"stalled":                      {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.ReturnUnsentJobs(sid) }, outcomes{JobReturned: {"3"}}, false},
-		"permission lost":              {func(_ *rig, a *Attachment, _ *fakeGroups) { a.Restrict(allBut("g")) }, outcomes{JobReturned: {"3"}}, false},
+		"stalled":                      {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.ReturnUnsentJobs(sid) }, outcomes{fate.Return: {"3"}}, false},
+		"permission lost":              {func(_ *rig, a *Attachment, _ *fakeGroups) { a.Restrict(allBut("g")) }, outcomes{fate.Return: {"3"}}, false},
 		"offline": {func(r *rig, a *Attachment, _ *fakeGroups) {
 			detachDurable(a)
 			r.restart()
 			r.m.ReturnJobs()
 			r.expect(r.connect(OpenRequest{}), "2", "4")
-		}, outcomes{JobReturned: {"1", "3"}, JobCompleted: {"2"}}, true},
+		}, outcomes{fate.Return: {"1", "3"}, fate.Complete: {"2"}}, true},
 		"offline without another member": {func(_ *rig, a *Attachment, g *fakeGroups) { g.hasOtherMember = false; detachDurable(a) }, outcomes{}, true},
 		"another member comes later": {func(r *rig, a *Attachment, g *fakeGroups) {
 			g.hasOtherMember = false
@@ -67,7 +68,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 			r.m.ReturnJobs()
 			g.hasOtherMember = true
 			r.m.ReturnJobs()
-		}, outcomes{JobReturned: {"1", "3"}}, true},
+		}, outcomes{fate.Return: {"1", "3"}}, true},
 		"moved": {func(r *rig, _ *Attachment, _ *fakeGroups) {
 			token := r.export(9)[0].Token
 			r.m.ReturnUnsentJobs(sid)
@@ -109,7 +110,7 @@ func (r *rig) dispatchJobs() *Attachment {
 // The acknowledgement releases an owned message, but its group gets the job only with the next transaction.
 func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, g := newRig(t, false), &fakeGroups{finished: map[Outcome][]string{}}
+		r, g := newRig(t, false), &fakeGroups{finished: map[fate.Action][]string{}}
 		defer r.stop()
 		r.m.SetGroups(g)
 		a := r.connect(OpenRequest{})
@@ -131,14 +132,14 @@ func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
 			newMessage("new")
 		}
 		pullAll(a)
-		r.same([]string{"job"}, g.finished[JobRejected])
+		r.same([]string{"job"}, g.finished[fate.Bury])
 	})
 }
 
 // A job that returns gets a new ticket, so the merge could no longer show that the former owner has completed it.
 func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, g := newRig(t, true), &fakeGroups{hasOtherMember: true, finished: map[Outcome][]string{}}
+		r, g := newRig(t, true), &fakeGroups{hasOtherMember: true, finished: map[fate.Action][]string{}}
 		defer r.stop()
 		r.m.SetGroups(g)
 		r.reopen(OpenRequest{SourcesUntil: 20, Stamp: 20, WillFetch: true})
@@ -148,8 +149,8 @@ func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
 			r.must(r.enqueue(d))
 		}
 		r.m.ReturnJobs()
-		r.same([]string{"2"}, g.finished[JobReturned])
+		r.same([]string{"2"}, g.finished[fate.Return])
 		r.m.SetMissing(sid, 20, alwaysTheirs)
-		r.same([]string{"2", "1"}, g.finished[JobReturned])
+		r.same([]string{"2", "1"}, g.finished[fate.Return])
 	})
 }

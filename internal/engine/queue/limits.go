@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -89,7 +90,7 @@ func (q *Queue) applyMaxOnline() {
 // dropEntry drops a waiting message that exceeds a limit. q.mu is held.
 func (q *Queue) dropEntry(e *entry) {
 	if e.isJob() { // only the limits of its group may drop it
-		q.finishJob(e, JobReturned)
+		q.finishJob(e, fate.Unavailable)
 		q.deleteStored(e.seq)
 		return
 	}
@@ -99,7 +100,7 @@ func (q *Queue) dropEntry(e *entry) {
 // discardEntry deletes a message that is not in the backlog any more, and reports it. q.mu is held.
 func (q *Queue) discardEntry(e *entry, why loss.Reason) {
 	e.state = entryRemoved
-	q.finishJob(e, JobDropped)
+	q.finishJob(e, fate.Deleted)
 	q.deleteStored(e.seq)
 	q.reportDrop(why, e.msg)
 }

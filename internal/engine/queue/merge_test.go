@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -693,9 +694,9 @@ func TestMergeKeepsAJobBound(t *testing.T) {
 		detachDurable(a)
 		one.must(a.q.BeginReset())
 		two.mergeFrom(one)
-		g := &fakeGroups{finished: map[Outcome][]string{}}
+		g := &fakeGroups{finished: map[fate.Action][]string{}}
 		two.m.SetGroups(g)
-		if two.m.Delete(sid); len(g.finished[JobAbandoned]) != 1 {
+		if two.m.Delete(sid); len(g.finished[fate.Bury]) != 1 {
 			t.Errorf("the outcome is %v", g.finished)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -48,7 +49,7 @@ func TestReturningJobsReadsOnlyTheirPayloads(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, reads := newCountingRig(t)
 			defer r.stop()
-			g := &fakeGroups{finished: map[Outcome][]string{}}
+			g := &fakeGroups{finished: map[fate.Action][]string{}}
 			r.groups = g
 			r.m.SetGroups(g)
 			a := r.connect(OpenRequest{Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "$share/g/t"}} }})
@@ -71,7 +72,7 @@ func TestReturningJobsReadsOnlyTheirPayloads(t *testing.T) {
 			} else {
 				detachDurable(a)
 			}
-			r.same([]string{string(job.Message.Payload)}, g.finished[JobReturned])
+			r.same([]string{string(job.Message.Payload)}, g.finished[fate.Return])
 			if *reads != want {
 				t.Errorf("restart %v: %d payloads were read, want %d", restarts, *reads, want)
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -88,7 +89,7 @@ func (a *Attachment) sendWaiting(p *pull) {
 			q.discardEntry(e, loss.Expired)
 		case e.qos == 0:
 			q.inflight.sendPacket(packetOut{e: e}, p)
-			q.finishJob(e, JobCompleted)
+			q.finishJob(e, fate.Acknowledged)
 			q.freeEntry(e)
 		default:
 			q.inflight.assignID(e)

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -43,7 +44,7 @@ func (q *Queue) purgeMessages(ctx context.Context) (deleted int, err error) {
 		}
 		deleted++
 		q.reportDrop(loss.Purged, e.msg)
-		q.finishJob(e, JobDropped)
+		q.finishJob(e, fate.Deleted)
 		return true
 	}
 	q.commit(func(*txn.Tx) {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -161,7 +162,7 @@ func (w sweep) dropIfExpired(e *entry) bool {
 	case e.pid != 0 || isRelease(e.msg):
 	case e.msg.Expired(w.now):
 		q.reportDrop(loss.Expired, e.msg)
-		q.finishJob(e, JobDropped)
+		q.finishJob(e, fate.Deleted)
 		return true
 	case e.seq != 0:
 		q.expiries.add(e.seq, e.msg)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 )
 
@@ -83,15 +84,19 @@ func (m *Member) wakeReceivers() {
 }
 
 // Complete reports that jobs are done.
-func (m *Member) Complete(jobs ...*Job) { m.endJobs(jobs, queue.JobCompleted, "") }
+func (m *Member) Complete(jobs ...*Job) { m.endJobs(jobs, fate.Acknowledged, fate.NoRequest, "") }
 
 // Retry reports a failed attempt. If it was the last one that the group allows, the dead letter shows the reason.
-func (m *Member) Retry(job *Job, reason string) { m.endJobs([]*Job{job}, queue.JobPostponed, reason) }
+func (m *Member) Retry(job *Job, reason string) {
+	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsRetry, reason)
+}
 
 // Reject makes a dead letter that shows the reason.
-func (m *Member) Reject(job *Job, reason string) { m.endJobs([]*Job{job}, queue.JobRefused, reason) }
+func (m *Member) Reject(job *Job, reason string) {
+	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsDeadLetter, reason)
+}
 
-func (m *Member) endJobs(jobs []*Job, o queue.Outcome, reason string) {
+func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason string) {
 	pids := make([]uint16, 0, len(jobs))
 	m.mu.Lock()
 	for _, job := range jobs {
@@ -105,7 +110,7 @@ func (m *Member) endJobs(jobs []*Job, o queue.Outcome, reason string) {
 	if len(reason) > maxReason {
 		reason = reason[:maxReason] + "…"
 	}
-	attachment.EndJobs(pids, o, strings.ToValidUTF8(reason, "\uFFFD"))
+	attachment.EndJobs(pids, event, r, strings.ToValidUTF8(reason, "\uFFFD"))
 }
 
 // Drain stops the arrival of jobs. Those that Receive has returned stay with the member, and all others return to the group.
@@ -118,7 +123,7 @@ func (m *Member) Drain() {
 	m.mu.Unlock()
 	if !wasDrained {
 		attachment.Drain() // first, so that the jobs do not come back
-		m.endJobs(unwanted, queue.JobReturned, "")
+		m.endJobs(unwanted, fate.Unavailable, fate.NoRequest, "")
 		m.conn.unsubscribe(m.filter) // the policy by_topic would otherwise keep topics for this member
 	}
 }
@@ -196,6 +201,6 @@ func (r receiver) OnJob(o *queue.Out) {
 	}
 	m.mu.Unlock()
 	if isDrained {
-		m.endJobs([]*Job{job}, queue.JobReturned, "")
+		m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "")
 	}
 }

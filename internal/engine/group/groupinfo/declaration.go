@@ -84,6 +84,9 @@ type Declaration struct {
 	Sink Sink
 }
 
+// DefaultDeliveryLimit also limits the retries that a member asks for in a group that is not declared.
+const DefaultDeliveryLimit = 20
+
 // DefaultMaxRetryDelay applies if Declaration.MaxRetryDelay is 0.
 const DefaultMaxRetryDelay = 10 * time.Minute
 
@@ -110,7 +113,7 @@ func (d *Declaration) PauseAfter(failures int) time.Duration {
 
 // NewDeclaration returns a declaration with the default settings.
 func NewDeclaration(k Key) Declaration {
-	return Declaration{Key: k, Overflow: Refuse, DeliveryLimit: 20}
+	return Declaration{Key: k, Overflow: Refuse, DeliveryLimit: DefaultDeliveryLimit}
 }
 
 // FromMillis converts a stored duration. It exists for the state machine, which may not import package time.
