@@ -36,6 +36,7 @@ type partition struct {
 	// lastSince is the Job.Since of the latest job with the policy by_topic.
 	lastSince ticket.Time
 	wakeUp    txn.Alarm // see wakeAt
+	recheck   txn.Alarm // see startTimer
 	// These keep the log short; see logWarnings.
 	unloggedUnconfirmed int
 	hasLoggedNoRoom     bool
@@ -46,7 +47,7 @@ type partition struct {
 	inherited           tallies
 	adopted             map[message.NodeID]tallies
 	isUnsaved, isStored bool // about the counters
-	isDue, hasTimer     bool
+	isDue               bool
 }
 
 const (
@@ -133,18 +134,14 @@ func (p *partition) schedule(tx *txn.Tx) {
 
 // startTimer looks at the jobs again after memoryTime.
 func (p *partition) startTimer() {
-	if p.hasTimer {
+	if p.recheck.IsSet() { // this saves an allocation for each job
 		return
 	}
-	p.hasTimer = true
-	time.AfterFunc(memoryTime, func() {
-		p.m.cfg.Txns.Do(func(tx *txn.Tx) {
-			p.hasTimer = false
-			for _, s := range p.segments {
-				s.secureIfOverdue(tx)
-			}
-			p.schedule(tx)
-		})
+	p.recheck.Set(p.m.cfg.Txns, memoryTime, func(tx *txn.Tx) {
+		for _, s := range p.segments {
+			s.secureIfOverdue(tx)
+		}
+		p.schedule(tx)
 	})
 }
 
