@@ -18,7 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
-// Delayed has the delayed messages of one node. Implemented by group.Manager.
+// Delayed has the delayed messages of one node. Implemented by group.Wheel.
 type Delayed interface {
 	CountDelayed() int64
 	ListDelayed(ctx context.Context, s groupinfo.DelayedSelection, from string, limit, maxPayload int) ([]groupinfo.Delayed, error)

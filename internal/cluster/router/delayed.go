@@ -49,7 +49,7 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 			return err
 		}
 	}
-	r.groups.Delay(tx, m, o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy))
+	r.groups.Delayed().Add(tx, m, o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy))
 	r.counters.delayed.accepted.Inc()
 	p.isAccepted = true
 	p.addMatched(1)
@@ -59,7 +59,7 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 
 func (r *Router) checkDelayed(tx *txn.Tx, m *message.Message, o *session.PublishOptions) error {
 	err, why := r.cfg.Txns.Admit(), loss.PublishFailed
-	if err == nil && !o.IsFinal && !r.groups.HasRoomToDelay(tx) {
+	if err == nil && !o.IsFinal && !r.groups.Delayed().HasRoom(tx) {
 		err, why = &session.FullError{Destination: "the store for delayed messages (max_delayed_messages, max_delayed_bytes)"}, loss.QueueFull
 		if o.Full != nil { // the publisher waits for room
 			return err
@@ -81,7 +81,7 @@ func (r *Router) ReleaseDelayed(ctx context.Context, gate Gate) {
 	defer timer.Stop()
 	for {
 		select {
-		case <-r.groups.DelayedChanges():
+		case <-r.groups.Delayed().Changes():
 		case <-timer.C:
 		case <-ctx.Done():
 			return
@@ -116,7 +116,7 @@ func (r *Router) runReleaseTurn(ctx context.Context, gate Gate) time.Duration {
 		return group.NoTurnNeeded
 	}
 	t := releaseTurn{r: r, allowNetsplit: allowNetsplit}
-	pause := r.groups.ReleaseDue(t.publish)
+	pause := r.groups.Delayed().ReleaseDue(t.publish)
 	for _, sent := range t.sent {
 		select {
 		case result := <-sent.result:

@@ -23,7 +23,7 @@ func (p *partition) advance(tx *txn.Tx) {
 		return
 	}
 	if p.isDelayed() {
-		latch.Signal(p.m.releases.changed)
+		latch.Signal(p.m.wheel.changed)
 		return
 	}
 	if slices.ContainsFunc(p.segments, func(s *segment) bool { return s.Len() > 0 }) {
@@ -70,6 +70,16 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
 // node returns or is removed.
 func (s *segment) isWithheld(it *disklist.Item) bool {
 	return s.mayBeSplitBrain && it.Message.QoS == 0 && !s.p.m.cfg.Settings.QueueOptions().UpgradeQoS
+}
+
+// withhold leaves a job in the replica if isWithheld says so, and reports whether it did.
+func (s *segment) withhold(it *disklist.Item) bool {
+	if !s.isWithheld(it) {
+		return false
+	}
+	s.Take(it)
+	s.Release(it)
+	return true
 }
 
 // maxPages limits the pages that one transaction reads from a segment.

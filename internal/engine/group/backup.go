@@ -144,7 +144,7 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 		for _, job := range page {
 			p, c, e := m.findPartition(keyOf(&job)), classNew, job.Entry
 			if p.isDelayed() {
-				p.storeDelayed(tx, &job, r.id.Run)
+				m.wheel.store(tx, &job, r.id.Run)
 				continue
 			}
 			p.count(tx).Accepted++

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
@@ -19,6 +20,36 @@ import (
 // A delayed message is a job with a due time in a built-in group, so it has a second copy, fails over, moves and is saved like any other
 // job. This file accepts, lists and deletes such messages. wheel.go stores them, and release.go passes them on when they are due.
 
+// Wheel has the delayed messages of a node. Methods without a transaction must be called outside of one.
+type Wheel struct {
+	m       *Manager
+	changed chan struct{}
+
+	// The state between two turns of ReleaseDue. Guarded by the transaction lock.
+	isInTurn bool
+	// lag is the distance to the horizon in the last turn.
+	lag ticket.Time
+	// Messages that were due before missedUntil, and those in lines, are paced: none of them leaves before pacedUntil.
+	missedUntil ticket.Time
+	pacedUntil  time.Time
+	// retryAt has the lines whose first message was refused last time.
+	retryAt map[bucket]time.Time
+}
+
+func newWheel(m *Manager) *Wheel {
+	w := &Wheel{m: m, changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}}
+	w.registerMetrics(m.cfg.Metrics)
+	return w
+}
+
+// listSegments looks the partition up each time, because the Manager deletes an empty one.
+func (w *Wheel) listSegments() []*segment {
+	if p := w.m.partitions[delayedKey()]; p != nil {
+		return p.segments
+	}
+	return nil
+}
+
 func delayedKey() Key { return Key{Name: groupinfo.DelayedGroup} }
 
 func isDelayed(e *msgstore.Entry) bool { return groupinfo.IsDelayedGroup(e.Group, e.Filter) }
@@ -29,23 +60,23 @@ func (s *segment) isDelayed() bool { return s.class == classDelayed || s.class =
 
 func (s *segment) isBlocked() bool { return s.class == classBlocked }
 
-// HasRoomToDelay reports whether the limits admit another delayed message. Those of a node that is down do not count.
-func (m *Manager) HasRoomToDelay(*txn.Tx) bool {
-	load, limits := m.findPartition(delayedKey()).measure((*segment).isOwn), m.cfg.Settings.GroupSettings()
+// HasRoom reports whether the limits admit another delayed message. Those of a node that is down do not count.
+func (w *Wheel) HasRoom(*txn.Tx) bool {
+	load, limits := w.m.findPartition(delayedKey()).measure((*segment).isOwn), w.m.cfg.Settings.GroupSettings()
 	hasTooMany := limits.MaxDelayed > 0 && load.count >= int64(limits.MaxDelayed)
 	isTooLarge := limits.MaxDelayedBytes > 0 && load.bytes >= limits.MaxDelayedBytes
 	return !hasTooMany && !isTooLarge
 }
 
-// Delay stores a message until a time of the steady clock. All nodes must be able to read due times; see Versions.
-func (m *Manager) Delay(tx *txn.Tx, msg *message.Message, due ticket.Time, policy dispatch.Policy) {
+// Add stores a message until a time of the steady clock. All nodes must be able to read due times; see Versions.
+func (w *Wheel) Add(tx *txn.Tx, msg *message.Message, due ticket.Time, policy dispatch.Policy) {
 	job := msgstore.Stored{Message: msg, Entry: msgstore.Entry{Job: msgstore.Job{Since: tx.Time(), Policy: string(policy), Due: due}}}
-	m.findPartition(delayedKey()).storeDelayed(tx, &job, m.cfg.Txns.Run())
+	w.store(tx, &job, w.m.cfg.Txns.Run())
 }
 
-func (m *Manager) measureDelayed(isSelected func(*segment) bool) (sum amount) {
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		if p := m.partitions[delayedKey()]; p != nil {
+func (w *Wheel) measure(isSelected func(*segment) bool) (sum amount) {
+	w.m.cfg.Txns.Do(func(*txn.Tx) {
+		if p := w.m.partitions[delayedKey()]; p != nil {
 			sum = p.measure(isSelected)
 		}
 	})
@@ -53,15 +84,15 @@ func (m *Manager) measureDelayed(isSelected func(*segment) bool) (sum amount) {
 }
 
 // CountDelayed returns the number of delayed messages, including those that this node releases for another.
-func (m *Manager) CountDelayed() int64 { return m.measureDelayed((*segment).isDelayed).count }
+func (w *Wheel) CountDelayed() int64 { return w.measure((*segment).isDelayed).count }
 
-func (m *Manager) registerDelayedMetrics(r *metrics.Registry) {
-	r.Gauge("delayed_messages", "Delayed messages that wait on this node.", m.CountDelayed)
+func (w *Wheel) registerMetrics(r *metrics.Registry) {
+	r.Gauge("delayed_messages", "Delayed messages that wait on this node.", w.CountDelayed)
 	r.Gauge("delayed_bytes", "Approximate size of the delayed messages that wait on this node, in bytes.", func() int64 {
-		return m.measureDelayed((*segment).isDelayed).bytes
+		return w.measure((*segment).isDelayed).bytes
 	})
 	r.Gauge("delayed_blocked", "Delayed messages that are due, but wait for room in a destination or for subscribers to reconnect.", func() int64 {
-		return m.measureDelayed((*segment).isBlocked).count
+		return w.measure((*segment).isBlocked).count
 	})
 }
 
@@ -75,19 +106,19 @@ func listStages() (stages []func(*segment) bool) {
 }
 
 // selectStage waits for the disk only if it has to, so that messages can be listed while the store takes no writes.
-func (m *Manager) selectStage(ctx context.Context, isInStage func(*segment) bool, selection groupinfo.DelayedSelection) (cursors []cursor, err error) {
+func (w *Wheel) selectStage(ctx context.Context, isInStage func(*segment) bool, selection groupinfo.DelayedSelection) (cursors []cursor, err error) {
 	due, hasID := groupinfo.ParseDelayedID(selection.ID)
 	isSelected := func(s *segment) bool {
 		mayHaveID := !hasID || s.isBlocked() || s.bucket.contains(due)
 		return isInStage(s) && mayHaveID
 	}
 	isWriting := false
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		cursors = m.selectSegments(delayedKey(), isSelected, "")
+	w.m.cfg.Txns.Do(func(*txn.Tx) {
+		cursors = w.m.selectSegments(delayedKey(), isSelected, "")
 		isWriting = slices.ContainsFunc(cursors, func(c cursor) bool { return !c.segment.IsReadable() })
 	})
 	if isWriting {
-		err = m.cfg.Txns.Flush(ctx)
+		err = w.m.cfg.Txns.Flush(ctx)
 	}
 	return cursors, err
 }
@@ -96,11 +127,11 @@ func isSelectedBy(s groupinfo.DelayedSelection, it *disklist.Item) bool {
 	return it.Entry.Job.Due != wasRouted && s.Matches(it.Entry.Job.Due, it.Message)
 }
 
-// visitDelayed calls visit inside of a transaction with the selected messages, except in the spans for which isWanted is false. A message
+// visitMessages calls visit inside of a transaction with the selected messages, except in the spans for which isWanted is false. A message
 // that moves meanwhile may be visited twice.
-func (m *Manager) visitDelayed(ctx context.Context, s groupinfo.DelayedSelection, isWanted func(bucket) bool, visit func(*segment, *disklist.Item)) error {
+func (w *Wheel) visitMessages(ctx context.Context, s groupinfo.DelayedSelection, isWanted func(bucket) bool, visit func(*segment, *disklist.Item)) error {
 	for _, stage := range listStages() {
-		cursors, err := m.selectStage(ctx, stage, s)
+		cursors, err := w.selectStage(ctx, stage, s)
 		for _, c := range cursors {
 			isNeeded := c.segment.isBlocked() || isWanted(c.segment.bucket)
 			for isNeeded && err == nil && c.after < c.last {
@@ -148,10 +179,10 @@ func (page *delayedPage) makeRoom(id string) (*groupinfo.Delayed, bool) {
 }
 
 // ListDelayed returns up to limit messages whose ID is at least from, in the order of their IDs. Each has at most maxPayload bytes of its payload.
-func (m *Manager) ListDelayed(ctx context.Context, s groupinfo.DelayedSelection, from string, limit, maxPayload int) ([]groupinfo.Delayed, error) {
+func (w *Wheel) ListDelayed(ctx context.Context, s groupinfo.DelayedSelection, from string, limit, maxPayload int) ([]groupinfo.Delayed, error) {
 	page := delayedPage{from: from, limit: limit, latest: ^ticket.Time(0)}
 	page.earliest, _ = groupinfo.ParseDelayedID(from)
-	err := m.visitDelayed(ctx, s, page.overlaps, func(seg *segment, it *disklist.Item) {
+	err := w.visitMessages(ctx, s, page.overlaps, func(seg *segment, it *disklist.Item) {
 		if due := it.Entry.Job.Due; page.earliest <= due && due <= page.latest {
 			if row, ok := page.makeRoom(groupinfo.FormatDelayedID(due, it.Message.ID)); ok {
 				seg.describeDelayed(row, it, maxPayload)
@@ -177,26 +208,26 @@ func (s *segment) describeDelayed(row *groupinfo.Delayed, it *disklist.Item, max
 }
 
 // DeleteDelayed deletes messages, and returns when that is on disk. The count is valid after an error too.
-func (m *Manager) DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelection, isDryRun bool) (n int, err error) {
+func (w *Wheel) DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelection, isDryRun bool) (n int, err error) {
 	if isDryRun {
-		err = m.visitDelayed(ctx, s, func(bucket) bool { return true }, func(*segment, *disklist.Item) { n++ })
+		err = w.visitMessages(ctx, s, func(bucket) bool { return true }, func(*segment, *disklist.Item) { n++ })
 		return n, err
 	}
 	remove := func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
 		switch {
 		case !isSelectedBy(s, it):
 			return ctx.Err()
-		case it.Message.Retain && m.releases.isInTurn: // the router retains a message before it calls Release.Take
+		case it.Message.Retain && w.isInTurn: // the router retains a message before it calls Release.Take
 			return errNoRoomYet
 		}
-		m.recordDelayedLoss(seg.take(tx, it), loss.Purged)
+		w.recordLoss(seg.take(tx, it), loss.Purged)
 		n++
 		return nil
 	}
 	for _, stage := range listStages() {
-		cursors, err := m.selectStage(ctx, stage, s)
+		cursors, err := w.selectStage(ctx, stage, s)
 		if err == nil && len(cursors) > 0 {
-			_, err = m.changeEach(ctx, cursors, remove)
+			_, err = w.m.changeEach(ctx, cursors, remove)
 		}
 		if err != nil {
 			return n, err
@@ -205,7 +236,7 @@ func (m *Manager) DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelectio
 	return n, nil
 }
 
-func (m *Manager) recordDelayedLoss(it *disklist.Item, why loss.Reason) {
+func (w *Wheel) recordLoss(it *disklist.Item, why loss.Reason) {
 	msg := it.Message
-	m.cfg.Losses.Add(loss.Loss{Reason: why, Client: message.SessionID{Mountpoint: msg.Mountpoint}, Topic: msg.Topic, Message: msg})
+	w.m.cfg.Losses.Add(loss.Loss{Reason: why, Client: message.SessionID{Mountpoint: msg.Mountpoint}, Topic: msg.Topic, Message: msg})
 }

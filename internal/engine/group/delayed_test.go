@@ -19,7 +19,7 @@ func (r *rig) delay(first int, delays ...time.Duration) {
 	r.cfg.Txns.Do(func(tx *txn.Tx) {
 		for i, d := range delays {
 			msg := &message.Message{ID: message.ID{Sequence: uint64(first + i + 1)}, Topic: strconv.Itoa(first + i), QoS: 2}
-			r.Delay(tx, msg, tx.Time()+micros(d), dispatch.Random)
+			r.wheel.Add(tx, msg, tx.Time()+micros(d), dispatch.Random)
 		}
 	})
 	r.must(r.cfg.Txns.Flush(r.t.Context()))
@@ -33,7 +33,7 @@ func (r *rig) countDelayedSegments() (n int) {
 // releaseFor plays the router. route returns an obstacle, or "" to take the message.
 func (r *rig) releaseFor(d time.Duration, route func(*Release) string) {
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		pause := r.ReleaseDue(func(due *Release) string {
+		pause := r.wheel.ReleaseDue(func(due *Release) string {
 			obstacle := route(due)
 			if obstacle == "" {
 				r.cfg.Txns.Do(func(tx *txn.Tx) { r.must(due.Take(tx)) })
@@ -45,7 +45,7 @@ func (r *rig) releaseFor(d time.Duration, route func(*Release) string) {
 			continue
 		}
 		select {
-		case <-r.DelayedChanges():
+		case <-r.wheel.Changes():
 		case <-time.After(min(pause, time.Until(end))):
 		}
 	}
@@ -151,8 +151,8 @@ func TestOnlyTheFirstBlockedMessageIsTriedAgain(t *testing.T) {
 			attempts++
 			return "a full group"
 		})
-		if limit := 1000 + int(10*time.Second/linePoll); attempts > limit || r.measureDelayed((*segment).isBlocked).count != 1000 {
-			t.Errorf("%d attempts, want at most %d; %+v are blocked", attempts, limit, r.measureDelayed((*segment).isBlocked))
+		if limit := 1000 + int(10*time.Second/linePoll); attempts > limit || r.wheel.measure((*segment).isBlocked).count != 1000 {
+			t.Errorf("%d attempts, want at most %d; %+v are blocked", attempts, limit, r.wheel.measure((*segment).isBlocked))
 		}
 		if r.releaseFor(time.Second, func(*Release) string { return "" }); r.CountDelayed() != 0 {
 			t.Errorf("%d messages still wait", r.CountDelayed())
@@ -166,7 +166,7 @@ func TestDelayedMessagesAreListedByTimeAndDeletedByID(t *testing.T) {
 		r.delay(500, make([]time.Duration, 100)...)
 		var all []groupinfo.Delayed
 		for from := ""; ; {
-			page, err := r.ListDelayed(r.t.Context(), groupinfo.DelayedSelection{}, from, 71, 0)
+			page, err := r.wheel.ListDelayed(r.t.Context(), groupinfo.DelayedSelection{}, from, 71, 0)
 			r.must(err)
 			all = append(all, page[:min(len(page), 70)]...)
 			if len(page) <= 70 {
@@ -180,15 +180,15 @@ func TestDelayedMessagesAreListedByTimeAndDeletedByID(t *testing.T) {
 		r.releaseFor(5*time.Minute, func(*Release) string { return "a full group" }) // moves the first messages
 		for _, i := range []int{0, 150, 599} {
 			for _, isDryRun := range []bool{true, false} {
-				if n, err := r.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{ID: all[i].ID}, isDryRun); n != 1 || err != nil {
+				if n, err := r.wheel.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{ID: all[i].ID}, isDryRun); n != 1 || err != nil {
 					t.Errorf("deleting message %d: %d, %v", i, n, err)
 				}
 			}
 		}
-		if n, err := r.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{Topic: "#", Mountpoint: "other"}, false); n != 0 || err != nil {
+		if n, err := r.wheel.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{Topic: "#", Mountpoint: "other"}, false); n != 0 || err != nil {
 			t.Errorf("deleting in another mountpoint: %d, %v", n, err)
 		}
-		if n, err := r.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{}, false); n != 597 || err != nil || r.CountDelayed() != 0 {
+		if n, err := r.wheel.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{}, false); n != 597 || err != nil || r.CountDelayed() != 0 {
 			t.Errorf("deleting the rest: %d, %v", n, err)
 		}
 	})
@@ -200,8 +200,8 @@ func TestDeletedMessageCannotBeTaken(t *testing.T) {
 		time.Sleep(time.Second)
 		var deleted int
 		var deleteErr, takeErr error
-		r.ReleaseDue(func(due *Release) string {
-			deleted, deleteErr = r.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{}, false)
+		r.wheel.ReleaseDue(func(due *Release) string {
+			deleted, deleteErr = r.wheel.DeleteDelayed(r.t.Context(), groupinfo.DelayedSelection{}, false)
 			r.cfg.Txns.Do(func(tx *txn.Tx) { takeErr = due.Take(tx) })
 			return "none"
 		})

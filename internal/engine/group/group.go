@@ -77,6 +77,7 @@ type Manager struct {
 	cfg      Config
 	failover Failover
 	standIns StandIns
+	wheel    *Wheel
 	meters
 	woken chan struct{}
 	// linkEdition changes when the members on another node become reachable or unreachable.
@@ -94,7 +95,6 @@ type Manager struct {
 	taken      map[message.SessionID]*takenJobs // by the name of a segment
 	mail       map[message.NodeID]*notes
 	hold       hold
-	releases   releases
 	memory     *disklist.Memory
 	readBytes  int // see mayRead
 	isRunning  bool
@@ -120,10 +120,9 @@ func New(cfg Config) (*Manager, error) {
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
 		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{},
-		releases: releases{changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}},
 	}
 	m.registerMetrics(cfg.Metrics)
-	m.registerDelayedMetrics(cfg.Metrics)
+	m.wheel = newWheel(m)
 	if err := m.restore(); err != nil {
 		return nil, fmt.Errorf("could not read the messages of shared subscriptions: %w", err)
 	}
@@ -236,3 +235,9 @@ func (m *Manager) CountWaiting() (n int64) {
 	})
 	return n
 }
+
+// CountDelayed returns the number of delayed messages, which CountWaiting does not include.
+func (m *Manager) CountDelayed() int64 { return m.wheel.CountDelayed() }
+
+// Delayed returns the delayed messages.
+func (m *Manager) Delayed() *Wheel { return m.wheel }

@@ -31,7 +31,7 @@ const (
 	maxLines = 255
 	// wasRouted is the due time of a message that has left, but is not known to be retained yet. It waits in retainingLine.
 	wasRouted ticket.Time = 0
-	// NoTurnNeeded is the result of ReleaseDue if nothing is to be done before the next signal of DelayedChanges.
+	// NoTurnNeeded is the result of ReleaseDue if nothing is to be done before the next signal of Changes.
 	NoTurnNeeded = time.Hour
 )
 
@@ -43,21 +43,8 @@ func lineOf(obstacle string) bucket {
 
 var errNotWaiting = errors.New("the delayed message has been deleted or taken over")
 
-// releases is the state between two turns. Guarded by the transaction lock, except for changed.
-type releases struct {
-	changed  chan struct{}
-	isInTurn bool
-	// lag is the distance to the horizon in the last turn.
-	lag ticket.Time
-	// Messages that were due before missedUntil, and those in lines, are paced: none of them leaves before pacedUntil.
-	missedUntil ticket.Time
-	pacedUntil  time.Time
-	// retryAt has the lines whose first message was refused last time.
-	retryAt map[bucket]time.Time
-}
-
-// DelayedChanges has a signal when ReleaseDue may have work, and at least once a second while delayed messages wait.
-func (m *Manager) DelayedChanges() <-chan struct{} { return m.releases.changed }
+// Changes has a signal when ReleaseDue may have work, and at least once a second while delayed messages wait.
+func (w *Wheel) Changes() <-chan struct{} { return w.changed }
 
 // Release is a delayed message that is due.
 type Release struct {
@@ -68,6 +55,7 @@ type Release struct {
 	// IsRouted: only retaining the message is left. The caller calls FinishRetaining instead of Take.
 	IsRouted bool
 
+	wheel            *Wheel
 	segment          *segment
 	seq              uint64
 	isPaced, isTaken bool
@@ -76,7 +64,7 @@ type Release struct {
 // find returns nil if this node may no longer release the message.
 func (r *Release) find() *disklist.Item {
 	s := r.segment
-	if !s.p.m.isRunning || s.isHeld || s.gone.Has(ticket.Time(r.seq)) || !slices.Contains(s.p.segments, s) {
+	if !r.wheel.m.isRunning || s.isHeld || s.gone.Has(ticket.Time(r.seq)) || !slices.Contains(s.p.segments, s) {
 		return nil
 	}
 	it, err := s.Find(r.seq)
@@ -96,14 +84,14 @@ func (r *Release) Take(tx *txn.Tx) error {
 	r.isTaken = true
 	tx.Sync()
 	if r.segment.isBlocked() {
-		delete(r.segment.p.m.releases.retryAt, r.segment.bucket)
+		delete(r.wheel.retryAt, r.segment.bucket)
 	}
 	if !r.NeedsRetaining() {
 		r.segment.take(tx, it)
 		return nil
 	}
 	it.Entry.Job.Due = wasRouted
-	r.segment = r.segment.moveTo(tx, it, classBlocked, retainingLine)
+	r.segment = r.wheel.move(tx, r.segment, it, classBlocked, retainingLine)
 	r.seq = r.segment.Last()
 	return nil
 }
@@ -116,12 +104,11 @@ func (r *Release) NeedsRetaining() bool { return r.Message.Retain && r.Message.Q
 
 // FinishRetaining deletes a routed message. After a failure it is offered again instead.
 func (r *Release) FinishRetaining(failure error) {
-	m := r.segment.p.m
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
+	r.wheel.m.cfg.Txns.Do(func(tx *txn.Tx) {
 		if failure != nil {
-			m.releases.retryAt[retainingLine] = tx.Now().Add(tickInterval)
+			r.wheel.retryAt[retainingLine] = tx.Now().Add(tickInterval)
 		} else if it := r.find(); it != nil {
-			delete(m.releases.retryAt, retainingLine)
+			delete(r.wheel.retryAt, retainingLine)
 			r.segment.take(tx, it)
 		}
 	})
@@ -133,21 +120,21 @@ func (r *Release) block(tx *txn.Tx, line bucket) (wasInLine bool) {
 	if it == nil {
 		return false
 	}
-	s.p.m.releases.retryAt[line] = tx.Now().Add(linePoll)
+	r.wheel.retryAt[line] = tx.Now().Add(linePoll)
 	if s.isBlocked() && s.bucket == line {
 		return true
 	}
-	s.moveTo(tx, it, classBlocked, line)
+	r.wheel.move(tx, s, it, classBlocked, line)
 	return false
 }
 
 // ReleaseDue is one turn. It calls route outside of a transaction for some messages, in the order of their due times. Unless route has
 // taken a message, it returns a name for the reason. The result is the time until the next turn, which must not overlap this one.
-func (m *Manager) ReleaseDue(route func(*Release) (obstacle string)) time.Duration {
-	t := turn{state: &m.releases, pause: NoTurnNeeded}
-	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		if p := m.partitions[delayedKey()]; p != nil && m.isRunning && m.cfg.Txns.Admit() == nil {
-			t.begin(tx, p)
+func (w *Wheel) ReleaseDue(route func(*Release) (obstacle string)) time.Duration {
+	t := turn{w: w, pause: NoTurnNeeded}
+	w.m.cfg.Txns.Do(func(tx *txn.Tx) {
+		if len(w.listSegments()) > 0 && w.m.isRunning && w.m.cfg.Txns.Admit() == nil {
+			t.begin(tx)
 		}
 	})
 	if len(t.due) == 0 {
@@ -160,7 +147,7 @@ func (m *Manager) ReleaseDue(route func(*Release) (obstacle string)) time.Durati
 			continue
 		}
 		if obstacle := route(r); !r.isTaken && !r.IsRouted {
-			m.cfg.Txns.Do(func(tx *txn.Tx) { stuck[r.segment] = r.block(tx, lineOf(obstacle)) })
+			w.m.cfg.Txns.Do(func(tx *txn.Tx) { stuck[r.segment] = r.block(tx, lineOf(obstacle)) })
 		}
 		if stuck[r.segment] {
 			continue
@@ -170,10 +157,10 @@ func (m *Manager) ReleaseDue(route func(*Release) (obstacle string)) time.Durati
 			paced++
 		}
 	}
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		t.state.isInTurn = false
+	w.m.cfg.Txns.Do(func(*txn.Tx) {
+		t.w.isInTurn = false
 		if paced > 0 && t.rate > 0 {
-			t.state.pacedUntil = t.began.Add(time.Duration(paced) * time.Second / time.Duration(t.rate))
+			t.w.pacedUntil = t.began.Add(time.Duration(paced) * time.Second / time.Duration(t.rate))
 		}
 	})
 	return t.pause
@@ -181,7 +168,7 @@ func (m *Manager) ReleaseDue(route func(*Release) (obstacle string)) time.Durati
 
 // turn collects the messages of one call of ReleaseDue.
 type turn struct {
-	state *releases
+	w     *Wheel
 	began time.Time
 	rate  int
 	// pacedRoom is the number of paced messages that may still be added.
@@ -192,49 +179,49 @@ type turn struct {
 
 func (t *turn) repeatAfter(d time.Duration) { t.pause = min(t.pause, max(d, 0)) }
 
-func (t *turn) begin(tx *txn.Tx, p *partition) {
-	for _, s := range p.segments {
-		awaitsReport := s.isHeld && s.Len() > 0 && !p.m.hold.isLong
+func (t *turn) begin(tx *txn.Tx) {
+	for _, s := range t.w.listSegments() {
+		awaitsReport := s.isHeld && s.Len() > 0 && !t.w.m.hold.isLong
 		if !s.sweepGone(tx) || awaitsReport {
 			return
 		}
 	}
-	horizon := p.findHorizon(tx.Time())
-	t.setPace(tx, horizon, p.m.cfg.Settings.GroupSettings().CatchUpRate)
-	if p.splitNear(tx, horizon) > 0 {
+	horizon := t.w.findHorizon(tx.Time())
+	t.setPace(tx, horizon, t.w.m.cfg.Settings.GroupSettings().CatchUpRate)
+	if t.w.splitNear(tx, horizon) > 0 {
 		t.repeatAfter(0)
 	}
-	t.collectLines(tx, p)
-	t.collectWheel(tx, p)
-	t.state.isInTurn = len(t.due) > 0
+	t.collectLines(tx)
+	t.collectWheel(tx)
+	t.w.isInTurn = len(t.due) > 0
 }
 
 // setPace recognizes an outage by its effect, whether the node was down, could not route, or has taken over from another. A node that
 // falls behind gradually is overloaded, and would never catch up if it slowed down.
 func (t *turn) setPace(tx *txn.Tx, horizon ticket.Time, rate int) {
 	lag := tx.Time() - horizon
-	if lag > t.state.lag+micros(outageLag) {
-		t.state.missedUntil = tx.Time()
+	if lag > t.w.lag+micros(outageLag) {
+		t.w.missedUntil = tx.Time()
 	}
-	t.state.lag = lag
+	t.w.lag = lag
 	t.began, t.rate = tx.Now(), rate
 	switch {
 	case rate == 0:
 		t.pacedRoom = disklist.PageSize
-	case !t.began.Before(t.state.pacedUntil):
+	case !t.began.Before(t.w.pacedUntil):
 		t.pacedRoom = min(max(rate/pacedTurns, 1), disklist.PageSize)
 	}
 }
 
-func (t *turn) collectLines(tx *txn.Tx, p *partition) {
+func (t *turn) collectLines(tx *txn.Tx) {
 	var previous *segment
-	for _, s := range p.segments {
+	for _, s := range t.w.listSegments() {
 		isNewLine := previous == nil || previous.bucket != s.bucket
 		if !s.isBlocked() || !s.isReleasable() || !isNewLine {
 			continue
 		}
 		previous = s
-		switch retryAt, wasRefused := t.state.retryAt[s.bucket]; {
+		switch retryAt, wasRefused := t.w.retryAt[s.bucket]; {
 		case !wasRefused:
 			t.collect(tx, s, disklist.PageSize)
 		case t.began.Before(retryAt):
@@ -245,9 +232,9 @@ func (t *turn) collectLines(tx *txn.Tx, p *partition) {
 	}
 }
 
-func (t *turn) collectWheel(tx *txn.Tx, p *partition) {
+func (t *turn) collectWheel(tx *txn.Tx) {
 	goal := len(t.due) + disklist.PageSize
-	for _, s := range p.segments {
+	for _, s := range t.w.listSegments() {
 		if !s.isInWheel() {
 			continue
 		}
@@ -275,17 +262,17 @@ func (t *turn) collect(tx *txn.Tx, s *segment, limit int) bool {
 	for i := 0; i < len(s.Front()); {
 		it := s.Front()[i]
 		due := it.Entry.Job.Due
-		isPaced := s.isBlocked() || due < t.state.missedUntil
+		isPaced := s.isBlocked() || due < t.w.missedUntil
 		switch {
 		case s.withhold(it):
 			t.repeatAfter(0)
 		case i == limit || !t.isReached(tx, due):
 			return false
 		case due != wasRouted && it.Message.Expired(tx.Millis()):
-			s.p.m.recordDelayedLoss(s.take(tx, it), loss.Expired)
+			t.w.recordLoss(s.take(tx, it), loss.Expired)
 			t.repeatAfter(0)
 		case isPaced && t.pacedRoom == 0:
-			t.repeatAfter(t.state.pacedUntil.Sub(t.began))
+			t.repeatAfter(t.w.pacedUntil.Sub(t.began))
 			return false
 		default:
 			t.add(tx, s, it, isPaced)
@@ -302,6 +289,6 @@ func (t *turn) add(tx *txn.Tx, s *segment, it *disklist.Item, isPaced bool) {
 	j := &it.Entry.Job
 	t.due = append(t.due, &Release{
 		Message: it.Message, Policy: dispatch.Policy(j.Policy), Lateness: timeOf(tx.Time()).Sub(timeOf(j.Due)), IsRouted: j.Due == wasRouted,
-		segment: s, seq: it.Seq, isPaced: isPaced,
+		wheel: t.w, segment: s, seq: it.Seq, isPaced: isPaced,
 	})
 }

@@ -15,7 +15,7 @@ import (
 func (n *node) delayMessage(msg message.Message, d time.Duration) {
 	n.published++
 	msg.ID = message.ID{Origin: n.id, Sequence: n.published}
-	n.cfg.Txns.Do(func(tx *txn.Tx) { n.Delay(tx, &msg, tx.Time()+micros(d), dispatch.Random) })
+	n.cfg.Txns.Do(func(tx *txn.Tx) { n.wheel.Add(tx, &msg, tx.Time()+micros(d), dispatch.Random) })
 	rest()
 }
 
@@ -32,7 +32,7 @@ func (n *node) expectReleased(d time.Duration, want ...string) {
 
 func (n *node) expectDelayed(want ...groupinfo.DelayedState) {
 	n.t.Helper()
-	rows, err := n.ListDelayed(n.t.Context(), groupinfo.DelayedSelection{}, "", 100, 0)
+	rows, err := n.wheel.ListDelayed(n.t.Context(), groupinfo.DelayedSelection{}, "", 100, 0)
 	n.must(err)
 	var got []groupinfo.DelayedState
 	for _, row := range rows {
@@ -50,7 +50,7 @@ func TestLimitsOfDelayedMessages(t *testing.T) {
 			{}: true, {MaxDelayed: 1}: false, {MaxDelayed: 2}: true, {MaxDelayedBytes: size}: false, {MaxDelayedBytes: size + 1}: true,
 		} {
 			a.set(func(c *conditions) { c.Settings = limits })
-			a.cfg.Txns.Do(func(tx *txn.Tx) { expectEqual(c.t, fmt.Sprintf("room with %+v", limits), a.HasRoomToDelay(tx), want) })
+			a.cfg.Txns.Do(func(tx *txn.Tx) { expectEqual(c.t, fmt.Sprintf("room with %+v", limits), a.wheel.HasRoom(tx), want) })
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestRetainedMessageIsRoutedOnceAndStaysUntilItIsRetained(t *testing.T) {
 		turn := func(n *node, failure error) {
 			rest()
 			var due []*Release
-			n.ReleaseDue(func(r *Release) string {
+			n.wheel.ReleaseDue(func(r *Release) string {
 				if due, wasRouted = append(due, r), append(wasRouted, r.IsRouted); !r.IsRouted {
 					n.cfg.Txns.Do(func(tx *txn.Tx) { n.must(r.Take(tx)) })
 				}
@@ -132,7 +132,7 @@ func TestMessageCannotBeTakenOnceTheNodeHasStoppedOrIsHeld(t *testing.T) {
 			a.delay(0, 0)
 			awaitTicks(1)
 			var err error
-			a.ReleaseDue(func(r *Release) string {
+			a.wheel.ReleaseDue(func(r *Release) string {
 				interrupt(a.Manager)
 				a.cfg.Txns.Do(func(tx *txn.Tx) { err = r.Take(tx) })
 				return "none"

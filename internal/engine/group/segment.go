@@ -122,7 +122,7 @@ func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
 		return
 	}
 	if p.isDelayed() {
-		p.storeDelayed(tx, job, p.m.cfg.Txns.Run())
+		p.m.wheel.store(tx, job, p.m.cfg.Txns.Run())
 		return
 	}
 	p.add(tx, c, &disklist.Item{Stored: *job, IsStored: true})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -59,25 +60,25 @@ func parseBucket(id string) (bucket, ticket.Run) {
 	return bucket{ticket.Time(start), topLevel - int(id[startDigits]-'0')}, ticket.Run(run)
 }
 
-// storeDelayed adds a message from outside of the wheel. run is that of this process, or of a Restorer.
-func (p *partition) storeDelayed(tx *txn.Tx, job *msgstore.Stored, run ticket.Run) {
+// store adds a message from outside of the wheel. run is that of this process, or of a Restorer.
+func (w *Wheel) store(tx *txn.Tx, job *msgstore.Stored, run ticket.Run) {
 	if due := job.Entry.Job.Due; due == wasRouted {
-		p.appendTo(tx, classBlocked, retainingLine, run, job)
+		w.appendTo(tx, classBlocked, retainingLine, run, job)
 	} else {
-		p.appendTo(tx, classDelayed, p.chooseBucket(tx.Time(), due), run, job)
+		w.appendTo(tx, classDelayed, w.chooseBucket(tx.Time(), due), run, job)
 	}
 }
 
 // chooseBucket returns the longest span that need not be split at once. The distance to the horizon counts too, so that new messages
 // do not collect in ever more short spans while the node is behind.
-func (p *partition) chooseBucket(now, due ticket.Time) bucket {
-	for _, s := range p.segments {
+func (w *Wheel) chooseBucket(now, due ticket.Time) bucket {
+	for _, s := range w.listSegments() {
 		// A message must not overtake an older one with the same due time. Closer to its start, the segment has to become empty.
 		if s.isInWheel() && s.isOwn() && s.bucket.contains(due) && s.bucket.start > now+widthOf(s.bucket.level)/2 {
 			return s.bucket
 		}
 	}
-	distance := max(due, now) - min(due, p.findHorizon(now))
+	distance := max(due, now) - min(due, w.findHorizon(now))
 	level := 0
 	for level < topLevel && distance >= 2*widthOf(level+1) {
 		level++
@@ -92,8 +93,8 @@ func (s *segment) isInWheel() bool { return s.class == classDelayed && s.isRelea
 func (s *segment) isReleasable() bool { return !s.isHeld && (s.HasUnread() || len(s.Front()) > 0) }
 
 // findHorizon returns the time up to which the wheel is empty, or now if that is earlier.
-func (p *partition) findHorizon(now ticket.Time) ticket.Time {
-	for _, s := range p.segments {
+func (w *Wheel) findHorizon(now ticket.Time) ticket.Time {
+	for _, s := range w.listSegments() {
 		if s.isInWheel() {
 			return min(s.bucket.start, now)
 		}
@@ -102,33 +103,33 @@ func (p *partition) findHorizon(now ticket.Time) ticket.Time {
 }
 
 // appendTo stores a message, and returns its segment.
-func (p *partition) appendTo(tx *txn.Tx, c class, b bucket, run ticket.Run, job *msgstore.Stored) *segment {
-	s, j := p.openBucket(tx, c, b, run), &job.Entry.Job
-	entry := msgstore.Entry{Group: p.key.Name, Job: msgstore.Job{Since: j.Since, Policy: j.Policy, Due: j.Due}}
+func (w *Wheel) appendTo(tx *txn.Tx, c class, b bucket, run ticket.Run, job *msgstore.Stored) *segment {
+	s, j := w.openBucket(tx, c, b, run), &job.Entry.Job
+	entry := msgstore.Entry{Group: groupinfo.DelayedGroup, Job: msgstore.Job{Since: j.Since, Policy: j.Policy, Due: j.Due}}
 	s.isIdle = false
 	s.Spill(tx, &disklist.Item{Stored: msgstore.Stored{Message: job.Message, Entry: entry}})
 	return s
 }
 
-func (p *partition) openBucket(tx *txn.Tx, c class, b bucket, run ticket.Run) *segment {
-	for _, s := range p.segments {
+func (w *Wheel) openBucket(tx *txn.Tx, c class, b bucket, run ticket.Run) *segment {
+	for _, s := range w.listSegments() {
 		if s.bucket == b && s.isOpen && s.class == c && s.run == run {
 			return s
 		}
 	}
 	id := b.formatID(ticket.ID{Run: run, Time: tx.NewID().Time})
-	s := p.addSegment(p.m.cfg.Store, nameOf(prefixSegment+string(rune(c))+id, p.key), msgstore.QueueInfo{})
+	s := w.m.findPartition(delayedKey()).addSegment(w.m.cfg.Store, nameOf(prefixSegment+string(rune(c))+id, delayedKey()), msgstore.QueueInfo{})
 	s.isOpen = true
 	return s
 }
 
-// moveTo moves a message to another segment. Restored messages keep their run, by which BeginRestore finds them.
-func (s *segment) moveTo(tx *txn.Tx, it *disklist.Item, c class, b bucket) *segment {
-	run := s.p.m.cfg.Txns.Run()
+// move moves a message to another segment. Restored messages keep their run, by which BeginRestore finds them.
+func (w *Wheel) move(tx *txn.Tx, s *segment, it *disklist.Item, c class, b bucket) *segment {
+	run := w.m.cfg.Txns.Run()
 	if isRestored := s.run%2 == 0; isRestored {
 		run = s.run
 	}
-	return s.p.appendTo(tx, c, b, run, &s.take(tx, it).Stored)
+	return w.appendTo(tx, c, b, run, &s.take(tx, it).Stored)
 }
 
 // needsSplit reports whether a span is near. The time until its start is enough to split it, even if it has very many messages.
@@ -143,8 +144,8 @@ func (s *segment) needsSplit(horizon ticket.Time) bool {
 }
 
 // splitNear moves some messages one level down, the earliest spans first, and returns their number.
-func (p *partition) splitNear(tx *txn.Tx, horizon ticket.Time) (moved int) {
-	for _, s := range p.segments {
+func (w *Wheel) splitNear(tx *txn.Tx, horizon ticket.Time) (moved int) {
+	for _, s := range w.listSegments() {
 		for s.needsSplit(horizon) {
 			if moved == maxMoves {
 				return moved
@@ -154,20 +155,10 @@ func (p *partition) splitNear(tx *txn.Tx, horizon ticket.Time) (moved int) {
 				return moved
 			}
 			if !s.withhold(it) {
-				s.moveTo(tx, it, classDelayed, bucketOf(it.Entry.Job.Due, s.bucket.level-1))
+				w.move(tx, s, it, classDelayed, bucketOf(it.Entry.Job.Due, s.bucket.level-1))
 			}
 			moved++
 		}
 	}
 	return moved
-}
-
-// withhold leaves a message in the replica if isWithheld says so, and reports whether it did.
-func (s *segment) withhold(it *disklist.Item) bool {
-	if !s.isWithheld(it) {
-		return false
-	}
-	s.Take(it)
-	s.Release(it)
-	return true
 }

@@ -344,7 +344,7 @@ func TestMessagesDeletedOnTheSurvivorStayDeleted(t *testing.T) {
 		publish(s.Cluster, connect(s.Cluster, "pub", 5, false, s.a), "$delayed/30/jobs", "canceled", 2, false)
 		s.a.Kill()
 		s.awaitMetric("delayed_messages", 1)
-		if n, err := s.b.Parts().Groups.DeleteDelayed(s.T.Context(), groupinfo.DelayedSelection{Topic: "jobs"}, false); n != 1 || err != nil {
+		if n, err := s.b.Parts().Groups.Delayed().DeleteDelayed(s.T.Context(), groupinfo.DelayedSelection{Topic: "jobs"}, false); n != 1 || err != nil {
 			s.T.Fatalf("%d messages were deleted: %v", n, err)
 		}
 		startNode(s.Cluster, s.a)
