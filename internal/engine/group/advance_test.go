@@ -2,14 +2,19 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 func TestPausedGroupDispatchesNothing(t *testing.T) {
@@ -204,4 +209,69 @@ func TestWindowOfABuiltInMemberFollowsTheSizeOfItsJobs(t *testing.T) {
 		expectEqual(t, fmt.Sprintf("the window of %+v", b), b.findWindow(), want)
 		expectEqual(t, fmt.Sprintf("the overload of %+v", b), []bool{b.isOverloaded(199), b.isOverloaded(200)}, []bool{false, b.maxBytes > 0})
 	}
+}
+
+func TestJobsOnDiskOvertakeThoseThatAMemberHasRefused(t *testing.T) {
+	for count, want := range map[int][]string{lookAhead - 1: {"open"}, lookAhead: nil} {
+		withNode(t, func(_ *testCluster, a *node) {
+			a.join("offline", durable1).disconnect()
+			jobs := slices.Repeat([]msgstore.Stored{storedJob("secret", msgstore.Job{Refusers: []uint64{dispatch.Hash("w")}})}, count)
+			a.restoreJobs(1, append(jobs, storedJob("open", msgstore.Job{}))...)
+			a.join("w", durable1).complete(want...)
+		})
+	}
+}
+
+// failingStore fails all reads of queues.
+type failingStore struct {
+	disklist.Store
+	err *error // guarded by the transaction lock
+}
+
+func (s failingStore) ListQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	if *s.err != nil {
+		return nil, *s.err
+	}
+	return s.Store.ListQueue(name, from, limit)
+}
+
+func (s failingStore) ReadQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error) {
+	if *s.err != nil {
+		return nil, *s.err
+	}
+	return s.Store.ReadQueue(name, from, limit)
+}
+
+func TestJobsWaitInOrderWhileTheyCannotBeRead(t *testing.T) {
+	for _, policy := range []string{"", byTopic} {
+		for failure, isLogged := range map[error]bool{msgstore.ErrCorrupt: true, msgstore.ErrUnavailable: false} {
+			withPair(t, func(c *testCluster, a, b *node) {
+				c.declare(groupinfo.Declaration{Policy: policy})
+				a.publish("t:1", "t:2")
+				a.crash()
+				b.must(b.AdoptReplica(a.id, failingStore{a.store, &failure}, false, func() bool { return true }))
+				w := b.join("w", durable2)
+				b.publish("t:3")
+				w.expect()
+				expectEqual(c.t, "the error of a listing", b.EachJob(workKey, func(groupinfo.Job) bool { return true }), failure)
+				expectEqual(c.t, "the failure is logged", b.log.count() > 0, isLogged)
+				b.cfg.Txns.Do(func(*txn.Tx) { failure = nil })
+				awaitTicks(1)
+				w.complete("t:1", "t:2", "t:3")
+			})
+		}
+	}
+}
+
+func TestBuiltInMemberChoosesItsWindow(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		w := a.join(message.WorkerPrefix+"sink", profile{qos: 1, receiveMax: 5})
+		jobs := numbered("job", 10)
+		a.publish(jobs...)
+		w.expect(jobs[:5]...)
+		expectEqual(c.t, "the attempt", w.held["job0"].Attempt, 1)
+		w.EndJobs([]uint16{w.held["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table")
+		w.expect("job5")
+		expectEqual(c.t, "the error", a.listDead("")[0].Error, "no such table")
+	})
 }

@@ -223,3 +223,30 @@ func TestOtherTopicsOvertakeUpToTheLookAhead(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiredJobBehindABlockedTopicIsDropped(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
+		w := a.join("w", durable2)
+		a.publish("t:1", "t:2", "u:1")
+		a.publishWith(expiringIn(time.Second), "u:2")
+		a.publish("u:3")
+		w.expect("t:1", "u:1")
+		awaitTicks(2)
+		w.acknowledge("u:1")
+		w.expect("u:3")
+		c.expect(figures{waiting: 1, inFlight: 2, completed: 1, dropped: 1})
+	})
+}
+
+func TestManyTopicsContinueAfterTheirRetries(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		jobs := numbered("t", maxMoves+100)
+		c.declare(groupinfo.Declaration{Policy: byTopic, Window: len(jobs), RetriesRejected: true, RetryDelay: 2 * time.Second})
+		w := a.join("w", durable1)
+		a.publish(jobs...)
+		w.answerAll(w.reject)
+		awaitTicks(2)
+		c.expect(figures{inFlight: len(jobs)})
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -221,4 +222,32 @@ func TestJobThatNoMemberMayRead(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestJobThatExpiresInTheQueueOfItsMemberIsDropped(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		w := a.join("w", clean2)
+		a.publishWith(expiringIn(time.Second), "job")
+		awaitTicks(2)
+		w.expect()
+		c.expect(figures{dropped: 1})
+	})
+}
+
+func TestTicketsOfAFormerMemberOutliveItsNode(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		for _, id := range []string{"first", "second"} {
+			w := b.join(id, durable2)
+			a.publish("job")
+			w.complete("job")
+			w.endSession()
+		}
+		b.restart()
+		a.must(a.InheritNotes(b.id, b.store))
+		for _, n := range c.nodes {
+			for id, want := range map[string]int{"first": 1, "second": 1, "unknown": 0} {
+				expectEqual(c.t, "runs in the tickets of "+id, len(n.FormerTickets(message.SessionID{ClientID: id})), want)
+			}
+		}
+	})
 }

@@ -1,8 +1,10 @@
 package group
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 func (n *node) delayMessage(msg message.Message, d time.Duration) {
@@ -141,4 +145,45 @@ func TestMessageCannotBeTakenOnceTheNodeHasStoppedOrIsHeld(t *testing.T) {
 			a.expectReleased(time.Second)
 		})
 	}
+}
+
+func TestRestoreFindsItsDelayedMessagesAfterTheyHaveMoved(t *testing.T) {
+	withNode(t, func(_ *testCluster, a *node) {
+		job := storedJob("restored", msgstore.Job{Due: ticket.Time(time.Now().Add(20 * time.Second).UnixMicro())})
+		job.Entry.Group, job.Entry.Filter = groupinfo.DelayedGroup, ""
+		a.restoreJobs(1, slices.Repeat([]msgstore.Stored{job}, maxMoves+1)...)
+		a.delay(0, 20*time.Second)
+		a.expectReleased(19 * time.Second)
+		a.restoreJobs(1)
+		a.expectReleased(2*time.Second, "0")
+	})
+}
+
+func TestLineStopsAtTheFirstMessageThatIsRefusedAgain(t *testing.T) {
+	withNode(t, func(_ *testCluster, a *node) {
+		a.delay(0, 0, 0, 0)
+		a.releaseFor(time.Second, func(*Release) string { return "full" })
+		a.releaseFor(time.Second, func(r *Release) string { return map[string]string{"1": "full"}[r.Message.Topic] })
+		a.expectReleased(time.Second, "1", "2")
+	})
+}
+
+func TestRetainedMessageIsNotDeletedDuringItsRelease(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		a.delayMessage(message.Message{Topic: "t", QoS: 1, Retain: true}, 0)
+		deleteAll := func(want int) {
+			ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
+			defer cancel()
+			n, err := a.wheel.DeleteDelayed(ctx, groupinfo.DelayedSelection{}, false)
+			if n != want || (err == nil) != (want == 1) {
+				c.t.Errorf("deleted %d messages with the error %v, want %d", n, err, want)
+			}
+		}
+		a.wheel.ReleaseDue(func(*Release) string {
+			deleteAll(0)
+			return "full"
+		})
+		a.expectDelayed(groupinfo.DelayedBlocked)
+		deleteAll(1)
+	})
 }

@@ -155,3 +155,14 @@ func TestRecordOfTakenJobsStaysSmallBehindABlockedTopic(t *testing.T) {
 		expectEqual(c.t, "the jobs of the blocked topic", blocked, numbered("blocked:", rounds))
 	})
 }
+
+func TestCommandStopsWhenANodeTakesItsJobsBack(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		a.publish(numbered("job", disklist.PageSize+1)...)
+		a.crash()
+		b.adopt(a)
+		if b.EachJob(workKey, func(groupinfo.Job) bool { b.DropReplica(a.id); return true }) == nil {
+			c.t.Error("the listing has continued")
+		}
+	})
+}
