@@ -30,14 +30,9 @@ type Cluster interface {
 
 // Joiner adds this node to a cluster. It is implemented by membership.Joiner.
 type Joiner interface {
-	// Join makes this node a member of the cluster of discovery, which is
-	// name@host or name@host:port as the operator typed it. progress may be
-	// called at any time until Join returns; an error or a cancelled ctx
-	// leaves both sides as they were. dropped names the settings and keys of
-	// this node that the cluster's replaced.
-	Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (dropped []string, err error)
-	// CheckJoin makes the checks of Join without joining, and returns the members of the other cluster.
-	CheckJoin(ctx context.Context, discovery string) (members []string, err error)
+	// JoinCluster brings this node and the discovery node into one cluster. progress may be called at any time until it returns.
+	// The result has the members only in a dry run, and of its effect only the warnings.
+	JoinCluster(ctx context.Context, req *pb.JoinClusterRequest, progress func(step pb.JoinPhase, text string)) (*pb.JoinResult, error)
 }
 
 // Leaver takes members out of service. It is implemented by membership.Leaver.

@@ -70,12 +70,9 @@ func (f *fake) Show() *pb.ShowClusterResponse {
 	return f.cluster()
 }
 
-func (f *fake) Join(ctx context.Context, d string, p func(pb.JoinPhase, string)) ([]string, error) {
-	return f.join(ctx, d, p)
-}
-
-func (f *fake) CheckJoin(context.Context, string) ([]string, error) {
-	return nil, errors.ErrUnsupported
+func (f *fake) JoinCluster(ctx context.Context, r *pb.JoinClusterRequest, p func(pb.JoinPhase, string)) (*pb.JoinResult, error) {
+	dropped, err := f.join(ctx, r.GetDiscoveryNode(), p)
+	return &pb.JoinResult{Dropped: dropped}, err
 }
 
 func (f *fake) DescribeMember(string) (string, int, error) { return "", 0, errors.ErrUnsupported }

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -99,23 +98,22 @@ func missing(argument, message string) *apierror.Error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_MISSING_ARGUMENT, message, "argument", argument)
 }
 
-func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) (err error) {
+func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.ServerStreamingServer[pb.JoinClusterResponse]) error {
 	if req.GetDiscoveryNode() == "" {
 		return missing("discovery-node", "the discovery node is missing")
 	}
 	send := newProgress(stream)
-	result := &pb.JoinResult{Effect: newEffect(req, counts{"nodes_added": 1})}
-	if req.GetDryRun() {
-		result.Members, err = c.s.cfg.Joiner.CheckJoin(stream.Context(), req.GetDiscoveryNode())
-		result.Members = slices.Compact(slices.Sorted(slices.Values(append(result.Members, c.s.cfg.Name))))
-	} else {
-		result.Dropped, err = c.s.cfg.Joiner.Join(stream.Context(), req.GetDiscoveryNode(), func(step pb.JoinPhase, text string) {
-			send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
-		})
-		result.Members = c.memberNames()
-		if err == nil {
-			result.Effect.Warnings = append(result.Effect.Warnings, c.warnOfNetsplitSettings(stream.Context())...)
+	result, err := c.s.cfg.Joiner.JoinCluster(stream.Context(), req, func(step pb.JoinPhase, text string) {
+		send.progress(&pb.JoinClusterResponse{Event: &pb.JoinClusterResponse_Progress{Progress: &pb.JoinProgress{Phase: step, Text: text}}})
+	})
+	if err == nil {
+		warnings := result.GetEffect().GetWarnings()
+		if !req.GetDryRun() {
+			result.Members = c.memberNames()
+			warnings = append(warnings, c.warnOfNetsplitSettings(stream.Context())...)
 		}
+		result.Effect = newEffect(req, counts{"nodes_added": 1})
+		result.Effect.Warnings = warnings
 	}
 	if e, ok := errors.AsType[*apierror.Error](err); ok && e.Reason == pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER {
 		err = e.MarkGoalReached()

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
 
 // Jobs has the parts of the broker that routine jobs need. All fields are required.
@@ -17,6 +18,7 @@ type Jobs struct {
 	Config   ConfigFile
 	Messages Messages
 	Cookie   CookieRotator
+	Reserver *readiness.Reserver
 	// CheckRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
 	CheckRestart func(context.Context) []string
 	// CheckCluster runs the checks of package doctor, which is itself a client of this API.

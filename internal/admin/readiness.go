@@ -1,9 +1,13 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
@@ -41,6 +45,27 @@ func (r readinessService) CheckSafeToStop(ctx context.Context, req *pb.CheckSafe
 	}
 	resp.SafeToStop, resp.Problem = false, strings.Join(problems, "; ")
 	return resp, nil
+}
+
+func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRequest) (*pb.ReserveStopResponse, error) {
+	limit := cmp.Or(req.GetTimeLimit().AsDuration(), readiness.DefaultReservation)
+	if limit < 0 {
+		return nil, invalidArgument("time_limit", "time_limit must be positive")
+	}
+	if r.s.cfg.Jobs == nil {
+		return nil, status.Error(codes.Unimplemented, "this node cannot reserve a stop")
+	}
+	check, err := r.CheckSafeToStop(ctx, &pb.CheckSafeToStopRequest{MaxWait: req.GetMaxWait()})
+	if check.GetSafeToStop() && !req.GetDryRun() {
+		check, err = r.s.cfg.Jobs.Reserver.Reserve(ctx, r.fetchCluster, limit)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &pb.ReserveStopResponse{
+		SafeToStop: check.GetSafeToStop(), Problem: check.GetProblem(), Node: check.GetNode(),
+		Effect: newEffect(req, counts{"stops_reserved": oneIf(check.GetSafeToStop())}),
+	}, nil
 }
 
 func (r readinessService) fetchCluster(ctx context.Context) (*pb.ShowClusterResponse, error) {

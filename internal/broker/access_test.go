@@ -47,16 +47,16 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dropped, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(dropped) != 1 || !strings.HasPrefix(dropped[0], "API key ") {
-		t.Errorf("dropped %q", dropped)
-	}
 	root, _, err := a.keys.Create(ctx, apikey.Request{CreatedBy: "test"})
 	if err != nil {
 		t.Fatal(err)
+	}
+	joined, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dropped := joined.GetDropped(); len(dropped) != 1 || !strings.HasPrefix(dropped[0], "API key ") {
+		t.Errorf("dropped %q", dropped)
 	}
 	viewer, _, err := a.keys.Create(ctx, apikey.Request{Role: "viewer", Expires: time.Now().Add(time.Hour)})
 	if err != nil {

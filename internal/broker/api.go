@@ -38,7 +38,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
 			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
-			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart,
+			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 		},
 		Listeners: adapter.Listeners{
 			Manager: b.listeners, Configure: b.configureListener, OnChange: b.refreshWatch, ClusterPorts: b.clusterListeners(),

@@ -15,10 +15,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
@@ -112,6 +114,7 @@ type Broker struct {
 	workers   *worker.Host
 	cluster   *cluster.Cluster
 	members   *membership.Membership
+	reserver  *readiness.Reserver
 	backups   *backup.Service
 	replica   *replica.Primary
 	holder    *replica.Holder
@@ -385,6 +388,7 @@ func (b *Broker) openEngine() (err error) {
 		Clock: b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.members = b.cluster.Membership
+	b.reserver = readiness.NewReserver(b.meta, func() *pb.GetNodeStatusResponse { return b.node().Status() })
 	b.connectDelivery()
 	b.port.SetReceiver(b.router)
 	b.followSettings()

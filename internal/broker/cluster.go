@@ -1,6 +1,16 @@
 package broker
 
-import "time"
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/provision"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+)
 
 // RegistersAlone implements cluster.Settings.
 func (s liveSettings) RegistersAlone() bool { return s.b.settings.load().AllowRegister }
@@ -13,3 +23,26 @@ type clusterProcess struct{ b *Broker }
 
 func (p clusterProcess) OnLeft() { p.b.leave.Do(func() { close(p.b.left) }) }
 func (p clusterProcess) Stop()   { p.b.stop.Do(func() { close(p.b.stopped) }) }
+
+// replacedDir is the subdirectory of data_dir with the entries that joins have replaced. They include secrets.
+const replacedDir = "replaced"
+
+func (p clusterProcess) SaveReplaced(name string, objects *state.View) (string, error) {
+	export, err := provision.ExportView(objects, &pb.ExportManifestRequest{})
+	if err != nil {
+		return "", err
+	}
+	disk, dir := p.b.id.fs, filepath.Join(filepath.Dir(p.b.id.dir), replacedDir)
+	if err := atomicfile.MkdirAll(disk, dir, 0o700); err != nil {
+		return "", err
+	}
+	path := filepath.Join(dir, name+".yaml")
+	if err := atomicfile.Replace(disk, path, []byte(export.GetManifest())); err != nil {
+		return "", err
+	}
+	// The directory protects the file. Its own mode is for copies, and a disk in memory has none.
+	if err := os.Chmod(path, 0o600); err != nil && !errors.Is(err, os.ErrNotExist) {
+		p.b.log.Warn("could not restrict the permissions of a file", "error", err)
+	}
+	return path, nil
+}

@@ -4,5 +4,5 @@ package broker
 func (b *Broker) mayReleaseDelayed() (isOpen, allowNetsplit bool) {
 	isOpen, allowNetsplit = b.sessions.HandlesPublishes()
 	isServing := b.isOpen.Load() && b.cluster.Failover.Phase().ServesClients()
-	return isOpen && isServing && b.meta.UnfinishedRestore() == 0 && !b.meta.HasGivenUpView(), allowNetsplit
+	return isOpen && isServing && b.meta.UnfinishedRestore() == 0 && !b.meta.Stage().HasGivenUpView(), allowNetsplit
 }

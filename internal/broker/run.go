@@ -82,6 +82,8 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	if b.sys.Tend != nil {
 		group.Go(func() error { b.sys.Tend(serve, b.sessions.Messages); return nil })
 	}
+	running, beginStop := context.WithCancel(serve)
+	group.Go(func() error { b.reserver.Run(running); return nil })
 	var err error
 	select {
 	case <-ctx.Done():
@@ -100,6 +102,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		}
 		close(b.failed)
 	}
+	beginStop()
 	b.lifecycle.reportStop(err)
 	b.drain((err == nil || b.isDamaged.Load()) && serve.Err() == nil && !b.hasLeft())
 	stop()
@@ -133,7 +136,7 @@ func (b *Broker) openToClients(ctx context.Context, serving func(string)) error 
 			return err
 		}
 	}
-	if b.meta.IsGivenUp() {
+	if b.meta.Stage().IsGivenUp() {
 		b.listeners.SuspendAll()
 	}
 	b.isOpen.Store(true)
@@ -179,7 +182,7 @@ func (b *Broker) awaitQuorum(ctx context.Context, waited time.Duration) {
 
 func (b *Broker) servingText() string {
 	text := fmt.Sprintf("broker serves: node %s, MQTT on %s", b.name, b.mqttAddresses())
-	if b.meta.IsGivenUp() {
+	if b.meta.Stage().IsGivenUp() {
 		return text + "; this node was removed from the cluster by a forced recovery and refuses clients until it joins again (see mqadmin cluster show)"
 	}
 	if b.members.Status.IsCordoned() {

@@ -71,7 +71,5 @@ func (b *Broker) markIfUnused() {
 func isUnused(v *state.View) bool {
 	hasRetained := false
 	v.AllRetained(func(*message.Packed) bool { hasRetained = true; return false })
-	entries := v.SessionCount() + v.Accounts().UserCount() + v.Accounts().RuleCount() + len(v.Keys()) + len(v.Bans()) +
-		len(v.Declarations()) + len(v.Settings())
-	return len(v.Members()) == 1 && entries == 0 && !hasRetained
+	return len(v.Members()) == 1 && v.SessionCount() == 0 && v.CountObjects() == 0 && !hasRetained
 }

@@ -32,11 +32,11 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 	}
 	set(a, "7")
 	set(b, "8")
-	dropped, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
+	joined, err := b.members.Joiner.Join(ctx, "a@"+a.address, func(pb.JoinPhase, string) {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(dropped) != 1 || dropped[0] != "setting "+key {
+	if dropped := joined.GetDropped(); len(dropped) != 1 || dropped[0] != "setting "+key {
 		t.Errorf("dropped %q", dropped)
 	}
 	holds := func(n *Broker, value string) func() bool {

@@ -81,6 +81,19 @@ func (r contractRun) checkRouteSlips() {
 	}
 }
 
+// checkReservationSlips walks the route of `node safe-to-stop --reserve`, whose dry run is the command without that flag.
+func (c *contractCluster) checkReservationSlips() {
+	routes := rest.Routes()
+	route := routes[slices.IndexFunc(routes, func(r rest.Route) bool { return r.Call.Name() == "ReserveStop" })]
+	c.walkedRoutes[route.Call.FullName()] = true
+	call := restCall{Route: route, cluster: c, base: c.restURLs[c.nodes[0].socket()], fields: map[string]any{}}
+	if code, answer := call.with("dry_run", true).send(""); code != http.StatusOK {
+		c.t.Errorf("expected the dry run without a slip to succeed: %s", answer)
+	}
+	call.with("time_limit", "-1s").expectRefusal("")
+	call.checkSlips(false)
+}
+
 func (c *contractCluster) checkAllRoutesWereWalked() {
 	for _, route := range rest.Routes() {
 		if isChanging(route) && !c.walkedRoutes[route.Call.FullName()] {

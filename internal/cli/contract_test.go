@@ -160,6 +160,7 @@ func TestContract(t *testing.T) {
 	cluster := startContractCluster(t)
 	cluster.checkGuesses()
 	cluster.checkLimits()
+	cluster.checkReservationSlips()
 	cases := completeCases(t)
 	for _, c := range cases {
 		if c.line == "node stop" { // the last node

@@ -156,8 +156,8 @@ func (b *broker) Conn(context.Context, string) (grpc.ClientConnInterface, error)
 	return nil, errors.New("no link to the node")
 }
 
-func (b *broker) Join(ctx context.Context, discovery string, progress func(pb.JoinPhase, string)) ([]string, error) {
-	switch discovery {
+func (b *broker) JoinCluster(ctx context.Context, r *pb.JoinClusterRequest, progress func(pb.JoinPhase, string)) (*pb.JoinResult, error) {
+	switch discovery := r.GetDiscoveryNode(); discovery {
 	case "VerneMQ@127.0.0.1":
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE,
 			"nothing answers at 127.0.0.1:44053", "node", discovery, "address", "127.0.0.1:44053")
@@ -169,7 +169,7 @@ func (b *broker) Join(ctx context.Context, discovery string, progress func(pb.Jo
 	}
 	progress(pb.JoinPhase_JOIN_PHASE_CONNECT, "")
 	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, "")
-	return []string{"set max_client_id_size"}, nil
+	return &pb.JoinResult{Dropped: []string{"set max_client_id_size"}}, nil
 }
 
 func (b *broker) Leave(_ context.Context, r *pb.LeaveClusterRequest, progress func(*pb.LeaveProgress)) (pb.LeaveOutcome, error) {
@@ -329,10 +329,6 @@ func (routes) EachRoute(_ context.Context, _, _ string, fn func(search.Route) bo
 }
 
 // TestContract tests the dry runs against real brokers.
-
-func (b *broker) CheckJoin(context.Context, string) ([]string, error) {
-	return nil, errors.ErrUnsupported
-}
 
 func (b *broker) DescribeMember(string) (string, int, error) { return "", 0, errors.ErrUnsupported }
 

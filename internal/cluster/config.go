@@ -123,6 +123,8 @@ type Router interface {
 	AwaitRetained(ctx context.Context)
 	// AnnounceAgain announces the routes of this node again.
 	AnnounceAgain()
+	// RejoinGroups returns when the metadata has the clean members of shared groups on this node.
+	RejoinGroups(registered map[message.SessionID]message.Epoch)
 }
 
 // ExpiringBans deletes expired bans from the metadata. Implemented by Bans.

@@ -30,7 +30,7 @@ func (g *Declarations) List(ctx context.Context) ([]*groupinfo.Declaration, erro
 // Put replaces the declaration former, which is nil for a new group. It returns state.ErrGroupChanged if former is out of date.
 func (g *Declarations) Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error {
 	view := g.Meta.View()
-	if err := checkGroupLevel(view, d); err != nil {
+	if err := view.Require(state.FeatureOfGroup(state.DeclarationToPB(d))); err != nil {
 		return err
 	}
 	if limit := g.Max(); former == nil && len(view.Declarations()) >= limit {
@@ -53,20 +53,3 @@ func (g *Declarations) Delete(ctx context.Context, k groupinfo.Key, dryRun bool)
 
 // SupportsRetries reports whether all members know the settings for retries and the selectors of dead letters, and can move jobs.
 func (g *Declarations) SupportsRetries() bool { return g.Meta.SupportsRetries() }
-
-// checkGroupLevel fails while a member does not support a declaration.
-func checkGroupLevel(v *state.View, d *groupinfo.Declaration) error {
-	var feature string
-	switch {
-	case v.Level() < state.LevelOfPreviousRelease:
-		feature = "declared groups"
-	case d.IsSink() && v.Level() < state.LevelSinks:
-		feature = "sinks"
-	case v.Level() < state.LevelOfGroup(state.DeclarationToPB(d)):
-		feature = "retry_delay, max_retry_delay, on_reject=retry and unconfirmed=dead"
-	default:
-		return nil
-	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"a node of the cluster runs an older version that does not support "+feature+"; upgrade all nodes first")
-}

@@ -31,6 +31,7 @@ func (c *Cluster) OnMerged(registered map[message.SessionID]message.Epoch) {
 		c.cfg.Sessions.SetEpoch(id, epoch)
 	}
 	c.syncConnections() // closes those whose sessions the cluster already had
+	c.cfg.Router.RejoinGroups(registered)
 	c.reconcile()
 }
 

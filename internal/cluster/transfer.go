@@ -37,12 +37,12 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 	if err := c.Failover.Await(ctx, phase.Phase.HandsOverQueues); err != nil {
 		return nil, local.ToStatus(err)
 	}
-	if c.cfg.Meta.IsGivenUp() { // only the cluster that was recovered without this node may have the queue
+	if c.cfg.Meta.Stage().IsGivenUp() { // only the cluster that was recovered without this node may have the queue
 		remote, own := local.Caller(ctx), c.cfg.Port.Identity()
 		if remote.Cluster != own.Cluster || remote.Generation.Number <= own.Generation.Number {
 			return nil, status.Errorf(codes.PermissionDenied, "node %s may not fetch messages, because it is not a member of the recovered cluster", remote.Name)
 		}
-		return c.cfg.Meta.IsGivenUp, nil
+		return func() bool { return c.cfg.Meta.Stage().IsGivenUp() }, nil
 	}
 	remote, err := s.c.node.CheckCaller(ctx)
 	if err != nil {

@@ -563,9 +563,11 @@ type ShowClusterResponse struct {
 	// Nodes that a forced recovery has separated from the cluster, ordered by
 	// name. The node that handles the call is also listed if a forced recovery
 	// removed it.
-	Parted        []*PartedNode `protobuf:"bytes,7,rep,name=parted,proto3" json:"parted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Parted []*PartedNode `protobuf:"bytes,7,rep,name=parted,proto3" json:"parted,omitempty"`
+	// Name of the node that has reserved the right to stop. The field is absent if no node has.
+	StopReservedBy *string `protobuf:"bytes,8,opt,name=stop_reserved_by,json=stopReservedBy,proto3,oneof" json:"stop_reserved_by,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShowClusterResponse) Reset() {
@@ -645,6 +647,13 @@ func (x *ShowClusterResponse) GetParted() []*PartedNode {
 		return x.Parted
 	}
 	return nil
+}
+
+func (x *ShowClusterResponse) GetStopReservedBy() string {
+	if x != nil && x.StopReservedBy != nil {
+		return *x.StopReservedBy
+	}
+	return ""
 }
 
 // PartedNode is a node that a forced recovery has separated from the cluster.
@@ -1258,11 +1267,18 @@ type JoinResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of all members, sorted.
 	Members []string `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
-	// Names of the joining node's own users, ACL rules, API keys, settings and bans that were lost
-	// because the cluster's data replaced them.
+	// Names of the joining node's own users, ACL rules, API keys, settings, bans, groups and sinks
+	// that the cluster's data replaced. At most 100 of each kind are named.
 	Dropped []string `protobuf:"bytes,2,rep,name=dropped,proto3" json:"dropped,omitempty"`
 	// What the call changed. It counts nodes_added.
-	Effect        *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	Effect *Effect `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	// Names of the joining node's entries that were added to the cluster, in the form of `dropped`.
+	Added []string `protobuf:"bytes,4,rep,name=added,proto3" json:"added,omitempty"`
+	// Path of the file on the joining node that has the replaced entries, as a manifest for
+	// ApplyManifest. The field is empty in a dry run, and if nothing was replaced.
+	SavedFile string `protobuf:"bytes,5,opt,name=saved_file,json=savedFile,proto3" json:"saved_file,omitempty"`
+	// Name of the node that joined.
+	JoinedNode    string `protobuf:"bytes,6,opt,name=joined_node,json=joinedNode,proto3" json:"joined_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1316,6 +1332,27 @@ func (x *JoinResult) GetEffect() *Effect {
 		return x.Effect
 	}
 	return nil
+}
+
+func (x *JoinResult) GetAdded() []string {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *JoinResult) GetSavedFile() string {
+	if x != nil {
+		return x.SavedFile
+	}
+	return ""
+}
+
+func (x *JoinResult) GetJoinedNode() string {
+	if x != nil {
+		return x.JoinedNode
+	}
+	return ""
 }
 
 // LeaveClusterRequest identifies the node to take out of service.
@@ -1860,7 +1897,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/cluster.proto\x12\n" +
 	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
-	"\x12ShowClusterRequest\"\xfd\x01\n" +
+	"\x12ShowClusterRequest\"\xc1\x02\n" +
 	"\x13ShowClusterResponse\x12,\n" +
 	"\amembers\x18\x01 \x03(\v2\x12.mqadmin.v1.MemberR\amembers\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -1872,7 +1909,9 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x06 \x01(\rR\n" +
 	"generation\x12.\n" +
-	"\x06parted\x18\a \x03(\v2\x16.mqadmin.v1.PartedNodeR\x06parted\"\x94\x01\n" +
+	"\x06parted\x18\a \x03(\v2\x16.mqadmin.v1.PartedNodeR\x06parted\x12-\n" +
+	"\x10stop_reserved_by\x18\b \x01(\tH\x00R\x0estopReservedBy\x88\x01\x01B\x13\n" +
+	"\x11_stop_reserved_by\"\x94\x01\n" +
 	"\n" +
 	"PartedNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12+\n" +
@@ -1929,12 +1968,17 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x05phase\x18\x01 \x01(\x0e2\x15.mqadmin.v1.JoinPhaseR\x05phase\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x04R\x05total\"l\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"\xc2\x01\n" +
 	"\n" +
 	"JoinResult\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\adropped\x18\x02 \x03(\tR\adropped\x12*\n" +
-	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb5\x02\n" +
+	"\x06effect\x18\x03 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12\x14\n" +
+	"\x05added\x18\x04 \x03(\tR\x05added\x12\x1d\n" +
+	"\n" +
+	"saved_file\x18\x05 \x01(\tR\tsavedFile\x12\x1f\n" +
+	"\vjoined_node\x18\x06 \x01(\tR\n" +
+	"joinedNode\"\xb5\x02\n" +
 	"\x13LeaveClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12D\n" +
@@ -2118,6 +2162,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_node_proto_init()
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_cluster_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{
 		(*JoinClusterResponse_Progress)(nil),

@@ -39,12 +39,13 @@ type ClusterServiceClient interface {
 	//
 	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	ShowCluster(ctx context.Context, in *ShowClusterRequest, opts ...grpc.CallOption) (*ShowClusterResponse, error)
-	// JoinCluster adds the node that handles the call to an existing cluster. The
-	// request names one member of that cluster, which is called the discovery
-	// node. The last message of the stream contains the result. If the call
-	// fails, or if the stream ends before the result, neither the joining node
-	// nor the cluster is changed. Do not call JoinCluster on a node that is
-	// already in a cluster with other nodes.
+	// JoinCluster brings the node that handles the call and another node, which is
+	// called the discovery node, into one cluster. If the first node is alone, it
+	// joins the cluster of the discovery node. Otherwise the discovery node joins,
+	// and must be alone. The call waits for nodes that are down or busy until
+	// shortly before its deadline, or without one for max_joining_time. The last
+	// message of the stream contains the result. A join that fails is undone or
+	// finished in the background, and the call can be repeated.
 	//
 	// The call can fail with these status codes:
 	//
@@ -164,12 +165,13 @@ type ClusterServiceServer interface {
 	//
 	// The call can fail with the status code UNAVAILABLE and the error reason SHUTTING_DOWN.
 	ShowCluster(context.Context, *ShowClusterRequest) (*ShowClusterResponse, error)
-	// JoinCluster adds the node that handles the call to an existing cluster. The
-	// request names one member of that cluster, which is called the discovery
-	// node. The last message of the stream contains the result. If the call
-	// fails, or if the stream ends before the result, neither the joining node
-	// nor the cluster is changed. Do not call JoinCluster on a node that is
-	// already in a cluster with other nodes.
+	// JoinCluster brings the node that handles the call and another node, which is
+	// called the discovery node, into one cluster. If the first node is alone, it
+	// joins the cluster of the discovery node. Otherwise the discovery node joins,
+	// and must be alone. The call waits for nodes that are down or busy until
+	// shortly before its deadline, or without one for max_joining_time. The last
+	// message of the stream contains the result. A join that fails is undone or
+	// finished in the background, and the call can be repeated.
 	//
 	// The call can fail with these status codes:
 	//

@@ -265,12 +265,150 @@ func (x *CheckSafeToStopResponse) GetNode() string {
 	return ""
 }
 
+// ReserveStopRequest has the options of a reservation.
+type ReserveStopRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How long to wait until stopping is safe, as in CheckSafeToStopRequest. If another node gets the
+	// reservation first, the call can return earlier.
+	MaxWait *durationpb.Duration `protobuf:"bytes,1,opt,name=max_wait,json=maxWait,proto3" json:"max_wait,omitempty"`
+	// How long the reservation lasts if the node does not stop. The default is 10 minutes.
+	TimeLimit *durationpb.Duration `protobuf:"bytes,2,opt,name=time_limit,json=timeLimit,proto3" json:"time_limit,omitempty"`
+	// If true, nothing is changed, and the response reports what would be done.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveStopRequest) Reset() {
+	*x = ReserveStopRequest{}
+	mi := &file_mqadmin_v1_readiness_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveStopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveStopRequest) ProtoMessage() {}
+
+func (x *ReserveStopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_readiness_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveStopRequest.ProtoReflect.Descriptor instead.
+func (*ReserveStopRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_readiness_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ReserveStopRequest) GetMaxWait() *durationpb.Duration {
+	if x != nil {
+		return x.MaxWait
+	}
+	return nil
+}
+
+func (x *ReserveStopRequest) GetTimeLimit() *durationpb.Duration {
+	if x != nil {
+		return x.TimeLimit
+	}
+	return nil
+}
+
+func (x *ReserveStopRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// ReserveStopResponse says whether the node may stop.
+type ReserveStopResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether the node has the reservation and can be stopped.
+	SafeToStop bool `protobuf:"varint,1,opt,name=safe_to_stop,json=safeToStop,proto3" json:"safe_to_stop,omitempty"`
+	// The reason why the field `safe_to_stop` is false. Otherwise this field is empty.
+	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Name of the node that was checked.
+	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	// What the call changed. It counts stops_reserved.
+	Effect        *Effect `protobuf:"bytes,4,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveStopResponse) Reset() {
+	*x = ReserveStopResponse{}
+	mi := &file_mqadmin_v1_readiness_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveStopResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveStopResponse) ProtoMessage() {}
+
+func (x *ReserveStopResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_readiness_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveStopResponse.ProtoReflect.Descriptor instead.
+func (*ReserveStopResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_readiness_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ReserveStopResponse) GetSafeToStop() bool {
+	if x != nil {
+		return x.SafeToStop
+	}
+	return false
+}
+
+func (x *ReserveStopResponse) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *ReserveStopResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReserveStopResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 var File_mqadmin_v1_readiness_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_readiness_proto_rawDesc = "" +
 	"\n" +
 	"\x1amqadmin/v1/readiness.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x18mqadmin/v1/options.proto\"g\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"g\n" +
 	"\x15WaitForClusterRequest\x12\x18\n" +
 	"\amembers\x18\x01 \x01(\rR\amembers\x124\n" +
 	"\bmax_wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"z\n" +
@@ -285,10 +423,22 @@ const file_mqadmin_v1_readiness_proto_rawDesc = "" +
 	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
 	"safeToStop\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node2\x82\x02\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\"\x9d\x01\n" +
+	"\x12ReserveStopRequest\x124\n" +
+	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x128\n" +
+	"\n" +
+	"time_limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\ttimeLimit\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x91\x01\n" +
+	"\x13ReserveStopResponse\x12 \n" +
+	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
+	"safeToStop\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12*\n" +
+	"\x06effect\x18\x04 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xf3\x02\n" +
 	"\x10ReadinessService\x12r\n" +
 	"\x0eWaitForCluster\x12!.mqadmin.v1.WaitForClusterRequest\x1a\".mqadmin.v1.WaitForClusterResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /cluster/wait\x12z\n" +
-	"\x0fCheckSafeToStop\x12\".mqadmin.v1.CheckSafeToStopRequest\x1a#.mqadmin.v1.CheckSafeToStopResponse\"\x1e\xc8\xc1\x18\x01\xd2\xc1\x18\x16GET /node/safe-to-stopB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x0fCheckSafeToStop\x12\".mqadmin.v1.CheckSafeToStopRequest\x1a#.mqadmin.v1.CheckSafeToStopResponse\"\x1e\xc8\xc1\x18\x01\xd2\xc1\x18\x16GET /node/safe-to-stop\x12o\n" +
+	"\vReserveStop\x12\x1e.mqadmin.v1.ReserveStopRequest\x1a\x1f.mqadmin.v1.ReserveStopResponse\"\x1f\xc8\xc1\x18\x02\xd2\xc1\x18\x17POST /node/reserve-stopB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_readiness_proto_rawDescOnce sync.Once
@@ -302,26 +452,34 @@ func file_mqadmin_v1_readiness_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_readiness_proto_rawDescData
 }
 
-var file_mqadmin_v1_readiness_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_mqadmin_v1_readiness_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_mqadmin_v1_readiness_proto_goTypes = []any{
 	(*WaitForClusterRequest)(nil),   // 0: mqadmin.v1.WaitForClusterRequest
 	(*WaitForClusterResponse)(nil),  // 1: mqadmin.v1.WaitForClusterResponse
 	(*CheckSafeToStopRequest)(nil),  // 2: mqadmin.v1.CheckSafeToStopRequest
 	(*CheckSafeToStopResponse)(nil), // 3: mqadmin.v1.CheckSafeToStopResponse
-	(*durationpb.Duration)(nil),     // 4: google.protobuf.Duration
+	(*ReserveStopRequest)(nil),      // 4: mqadmin.v1.ReserveStopRequest
+	(*ReserveStopResponse)(nil),     // 5: mqadmin.v1.ReserveStopResponse
+	(*durationpb.Duration)(nil),     // 6: google.protobuf.Duration
+	(*Effect)(nil),                  // 7: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_readiness_proto_depIdxs = []int32{
-	4, // 0: mqadmin.v1.WaitForClusterRequest.max_wait:type_name -> google.protobuf.Duration
-	4, // 1: mqadmin.v1.CheckSafeToStopRequest.max_wait:type_name -> google.protobuf.Duration
-	0, // 2: mqadmin.v1.ReadinessService.WaitForCluster:input_type -> mqadmin.v1.WaitForClusterRequest
-	2, // 3: mqadmin.v1.ReadinessService.CheckSafeToStop:input_type -> mqadmin.v1.CheckSafeToStopRequest
-	1, // 4: mqadmin.v1.ReadinessService.WaitForCluster:output_type -> mqadmin.v1.WaitForClusterResponse
-	3, // 5: mqadmin.v1.ReadinessService.CheckSafeToStop:output_type -> mqadmin.v1.CheckSafeToStopResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 0: mqadmin.v1.WaitForClusterRequest.max_wait:type_name -> google.protobuf.Duration
+	6, // 1: mqadmin.v1.CheckSafeToStopRequest.max_wait:type_name -> google.protobuf.Duration
+	6, // 2: mqadmin.v1.ReserveStopRequest.max_wait:type_name -> google.protobuf.Duration
+	6, // 3: mqadmin.v1.ReserveStopRequest.time_limit:type_name -> google.protobuf.Duration
+	7, // 4: mqadmin.v1.ReserveStopResponse.effect:type_name -> mqadmin.v1.Effect
+	0, // 5: mqadmin.v1.ReadinessService.WaitForCluster:input_type -> mqadmin.v1.WaitForClusterRequest
+	2, // 6: mqadmin.v1.ReadinessService.CheckSafeToStop:input_type -> mqadmin.v1.CheckSafeToStopRequest
+	4, // 7: mqadmin.v1.ReadinessService.ReserveStop:input_type -> mqadmin.v1.ReserveStopRequest
+	1, // 8: mqadmin.v1.ReadinessService.WaitForCluster:output_type -> mqadmin.v1.WaitForClusterResponse
+	3, // 9: mqadmin.v1.ReadinessService.CheckSafeToStop:output_type -> mqadmin.v1.CheckSafeToStopResponse
+	5, // 10: mqadmin.v1.ReadinessService.ReserveStop:output_type -> mqadmin.v1.ReserveStopResponse
+	8, // [8:11] is the sub-list for method output_type
+	5, // [5:8] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_readiness_proto_init() }
@@ -329,6 +487,7 @@ func file_mqadmin_v1_readiness_proto_init() {
 	if File_mqadmin_v1_readiness_proto != nil {
 		return
 	}
+	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -336,7 +495,7 @@ func file_mqadmin_v1_readiness_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_readiness_proto_rawDesc), len(file_mqadmin_v1_readiness_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ReadinessService_WaitForCluster_FullMethodName  = "/mqadmin.v1.ReadinessService/WaitForCluster"
 	ReadinessService_CheckSafeToStop_FullMethodName = "/mqadmin.v1.ReadinessService/CheckSafeToStop"
+	ReadinessService_ReserveStop_FullMethodName     = "/mqadmin.v1.ReadinessService/ReserveStop"
 )
 
 // ReadinessServiceClient is the client API for ReadinessService service.
@@ -28,7 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // ReadinessService lets a script check whether the cluster is healthy, or whether a node can be
-// stopped safely. Its calls change nothing. The calls succeed even if the answer is no, so the
+// stopped safely. Only ReserveStop changes anything. The calls succeed even if the answer is no, so the
 // caller must check the field `healthy` or `safe_to_stop` in the response.
 type ReadinessServiceClient interface {
 	// WaitForCluster returns when the cluster is healthy and has enough nodes, or when max_wait has
@@ -46,14 +47,26 @@ type ReadinessServiceClient interface {
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The node must also be able to start again with its present files, and to rejoin the cluster.
-	// The call does not prevent other nodes from being stopped at
-	// the same time, so check and stop only one node at a time.
+	// No other node may have reserved the stop. The call itself reserves nothing, so use
+	// ReserveStop if several nodes can be checked at the same time.
 	//
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	CheckSafeToStop(ctx context.Context, in *CheckSafeToStopRequest, opts ...grpc.CallOption) (*CheckSafeToStopResponse, error)
+	// ReserveStop makes the check of CheckSafeToStop and, if it passes, grants the right to stop to
+	// the node that handles the call. No other node is safe to stop until this one has restarted and
+	// has a current second copy, has been removed, or has not stopped within the time limit.
+	// A repeated call renews the time limit.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	ReserveStop(ctx context.Context, in *ReserveStopRequest, opts ...grpc.CallOption) (*ReserveStopResponse, error)
 }
 
 type readinessServiceClient struct {
@@ -84,12 +97,22 @@ func (c *readinessServiceClient) CheckSafeToStop(ctx context.Context, in *CheckS
 	return out, nil
 }
 
+func (c *readinessServiceClient) ReserveStop(ctx context.Context, in *ReserveStopRequest, opts ...grpc.CallOption) (*ReserveStopResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReserveStopResponse)
+	err := c.cc.Invoke(ctx, ReadinessService_ReserveStop_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReadinessServiceServer is the server API for ReadinessService service.
 // All implementations must embed UnimplementedReadinessServiceServer
 // for forward compatibility.
 //
 // ReadinessService lets a script check whether the cluster is healthy, or whether a node can be
-// stopped safely. Its calls change nothing. The calls succeed even if the answer is no, so the
+// stopped safely. Only ReserveStop changes anything. The calls succeed even if the answer is no, so the
 // caller must check the field `healthy` or `safe_to_stop` in the response.
 type ReadinessServiceServer interface {
 	// WaitForCluster returns when the cluster is healthy and has enough nodes, or when max_wait has
@@ -107,14 +130,26 @@ type ReadinessServiceServer interface {
 	// missing or still being made, or while the node holds the copy of a node that is down.
 	// A cluster of two needs no majority if the settings let the other node serve clients alone.
 	// The node must also be able to start again with its present files, and to rejoin the cluster.
-	// The call does not prevent other nodes from being stopped at
-	// the same time, so check and stop only one node at a time.
+	// No other node may have reserved the stop. The call itself reserves nothing, so use
+	// ReserveStop if several nodes can be checked at the same time.
 	//
 	// The call can fail with these status codes:
 	//
 	//   - INVALID_ARGUMENT
 	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
 	CheckSafeToStop(context.Context, *CheckSafeToStopRequest) (*CheckSafeToStopResponse, error)
+	// ReserveStop makes the check of CheckSafeToStop and, if it passes, grants the right to stop to
+	// the node that handles the call. No other node is safe to stop until this one has restarted and
+	// has a current second copy, has been removed, or has not stopped within the time limit.
+	// A repeated call renews the time limit.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NO_QUORUM
+	ReserveStop(context.Context, *ReserveStopRequest) (*ReserveStopResponse, error)
 	mustEmbedUnimplementedReadinessServiceServer()
 }
 
@@ -130,6 +165,9 @@ func (UnimplementedReadinessServiceServer) WaitForCluster(context.Context, *Wait
 }
 func (UnimplementedReadinessServiceServer) CheckSafeToStop(context.Context, *CheckSafeToStopRequest) (*CheckSafeToStopResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckSafeToStop not implemented")
+}
+func (UnimplementedReadinessServiceServer) ReserveStop(context.Context, *ReserveStopRequest) (*ReserveStopResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReserveStop not implemented")
 }
 func (UnimplementedReadinessServiceServer) mustEmbedUnimplementedReadinessServiceServer() {}
 func (UnimplementedReadinessServiceServer) testEmbeddedByValue()                          {}
@@ -188,6 +226,24 @@ func _ReadinessService_CheckSafeToStop_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ReadinessService_ReserveStop_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReserveStopRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReadinessServiceServer).ReserveStop(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReadinessService_ReserveStop_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReadinessServiceServer).ReserveStop(ctx, req.(*ReserveStopRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ReadinessService_ServiceDesc is the grpc.ServiceDesc for ReadinessService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +258,10 @@ var ReadinessService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckSafeToStop",
 			Handler:    _ReadinessService_CheckSafeToStop_Handler,
+		},
+		{
+			MethodName: "ReserveStop",
+			Handler:    _ReadinessService_ReserveStop_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

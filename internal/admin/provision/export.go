@@ -26,6 +26,11 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 	if !hasQuorum && !hasAllCommitted(v) { // an outdated file would undo changes when it is applied
 		return nil, meta.ErrNoQuorum
 	}
+	return ExportView(v, r)
+}
+
+// ExportView returns the manifest with the objects of a view.
+func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
 	m := &manifest.Manifest{Groups: exportGroups(v)}
 	for u := range v.Accounts().Users("") {
 		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID)})

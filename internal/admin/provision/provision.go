@@ -102,9 +102,8 @@ func (s *Service) checkPlan(p *plan) error {
 	if !p.report.GetChanged() {
 		return nil
 	}
-	if p.view.Level() < state.LevelOfProvision(p.command) {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-			"a node of the cluster runs an older version that does not support this command; upgrade all nodes first")
+	if err := p.view.Require(state.FeatureOfProvision(p.command)); err != nil {
+		return err
 	}
 	const setting = "admin.max_change_size"
 	if size, limit := int64(proto.Size(p.command)), s.Settings.Config().Bytes(setting); size > limit {

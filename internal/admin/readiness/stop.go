@@ -58,7 +58,9 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 			}
 		}
 	}
-	switch {
+	switch holder := resp.GetStopReservedBy(); {
+	case holder != "" && holder != resp.GetNode():
+		return holder + " has reserved the stop, and is not back with a current copy yet"
 	case !resp.GetHasQuorum():
 		return "the node cannot reach a majority of the cluster"
 	case len(resp.GetMembers()) == 2 && remaining == 1:

@@ -74,6 +74,7 @@ func listFilledResponses() []proto.Message {
 	return []proto.Message{
 		&pb.CheckAccessResponse{Allowed: true},
 		&pb.CheckSafeToStopResponse{SafeToStop: true},
+		&pb.ReserveStopResponse{SafeToStop: true},
 		&pb.PingNodeResponse{Ready: true},
 		&pb.PlanRecoveryResponse{Lost: []*pb.LostMember{{Node: "n"}}},
 		&pb.RebalanceClusterResponse{Event: &pb.RebalanceClusterResponse_Result{Result: &pb.RebalanceResult{Balanced: true}}},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
@@ -21,12 +22,15 @@ func newJoin(f *command.Factory, runF func(context.Context, joinOptions) error) 
 	cmd := &cobra.Command{
 		Use:   "join",
 		Short: "Add this node to a cluster",
-		Long: "Adds the connected node to a cluster. Run the command on the new node, and give the name of any node\n" +
-			"in the cluster. Both nodes must have the same distributed_cookie.\n\n" +
-			"The new node keeps its sessions, subscriptions and retained messages. The cluster's API keys and\n" +
-			"cluster-wide settings replace those of the new node. A node that is already in a cluster with other\n" +
-			"nodes cannot join a different cluster. If the join fails, neither the new node nor the cluster is\n" +
-			"changed.\n\n" +
+		Long: "Brings the connected node and the discovery node into one cluster. If the connected node is alone,\n" +
+			"it joins the cluster of the discovery node. Otherwise the discovery node joins, and must be alone:\n" +
+			"two clusters never merge. Both nodes must have the same distributed_cookie.\n\n" +
+			"The joining node keeps its sessions, retained messages, groups, sinks and jobs. Its users, ACL\n" +
+			"rules, API keys, bans and cluster-wide settings stay only if the cluster has none of these, and no\n" +
+			"declared group or sink. Entries that the cluster's replace are saved in a file for \"mqadmin apply\",\n" +
+			"and --dry-run names them.\n\n" +
+			"The command waits for nodes that are down or busy. Its limit is --timeout, or max_joining_time by\n" +
+			"default. You can run it on several nodes at once, and repeat it after an interruption.\n\n" +
 			"If the node is already a member of the cluster, the command changes nothing and exits with code 0.",
 		Example: "  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124\n" +
 			"  mqadmin cluster join discovery-node=VerneMQ@192.168.100.124:44053\n" +
@@ -76,11 +80,23 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 		}
 		if r := resp.GetResult(); r != nil {
 			report.Close()
-			if d := r.GetDropped(); len(d) > 0 {
-				f.Note("replaced by the cluster's values: %s", strings.Join(d, ", "))
-			}
+			noteEntries(f, r)
 			return f.PrintEffect("Done", r.GetEffect(), nil)
 		}
+	}
+}
+
+// noteEntries says what the join does to the entries of the joining node.
+func noteEntries(f *command.Factory, r *pb.JoinResult) {
+	would := command.Tense(f.DryRun, "", "would be ")
+	if added := r.GetAdded(); len(added) > 0 {
+		f.Note("%sadded to the cluster: %s", would, strings.Join(added, ", "))
+	}
+	if dropped := r.GetDropped(); len(dropped) > 0 {
+		f.Note("%sreplaced by the cluster's values: %s", would, strings.Join(dropped, ", "))
+	}
+	if file := r.GetSavedFile(); file != "" {
+		f.Note("the replaced entries are saved on %s; to restore them, run there: mqadmin apply -f %s", r.GetJoinedNode(), shellword.Quote(file))
 	}
 }
 

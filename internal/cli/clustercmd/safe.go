@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
@@ -16,14 +17,14 @@ import (
 
 // NewSafeToStop returns the command "node safe-to-stop".
 func NewSafeToStop(f *command.Factory) *cobra.Command {
-	var isWaiting bool
-	var delay time.Duration
+	var isWaiting, isReserving bool
+	var delay, limit time.Duration
 	cmd := &cobra.Command{
 		Use:   "safe-to-stop",
 		Short: "Check whether it is safe to stop a node",
 		Long: "Checks whether it is safe to stop the connected node, or the node given with --node. The command\n" +
 			"exits with code 0 if the node can be stopped safely. If stopping is not safe, the command prints the\n" +
-			"reason and exits with code 8. The command changes nothing.\n\n" +
+			"reason and exits with code 8. Without --reserve, the command changes nothing.\n\n" +
 			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
 			"running node is catching up. A node counts as \"catching up\" until it is ready for clients, can vote,\n" +
 			"and has applied the latest metadata changes. A node also counts as \"catching up\" while other nodes\n" +
@@ -38,27 +39,48 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"nodes whose copies this node holds refuse messages until their copies are current again.\n\n" +
 			"The node must also be able to start again and rejoin. The command checks the node's configuration\n" +
 			"file, certificates, password and ACL files, data directory, cookie and name as they are now.\n\n" +
-			"The check takes no lock, so two simultaneous checks can both succeed even if it is not safe to stop\n" +
-			"both nodes. Therefore, stop only one node at a time.",
-		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --wait --timeout 5m",
+			"Two simultaneous checks can both succeed. With --reserve, only one does, and no other node is safe\n" +
+			"to stop until this one has restarted and has a current copy. If the node does not stop, the\n" +
+			"reservation ends after --reserve-for. Add --wait to wait for this node's turn.",
+		Example: "  mqadmin node safe-to-stop\n  mqadmin node safe-to-stop --reserve --wait --timeout 5m",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if delay < 0 {
+			switch {
+			case delay < 0:
 				return command.Usage("--delay must not be negative")
+			case limit <= 0:
+				return command.Usage("--reserve-for must be a positive duration, such as 10m")
+			case cmd.Flags().Changed("reserve-for") && !isReserving:
+				return command.Usage("--reserve-for needs --reserve")
 			}
 			cadence.Pause(cmd.Context(), delay)
-			return checkSafeToStop(cmd.Context(), f, isWaiting)
+			if isReserving {
+				return checkSafeToStop(cmd.Context(), f, isWaiting, newReservation(f, isWaiting, limit))
+			}
+			return checkSafeToStop(cmd.Context(), f, isWaiting, newStopCheck(f))
 		},
 	}
 	cmd.Flags().BoolVar(&isWaiting, "wait", false, "wait until stopping is safe; the limit is --timeout, or one minute by default")
 	cmd.Flags().DurationVar(&delay, "delay", 0, "pause this long before the check, so that a load balancer can stop sending clients")
+	cmd.Flags().BoolVar(&isReserving, "reserve", false, "also reserve the stop, so that no other node passes the check until this one is back")
+	cmd.Flags().DurationVar(&limit, "reserve-for", readiness.DefaultReservation, "end the reservation after this time if the node has not stopped")
 	command.MarkOneNode(cmd)
-	command.MarkHTTP(cmd, "wait")
+	command.MarkHTTP(cmd, "wait", "reserve", "reserve-for")
 	return cmd
 }
 
-func checkSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool) error {
-	resp, err := askSafeToStop(ctx, f, isWaiting)
+// stopAnswer is the response to a check or a reservation.
+type stopAnswer interface {
+	GetSafeToStop() bool
+	GetNode() string
+	GetProblem() string
+}
+
+// stopQuestion asks the node once.
+type stopQuestion func(context.Context) (stopAnswer, error)
+
+func checkSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool, ask stopQuestion) error {
+	resp, err := askSafeToStop(ctx, f, isWaiting, ask)
 	switch {
 	case err != nil:
 		return err
@@ -68,14 +90,34 @@ func checkSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool) er
 	return f.Done("It is safe to stop " + resp.GetNode())
 }
 
-func askSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool) (*pb.CheckSafeToStopResponse, error) {
+func newStopCheck(f *command.Factory) stopQuestion {
 	req := &pb.CheckSafeToStopRequest{}
-	ask := func(ctx context.Context) (*pb.CheckSafeToStopResponse, error) {
+	return func(ctx context.Context) (stopAnswer, error) {
 		return command.CallOrEmulate(ctx, f, pb.NewReadinessServiceClient, pb.ReadinessServiceClient.CheckSafeToStop, req,
 			func(ctx context.Context) (*pb.CheckSafeToStopResponse, error) {
 				return readiness.CheckSafeToStop(ctx, newFetch(f), req)
 			})
 	}
+}
+
+// reservationWait is how long the broker waits within one call. Each call is an entry in the audit log.
+const reservationWait = 20 * time.Second
+
+func newReservation(f *command.Factory, isWaiting bool, limit time.Duration) stopQuestion {
+	req := &pb.ReserveStopRequest{TimeLimit: durationpb.New(limit)}
+	if isWaiting {
+		req.MaxWait = durationpb.New(reservationWait)
+	}
+	return func(ctx context.Context) (stopAnswer, error) {
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return pb.NewReadinessServiceClient(conn).ReserveStop(ctx, req)
+	}
+}
+
+func askSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool, ask stopQuestion) (stopAnswer, error) {
 	if !isWaiting {
 		ctx, cancel := f.Context(ctx)
 		defer cancel()
@@ -83,5 +125,5 @@ func askSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool) (*pb
 	}
 	ctx, cancel := f.WaitContext(ctx)
 	defer cancel()
-	return command.Poll(ctx, ask, (*pb.CheckSafeToStopResponse).GetSafeToStop)
+	return command.Poll(ctx, ask, stopAnswer.GetSafeToStop)
 }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
 
@@ -46,5 +49,7 @@ func isExpired(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && !time.Now().Before(end)
 }
 
-// isFinal reports an unknown group. A mistyped name must not take the whole time limit.
-func isFinal(err error) bool { return err != nil && Reason(err) == "GROUP_UNKNOWN" }
+// isFinal reports an unknown group or an older broker. Neither must take the whole time limit.
+func isFinal(err error) bool {
+	return err != nil && (Reason(err) == "GROUP_UNKNOWN" || Reason(err) == "VERSION_MISMATCH" || status.Code(err) == codes.Unimplemented)
+}

@@ -186,18 +186,3 @@ func (t *Table) RevokedSince(former *Table) (r Revoked) {
 	}
 	return r
 }
-
-// CountMissingIn returns how many users and rules of the table another one lacks, or has with other values.
-func (t *Table) CountMissingIn(other *Table) (users, rules int) {
-	for u := range t.Users("") {
-		if other.User(u.Name) != u {
-			users++
-		}
-	}
-	for r := range t.Rules("") {
-		if other.Access(r.User, r.Topic) != r.Access {
-			rules++
-		}
-	}
-	return users, rules
-}

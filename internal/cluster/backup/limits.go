@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -20,7 +21,7 @@ func hasAccessLimits(v *state.View) bool {
 // hasRetries reports whether a group has settings that nodes below state.LevelRetries would ignore.
 func hasRetries(v *state.View) bool {
 	return slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
-		return state.LevelOfGroup(state.DeclarationToPB(d)) >= state.LevelRetries
+		return state.FeatureOfGroup(state.DeclarationToPB(d)) != feature.DeclaredGroups
 	})
 }
 

@@ -3,8 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -113,43 +111,21 @@ func (w *saver) throttle(ctx context.Context, size int) error {
 	})
 }
 
-// saveProvision saves settings, users, ACL rules, bans, declared groups and API keys.
+// saveProvision saves the objects of all kinds.
 func (w *saver) saveProvision(ctx context.Context) error {
-	p, size := &metapb.Provision{Settings: &metapb.ChangeSettings{}}, 0
-	settings := w.cut.view.Settings()
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		p.Settings.Set = append(p.Settings.Set, &metapb.Setting{Key: key, Value: settings[key]})
-	}
-	var err error
-	onAdded := func(entry proto.Message) {
-		size += proto.Size(entry)
-		if size >= provisionBytes && err == nil {
-			err = cmp.Or(w.file.AddProvision(p), w.throttle(ctx, size))
+	p, size := &metapb.Provision{}, 0
+	for _, kind := range state.Kinds() {
+		for o := range kind.Objects(w.cut.view) {
+			kind.Add(p, o.Value)
+			size += proto.Size(o.Value)
+			if size < provisionBytes {
+				continue
+			}
+			if err := cmp.Or(w.file.AddProvision(p), w.throttle(ctx, size)); err != nil {
+				return err
+			}
 			p, size = &metapb.Provision{}, 0
 		}
-	}
-	for u := range w.cut.view.Accounts().Users("") {
-		p.PutAccounts = append(p.PutAccounts, state.AccountToPB(u))
-		onAdded(p.PutAccounts[len(p.PutAccounts)-1])
-	}
-	for r := range w.cut.view.Accounts().Rules("") {
-		p.Rules = append(p.Rules, state.RuleToPB(r))
-		onAdded(p.Rules[len(p.Rules)-1])
-	}
-	for _, b := range w.cut.view.Bans() {
-		p.PutBans = append(p.PutBans, state.BanToPB(b))
-		onAdded(p.PutBans[len(p.PutBans)-1])
-	}
-	for _, d := range w.cut.view.Declarations() {
-		p.PutGroups = append(p.PutGroups, state.DeclarationToPB(d))
-		onAdded(p.PutGroups[len(p.PutGroups)-1])
-	}
-	for _, k := range w.cut.view.Keys() {
-		p.PutKeys = append(p.PutKeys, k)
-		onAdded(k)
-	}
-	if err != nil {
-		return err
 	}
 	return w.file.AddProvision(p)
 }

@@ -458,7 +458,9 @@ type Member struct {
 	// The highest level of metadata commands that its version knows.
 	Level uint32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	// In a DescribeResponse: the called node has a link to the member.
-	Running       bool `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
+	Running bool `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
+	// In a DescribeResponse: the member was admitted, and may still undo its join.
+	Newcomer      bool `protobuf:"varint,7,opt,name=newcomer,proto3" json:"newcomer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -535,6 +537,13 @@ func (x *Member) GetRunning() bool {
 	return false
 }
 
+func (x *Member) GetNewcomer() bool {
+	if x != nil {
+		return x.Newcomer
+	}
+	return false
+}
+
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -580,7 +589,11 @@ type DescribeResponse struct {
 	Members      []*Member              `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
 	Quorum       bool                   `protobuf:"varint,6,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	// The called node has no cluster and searches for one itself.
-	Seeking       bool `protobuf:"varint,7,opt,name=seeking,proto3" json:"seeking,omitempty"`
+	Seeking bool `protobuf:"varint,7,opt,name=seeking,proto3" json:"seeking,omitempty"`
+	// The called node is joining a cluster, so the other fields are about to change.
+	Joining bool `protobuf:"varint,8,opt,name=joining,proto3" json:"joining,omitempty"`
+	// A forced recovery has removed the called node from its cluster.
+	GivenUp       bool `protobuf:"varint,9,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -664,6 +677,20 @@ func (x *DescribeResponse) GetSeeking() bool {
 	return false
 }
 
+func (x *DescribeResponse) GetJoining() bool {
+	if x != nil {
+		return x.Joining
+	}
+	return false
+}
+
+func (x *DescribeResponse) GetGivenUp() bool {
+	if x != nil {
+		return x.GivenUp
+	}
+	return false
+}
+
 type ForgetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -737,9 +764,11 @@ func (*ForgetResponse) Descriptor() ([]byte, []int) {
 }
 
 type AdmitRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Member        *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
-	ValidateOnly  bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Member       *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	ValidateOnly bool                   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	// If not 0, the call fails unless the called node is still in this cluster.
+	Cluster       uint64 `protobuf:"fixed64,3,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -788,6 +817,217 @@ func (x *AdmitRequest) GetValidateOnly() bool {
 	return false
 }
 
+func (x *AdmitRequest) GetCluster() uint64 {
+	if x != nil {
+		return x.Cluster
+	}
+	return 0
+}
+
+type ImportRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An encoded mqadmin.meta.Provision.
+	Objects       []byte `protobuf:"bytes,1,opt,name=objects,proto3" json:"objects,omitempty"`
+	ValidateOnly  bool   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportRequest) Reset() {
+	*x = ImportRequest{}
+	mi := &file_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportRequest) ProtoMessage() {}
+
+func (x *ImportRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportRequest.ProtoReflect.Descriptor instead.
+func (*ImportRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ImportRequest) GetObjects() []byte {
+	if x != nil {
+		return x.Objects
+	}
+	return nil
+}
+
+func (x *ImportRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type ImportResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names of objects, for operators. Only validate_only fills in replaced.
+	Added    []string `protobuf:"bytes,1,rep,name=added,proto3" json:"added,omitempty"`
+	Replaced []string `protobuf:"bytes,2,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	// The metadata has the objects from this index on.
+	Commit        uint64 `protobuf:"varint,3,opt,name=commit,proto3" json:"commit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportResponse) Reset() {
+	*x = ImportResponse{}
+	mi := &file_cluster_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportResponse) ProtoMessage() {}
+
+func (x *ImportResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportResponse.ProtoReflect.Descriptor instead.
+func (*ImportResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ImportResponse) GetAdded() []string {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *ImportResponse) GetReplaced() []string {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *ImportResponse) GetCommit() uint64 {
+	if x != nil {
+		return x.Commit
+	}
+	return 0
+}
+
+type InviteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ValidateOnly  bool                   `protobuf:"varint,1,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviteRequest) Reset() {
+	*x = InviteRequest{}
+	mi := &file_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviteRequest) ProtoMessage() {}
+
+func (x *InviteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviteRequest.ProtoReflect.Descriptor instead.
+func (*InviteRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *InviteRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+type InviteResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An encoded mqadmin.v1.JoinResult.
+	Result        []byte `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviteResponse) Reset() {
+	*x = InviteResponse{}
+	mi := &file_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviteResponse) ProtoMessage() {}
+
+func (x *InviteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviteResponse.ProtoReflect.Descriptor instead.
+func (*InviteResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *InviteResponse) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 type AdmitResponse struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Cluster      uint64                 `protobuf:"fixed64,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -802,7 +1042,7 @@ type AdmitResponse struct {
 
 func (x *AdmitResponse) Reset() {
 	*x = AdmitResponse{}
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +1054,7 @@ func (x *AdmitResponse) String() string {
 func (*AdmitResponse) ProtoMessage() {}
 
 func (x *AdmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +1067,7 @@ func (x *AdmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitResponse.ProtoReflect.Descriptor instead.
 func (*AdmitResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AdmitResponse) GetCluster() uint64 {
@@ -874,7 +1114,7 @@ type WithdrawRequest struct {
 
 func (x *WithdrawRequest) Reset() {
 	*x = WithdrawRequest{}
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1126,7 @@ func (x *WithdrawRequest) String() string {
 func (*WithdrawRequest) ProtoMessage() {}
 
 func (x *WithdrawRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1139,7 @@ func (x *WithdrawRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawRequest.ProtoReflect.Descriptor instead.
 func (*WithdrawRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WithdrawRequest) GetNode() uint64 {
@@ -917,7 +1157,7 @@ type WithdrawResponse struct {
 
 func (x *WithdrawResponse) Reset() {
 	*x = WithdrawResponse{}
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1169,7 @@ func (x *WithdrawResponse) String() string {
 func (*WithdrawResponse) ProtoMessage() {}
 
 func (x *WithdrawResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1182,7 @@ func (x *WithdrawResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WithdrawResponse.ProtoReflect.Descriptor instead.
 func (*WithdrawResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type LeaveRequest struct {
@@ -958,7 +1198,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1210,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1223,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LeaveRequest) GetKillSessions() bool {
@@ -1022,7 +1262,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1274,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1287,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LeaveResponse) GetPhase() LeavePhase {
@@ -1109,7 +1349,7 @@ type SessionID struct {
 
 func (x *SessionID) Reset() {
 	*x = SessionID{}
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1121,7 +1361,7 @@ func (x *SessionID) String() string {
 func (*SessionID) ProtoMessage() {}
 
 func (x *SessionID) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1134,7 +1374,7 @@ func (x *SessionID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionID.ProtoReflect.Descriptor instead.
 func (*SessionID) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SessionID) GetMountpoint() string {
@@ -1163,7 +1403,7 @@ type AdoptRequest struct {
 
 func (x *AdoptRequest) Reset() {
 	*x = AdoptRequest{}
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1175,7 +1415,7 @@ func (x *AdoptRequest) String() string {
 func (*AdoptRequest) ProtoMessage() {}
 
 func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1188,7 +1428,7 @@ func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
 func (*AdoptRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AdoptRequest) GetSession() *SessionID {
@@ -1214,7 +1454,7 @@ type AdoptResponse struct {
 
 func (x *AdoptResponse) Reset() {
 	*x = AdoptResponse{}
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1466,7 @@ func (x *AdoptResponse) String() string {
 func (*AdoptResponse) ProtoMessage() {}
 
 func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1479,7 @@ func (x *AdoptResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptResponse.ProtoReflect.Descriptor instead.
 func (*AdoptResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AdoptResponse) GetMessages() uint64 {
@@ -1272,15 +1512,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x03(\v2\x1a.mqadmin.cluster.v1.MemberR\amembers\x120\n" +
 	"\x04last\x18\x05 \x01(\v2\x1c.mqadmin.cluster.v1.PositionR\x04last\"\x0f\n" +
 	"\rResumeRequest\"\x10\n" +
-	"\x0eResumeResponse\"\x90\x01\n" +
+	"\x0eResumeResponse\"\xac\x01\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x05 \x01(\rR\x05level\x12\x18\n" +
-	"\arunning\x18\x06 \x01(\bR\arunning\"\x11\n" +
-	"\x0fDescribeRequest\"\x89\x02\n" +
+	"\arunning\x18\x06 \x01(\bR\arunning\x12\x1a\n" +
+	"\bnewcomer\x18\a \x01(\bR\bnewcomer\"\x11\n" +
+	"\x0fDescribeRequest\"\xbe\x02\n" +
 	"\x10DescribeResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +
 	"\n" +
@@ -1290,12 +1531,26 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04self\x18\x04 \x01(\v2\x1a.mqadmin.cluster.v1.MemberR\x04self\x124\n" +
 	"\amembers\x18\x05 \x03(\v2\x1a.mqadmin.cluster.v1.MemberR\amembers\x12\x16\n" +
 	"\x06quorum\x18\x06 \x01(\bR\x06quorum\x12\x18\n" +
-	"\aseeking\x18\a \x01(\bR\aseeking\"\x0f\n" +
+	"\aseeking\x18\a \x01(\bR\aseeking\x12\x18\n" +
+	"\ajoining\x18\b \x01(\bR\ajoining\x12\x19\n" +
+	"\bgiven_up\x18\t \x01(\bR\agivenUp\"\x0f\n" +
 	"\rForgetRequest\"\x10\n" +
-	"\x0eForgetResponse\"g\n" +
+	"\x0eForgetResponse\"\x81\x01\n" +
 	"\fAdmitRequest\x122\n" +
 	"\x06member\x18\x01 \x01(\v2\x1a.mqadmin.cluster.v1.MemberR\x06member\x12#\n" +
-	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"\x9e\x01\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x18\n" +
+	"\acluster\x18\x03 \x01(\x06R\acluster\"S\n" +
+	"\rImportRequest\x12\x1d\n" +
+	"\aobjects\x18\x01 \x01(\fB\x03\x80\x01\x01R\aobjects\x12#\n" +
+	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\"Z\n" +
+	"\x0eImportResponse\x12\x14\n" +
+	"\x05added\x18\x01 \x03(\tR\x05added\x12\x1a\n" +
+	"\breplaced\x18\x02 \x03(\tR\breplaced\x12\x16\n" +
+	"\x06commit\x18\x03 \x01(\x04R\x06commit\"4\n" +
+	"\rInviteRequest\x12#\n" +
+	"\rvalidate_only\x18\x01 \x01(\bR\fvalidateOnly\"(\n" +
+	"\x0eInviteResponse\x12\x16\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x9e\x01\n" +
 	"\rAdmitResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +
 	"\n" +
@@ -1344,10 +1599,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\x12LEAVE_PHASE_CORDON\x10\x01\x12\x15\n" +
 	"\x11LEAVE_PHASE_DRAIN\x10\x02\x12\x17\n" +
 	"\x13LEAVE_PHASE_MIGRATE\x10\x03\x12\x16\n" +
-	"\x12LEAVE_PHASE_REMOVE\x10\x042\xfa\x05\n" +
+	"\x12LEAVE_PHASE_REMOVE\x10\x042\x9c\a\n" +
 	"\x0eClusterService\x12U\n" +
 	"\bDescribe\x12#.mqadmin.cluster.v1.DescribeRequest\x1a$.mqadmin.cluster.v1.DescribeResponse\x12L\n" +
-	"\x05Admit\x12 .mqadmin.cluster.v1.AdmitRequest\x1a!.mqadmin.cluster.v1.AdmitResponse\x12U\n" +
+	"\x05Admit\x12 .mqadmin.cluster.v1.AdmitRequest\x1a!.mqadmin.cluster.v1.AdmitResponse\x12O\n" +
+	"\x06Import\x12!.mqadmin.cluster.v1.ImportRequest\x1a\".mqadmin.cluster.v1.ImportResponse\x12O\n" +
+	"\x06Invite\x12!.mqadmin.cluster.v1.InviteRequest\x1a\".mqadmin.cluster.v1.InviteResponse\x12U\n" +
 	"\bWithdraw\x12#.mqadmin.cluster.v1.WithdrawRequest\x1a$.mqadmin.cluster.v1.WithdrawResponse\x12N\n" +
 	"\x05Leave\x12 .mqadmin.cluster.v1.LeaveRequest\x1a!.mqadmin.cluster.v1.LeaveResponse0\x01\x12L\n" +
 	"\x05Adopt\x12 .mqadmin.cluster.v1.AdoptRequest\x1a!.mqadmin.cluster.v1.AdoptResponse\x12O\n" +
@@ -1369,7 +1626,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_cluster_proto_goTypes = []any{
 	(Standing)(0),             // 0: mqadmin.cluster.v1.Standing
 	(LeavePhase)(0),           // 1: mqadmin.cluster.v1.LeavePhase
@@ -1385,14 +1642,18 @@ var file_cluster_proto_goTypes = []any{
 	(*ForgetRequest)(nil),     // 11: mqadmin.cluster.v1.ForgetRequest
 	(*ForgetResponse)(nil),    // 12: mqadmin.cluster.v1.ForgetResponse
 	(*AdmitRequest)(nil),      // 13: mqadmin.cluster.v1.AdmitRequest
-	(*AdmitResponse)(nil),     // 14: mqadmin.cluster.v1.AdmitResponse
-	(*WithdrawRequest)(nil),   // 15: mqadmin.cluster.v1.WithdrawRequest
-	(*WithdrawResponse)(nil),  // 16: mqadmin.cluster.v1.WithdrawResponse
-	(*LeaveRequest)(nil),      // 17: mqadmin.cluster.v1.LeaveRequest
-	(*LeaveResponse)(nil),     // 18: mqadmin.cluster.v1.LeaveResponse
-	(*SessionID)(nil),         // 19: mqadmin.cluster.v1.SessionID
-	(*AdoptRequest)(nil),      // 20: mqadmin.cluster.v1.AdoptRequest
-	(*AdoptResponse)(nil),     // 21: mqadmin.cluster.v1.AdoptResponse
+	(*ImportRequest)(nil),     // 14: mqadmin.cluster.v1.ImportRequest
+	(*ImportResponse)(nil),    // 15: mqadmin.cluster.v1.ImportResponse
+	(*InviteRequest)(nil),     // 16: mqadmin.cluster.v1.InviteRequest
+	(*InviteResponse)(nil),    // 17: mqadmin.cluster.v1.InviteResponse
+	(*AdmitResponse)(nil),     // 18: mqadmin.cluster.v1.AdmitResponse
+	(*WithdrawRequest)(nil),   // 19: mqadmin.cluster.v1.WithdrawRequest
+	(*WithdrawResponse)(nil),  // 20: mqadmin.cluster.v1.WithdrawResponse
+	(*LeaveRequest)(nil),      // 21: mqadmin.cluster.v1.LeaveRequest
+	(*LeaveResponse)(nil),     // 22: mqadmin.cluster.v1.LeaveResponse
+	(*SessionID)(nil),         // 23: mqadmin.cluster.v1.SessionID
+	(*AdoptRequest)(nil),      // 24: mqadmin.cluster.v1.AdoptRequest
+	(*AdoptResponse)(nil),     // 25: mqadmin.cluster.v1.AdoptResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	3,  // 0: mqadmin.cluster.v1.RecognizeRequest.applied:type_name -> mqadmin.cluster.v1.Position
@@ -1403,27 +1664,31 @@ var file_cluster_proto_depIdxs = []int32{
 	8,  // 5: mqadmin.cluster.v1.DescribeResponse.members:type_name -> mqadmin.cluster.v1.Member
 	8,  // 6: mqadmin.cluster.v1.AdmitRequest.member:type_name -> mqadmin.cluster.v1.Member
 	1,  // 7: mqadmin.cluster.v1.LeaveResponse.phase:type_name -> mqadmin.cluster.v1.LeavePhase
-	19, // 8: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
+	23, // 8: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
 	9,  // 9: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
 	13, // 10: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
-	15, // 11: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
-	17, // 12: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
-	20, // 13: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
-	6,  // 14: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
-	4,  // 15: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
-	2,  // 16: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
-	11, // 17: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
-	10, // 18: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
-	14, // 19: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
-	16, // 20: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
-	18, // 21: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
-	21, // 22: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
-	7,  // 23: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
-	5,  // 24: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
-	18, // 25: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
-	12, // 26: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
-	18, // [18:27] is the sub-list for method output_type
-	9,  // [9:18] is the sub-list for method input_type
+	14, // 11: mqadmin.cluster.v1.ClusterService.Import:input_type -> mqadmin.cluster.v1.ImportRequest
+	16, // 12: mqadmin.cluster.v1.ClusterService.Invite:input_type -> mqadmin.cluster.v1.InviteRequest
+	19, // 13: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
+	21, // 14: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
+	24, // 15: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
+	6,  // 16: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
+	4,  // 17: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
+	2,  // 18: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
+	11, // 19: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
+	10, // 20: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
+	18, // 21: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
+	15, // 22: mqadmin.cluster.v1.ClusterService.Import:output_type -> mqadmin.cluster.v1.ImportResponse
+	17, // 23: mqadmin.cluster.v1.ClusterService.Invite:output_type -> mqadmin.cluster.v1.InviteResponse
+	20, // 24: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
+	22, // 25: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
+	25, // 26: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
+	7,  // 27: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
+	5,  // 28: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
+	22, // 29: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
+	12, // 30: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
+	20, // [20:31] is the sub-list for method output_type
+	9,  // [9:20] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -1440,7 +1705,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ClusterService_Describe_FullMethodName  = "/mqadmin.cluster.v1.ClusterService/Describe"
 	ClusterService_Admit_FullMethodName     = "/mqadmin.cluster.v1.ClusterService/Admit"
+	ClusterService_Import_FullMethodName    = "/mqadmin.cluster.v1.ClusterService/Import"
+	ClusterService_Invite_FullMethodName    = "/mqadmin.cluster.v1.ClusterService/Invite"
 	ClusterService_Withdraw_FullMethodName  = "/mqadmin.cluster.v1.ClusterService/Withdraw"
 	ClusterService_Leave_FullMethodName     = "/mqadmin.cluster.v1.ClusterService/Leave"
 	ClusterService_Adopt_FullMethodName     = "/mqadmin.cluster.v1.ClusterService/Adopt"
@@ -47,6 +49,12 @@ type ClusterServiceClient interface {
 	// ALREADY_EXISTS: a living member has that name. FAILED_PRECONDITION: the
 	// caller cannot be reached at its address. UNAVAILABLE: no quorum.
 	Admit(ctx context.Context, in *AdmitRequest, opts ...grpc.CallOption) (*AdmitResponse, error)
+	// Import stores the objects of a caller that was admitted. With validate_only it
+	// changes nothing, and the caller need not be a member. Since release 0.6.
+	Import(ctx context.Context, in *ImportRequest, opts ...grpc.CallOption) (*ImportResponse, error)
+	// Invite makes the called node, which must be alone, join the cluster of the
+	// caller. Since release 0.6.
+	Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error)
 	// Withdraw reverts the admission of a join that has failed.
 	Withdraw(ctx context.Context, in *WithdrawRequest, opts ...grpc.CallOption) (*WithdrawResponse, error)
 	// Leave takes the called node out of service or out of the cluster, and streams
@@ -92,6 +100,26 @@ func (c *clusterServiceClient) Admit(ctx context.Context, in *AdmitRequest, opts
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AdmitResponse)
 	err := c.cc.Invoke(ctx, ClusterService_Admit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) Import(ctx context.Context, in *ImportRequest, opts ...grpc.CallOption) (*ImportResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ImportResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Import_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InviteResponse)
+	err := c.cc.Invoke(ctx, ClusterService_Invite_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -199,6 +227,12 @@ type ClusterServiceServer interface {
 	// ALREADY_EXISTS: a living member has that name. FAILED_PRECONDITION: the
 	// caller cannot be reached at its address. UNAVAILABLE: no quorum.
 	Admit(context.Context, *AdmitRequest) (*AdmitResponse, error)
+	// Import stores the objects of a caller that was admitted. With validate_only it
+	// changes nothing, and the caller need not be a member. Since release 0.6.
+	Import(context.Context, *ImportRequest) (*ImportResponse, error)
+	// Invite makes the called node, which must be alone, join the cluster of the
+	// caller. Since release 0.6.
+	Invite(context.Context, *InviteRequest) (*InviteResponse, error)
 	// Withdraw reverts the admission of a join that has failed.
 	Withdraw(context.Context, *WithdrawRequest) (*WithdrawResponse, error)
 	// Leave takes the called node out of service or out of the cluster, and streams
@@ -235,6 +269,12 @@ func (UnimplementedClusterServiceServer) Describe(context.Context, *DescribeRequ
 }
 func (UnimplementedClusterServiceServer) Admit(context.Context, *AdmitRequest) (*AdmitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Admit not implemented")
+}
+func (UnimplementedClusterServiceServer) Import(context.Context, *ImportRequest) (*ImportResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Import not implemented")
+}
+func (UnimplementedClusterServiceServer) Invite(context.Context, *InviteRequest) (*InviteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Invite not implemented")
 }
 func (UnimplementedClusterServiceServer) Withdraw(context.Context, *WithdrawRequest) (*WithdrawResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Withdraw not implemented")
@@ -310,6 +350,42 @@ func _ClusterService_Admit_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServiceServer).Admit(ctx, req.(*AdmitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_Import_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ImportRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Import(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Import_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Import(ctx, req.(*ImportRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_Invite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InviteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).Invite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_Invite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).Invite(ctx, req.(*InviteRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -440,6 +516,14 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Admit",
 			Handler:    _ClusterService_Admit_Handler,
+		},
+		{
+			MethodName: "Import",
+			Handler:    _ClusterService_Import_Handler,
+		},
+		{
+			MethodName: "Invite",
+			Handler:    _ClusterService_Invite_Handler,
 		},
 		{
 			MethodName: "Withdraw",

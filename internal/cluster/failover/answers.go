@@ -35,7 +35,7 @@ func (f *Failover) HasCurrentView() bool {
 		return false
 	}
 	st := f.cfg.Meta.Status()
-	return st.IsCurrent() && st.Overlay == 0 && !f.cfg.Meta.HasGivenUpView() && f.Phase().ServesClients()
+	return st.IsCurrent() && st.Overlay == 0 && !f.isBetweenClusters() && f.Phase().ServesClients()
 }
 
 // KnowsAllRegistrations reports whether the metadata of this node has the clients that have connected to other members,
@@ -105,7 +105,7 @@ func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool
 
 // isBetweenClusters reports whether this node was given up or is joining. Its metadata then does not show which of its queues other
 // nodes have fetched from the replica. A job that left such a queue would get a new ticket, and be delivered a second time.
-func (f *Failover) isBetweenClusters() bool { return f.cfg.Meta.HasGivenUpView() || f.isInJoin.Load() }
+func (f *Failover) isBetweenClusters() bool { return !f.cfg.Meta.Stage().IsSettled() }
 
 // isAwaited reports whether the messages of a source can still arrive.
 func (f *Failover) isAwaited(src state.Source) bool {

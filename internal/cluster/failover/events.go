@@ -28,15 +28,8 @@ func (f *Failover) OnTakeover() {
 	f.holdJobs()
 }
 
-// BeginJoin precedes a join. Any member may have dispatched the jobs of this node after it was removed from that cluster.
-func (f *Failover) BeginJoin() (end func()) {
-	f.isInJoin.Store(true)
-	f.holdJobs()
-	return func() {
-		f.isInJoin.Store(false)
-		f.tracker.changes.Wake()
-	}
-}
+// OnJoinBegun is called when a join begins. Any member may have dispatched the jobs of this node after it was removed from that cluster.
+func (f *Failover) OnJoinBegun() { f.holdJobs() }
 
 // OnSettingsChanged is called after a change of Settings.
 func (f *Failover) OnSettingsChanged() { f.tracker.changes.Wake() }

@@ -101,7 +101,6 @@ type Failover struct {
 	generation    atomic.Uint32
 	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
-	isInJoin         atomic.Bool
 	downs            *metrics.Counter
 }
 

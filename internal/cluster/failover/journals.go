@@ -116,7 +116,7 @@ func (f *Failover) surveyMembers(j *journals) phase.Survey {
 	survey := phase.Survey{
 		Contact:      f.describeContact(st),
 		IsPair:       len(st.Voters) == 2,
-		HasNoPartner: len(members) <= 1 || st.Merging || f.cfg.Meta.IsGivenUp(),
+		HasNoPartner: len(members) <= 1 || st.Merging || f.cfg.Meta.Stage().IsGivenUp(),
 	}
 	for _, m := range members {
 		if !f.mayBeRunning(m) || f.HasEnded(m.ID) {

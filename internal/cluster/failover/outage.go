@@ -129,7 +129,7 @@ func (f *Failover) findRole() phase.Role {
 func (f *Failover) IsSurvivor() bool {
 	m := f.cfg.Meta
 	isInNetsplit := len(m.Members()) == 2 && !m.Status().NetsplitSince.IsZero()
-	return isInNetsplit && !m.HasLegacyLevel() && !m.IsGivenUp() && f.Phase() != phase.Aside
+	return isInNetsplit && !m.HasLegacyLevel() && !m.Stage().IsGivenUp() && f.Phase() != phase.Aside
 }
 
 // declareDown changes the metadata. One of two members has no leader, so it changes only its own view.

@@ -71,7 +71,7 @@ func (f *Failover) askHolder(s snapshot) {
 
 // canCollect reports whether every node can be asked that has to be.
 func (f *Failover) canCollect() bool {
-	if f.isBetweenClusters() || f.isJoiningMember() { // it lacks the links to some members
+	if f.isBetweenClusters() { // it lacks the links to some members
 		return false
 	}
 	for _, r := range f.cfg.Meta.Replicas() {
@@ -82,11 +82,6 @@ func (f *Failover) canCollect() bool {
 	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	return r.MayGoAlone || !f.cfg.Meta.IsMember(r.Holder) || f.cfg.Port.IsUp(r.Holder)
-}
-
-func (f *Failover) isJoiningMember() bool {
-	self, ok := f.cfg.Meta.Member(f.cfg.Self)
-	return ok && self.Joining || f.cfg.Meta.Status().Joining
 }
 
 // collectReport deletes the jobs that other nodes have taken, and returns the answer to phase.AskHolder.
@@ -103,7 +98,7 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	hasHolder := f.cfg.Meta.IsMember(r.Holder)
 	asked, err := f.deleteTaken(ctx, segments)
 	switch {
-	case err != nil || f.cfg.Meta.HasGivenUpView():
+	case err != nil || f.cfg.Meta.Stage().HasGivenUpView():
 		return phase.ReportMissing
 	case !hasHolder || slices.Contains(asked, r.Holder):
 		return phase.Reported

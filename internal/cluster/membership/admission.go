@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -19,6 +21,7 @@ import (
 type admission struct {
 	cfg  *Config
 	node *local.Node
+	turn *semaphore.Weighted // held during stage.Admitting, so that nodes which join at once wait for each other
 }
 
 // admitWait is how long a join waits for the next leader.
@@ -28,12 +31,26 @@ const admitWait = 5 * time.Second
 const linkWait = 2 * time.Second
 
 // admit makes a node that has passed checkAdmission a member.
-func (a *admission) admit(ctx context.Context, m *clusterpb.Member, incarnation uint32) (*clusterpb.AdmitResponse, error) {
+func (a *admission) admit(ctx context.Context, req *clusterpb.AdmitRequest, incarnation uint32) (*clusterpb.AdmitResponse, error) {
+	if err := a.turn.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	defer a.turn.Release(1)
+	end, err := a.node.Meta.BeginAdmission()
+	if err != nil {
+		return nil, newBusyError(a.node.Name)
+	}
+	defer end()
+	if checked := message.ClusterID(req.GetCluster()); checked != 0 && checked != a.node.Meta.Cluster() {
+		return nil, newBusyError(a.node.Name)
+	}
+	m := req.GetMember()
 	waiting, stop := context.WithTimeout(ctx, admitWait)
 	defer stop()
 	var info meta.JoinInfo
-	err := changeMembers(waiting, a.node, func() (err error) {
-		info, err = a.node.Meta.AddMember(ctx, state.Member{
+	err = changeMembers(waiting, a.node, func() (err error) {
+		// The stage must last until the outcome is known, even if the caller is gone.
+		info, err = a.node.Meta.AddMember(a.node.Context(), state.Member{
 			ID: message.NodeID(m.GetId()), Name: m.GetName(), Address: m.GetAddress(), Version: m.GetVersion(), Incarnation: incarnation,
 			Level: m.GetLevel(),
 		})

@@ -55,6 +55,8 @@ type Process interface {
 	OnLeft()
 	// Stop ends the process of this node, which keeps its metadata.
 	Stop()
+	// SaveReplaced writes the objects that a join has replaced to a private file, and returns its path. name identifies the join.
+	SaveReplaced(name string, objects *state.View) (path string, err error)
 }
 
 // Listeners accepts MQTT connections.
@@ -129,8 +131,8 @@ type Wills interface {
 
 // Failover keeps jobs and queues safe while nodes stop, fail and return.
 type Failover interface {
-	// BeginJoin stops dispatching the stored jobs until the join has ended, and the members have reported which of them they have dispatched.
-	BeginJoin() (end func())
+	// OnJoinBegun stops dispatching the stored jobs until the join has ended, and the members have reported which of them they have dispatched.
+	OnJoinBegun()
 	// AnnounceClosing tells the members that this node is about to close its connections.
 	AnnounceClosing(ctx context.Context)
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.

@@ -59,7 +59,7 @@ func describeSelf(n *local.Node) *clusterpb.Member {
 func describeMembers(n *local.Node) (list []*clusterpb.Member) {
 	for _, m := range n.Meta.Members() {
 		list = append(list, &clusterpb.Member{
-			Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Running: n.IsRunning(m.ID),
+			Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Running: n.IsRunning(m.ID), Newcomer: m.Joining,
 		})
 	}
 	return list
@@ -71,4 +71,16 @@ func peerMembers(list []*clusterpb.Member) []peer.Member {
 		out[i] = peer.Member{ID: message.NodeID(m.GetId()), Name: m.GetName(), Address: m.GetAddress()}
 	}
 	return out
+}
+
+// describeOwnCluster describes this node and its cluster.
+func describeOwnCluster(n *local.Node, own *Status) *clusterpb.DescribeResponse {
+	before := n.Meta.Stage() // a join may begin or end while the other fields are read
+	id, gen := n.Meta.View().Cluster()
+	resp := &clusterpb.DescribeResponse{
+		Cluster: uint64(id), Generation: gen.Number, GenerationId: gen.Random, Members: describeMembers(n),
+		Self: describeSelf(n), Quorum: n.Meta.Status().Quorum, Seeking: own.IsSeeking(), GivenUp: before.IsGivenUp(),
+	}
+	resp.Joining = before.IsJoining() || n.Meta.Stage().IsJoining()
+	return resp
 }

@@ -28,6 +28,9 @@ func (d *Directory) Show() *pb.ShowClusterResponse {
 		Node: d.node.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number,
 		Parted: d.separation.describeNodes(),
 	}
+	if holder, ok := d.node.Meta.StopHolder(); ok {
+		out.StopReservedBy = new(holder.Name)
+	}
 	for _, m := range sortMembers(d.node.Meta.Members()) {
 		shown := d.showMember(m, slices.Contains(diverged, m.ID))
 		switch {

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -27,71 +29,114 @@ type Joiner struct {
 	links      *Links
 	newDisk    *NewDisk
 	separation *separation
+	// stageAtStart is the stage in which the previous process has left this node.
+	stageAtStart stage.Stage
 }
 
 // undoTimeout limits the undo of a failed join.
 const undoTimeout = time.Minute
 
-// Join makes this node a member of the cluster of the discovery node. The former metadata of this
+// admitTimeout limits the call that adds this node to the members.
+const admitTimeout = 20 * time.Second
+
+// attempt has the arguments of one attempt to join.
+type attempt struct {
+	discovery string
+	isDryRun  bool
+	// mayInvite lets the discovery node join instead, if only that node is alone.
+	mayInvite bool
+	progress  func(step pb.JoinPhase, text string)
+}
+
+// Join makes one attempt to make this node a member of the cluster of the discovery node. The former metadata of this
 // node is kept and, once the node is a member, merged into the cluster's. If an error or the end
 // of ctx comes before that, both sides are restored.
-//
-// The users, ACL rules, API keys, settings and bans of the cluster replace those of this node. dropped names, for operators,
-// those that the cluster does not have.
-func (j *Joiner) Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (dropped []string, err error) {
+func (j *Joiner) Join(ctx context.Context, discovery string, progress func(step pb.JoinPhase, text string)) (*pb.JoinResult, error) {
+	return j.tryJoin(ctx, attempt{discovery: discovery, progress: progress})
+}
+
+// tryJoin returns both a result and an error if this node has become a member, but could not finish the join.
+func (j *Joiner) tryJoin(ctx context.Context, a attempt) (*pb.JoinResult, error) {
+	name, address, err := ParseNode(a.discovery)
+	if err != nil {
+		return nil, err
+	}
 	if err := j.status.beginChange(); err != nil {
 		return nil, err
 	}
 	defer j.status.endChange()
+	if err := j.checkOwnState(a); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, j.cfg.JoinTimeout)
 	defer cancel()
 
-	name, address, err := ParseNode(discovery)
-	if err != nil {
-		return nil, err
-	}
-	if err := j.cfg.checkSessionsRead(); err != nil {
-		return nil, err
-	}
-	progress(pb.JoinPhase_JOIN_PHASE_CONNECT, "connecting to "+address)
+	a.progress(pb.JoinPhase_JOIN_PHASE_CONNECT, "connecting to "+address)
 	conn, remote, err := j.discover(ctx, name, address)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("reached %s of cluster %s", remote.Name, remote.Cluster))
-	if j.hasMoved(remote) { // the handshake has exchanged the new addresses
-		progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("node %s is already a member of this cluster, and was found at its new address %s",
+	a.progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("reached %s of cluster %s", remote.Name, remote.Cluster))
+	if j.hasMoved(remote) && !a.isDryRun { // the handshake has exchanged the new addresses
+		a.progress(pb.JoinPhase_JOIN_PHASE_CHECK, fmt.Sprintf("node %s is already a member of this cluster, and was found at its new address %s",
 			remote.Name, remote.Address))
-		return nil, nil
+		return &pb.JoinResult{}, nil
 	}
-	other, err := j.checkJoin(ctx, conn, remote)
-	if err != nil {
+	client := clusterpb.NewClusterServiceClient(conn)
+	other, move, err := j.checkJoin(ctx, client, remote, a)
+	switch {
+	case err != nil:
+		return nil, err
+	case move == stage.Invite:
+		return j.invite(ctx, client, remote.Name, a)
+	case a.isDryRun:
+		return j.previewJoin(ctx, client, other)
+	}
+
+	if err := j.node.Meta.BeginJoin(); err != nil { // another node has joined this one since the checks
+		return nil, newBusyError(j.node.Name)
+	}
+	defer j.node.Meta.EndJoin()
+	// Each node enters its join before it asks the other one. So of two nodes that join each other, at least one gives way
+	// here, before it has anything to undo.
+	if _, err := describeCluster(ctx, client, remote); err != nil {
 		return nil, err
 	}
-	before := j.status.beginJoin()
-	defer j.status.endJoin()
-	defer j.cfg.Failover.BeginJoin()()
+	return j.changeCluster(ctx, client, other, a)
+}
+
+// checkOwnState fails while this node cannot begin a join.
+func (j *Joiner) checkOwnState(a attempt) error {
+	switch {
+	case j.node.Meta.Stage().IsJoining(): // an earlier join is being undone or merged in the background
+		return newBusyError(j.node.Name)
+	case a.isDryRun && j.status.IsSeeking(): // checkJoin might remove a former member with this node's name
+		return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, j.node.Name+" is still looking for its cluster through cluster.seeds")
+	}
+	return j.cfg.checkSessionsRead()
+}
+
+// changeCluster is the part of a join that follows the checks.
+func (j *Joiner) changeCluster(ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt) (*pb.JoinResult, error) {
+	before := j.node.Meta.Stage()
+	j.cfg.Failover.OnJoinBegun()
 	defer j.cfg.Publishes.PauseForMerge(false)
-	former := j.node.Meta.View()
-	if err := j.becomeMember(ctx, conn, other, progress); err != nil {
+	added, err := j.becomeMember(ctx, client, other, a)
+	if err != nil {
 		return nil, err
 	}
 	// This node is a member now; the join can no longer be undone.
 	j.newDisk.endClaim()
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), j.cfg.JoinTimeout)
+	a.progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
+	ctx, cancel := context.WithTimeout(j.node.Context(), j.cfg.JoinTimeout)
 	defer cancel()
-	progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
-	if err := j.mergeFormerState(ctx); err != nil {
-		j.node.Go(func() { j.finishJoin(before == GivenUp) })
-		return nil, fmt.Errorf("this node has joined the cluster, but could not merge its existing sessions; the merge is retried in the background: %w", err)
+	result := &pb.JoinResult{JoinedNode: j.node.Name, Added: added}
+	err = j.finishJoin(ctx, before, result)
+	if err != nil {
+		j.node.Go(func() { j.retryFinish(before) })
 	}
-	j.cfg.Publishes.PauseForMerge(false)
-	j.awaitFullMember(ctx)
-	if before == GivenUp {
-		err = j.status.resumeService()
-	}
-	return findDropped(former, j.node.Meta.View()), err
+	return result, err
 }
 
 // voteTimeout limits awaitFullMember.
@@ -115,18 +160,17 @@ func (j *Joiner) awaitFullMember(ctx context.Context) {
 	}
 }
 
-// becomeMember replaces the metadata of this node by a replica of the cluster's. After an error it
-// restores both sides.
-func (j *Joiner) becomeMember(ctx context.Context, conn *grpc.ClientConn, other *clusterpb.DescribeResponse, progress func(pb.JoinPhase, string)) (err error) {
+// becomeMember replaces the metadata of this node by a replica of the cluster's, and names the objects that it has added to the
+// cluster. After an error it restores both sides.
+func (j *Joiner) becomeMember(ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse, a attempt) (added []string, err error) {
 	before := j.node.Port.Identity()
 	if err := j.node.Meta.PrepareJoin(ctx); err != nil {
-		if !errors.Is(err, meta.ErrJoining) && j.node.Meta.Status().Joining {
+		if j.node.Meta.Stage().IsCopying() {
 			j.node.Go(j.retryAbort)
 		}
-		return fmt.Errorf("could not save this node's current metadata before the join: %w", err)
+		return nil, fmt.Errorf("could not save this node's current metadata before the join: %w", err)
 	}
 	isAdmitted := false
-	client := clusterpb.NewClusterServiceClient(conn)
 	defer func() {
 		if err == nil {
 			return
@@ -148,19 +192,48 @@ func (j *Joiner) becomeMember(ctx context.Context, conn *grpc.ClientConn, other 
 	j.node.Port.SetIdentity(id)
 	j.node.Port.SetMembers(peerMembers(other.GetMembers()))
 
-	resp, err := client.Admit(ctx, &clusterpb.AdmitRequest{Member: describeSelf(j.node)})
+	// An interrupted command still waits for this answer. Otherwise it could not know whether it has to withdraw.
+	admitting, cancel := context.WithTimeout(j.node.Context(), admitTimeout)
+	defer cancel()
+	resp, err := client.Admit(admitting, &clusterpb.AdmitRequest{Member: describeSelf(j.node), Cluster: other.GetCluster()})
 	if err != nil {
-		return local.FromStatus(other.GetSelf().GetName(), err)
+		return nil, local.FromStatus(other.GetSelf().GetName(), err)
 	}
 	isAdmitted = true
-	progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("the cluster has admitted this node; receiving the cluster's metadata up to index %d",
+	a.progress(pb.JoinPhase_JOIN_PHASE_CATCH_UP, fmt.Sprintf("the cluster has admitted this node; receiving the cluster's metadata up to index %d",
 		resp.GetCommit()))
 	j.cfg.Publishes.PauseForMerge(true)
-	if err := j.node.Meta.CommitJoin(ctx, meta.JoinInfo{Cluster: message.ClusterID(resp.GetCluster()), Commit: resp.GetCommit()}); err != nil {
-		return fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
+	info := meta.JoinInfo{Cluster: message.ClusterID(resp.GetCluster()), Commit: resp.GetCommit()}
+	added, err = j.commitJoin(ctx, client, other.GetSelf().GetName(), info)
+	if err == nil {
+		a.progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
 	}
-	progress(pb.JoinPhase_JOIN_PHASE_PROMOTE, "caught up")
-	return nil
+	return added, err
+}
+
+// commitJoin catches up, offers the objects of this node to the discovery node, and switches to the cluster's metadata. In that
+// order, this node never reads metadata that lacks its users or groups, not even after a crash. Such a view would
+// disconnect clients and discard messages.
+func (j *Joiner) commitJoin(ctx context.Context, client clusterpb.ClusterServiceClient, discovery string, info meta.JoinInfo) ([]string, error) {
+	theirs, err := j.node.Meta.AwaitCaughtUp(ctx, info)
+	if err != nil {
+		return nil, err
+	}
+	offer := j.node.Meta.View().OfferTo(theirs)
+	if plan := theirs.PlanImport(state.ViewOf(offer)); proto.Size(plan) > 0 { // an older discovery node makes no such check
+		if err := theirs.Require(state.FeatureOfProvision(plan)); err != nil {
+			return nil, err
+		}
+	}
+	// An import is not undone, so from here on the join ignores an interruption.
+	ctx, cancel := context.WithTimeout(j.node.Context(), j.cfg.JoinTimeout)
+	defer cancel()
+	resp, err := sendObjects(ctx, client, offer, false)
+	if err != nil && !isUnknownCall(err) { // settleObjects makes up for an unknown call
+		return nil, local.FromStatus(discovery, err)
+	}
+	info.Commit = max(info.Commit, resp.GetCommit())
+	return resp.GetAdded(), j.node.Meta.CommitJoin(ctx, info)
 }
 
 // withdraw asks the cluster to undo the admission of this node.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -13,38 +15,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 )
-
-// CheckJoin makes the checks of Join without joining. It returns the names of the members of the other cluster.
-func (j *Joiner) CheckJoin(ctx context.Context, discovery string) (members []string, err error) {
-	if err := j.status.beginChange(); err != nil {
-		return nil, err
-	}
-	defer j.status.endChange()
-	if j.status.State() == Seeking { // checkJoin might then remove a former member with this node's name
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, j.node.Name+" is still looking for its cluster through cluster.seeds")
-	}
-	ctx, cancel := context.WithTimeout(ctx, j.cfg.JoinTimeout)
-	defer cancel()
-	name, address, err := ParseNode(discovery)
-	if err != nil {
-		return nil, err
-	}
-	if err := j.cfg.checkSessionsRead(); err != nil {
-		return nil, err
-	}
-	conn, remote, err := j.discover(ctx, name, address)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	other, err := j.checkJoin(ctx, conn, remote)
-	for _, m := range other.GetMembers() {
-		members = append(members, m.GetName())
-	}
-	return members, err
-}
 
 // checkSessionsRead refuses a join while sessions on this node's disk are missing from the metadata. The cluster would
 // acknowledge messages without storing them for those sessions.
@@ -74,12 +48,27 @@ func (j *Joiner) discover(ctx context.Context, name, address string) (conn *grpc
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_SELF_JOIN, fmt.Sprintf("%s: %v", name, err))
 	case errors.Is(err, peer.ErrCookie), errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCertificate):
 		err = fmt.Errorf("%s: %w", name, err)
+	case j.isKnownMember(name, address): // a boot script repeats the join while the partner is down
+		err = newAlreadyMemberError(j.node.Name, name)
 	case isNetwork: // err has the address twice
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s cannot be reached at %s: %v", name, address, op.Err))
 	default:
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNREACHABLE, fmt.Sprintf("%s cannot be reached: %v", name, err))
 	}
 	return nil, remote, err
+}
+
+// isKnownMember reports whether the metadata of this node has a member that an operator would write in this way.
+func (j *Joiner) isKnownMember(name, address string) bool {
+	_, port, _ := net.SplitHostPort(address)
+	return j.node.Meta.Stage().IsSettled() && slices.ContainsFunc(j.node.Meta.Members(), func(m *state.Member) bool {
+		hasName := m.Name == name && (port == DefaultPort || strings.HasSuffix(m.Address, ":"+port))
+		return !m.Joining && (hasName || m.Address == address)
+	})
+}
+
+func newAlreadyMemberError(own, other string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER, fmt.Sprintf("%s and %s are already members of the same cluster", own, other))
 }
 
 // hasMoved reports whether a node is a member whose address in the metadata is outdated.
@@ -89,46 +78,80 @@ func (j *Joiner) hasMoved(remote peer.Identity) bool {
 	return ok && m.Address != remote.Address && remote.Cluster == own.Cluster && remote.Generation == own.Generation
 }
 
-// checkJoin makes all checks of a join, on both sides, before anything is changed.
-func (j *Joiner) checkJoin(ctx context.Context, conn *grpc.ClientConn, remote peer.Identity) (*clusterpb.DescribeResponse, error) {
-	client := clusterpb.NewClusterServiceClient(conn)
+// chooseMove returns stage.Join or stage.Invite, or an error that says why neither node can join now.
+func (j *Joiner) chooseMove(other *clusterpb.DescribeResponse, mayInvite bool) (stage.Move, error) {
+	ownSide, ownNewcomers := describeSide(describeOwnCluster(j.node, j.status))
+	otherSide, otherNewcomers := describeSide(other)
+	move := stage.ChooseMove(ownSide, otherSide)
+	switch {
+	case move == stage.Wait:
+		return move, apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING,
+			"the join of "+strings.Join(append(ownNewcomers, otherNewcomers...), ", ")+" has not finished")
+	case move == stage.Refuse, move == stage.Invite && !mayInvite:
+		return move, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("node %s is already in a cluster with other members (%s), "+
+			"and two clusters cannot merge; to move this node, leave the current cluster first: mqadmin cluster leave node=%s -k",
+			j.node.Name, memberNames(j.node.Meta.Members(), j.node.Self), j.node.Name))
+	}
+	return move, nil
+}
+
+// describeSide counts the other members of a node's cluster, and names the newcomers among them.
+func describeSide(d *clusterpb.DescribeResponse) (side stage.Side, newcomers []string) {
+	for _, m := range d.GetMembers() {
+		switch {
+		case d.GetGivenUp() || m.GetId() == d.GetSelf().GetId():
+		case m.GetNewcomer():
+			side.Newcomers++
+			newcomers = append(newcomers, m.GetName())
+		default:
+			side.Partners++
+		}
+	}
+	return side, newcomers
+}
+
+// checkJoin makes all checks of a join, on both sides, before anything is changed. If the move is stage.Invite, the other node
+// makes most of them.
+func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity, a attempt) (*clusterpb.DescribeResponse, stage.Move, error) {
 	other, err := describeCluster(ctx, client, remote)
 	if err != nil {
-		return nil, err
+		return nil, stage.Wait, err
 	}
-	members := j.node.Meta.Members()
 	if err := j.separation.checkGeneration(ctx, client, remote, other); err != nil {
-		return nil, err
+		return nil, stage.Refuse, err
 	}
-	if len(members) > 1 && j.status.State() != GivenUp {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf("node %s is already in a cluster with other members (%s); "+
-			"only a standalone node can run `cluster join`, so leave the current cluster first: mqadmin cluster leave node=%s -k",
-			j.node.Name, memberNames(members, j.node.Self), j.node.Name))
+	move, err := j.chooseMove(other, a.mayInvite)
+	if move != stage.Join {
+		return other, move, err
 	}
 	j.newDisk.noteClaim(other)
 	err = j.checkMembers(ctx, other)
 	if j.status.IsSeeking() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {
 		// An unreachable member with the name of this node is this node before it lost its disk.
 		if _, err := client.Forget(ctx, &clusterpb.ForgetRequest{}); err != nil {
-			return nil, local.FromStatus(remote.Name, err)
+			return nil, move, local.FromStatus(remote.Name, err)
 		}
-		return j.checkJoin(ctx, conn, remote)
+		return j.checkJoin(ctx, client, remote, a)
 	}
 	if err != nil {
-		return nil, err
+		return nil, move, err
 	}
 	// The members may have waited for a leader, which a forced recovery has provided. The cluster refuses a node of the former generation.
 	now, err := describeCluster(ctx, client, remote)
 	if err == nil && now.GetGenerationId() != other.GetGenerationId() {
-		return j.checkJoin(ctx, conn, remote)
+		return j.checkJoin(ctx, client, remote, a)
 	}
-	return other, err
+	return other, move, err
 }
 
+// describeCluster asks a node for its cluster. It fails while that node is joining one.
 func describeCluster(ctx context.Context, client clusterpb.ClusterServiceClient, remote peer.Identity) (*clusterpb.DescribeResponse, error) {
 	other, err := client.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("could not request cluster information from %s: %w", remote.Name, local.FromStatus(remote.Name, err))
+	}
+	if other.GetJoining() {
+		return nil, newBusyError(remote.Name)
 	}
 	return other, nil
 }

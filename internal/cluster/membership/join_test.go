@@ -119,6 +119,7 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 			_, err := calls.Withdraw(ctx, &clusterpb.WithdrawRequest{Node: uint64(b.ID)})
 			return err
 		},
+		"import":     func() error { _, err := calls.Import(ctx, &clusterpb.ImportRequest{}); return err },
 		"read queue": func() error { _, err := transfers.ReadQueue(ctx, &clusterpb.ReadQueueRequest{}); return err },
 		"read replica": func() error {
 			_, err := transfers.ReadQueue(ctx, &clusterpb.ReadQueueRequest{ReplicaOf: 1})
@@ -214,7 +215,11 @@ func TestInterruptedMergeIsFinished(t *testing.T) {
 	a, b := nodetest.Start(t, "a@127.0.0.1", nodetest.Cookie), nodetest.Start(t, "b@127.0.0.1", nodetest.Cookie)
 	r := nodetest.Durable("early")
 	b.Connect(t, r)
-	_, err := b.Membership.Joiner.Join(t.Context(), a.Discovery(), func(pb.JoinPhase, string) { b.Membership.SetJoinTimeout(0) }) // for the merge
+	_, err := b.Membership.Joiner.Join(t.Context(), a.Discovery(), func(step pb.JoinPhase, _ string) {
+		if step == pb.JoinPhase_JOIN_PHASE_MERGE {
+			b.Membership.SetJoinTimeout(0)
+		}
+	})
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("the join ended with %v", err)
 	}

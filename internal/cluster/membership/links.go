@@ -45,7 +45,7 @@ func (l *Links) Refresh() {
 	l.node.Port.SetMembers(out)
 	id := l.node.Port.Identity() // may have a later generation than the metadata, see applyStanding
 	isOutdated := id.Cluster != cluster || id.Generation.Number < gen.Number
-	if cluster != 0 && isOutdated && !l.node.Meta.Status().Joining {
+	if cluster != 0 && isOutdated && !l.node.Meta.Stage().IsCopying() {
 		id.Cluster, id.Generation = cluster, gen
 		l.node.Port.SetIdentity(id)
 	}
@@ -87,7 +87,7 @@ func (l *Links) deferReport(node message.NodeID) bool {
 // IsJoining reports whether this node or the other one is joining the cluster.
 func (l *Links) IsJoining(node message.NodeID) bool {
 	m, ok := l.node.Meta.Member(node)
-	return ok && m.Joining || l.node.Meta.Status().Joining
+	return ok && m.Joining || l.node.Meta.Stage().IsCopying()
 }
 
 // reportAfterJoin reports the state of a link when the join has ended or timed out.

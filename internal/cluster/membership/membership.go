@@ -4,6 +4,7 @@
 package membership
 
 import (
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
@@ -39,7 +40,7 @@ func New(config Config) *Membership {
 	m := &Membership{cfg: cfg}
 	m.Status = &Status{cfg: cfg, node: node}
 	m.Status.isSeeking.Store(cfg.IsSeeking)
-	m.NewDisk = &NewDisk{cfg: cfg, node: node, status: m.Status}
+	m.NewDisk = &NewDisk{cfg: cfg, node: node}
 	m.Links = &Links{
 		cfg: cfg, node: node, newDisk: m.NewDisk,
 		states: map[message.NodeID]LinkState{}, reconnecting: map[message.NodeID]bool{},
@@ -47,8 +48,11 @@ func New(config Config) *Membership {
 	m.separation = &separation{cfg: cfg, node: node, status: m.Status, nodes: newSeparatedNodes()}
 	m.Directory = &Directory{cfg: cfg, node: node, links: m.Links, separation: m.separation}
 
-	m.admission = &admission{cfg: cfg, node: node}
-	m.Joiner = &Joiner{cfg: cfg, node: node, status: m.Status, links: m.Links, newDisk: m.NewDisk, separation: m.separation}
+	m.admission = &admission{cfg: cfg, node: node, turn: semaphore.NewWeighted(1)}
+	m.Joiner = &Joiner{
+		cfg: cfg, node: node, status: m.Status, links: m.Links, newDisk: m.NewDisk, separation: m.separation,
+		stageAtStart: node.Meta.Stage(),
+	}
 	m.Seeker = &Seeker{cfg: cfg, node: node, status: m.Status, joiner: m.Joiner}
 
 	m.departure = &departure{cfg: cfg, node: node, status: m.Status}

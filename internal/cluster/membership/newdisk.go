@@ -19,9 +19,8 @@ import (
 // NewDisk finds out whether this node has lost the data with which it was a member. Such a node knows nothing of its cluster.
 // It learns of it because the members keep dialling its address for its previous id, or when it tries to join.
 type NewDisk struct {
-	cfg    *Config
-	node   *local.Node
-	status *Status
+	cfg  *Config
+	node *local.Node
 
 	claim      atomic.Pointer[claim]
 	isChecking atomic.Bool // askForClaim is running
@@ -56,7 +55,7 @@ func (d *NewDisk) RefusesClients() bool {
 }
 
 func (d *NewDisk) isAlone() bool {
-	return len(d.node.Meta.Members()) == 1 && d.status.State() != Joining
+	return len(d.node.Meta.Members()) == 1 && !d.node.Meta.Stage().IsJoining()
 }
 
 // OnMistaken is called when another node has dialled this one for a member with another id.

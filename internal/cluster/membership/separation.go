@@ -45,7 +45,7 @@ const (
 
 // describeNodes returns the nodes separated from this one's cluster, ordered by name.
 func (s *separation) describeNodes() (out []*pb.PartedNode) {
-	if s.node.Meta.IsGivenUp() {
+	if s.node.Meta.Stage().IsGivenUp() {
 		_, g := s.node.Meta.View().Cluster()
 		p := &pb.PartedNode{Node: s.node.Name, Kind: pb.PartingKind_PARTING_KIND_GIVEN_UP, Generation: g.Number}
 		if successors := s.nodes.listSuccessors(); len(successors) > 0 {
@@ -64,7 +64,7 @@ func (s *separation) describeNodes() (out []*pb.PartedNode) {
 
 // watchNodes asks nodes of other generations for the standing of this node.
 func (s *separation) watchNodes() {
-	if s.node.Meta.IsGivenUp() {
+	if s.node.Meta.Stage().IsGivenUp() {
 		s.refuseClients()
 	}
 	for wait := separatedTick; cadence.Sleep(s.node.Context(), wait); {
@@ -92,7 +92,7 @@ func (s *separation) listCandidates() (out []peer.Member) {
 			out = append(out, peer.Member{ID: id, Name: m.Name, Address: address})
 		}
 	}
-	if s.node.Meta.IsGivenUp() {
+	if s.node.Meta.Stage().IsGivenUp() {
 		out = append(out, s.nodes.listSuccessors()...)
 	}
 	members := s.node.Meta.Members()
@@ -165,7 +165,7 @@ func (s *separation) endService(by peer.Identity, r *clusterpb.RecognizeResponse
 	// The member that has answered comes first, because cluster show recommends a join to the first one.
 	others := slices.DeleteFunc(peerMembers(r.GetMembers()), func(m peer.Member) bool { return m.ID == by.Node })
 	s.nodes.setSuccessors(append([]peer.Member{{ID: by.Node, Name: by.Name, Address: by.Address}}, others...))
-	if s.node.Meta.IsGivenUp() {
+	if s.node.Meta.Stage().IsGivenUp() {
 		return
 	}
 	if err := s.node.Meta.GiveUp(); err != nil {
@@ -228,7 +228,7 @@ func (s *separation) checkGeneration(ctx context.Context, client clusterpb.Clust
 	case message.ClusterID(other.GetCluster()) != cluster:
 		return nil
 	case theirs == own:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_ALREADY_MEMBER, fmt.Sprintf("%s and %s are already members of the same cluster", s.node.Name, remote.Name))
+		return newAlreadyMemberError(s.node.Name, remote.Name)
 	case v.HasFormerGeneration(theirs):
 		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, fmt.Sprintf("a forced recovery removed node %s from this cluster; "+
 			"run the join on that node instead: mqadmin cluster join discovery-node=%s", remote.Name, discoveryName(s.node.Name, s.node.Address)))

@@ -28,11 +28,7 @@ type clusterService struct {
 
 // Describe describes this node and its cluster.
 func (s clusterService) Describe(context.Context, *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {
-	id, gen := s.node.Meta.View().Cluster()
-	return &clusterpb.DescribeResponse{
-		Cluster: uint64(id), Generation: gen.Number, GenerationId: gen.Random, Members: describeMembers(s.node),
-		Self: describeSelf(s.node), Quorum: s.node.Meta.Status().Quorum, Seeking: s.m.Status.IsSeeking(),
-	}, nil
+	return describeOwnCluster(s.node, s.m.Status), nil
 }
 
 // Admit makes the caller a member, or checks whether it could become one.
@@ -44,7 +40,28 @@ func (s clusterService) Admit(ctx context.Context, req *clusterpb.AdmitRequest) 
 	if req.GetValidateOnly() {
 		return &clusterpb.AdmitResponse{}, local.ToStatus(s.m.admission.checkAdmission(ctx, m))
 	}
-	resp, err := s.m.admission.admit(ctx, m, remote.Incarnation)
+	resp, err := s.m.admission.admit(ctx, req, remote.Incarnation)
+	return resp, local.ToStatus(err)
+}
+
+// Import stores the objects of the caller, or tells it what its join would do to them.
+func (s clusterService) Import(ctx context.Context, req *clusterpb.ImportRequest) (*clusterpb.ImportResponse, error) {
+	caller := local.Caller(ctx)
+	if !req.GetValidateOnly() {
+		if err := s.node.Meta.Sync(ctx); err != nil { // this node may not have applied the admission yet
+			return nil, local.ToStatus(err)
+		}
+		if !s.node.Meta.IsMember(caller.Node) {
+			return nil, status.Error(codes.PermissionDenied, "only a node that was admitted can import objects")
+		}
+	}
+	resp, err := s.m.admission.importObjects(ctx, caller, req)
+	return resp, local.ToStatus(err)
+}
+
+// Invite joins the cluster of the caller, or checks whether this node could.
+func (s clusterService) Invite(ctx context.Context, req *clusterpb.InviteRequest) (*clusterpb.InviteResponse, error) {
+	resp, err := s.m.Joiner.acceptInvitation(ctx, local.Caller(ctx), req.GetValidateOnly())
 	return resp, local.ToStatus(err)
 }
 

@@ -10,54 +10,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 )
 
-// State is the state of this node's membership. DESIGN.md has the diagram.
-type State uint8
-
-// The states. A search and a cordon can outlast a join, so a node may meet the condition of several states. It is then in
-// the last of them.
-const (
-	// Serving is a member that accepts clients. A standalone node is the only member of its cluster.
-	Serving State = iota
-	// Cordoned is a member whose listeners are suspended, by an operator or by a leave.
-	Cordoned
-	// Seeking is a node that has no cluster yet, and searches for one through cluster.seeds.
-	Seeking
-	// GivenUp is a node without which its cluster was recovered. It refuses clients until it joins again.
-	GivenUp
-	// Joining is a node whose join has passed its checks and has not ended.
-	Joining
-)
-
-// Status holds the State of this node, and allows one change of the membership at a time.
+// Status allows one change of the membership at a time. It also knows whether this node is cordoned or searches for a cluster,
+// which can be so in any stage.Stage.
 type Status struct {
 	cfg  *Config
 	node *local.Node
 
 	change     sync.Mutex // held from beginChange to endChange
-	isJoining  atomic.Bool
 	isSeeking  atomic.Bool
 	isCordoned atomic.Bool
-}
-
-// State returns the present state.
-func (s *Status) State() State {
-	switch {
-	case s.isJoining.Load():
-		return Joining
-	case s.node.Meta.IsGivenUp():
-		return GivenUp
-	case s.isSeeking.Load():
-		return Seeking
-	case s.isCordoned.Load():
-		return Cordoned
-	}
-	return Serving
 }
 
 // IsSeeking reports whether the search for a cluster has not ended. That is also true during the join that will end it.
 func (s *Status) IsSeeking() bool { return s.isSeeking.Load() }
 
-// IsCordoned reports whether the listeners are suspended, in whatever state.
+// IsCordoned reports whether the listeners are suspended.
 func (s *Status) IsCordoned() bool { return s.isCordoned.Load() }
 
 // beginChange fails while a join, a leave, a removal or a recovery is running on this node. Otherwise the caller has to
@@ -75,16 +42,7 @@ func (s *Status) changeRunningError() error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING, "a join or leave is already in progress on "+s.node.Name+"; wait for it to finish")
 }
 
-// beginJoin enters Joining, and returns the state before it.
-func (s *Status) beginJoin() State {
-	before := s.State()
-	s.isJoining.Store(true)
-	return before
-}
-
-func (s *Status) endJoin() { s.isJoining.Store(false) }
-
-// endSearch leaves Seeking for good, once record has made that durable.
+// endSearch ends the search for good, once record has made that durable.
 func (s *Status) endSearch(record func() error) error {
 	if err := record(); err != nil {
 		return err
@@ -123,7 +81,7 @@ func (s *Status) suspendService() {
 
 // resumeService accepts connections again, after a cancelled or failed leave.
 func (s *Status) resumeService() error {
-	if s.node.Meta.IsGivenUp() {
+	if s.node.Meta.Stage().IsGivenUp() {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_DIVERGED, "a forced recovery removed node "+s.node.Name+" from the "+
 			"cluster, so the node refuses clients until it joins again; see mqadmin cluster show")
 	}

@@ -24,7 +24,7 @@ func TestAbortedJoinRefusesWaitingRequests(t *testing.T) {
 		var inbox atomic.Pointer[chan raft.RPC]
 		inbox.Store(new(make(chan raft.RPC)))
 		tn := cluster(t, 1, func(c *Config) { c.Transport = replaceableInbox{c.Transport.(*raft.InmemTransport), &inbox} })[0]
-		if err := tn.store.PrepareJoin(t.Context()); err != nil {
+		if err := tn.store.beginAndPrepareJoin(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

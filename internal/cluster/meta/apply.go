@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -68,14 +69,14 @@ func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) 
 		}
 		awaited = awaited || isAwaited(c, r)
 		s.clock.observe(c.GetStamp())
-		if c.GetOrigin() != uint64(s.self()) || s.mode.isJoining() {
+		if c.GetOrigin() != uint64(s.self()) || s.Stage().IsCopying() {
 			continue
 		}
 		if o := s.proposer.onApplied(c, r); o != nil {
 			done = append(slices.Grow(done, len(commands)-i), appliedOp{o, r})
 		}
 	}
-	if o, ok := n.state.Origin(s.self()); ok && !s.mode.isJoining() {
+	if o, ok := n.state.Origin(s.self()); ok && !s.Stage().IsCopying() {
 		s.proposer.noteFence(o)
 	}
 	events = n.state.TakeEvents()
@@ -106,7 +107,7 @@ func (s *Store) onSnapshotRestored(n *node, st *state.State) {
 	s.mu.Lock()
 	n.state, s.viewDelta = st, nil
 	var ops []*op
-	if o, ok := st.Origin(s.self()); ok && !s.mode.isJoining() {
+	if o, ok := st.Origin(s.self()); ok && !s.Stage().IsCopying() {
 		ops = s.proposer.removeApplied(o)
 	}
 	var v *state.View
@@ -134,7 +135,6 @@ func (s *Store) publishIndex(n *node, awaited bool) {
 	s.mu.RUnlock()
 	if current {
 		s.indexes.applied.raise(index)
-		s.isRejoining.Store(false)
 	}
 	s.indexes.raftApplied.raise(index)
 	if awaited {
@@ -169,6 +169,7 @@ func (s *Store) readCommittedIfCurrent() {
 		s.log.Warn("could not clear the file that holds the changes made during a netsplit", "error", err)
 	}
 	s.indexes.applied.reset(v.Index())
+	s.advanceStage(stage.ReplaceView)
 	s.updateOwnMember(v)
 }
 

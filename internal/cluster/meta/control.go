@@ -107,7 +107,7 @@ func (s *Store) trySendControl(ctx context.Context, r *metapb.ControlRequest) (*
 	if l := s.leading.Load(); l != nil {
 		return l.handleControl(ctx, r)
 	}
-	if s.readStatus().Joining {
+	if s.Stage().IsCopying() {
 		return nil, ErrJoining
 	}
 	leader := message.NodeID(0)

@@ -76,7 +76,7 @@ func (s *Store) receiveUpdates(stream metapb.Meta_ForwardClient) error {
 		if err != nil {
 			return err
 		}
-		if s.readStatus().Joining {
+		if s.Stage().IsCopying() {
 			continue
 		}
 		if e := m.GetEcho(); e != 0 {
@@ -100,7 +100,7 @@ func (s *Store) receiveUpdates(stream metapb.Meta_ForwardClient) error {
 // longer a member.
 func (s *Store) receiveUpdate(stream metapb.Meta_ForwardClient) (*metapb.FromLeader, error) {
 	m, err := stream.Recv()
-	if status.Code(err) == codes.PermissionDenied && !s.readStatus().Joining {
+	if status.Code(err) == codes.PermissionDenied && !s.Stage().IsCopying() {
 		s.reportRemoved()
 	}
 	return m, err
@@ -111,7 +111,7 @@ func (s *Store) newHello() *metapb.Hello {
 	h := &metapb.Hello{
 		Node: uint64(s.self()), Incarnation: s.proposer.status().incarnation, Address: s.cfg.Address, Version: s.cfg.Version, Silence: s.formerLeaderSilence(),
 	}
-	if !s.readStatus().Joining {
+	if !s.Stage().IsCopying() {
 		cluster, _, _ := s.Membership()
 		h.Cluster = uint64(cluster)
 	}

@@ -42,7 +42,7 @@ func TestGivenUpViewEndsLast(t *testing.T) {
 		var isJoining, wasReported atomic.Bool
 		b.start(func(c *Config) {
 			c.Observer = resetWatcher{c.Observer, func() {
-				if isJoining.Load() && !b.store.IsGivenUp() && b.store.HasGivenUpView() {
+				if isJoining.Load() && !b.store.Stage().IsGivenUp() && b.store.Stage().HasGivenUpView() {
 					wasReported.Store(true)
 				}
 			}}
@@ -52,7 +52,7 @@ func TestGivenUpViewEndsLast(t *testing.T) {
 		}
 		isJoining.Store(true)
 		b.join(t, a)
-		await(t, "the former view has ended", func() bool { return !b.store.HasGivenUpView() })
+		await(t, "the former view has ended", func() bool { return !b.store.Stage().HasGivenUpView() })
 		if !wasReported.Load() {
 			t.Error("the former view ended before the observer had the new one")
 		}

@@ -271,7 +271,7 @@ func (tn *testNode) end() {
 func (tn *testNode) join(t testing.TB, via *testNode) MergeResult {
 	t.Helper()
 	ctx := t.Context()
-	if err := tn.store.PrepareJoin(ctx); err != nil {
+	if err := tn.store.beginAndPrepareJoin(ctx); err != nil {
 		t.Fatal("prepare:", err)
 	}
 	conn, err := tn.dial(ctx, via.id)
@@ -288,6 +288,7 @@ func (tn *testNode) join(t testing.TB, via *testNode) MergeResult {
 	if _, err := tn.store.NodeUp(ctx, tn.id, 0); err != nil {
 		t.Fatal("announce:", err)
 	}
+	defer tn.store.EndJoin()
 	r, err := tn.store.Merge(ctx)
 	if err != nil {
 		t.Fatal("merge:", err)
@@ -357,4 +358,12 @@ func requestAdd(ctx context.Context, conn grpc.ClientConnInterface, m state.Memb
 		return JoinInfo{}, fmt.Errorf("adding this node to the cluster: %w", decodeError(err))
 	}
 	return joinInfo(r), nil
+}
+
+func (s *Store) beginAndPrepareJoin(ctx context.Context) error {
+	if err := s.BeginJoin(); err != nil {
+		return err
+	}
+	defer s.EndJoin() // for an error
+	return s.PrepareJoin(ctx)
 }

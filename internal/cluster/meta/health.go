@@ -68,7 +68,7 @@ func (s *Store) noteHealth() {
 	// Without a quorum, Raft may still be applying its log. With one, the oldest command would be
 	// applied within moments.
 	isReplaying := !hasLeader && applied != s.stall.raftApplied
-	healthy := s.mode.isJoining() || s.node.log.Err() != nil || isReplaying
+	healthy := s.Stage().IsCopying() || s.node.log.Err() != nil || isReplaying
 	if hasLeader {
 		healthy = healthy || oldest == nil || oldest != s.stall.oldest
 	} else {

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
@@ -51,7 +53,7 @@ func (s *Store) resumeJoin() error {
 	if err != nil {
 		return fmt.Errorf("could not read the metadata that this node had before the join: %w", err)
 	}
-	return s.clearGivenUp()
+	return s.removeFile(givenUpFile)
 }
 
 // restorePreJoinDir makes the pre-join directory the valid one again.
@@ -77,17 +79,15 @@ func (s *Store) removeFile(name string) error {
 
 // PrepareJoin stops the cluster of one of this node, sets its directory aside, and starts an empty
 // replica that waits for the leader of another cluster. Reads continue from the old state;
-// proposals wait. Call it before AddMember.
+// proposals wait. Call it after BeginJoin and before AddMember.
 //
-// A node that was given up can join even if it still has other members. Its unanswered commands for
-// the former leader are dropped.
+// A node that was given up drops its unanswered commands for the former leader.
 func (s *Store) PrepareJoin(ctx context.Context) error {
-	st, givenUp := s.readStatus(), s.IsGivenUp()
+	st, now := s.readStatus(), s.Stage()
+	givenUp := now.IsGivenUp()
 	switch {
-	case !givenUp && len(s.Members()) > 1:
-		return ErrOtherMembers
-	case st.Merging:
-		return ErrJoining
+	case now.Next(stage.SetAside) == now:
+		return ErrNotJoining
 	case !givenUp && st.Provisional:
 		return ErrNoQuorum
 	}
@@ -97,7 +97,7 @@ func (s *Store) PrepareJoin(ctx context.Context) error {
 		return ctx.Err()
 	}
 	err := s.runOnLoop(ctx, s.prepareJoin)
-	if err != nil && !s.readStatus().Joining {
+	if err != nil && !s.Stage().IsCopying() {
 		s.proposer.setPaused(false)
 	}
 	return err
@@ -111,13 +111,22 @@ func (s *Store) prepareJoin() error {
 	s.endLeaderSession()
 	s.applyMu.Lock()
 	s.keepView()
+	s.advanceStage(stage.SetAside)
 	s.setMode(joining)
 	s.finishChange()
-	err := s.restartNode(func() error { return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir)) })
-	if err != nil {
+	if err := s.restartNode(s.setDirectoryAside); err != nil {
 		return errors.Join(fmt.Errorf("could not save this node's current metadata before the join: %w", err), s.abortJoin())
 	}
 	return nil
+}
+
+// setDirectoryAside keeps the metadata that the join will merge. A node that was given up before it could merge still has that
+// metadata from its previous join, and its present directory is only a copy of what the cluster had.
+func (s *Store) setDirectoryAside() error {
+	if s.PendingMerge() != nil {
+		return s.cfg.Disk.FS().RemoveAll(s.path(raftDir))
+	}
+	return s.cfg.Disk.FS().Rename(s.path(raftDir), s.path(preJoinDir))
 }
 
 // restartNode stops the Raft instance, changes its directory, and starts it again. It belongs to the
@@ -149,18 +158,26 @@ func (s *Store) restartNode(change func() error) error {
 	return nil
 }
 
-// CommitJoin waits until this node has caught up with the cluster that added it, and switches to
-// its state. Merge follows. If it returns nil, this node is a member, even if ctx has ended.
-func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
-	if !s.readStatus().Joining {
-		return ErrNotJoining
+// AwaitCaughtUp waits until this node has the metadata of the cluster that added it, and returns that metadata.
+func (s *Store) AwaitCaughtUp(ctx context.Context, info JoinInfo) (*state.View, error) {
+	if !s.Stage().IsCopying() {
+		return nil, ErrNotJoining
 	}
 	if err := s.indexes.raftApplied.wait(ctx, s.ctx.Done(), info.Commit); err != nil {
-		return fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
+		return nil, fmt.Errorf("could not catch up with the cluster's metadata: %w", err)
 	}
 	// The leader reaches this node; this node must reach the leader too.
 	if !cadence.Await(ctx, time.Millisecond, func() bool { return s.readStatus().Quorum }) {
-		return fmt.Errorf("could not connect to the cluster's leader: %w", ctx.Err())
+		return nil, fmt.Errorf("could not connect to the cluster's leader: %w", ctx.Err())
+	}
+	return s.committed(), nil
+}
+
+// CommitJoin waits until this node has caught up with the cluster that added it, and switches to
+// its state. Merge follows. If it returns nil, this node is a member, even if ctx has ended.
+func (s *Store) CommitJoin(ctx context.Context, info JoinInfo) error {
+	if _, err := s.AwaitCaughtUp(ctx, info); err != nil {
+		return err
 	}
 	if err := s.runOnLoop(ctx, func() error { return s.commitJoin(info) }); err != nil {
 		return err
@@ -184,20 +201,21 @@ func (s *Store) commitJoin(info JoinInfo) error {
 		return err
 	}
 	o, _ := st.Origin(s.self())
-	s.reincarnate(o, max(st.Level(), state.LevelFirst), s.IsGivenUp()) // the cluster has no sequences of this node
-	if err := s.clearGivenUp(); err != nil {
+	s.reincarnate(o, max(st.Level(), state.LevelFirst), s.Stage().IsGivenUp()) // the cluster has no sequences of this node
+	if err := s.removeFile(givenUpFile); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.preJoinState = s.localState.Copy()
+	s.preJoinState = cmp.Or(s.preJoinState, s.localState.Copy()) // see setDirectoryAside
 	s.mu.Unlock()
-	s.endJoining() // the next session with the leader begins as a member
+	s.endCopying(stage.Commit) // the next session with the leader begins as a member
 	return nil
 }
 
-// endJoining lets this node find its leader again, and propose.
-func (s *Store) endJoining() {
+// endCopying lets this node find its leader again, and propose.
+func (s *Store) endCopying(outcome stage.Event) {
 	s.endLeaderSession()
+	s.advanceStage(outcome)
 	s.setMode(searching)
 	s.proposer.setPaused(false)
 	s.loop.sessionRetryAt = time.Now()
@@ -205,7 +223,7 @@ func (s *Store) endJoining() {
 
 // AbortJoin restores the old cluster of one. The caller has closed the connections to the other cluster.
 func (s *Store) AbortJoin(ctx context.Context) error {
-	if !s.readStatus().Joining {
+	if !s.Stage().IsCopying() {
 		return ErrNotJoining
 	}
 	return s.runOnLoop(ctx, s.abortJoin)
@@ -221,6 +239,9 @@ func (s *Store) abortJoin() error {
 	if err != nil {
 		return err
 	}
-	s.endJoining()
+	s.mu.Lock()
+	s.preJoinState = nil // its directory is the valid one again
+	s.mu.Unlock()
+	s.endCopying(stage.Abort)
 	return nil
 }

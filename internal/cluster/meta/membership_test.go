@@ -31,7 +31,7 @@ func TestJoinMergesAndAbortRestores(t *testing.T) {
 	mustRegister(t, b, durable("both"), Options{})
 	former := b.store.Status().Cluster
 
-	if err := b.store.PrepareJoin(t.Context()); err != nil {
+	if err := b.store.beginAndPrepareJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := b.store.Session(sid("mine")); !ok {
@@ -44,7 +44,7 @@ func TestJoinMergesAndAbortRestores(t *testing.T) {
 	mustRegister(t, b, durable("later"), Options{})
 
 	// A crash during a join restores the old cluster too.
-	if err := b.store.PrepareJoin(t.Context()); err != nil {
+	if err := b.store.beginAndPrepareJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	b.crash()
@@ -65,7 +65,7 @@ func TestJoinMergesAndAbortRestores(t *testing.T) {
 		})
 	}
 	await(t, "b votes", func() bool { return len(a.store.Status().Voters) == 2 })
-	if err := b.store.PrepareJoin(t.Context()); !errors.Is(err, ErrOtherMembers) {
+	if err := b.store.beginAndPrepareJoin(t.Context()); !errors.Is(err, ErrOtherMembers) {
 		t.Errorf("join with other members: %v", err)
 	}
 	mustRegister(t, b, durable("after"), Options{})
@@ -77,7 +77,7 @@ func TestJoinIsCommittedOrNot(t *testing.T) {
 	net := newNetwork(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	a, b := net.node(1).start(), net.node(2).start(func(c *Config) { c.OnIncarnation = func(uint32) { cancel() } })
-	if err := b.store.PrepareJoin(t.Context()); err != nil {
+	if err := b.store.beginAndPrepareJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	info, err := a.store.AddMember(t.Context(), state.Member{ID: 2, Name: "n2", Address: b.address(), Level: state.Level})
@@ -85,7 +85,7 @@ func TestJoinIsCommittedOrNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := b.store.CommitJoin(ctx, info); err != nil || ctx.Err() == nil {
-		t.Errorf("cluster %v, joining %v: %v", b.store.Cluster() == a.store.Cluster(), b.store.readStatus().Joining, err)
+		t.Errorf("cluster %v, joining %v: %v", b.store.Cluster() == a.store.Cluster(), b.store.Stage().IsCopying(), err)
 	}
 	await(t, "b is a member", func() bool { return !b.store.readStatus().Provisional && len(b.store.Members()) == 2 })
 }
@@ -97,7 +97,7 @@ func TestDuringAMerge(t *testing.T) {
 		net := newNetwork(t)
 		a, b := net.node(1).start(), net.node(2).start()
 		stays, ends := mustRegister(t, b, durable("stays"), Options{}), mustRegister(t, b, durable("ends"), Options{})
-		if err := b.store.PrepareJoin(t.Context()); err != nil {
+		if err := b.store.beginAndPrepareJoin(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		info, err := a.store.AddMember(t.Context(), state.Member{ID: 2, Name: "n2", Address: b.address(), Level: state.Level})
@@ -178,7 +178,7 @@ func TestUnfinishedJoinIsTakenBack(t *testing.T) {
 		net := newNetwork(t)
 		a, b, slow := net.node(1).start(), net.node(2).start(), net.node(3).start()
 		begin := func(n *testNode) JoinInfo {
-			if err := n.store.PrepareJoin(t.Context()); err != nil {
+			if err := n.store.beginAndPrepareJoin(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			info, err := a.store.AddMember(t.Context(), state.Member{ID: n.id, Name: fmt.Sprint("n", n.id), Address: n.address(), Level: state.Level})
@@ -245,7 +245,7 @@ func TestJoinNeedsTheLeader(t *testing.T) {
 	b := net.node(2).start(func(c *Config) {
 		c.Dial = func(context.Context, message.NodeID) (grpc.ClientConnInterface, error) { return nil, deaf }
 	})
-	if err := b.store.PrepareJoin(t.Context()); err != nil {
+	if err := b.store.beginAndPrepareJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := b.dial(t.Context(), a.id)
@@ -317,11 +317,11 @@ func TestFailedPrepareJoin(t *testing.T) {
 	n := newNetwork(t).node(1).start(func(c *Config) { c.Disk = failedRename{SystemDisk(), &fails} })
 	mustRegister(t, n, durable("before"), Options{})
 	fails.Store(true)
-	if err := n.store.PrepareJoin(t.Context()); !errors.Is(err, syscall.EIO) {
+	if err := n.store.beginAndPrepareJoin(t.Context()); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
 	mustRegister(t, n, durable("after"), Options{})
-	if _, ok := n.store.Session(sid("before")); !ok || n.store.Status().Joining {
+	if _, ok := n.store.Session(sid("before")); !ok || n.store.Stage().IsCopying() {
 		t.Errorf("session %v, status %+v", ok, n.store.Status())
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -102,7 +103,7 @@ func (s *Store) Merge(ctx context.Context) (MergeResult, error) {
 	s.mu.Lock()
 	s.preJoinState = nil
 	s.mu.Unlock()
-	s.changes.Wake()
+	s.advanceStage(stage.FinishMerge)
 	return out, s.removeFile(joinFile)
 }
 

@@ -30,9 +30,6 @@ const (
 // hasLeader reports whether a leader has confirmed its quorum.
 func (m mode) hasLeader() bool { return m == following || m == admitted }
 
-// isJoining reports whether the committed state is that of another cluster.
-func (m mode) isJoining() bool { return m == joining || m == admitted }
-
 // setMode changes the mode, and counts netsplits.
 func (s *Store) setMode(m mode) {
 	defer s.changes.Wake()

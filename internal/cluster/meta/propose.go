@@ -271,9 +271,13 @@ func (s *Store) ClearRoutes(ctx context.Context, mountpoint string, filters []st
 
 // JoinShared adds a clean session of this node to a shared group. sub.Filter starts with "$share/".
 func (s *Store) JoinShared(ctx context.Context, id message.SessionID, e message.Epoch, sub message.Subscription, o Options) (index uint64, err error) {
-	return s.proposeVolatile(ctx, &metapb.JoinShared{
-		Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), Subscription: state.SubToPB(sub),
-	}, o)
+	err = s.retryAfterMerge(ctx, id, e, func(e message.Epoch) (err error) {
+		index, err = s.proposeVolatile(ctx, &metapb.JoinShared{
+			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: state.EpochToPB(e), Subscription: state.SubToPB(sub),
+		}, o)
+		return err
+	})
+	return index, err
 }
 
 // LeaveShared removes a clean session of this node from a shared group.

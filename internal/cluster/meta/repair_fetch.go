@@ -156,7 +156,7 @@ func (g repairService) findNode(ctx context.Context) (*node, error) {
 		}
 	}
 	n := s.runningNode()
-	if n == nil || s.readStatus().Joining || s.IsGivenUp() {
+	if n == nil || s.Stage().IsCopying() || s.Stage().IsGivenUp() {
 		return nil, status.Error(codes.Unavailable, "the node is changing its cluster")
 	}
 	return n, nil

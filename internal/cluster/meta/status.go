@@ -180,7 +180,7 @@ func (s *Store) readStatus() Status {
 	defer s.mu.RUnlock()
 	st := Status{
 		Quorum: s.mode.hasLeader(), Provisional: s.localState != nil,
-		Joining: s.mode.isJoining(), Merging: s.mode.isJoining() || s.preJoinState != nil,
+		Merging: s.Stage().IsCopying() || s.preJoinState != nil,
 	}
 	if s.mode == isolated {
 		st.NetsplitSince = s.modeSince
@@ -224,8 +224,8 @@ type Status struct {
 	// Provisional: no leader has confirmed the state that is read, which is that of the disk at the start,
 	// or of a netsplit.
 	Provisional bool
-	// Joining: a join is between PrepareJoin and CommitJoin or AbortJoin. Merging: so is its merge.
-	Joining, Merging bool
+	// Merging: the node has set metadata aside for a join, and has neither restored nor merged it.
+	Merging bool
 	// Overlay is the number of commands in the journal.
 	Overlay int
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -70,9 +71,7 @@ type Store struct {
 	released atomic.Uint64              // see ReleaseTombstones
 	leading  atomic.Pointer[leadership] // nil while another member leads
 	links    linkTable
-	givenUp  atomic.Bool // see GiveUp
-	// isRejoining says that this node was given up and has joined again, but still reads its former view.
-	isRejoining atomic.Bool
+	stage    atomic.Uint32 // a stage.Stage; see advanceStage
 	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
 	// if unknown.
 	formerContactAt atomic.Int64
@@ -158,7 +157,7 @@ func (s *Store) open() error {
 	if err := s.resumeJoin(); err != nil {
 		return err
 	}
-	s.givenUp.Store(atomicfile.Exists(s.cfg.Disk.FS(), s.path(givenUpFile)))
+	s.stage.Store(uint32(stage.AtStart(s.preJoinState != nil, atomicfile.Exists(s.cfg.Disk.FS(), s.path(givenUpFile)))))
 	j, commands, err := openJournal(s.cfg.Disk.FS(), filepath.Join(s.cfg.Dir, journalFile))
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
@@ -14,6 +15,20 @@ func (s *Store) HasLegacyLevel() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.activeState().Level() < state.LevelOfPreviousRelease
+}
+
+// Supports reports whether all members support a feature. It is for callers that can do without it.
+func (s *Store) Supports(f feature.Feature) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Supports(f)
+}
+
+// Require returns the refusal for an operator, unless all members support a feature.
+func (s *Store) Require(f feature.Feature) error {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Require(f)
 }
 
 // checkLevel refuses a state with a higher level than this version knows.

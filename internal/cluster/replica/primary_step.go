@@ -33,7 +33,7 @@ func (p *Primary) readView() protocol.PrimaryView {
 		Record: m.record, HasRecord: m.hasRecord, IsCurrent: m.isCurrent, HasPeers: m.members > 1, CanAskHolder: m.canAskHolder,
 		WantsReplica: p.isCopyWanted(), HasLegacyLevel: cfg.Metadata.HasLegacyLevel(),
 		// Of two members, neither has a majority without the other.
-		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.IsGivenUp(),
+		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.Stage().IsGivenUp(),
 		Store:      cfg.Store.Lineage(), NeedsRepair: cfg.Store.NeedsRepair(), IsSealed: p.isSealed.Load(),
 		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g),
 		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: cfg.Port.IsIsolated(),

@@ -86,7 +86,7 @@ type Config struct {
 
 // canAsk reports whether a node may ever answer a call. No member answers a node that it has given up.
 func (c *Config) canAsk(node message.NodeID) bool {
-	return c.Metadata.IsMember(node) && !c.Metadata.IsGivenUp()
+	return c.Metadata.IsMember(node) && !c.Metadata.Stage().IsGivenUp()
 }
 
 // hasCurrentMetadata reports whether a leader has confirmed the metadata of this node.

@@ -205,11 +205,33 @@ func (r *Router) AnnounceAgain() {
 		rt.announced = false
 		c.announceRoute(key, rt, true)
 	}
-	for id, cs := range c.sessions {
+	if !r.cfg.Metadata.Stage().IsMerging() { // RejoinGroups follows when the cluster has the sessions
+		r.announceMembers(r.wg.Go)
+	}
+}
+
+// RejoinGroups returns when the metadata has the clean members of shared groups on this node. After a join, their groups would
+// otherwise seem to have ended for a moment. registered has the epochs that the join has given to the sessions.
+func (r *Router) RejoinGroups(registered map[message.SessionID]message.Epoch) {
+	var joining sync.WaitGroup
+	r.clean.mu.Lock()
+	for id, cs := range r.clean.sessions {
+		if epoch, ok := registered[id]; ok && cs.epoch.Compare(epoch, epoch.Cluster) < 0 {
+			cs.epoch = epoch
+		}
+	}
+	r.announceMembers(joining.Go)
+	r.clean.mu.Unlock()
+	joining.Wait()
+}
+
+// announceMembers passes start one proposal for each shared subscription of a clean session. The caller holds r.clean.mu.
+func (r *Router) announceMembers(start func(func())) {
+	for id, cs := range r.clean.sessions {
 		epoch := cs.epoch
 		for _, sub := range cs.subs.All() {
 			if topic.IsShared(sub.Filter) {
-				r.wg.Go(func() {
+				start(func() {
 					if _, err := r.cfg.Routes.JoinShared(r.ctx, id, epoch, sub, meta.Options{WithoutQuorum: true}); err != nil && r.ctx.Err() == nil {
 						r.cfg.Logger.Warn("a session could not rejoin its shared subscription", "client", id.String(), "filter", sub.Filter, "error", err)
 					}

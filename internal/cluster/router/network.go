@@ -41,7 +41,7 @@ func (r *Router) Locate(t outbox.Target) (node message.NodeID, isReachable bool)
 		}
 		node = s.Owner
 	}
-	return node, (node == r.cfg.Self || r.cfg.Links.IsUp(node)) && !r.cfg.Metadata.HasGivenUpView()
+	return node, (node == r.cfg.Self || r.cfg.Links.IsUp(node)) && !r.cfg.Metadata.Stage().HasGivenUpView()
 }
 
 // HasEnded implements outbox.Network. After a wipe of the metadata, an unknown session may still arrive with the node that has it

@@ -59,7 +59,7 @@ func (r *Router) confirmOffer(o *outbox.Offer) peer.Code {
 // findOwnSession returns nil unless this node may accept an entry for a session.
 func (r *Router) findOwnSession(id message.SessionID, to msgstore.Address) *state.Session {
 	s, ok := r.cfg.Metadata.Session(id)
-	if ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.HasGivenUpView() && r.cfg.Cluster.AcceptsOffers() {
+	if ok && s.Owner == r.cfg.Self && !isLaterSession(s, to) && !r.cfg.Metadata.Stage().HasGivenUpView() && r.cfg.Cluster.AcceptsOffers() {
 		return s
 	}
 	return nil

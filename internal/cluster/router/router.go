@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/serial"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -45,8 +46,8 @@ type Links interface {
 // Metadata has the index and the sessions of the replicated metadata store.
 type Metadata interface {
 	WaitVisible(ctx context.Context, index uint64) error
-	// HasGivenUpView reports whether the metadata is from before a forced recovery that removed this node.
-	HasGivenUpView() bool
+	// Stage returns the membership state of this node.
+	Stage() stage.Stage
 	Cluster() message.ClusterID
 	Member(id message.NodeID) (*state.Member, bool)
 	Session(id message.SessionID) (*state.Session, bool)

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -110,7 +111,7 @@ type fakeMeta struct {
 
 func (f *fakeMeta) Applied() uint64 { f.mu.Lock(); defer f.mu.Unlock(); return f.index }
 
-func (*fakeMeta) HasGivenUpView() bool { return false }
+func (*fakeMeta) Stage() stage.Stage { return stage.Settled }
 
 func (f *fakeMeta) HasCommittedRetainedAt(uint64) bool { return f.settled }
 

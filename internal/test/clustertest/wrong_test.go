@@ -80,15 +80,15 @@ func TestWrongMembership(t *testing.T) {
 	}
 	for _, m := range []mistake{
 		{
-			"join unknown host", admin(single, "cluster", "join", "discovery-node=VerneMQ@"+unknownHost), exitFailed,
+			"join unknown host", admin(single, "cluster", "join", "discovery-node=VerneMQ@"+unknownHost, "--timeout=4s"), exitFailed,
 			[]string{unknownHost, `no such host`, `discovery-node=VerneMQ@192\.168\.100\.124`},
 		},
 		{
-			"join where nothing listens", admin(single, "cluster", "join", "discovery-node=n9@127.0.0.1"+port), exitFailed,
+			"join where nothing listens", admin(single, "cluster", "join", "discovery-node=n9@127.0.0.1"+port, "--timeout=4s"), exitFailed,
 			[]string{`127\.0\.0\.1` + port, `discovery-node=VerneMQ@192\.168\.100\.124`},
 		},
 		{
-			"join what is no cluster port", admin(single, "cluster", "join", "discovery-node=n1@"+pair[0].MQTT), exitFailed,
+			"join what is no cluster port", admin(single, "cluster", "join", "discovery-node=n1@"+pair[0].MQTT, "--timeout=4s"), exitFailed,
 			[]string{regexp.QuoteMeta(pair[0].MQTT), `cluster port`},
 		},
 		{
@@ -103,10 +103,6 @@ func TestWrongMembership(t *testing.T) {
 		{
 			"join itself by address", admin(single, "cluster", "join", "discovery-node=other@"+single.Cluster), exitFailed,
 			[]string{`itself`, `another node|other cluster`},
-		},
-		{
-			"join with other members", admin(pair[0], "cluster", "join", "discovery-node="+single.Discovery()), exitFailed,
-			[]string{`n1@127\.0\.0\.1`, `other members \(n2@127\.0\.0\.1\)`, `cluster leave`},
 		},
 		{
 			"join with a wrong cookie", admin(thief, "cluster", "join", "discovery-node="+pair[0].Discovery()), exitFailed,

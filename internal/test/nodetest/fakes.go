@@ -147,9 +147,10 @@ func (fakeRouter) ReceiveEnvelopes(_ peer.Identity, list []peer.ReceivedEnvelope
 	}
 }
 
-func (fakeRouter) RemoveClean(message.SessionID) {}
-func (fakeRouter) AwaitRetained(context.Context) {}
-func (fakeRouter) AnnounceAgain()                {}
+func (fakeRouter) RemoveClean(message.SessionID)                    {}
+func (fakeRouter) AwaitRetained(context.Context)                    {}
+func (fakeRouter) RejoinGroups(map[message.SessionID]message.Epoch) {}
+func (fakeRouter) AnnounceAgain()                                   {}
 
 type noStandIns struct{ cluster.StandIns }
 
@@ -208,3 +209,5 @@ type process struct{ n *Node }
 
 func (p process) OnLeft() { close(p.n.Left) }
 func (p process) Stop()   { p.n.IsStopped.Store(true) }
+
+func (process) SaveReplaced(name string, _ *state.View) (string, error) { return name, nil }

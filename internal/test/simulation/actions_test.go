@@ -95,7 +95,7 @@ func hasQuorum(n *simulation.Node) bool {
 		return false
 	}
 	st := p.Meta.Status()
-	return st.Quorum && !st.Provisional && !st.Joining && !st.Merging && !p.Meta.IsGivenUp()
+	return st.Quorum && !st.Provisional && !st.Merging && !p.Meta.Stage().IsGivenUp()
 }
 
 // remove runs `cluster leave -k` for n on one of the given nodes, until a member confirms the removal.

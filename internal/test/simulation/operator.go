@@ -51,6 +51,20 @@ func (n *Node) Join(other *Node) error {
 	})
 }
 
+// JoinCluster is `cluster join`, which repeats its attempts. The end of ctx interrupts it.
+func (n *Node) JoinCluster(ctx context.Context, other *Node, onStep func(pb.JoinPhase)) error {
+	p := n.running.Load()
+	if p == nil || p.over() {
+		return ErrDown
+	}
+	req := &pb.JoinClusterRequest{DiscoveryNode: other.Name + "@" + other.port()}
+	_, err := p.b.Parts().Members.Joiner.JoinCluster(ctx, req, func(step pb.JoinPhase, text string) {
+		n.c.History.Add(n.Name, "join to %s: %s", other.Name, text)
+		onStep(step)
+	})
+	return err
+}
+
 // Leave takes the node called name out of the cluster, with its queues; asked of any node.
 func (n *Node) Leave(name string) error {
 	return n.leave(&pb.LeaveClusterRequest{Node: name, KillSessions: true})

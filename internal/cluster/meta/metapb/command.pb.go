@@ -177,6 +177,7 @@ type Command struct {
 	//	*Command_FenceReplica
 	//	*Command_CopySource
 	//	*Command_AddSource
+	//	*Command_ReserveStop
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -603,6 +604,15 @@ func (x *Command) GetAddSource() *AddSource {
 	return nil
 }
 
+func (x *Command) GetReserveStop() *ReserveStop {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ReserveStop); ok {
+			return x.ReserveStop
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -767,6 +777,10 @@ type Command_AddSource struct {
 	AddSource *AddSource `protobuf:"bytes,71,opt,name=add_source,json=addSource,proto3,oneof"` // since level 16
 }
 
+type Command_ReserveStop struct {
+	ReserveStop *ReserveStop `protobuf:"bytes,80,opt,name=reserve_stop,json=reserveStop,proto3,oneof"` // since level 20
+}
+
 func (*Command_Bootstrap) isCommand_Op() {}
 
 func (*Command_PutMember) isCommand_Op() {}
@@ -842,6 +856,8 @@ func (*Command_FenceReplica) isCommand_Op() {}
 func (*Command_CopySource) isCommand_Op() {}
 
 func (*Command_AddSource) isCommand_Op() {}
+
+func (*Command_ReserveStop) isCommand_Op() {}
 
 // User is the name that a client gave, or that it gave none.
 type User struct {
@@ -3035,6 +3051,52 @@ func (x *DropKey) GetScope() string {
 	return ""
 }
 
+// ReserveStop gives the proposing node the right to stop, unless another member has it.
+type ReserveStop struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node returns that right instead.
+	Release       bool `protobuf:"varint,1,opt,name=release,proto3" json:"release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveStop) Reset() {
+	*x = ReserveStop{}
+	mi := &file_command_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveStop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveStop) ProtoMessage() {}
+
+func (x *ReserveStop) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveStop.ProtoReflect.Descriptor instead.
+func (*ReserveStop) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ReserveStop) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
 // RaiseLevel enables the commands of a level, if all members know them.
 type RaiseLevel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3045,7 +3107,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3119,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3132,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3091,7 +3153,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3165,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3178,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -3147,7 +3209,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3221,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3234,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -3212,7 +3274,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3224,7 +3286,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3237,7 +3299,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -3285,7 +3347,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3359,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3372,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -3331,7 +3393,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3343,7 +3405,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3356,7 +3418,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -3392,15 +3454,17 @@ type Provision struct {
 	DropKeys []*DropKey      `protobuf:"bytes,8,rep,name=drop_keys,json=dropKeys,proto3" json:"drop_keys,omitempty"`
 	Settings *ChangeSettings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
 	// Since level 16. Of a dropped group, only the mountpoint, name and filter are read.
-	PutGroups     []*Group `protobuf:"bytes,20,rep,name=put_groups,json=putGroups,proto3" json:"put_groups,omitempty"`
-	DropGroups    []*Group `protobuf:"bytes,21,rep,name=drop_groups,json=dropGroups,proto3" json:"drop_groups,omitempty"`
+	PutGroups  []*Group `protobuf:"bytes,20,rep,name=put_groups,json=putGroups,proto3" json:"put_groups,omitempty"`
+	DropGroups []*Group `protobuf:"bytes,21,rep,name=drop_groups,json=dropGroups,proto3" json:"drop_groups,omitempty"`
+	// Since level 20. If present, the command has no effect unless the cluster has this number of objects.
+	IfObjects     *uint64 `protobuf:"varint,30,opt,name=if_objects,json=ifObjects,proto3,oneof" json:"if_objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Provision) Reset() {
 	*x = Provision{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3476,7 @@ func (x *Provision) String() string {
 func (*Provision) ProtoMessage() {}
 
 func (x *Provision) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3489,7 @@ func (x *Provision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provision.ProtoReflect.Descriptor instead.
 func (*Provision) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Provision) GetIfAccount() *Account {
@@ -3505,6 +3569,13 @@ func (x *Provision) GetDropGroups() []*Group {
 	return nil
 }
 
+func (x *Provision) GetIfObjects() uint64 {
+	if x != nil && x.IfObjects != nil {
+		return *x.IfObjects
+	}
+	return 0
+}
+
 // Group is a declared group. See groupinfo.Declaration for the fields. Times are in milliseconds.
 type Group struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3533,7 +3604,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3616,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3629,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Group) GetMountpoint() string {
@@ -3700,7 +3771,7 @@ type Sink struct {
 
 func (x *Sink) Reset() {
 	*x = Sink{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3783,7 @@ func (x *Sink) String() string {
 func (*Sink) ProtoMessage() {}
 
 func (x *Sink) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3796,7 @@ func (x *Sink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sink.ProtoReflect.Descriptor instead.
 func (*Sink) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Sink) GetType() string {
@@ -3817,7 +3888,7 @@ type PutGroup struct {
 
 func (x *PutGroup) Reset() {
 	*x = PutGroup{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3900,7 @@ func (x *PutGroup) String() string {
 func (*PutGroup) ProtoMessage() {}
 
 func (x *PutGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3913,7 @@ func (x *PutGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
 func (*PutGroup) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PutGroup) GetGroup() *Group {
@@ -3872,7 +3943,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3955,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3968,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Account) GetName() string {
@@ -3935,7 +4006,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4018,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4031,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Rule) GetUser() string {
@@ -3997,7 +4068,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4080,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4093,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -4060,7 +4131,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4143,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4156,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -4133,7 +4204,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4145,7 +4216,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4158,7 +4229,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Setting) GetKey() string {
@@ -4194,7 +4265,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4206,7 +4277,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4219,7 +4290,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Key) GetHash() []byte {
@@ -4318,7 +4389,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4401,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4414,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4547,7 +4618,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4630,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4643,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -4655,7 +4726,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4738,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4680,7 +4751,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -4702,7 +4773,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4785,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4798,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -4764,7 +4835,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4776,7 +4847,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4789,7 +4860,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -4829,7 +4900,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4841,7 +4912,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4854,7 +4925,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56}
+	return file_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -4920,7 +4991,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5003,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5016,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57}
+	return file_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -4986,7 +5057,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4998,7 +5069,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5011,7 +5082,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56, 0}
+	return file_command_proto_rawDescGZIP(), []int{57, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -5034,7 +5105,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fmqadmin.meta\"#\n" +
 	"\x05Batch\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\fR\bcommands\"\x9f\x13\n" +
+	"\bcommands\x18\x01 \x03(\fR\bcommands\"\xdf\x13\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
@@ -5088,7 +5159,8 @@ const file_command_proto_rawDesc = "" +
 	"\vcopy_source\x18? \x01(\v2\x18.mqadmin.meta.CopySourceH\x00R\n" +
 	"copySource\x128\n" +
 	"\n" +
-	"add_source\x18G \x01(\v2\x17.mqadmin.meta.AddSourceH\x00R\taddSourceB\x04\n" +
+	"add_source\x18G \x01(\v2\x17.mqadmin.meta.AddSourceH\x00R\taddSource\x12>\n" +
+	"\freserve_stop\x18P \x01(\v2\x19.mqadmin.meta.ReserveStopH\x00R\vreserveStopB\x04\n" +
 	"\x02op\"0\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -5288,7 +5360,9 @@ const file_command_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\v2\x11.mqadmin.meta.KeyR\x03key\"3\n" +
 	"\aDropKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x14\n" +
-	"\x05scope\x18\x02 \x01(\tR\x05scope\"\"\n" +
+	"\x05scope\x18\x02 \x01(\tR\x05scope\"'\n" +
+	"\vReserveStop\x12\x18\n" +
+	"\arelease\x18\x01 \x01(\bR\arelease\"\"\n" +
 	"\n" +
 	"RaiseLevel\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\"M\n" +
@@ -5310,7 +5384,7 @@ const file_command_proto_rawDesc = "" +
 	"\aDropBan\x12/\n" +
 	"\x06target\x18\x01 \x01(\v2\x17.mqadmin.meta.BanTargetR\x06target\x12\x1d\n" +
 	"\n" +
-	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xb4\x04\n" +
+	"expired_at\x18\x02 \x01(\x03R\texpiredAt\"\xe7\x04\n" +
 	"\tProvision\x124\n" +
 	"\n" +
 	"if_account\x18\x01 \x01(\v2\x15.mqadmin.meta.AccountR\tifAccount\x128\n" +
@@ -5325,7 +5399,10 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"put_groups\x18\x14 \x03(\v2\x13.mqadmin.meta.GroupR\tputGroups\x124\n" +
 	"\vdrop_groups\x18\x15 \x03(\v2\x13.mqadmin.meta.GroupR\n" +
-	"dropGroups\"\xb1\x04\n" +
+	"dropGroups\x12\"\n" +
+	"\n" +
+	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
+	"\v_if_objects\"\xb1\x04\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5493,7 +5570,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -5531,30 +5608,31 @@ var file_command_proto_goTypes = []any{
 	(*TrimTombstones)(nil),    // 33: mqadmin.meta.TrimTombstones
 	(*PutKey)(nil),            // 34: mqadmin.meta.PutKey
 	(*DropKey)(nil),           // 35: mqadmin.meta.DropKey
-	(*RaiseLevel)(nil),        // 36: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),    // 37: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil),   // 38: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),           // 39: mqadmin.meta.Parting
-	(*PutBan)(nil),            // 40: mqadmin.meta.PutBan
-	(*DropBan)(nil),           // 41: mqadmin.meta.DropBan
-	(*Provision)(nil),         // 42: mqadmin.meta.Provision
-	(*Group)(nil),             // 43: mqadmin.meta.Group
-	(*Sink)(nil),              // 44: mqadmin.meta.Sink
-	(*PutGroup)(nil),          // 45: mqadmin.meta.PutGroup
-	(*Account)(nil),           // 46: mqadmin.meta.Account
-	(*Rule)(nil),              // 47: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 48: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 49: mqadmin.meta.Ban
-	(*Setting)(nil),           // 50: mqadmin.meta.Setting
-	(*Key)(nil),               // 51: mqadmin.meta.Key
-	(*Session)(nil),           // 52: mqadmin.meta.Session
-	(*Replica)(nil),           // 53: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 54: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 55: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 56: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 57: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 58: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 59: mqadmin.meta.CopiedQueue.Spool
+	(*ReserveStop)(nil),       // 36: mqadmin.meta.ReserveStop
+	(*RaiseLevel)(nil),        // 37: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),    // 38: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil),   // 39: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),           // 40: mqadmin.meta.Parting
+	(*PutBan)(nil),            // 41: mqadmin.meta.PutBan
+	(*DropBan)(nil),           // 42: mqadmin.meta.DropBan
+	(*Provision)(nil),         // 43: mqadmin.meta.Provision
+	(*Group)(nil),             // 44: mqadmin.meta.Group
+	(*Sink)(nil),              // 45: mqadmin.meta.Sink
+	(*PutGroup)(nil),          // 46: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 47: mqadmin.meta.Account
+	(*Rule)(nil),              // 48: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 49: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 50: mqadmin.meta.Ban
+	(*Setting)(nil),           // 51: mqadmin.meta.Setting
+	(*Key)(nil),               // 52: mqadmin.meta.Key
+	(*Session)(nil),           // 53: mqadmin.meta.Session
+	(*Replica)(nil),           // 54: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 55: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 56: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 57: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 58: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 59: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 60: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -5580,76 +5658,77 @@ var file_command_proto_depIdxs = []int32{
 	33, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
 	34, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
 	35, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	36, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	37, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	37, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	38, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
 	27, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	38, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	40, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	41, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	39, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	41, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	42, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
 	31, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	42, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	45, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	43, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	46, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
 	29, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	54, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	56, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	55, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	58, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	55, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	57, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	56, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	59, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
 	25, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
-	4,  // 38: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
-	7,  // 39: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
-	7,  // 40: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
-	3,  // 41: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	30, // 42: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
-	4,  // 43: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 44: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 45: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 46: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 47: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
-	4,  // 48: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 49: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
-	6,  // 50: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 51: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 52: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 53: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 54: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 55: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	52, // 56: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 57: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	30, // 58: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	51, // 59: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	50, // 60: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 61: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	49, // 62: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	48, // 63: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	46, // 64: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	46, // 65: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	47, // 66: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	49, // 67: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	48, // 68: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	51, // 69: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	35, // 70: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	37, // 71: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	43, // 72: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	43, // 73: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	44, // 74: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
-	43, // 75: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	43, // 76: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	48, // 77: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 78: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 79: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 80: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 81: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	57, // 82: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 83: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	53, // 84: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	59, // 85: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 86: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	57, // 87: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	36, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
+	4,  // 39: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
+	7,  // 40: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
+	7,  // 41: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
+	3,  // 42: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
+	30, // 43: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	4,  // 44: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 45: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 46: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 47: mqadmin.meta.Subscribe.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 48: mqadmin.meta.Subscribe.subscriptions:type_name -> mqadmin.meta.Subscription
+	4,  // 49: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 50: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
+	6,  // 51: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
+	5,  // 52: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 53: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 54: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 55: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 56: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	53, // 57: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 58: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	30, // 59: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	52, // 60: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	51, // 61: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 62: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	50, // 63: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	49, // 64: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	47, // 65: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	47, // 66: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	48, // 67: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	50, // 68: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	49, // 69: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	52, // 70: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	35, // 71: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	38, // 72: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	44, // 73: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	44, // 74: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	45, // 75: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
+	44, // 76: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	44, // 77: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	49, // 78: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 79: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 80: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 81: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 82: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	58, // 83: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 84: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	54, // 85: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	60, // 86: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 87: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	58, // 88: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5696,15 +5775,17 @@ func file_command_proto_init() {
 		(*Command_FenceReplica)(nil),
 		(*Command_CopySource)(nil),
 		(*Command_AddSource)(nil),
+		(*Command_ReserveStop)(nil),
 	}
-	file_command_proto_msgTypes[45].OneofWrappers = []any{}
+	file_command_proto_msgTypes[42].OneofWrappers = []any{}
+	file_command_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   59,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

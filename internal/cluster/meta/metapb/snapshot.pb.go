@@ -56,7 +56,9 @@ type SnapshotHeader struct {
 	// The level at which the cluster was created; 0 if that was below 15.
 	FirstLevel uint32 `protobuf:"varint,21,opt,name=first_level,json=firstLevel,proto3" json:"first_level,omitempty"`
 	// At the level of restores: the SHA-256 of the file that the last restore loaded completely.
-	RestoredFile  []byte `protobuf:"bytes,90,opt,name=restored_file,json=restoredFile,proto3" json:"restored_file,omitempty"`
+	RestoredFile []byte `protobuf:"bytes,90,opt,name=restored_file,json=restoredFile,proto3" json:"restored_file,omitempty"`
+	// Since level 20: the member that has reserved the right to stop, or 0.
+	StopHolder    uint64 `protobuf:"fixed64,30,opt,name=stop_holder,json=stopHolder,proto3" json:"stop_holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -243,6 +245,13 @@ func (x *SnapshotHeader) GetRestoredFile() []byte {
 		return x.RestoredFile
 	}
 	return nil
+}
+
+func (x *SnapshotHeader) GetStopHolder() uint64 {
+	if x != nil {
+		return x.StopHolder
+	}
+	return 0
 }
 
 // SnapshotRecord is one value of the state. Durable routes and durable shared
@@ -1213,7 +1222,7 @@ var File_snapshot_proto protoreflect.FileDescriptor
 
 const file_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\x80\x05\n" +
+	"\x0esnapshot.proto\x12\fmqadmin.meta\x1a\rcommand.proto\"\xa1\x05\n" +
 	"\x0eSnapshotHeader\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x1e\n" +
@@ -1242,7 +1251,9 @@ const file_snapshot_proto_rawDesc = "" +
 	"\arestore\x18\x14 \x01(\x06R\arestore\x12\x1f\n" +
 	"\vfirst_level\x18\x15 \x01(\rR\n" +
 	"firstLevel\x12#\n" +
-	"\rrestored_file\x18Z \x01(\fR\frestoredFile\"\xdb\a\n" +
+	"\rrestored_file\x18Z \x01(\fR\frestoredFile\x12\x1f\n" +
+	"\vstop_holder\x18\x1e \x01(\x06R\n" +
+	"stopHolder\"\xdb\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x06member\x18\x01 \x01(\v2\x14.mqadmin.meta.MemberH\x00R\x06member\x121\n" +
 	"\asession\x18\x02 \x01(\v2\x15.mqadmin.meta.SessionH\x00R\asession\x12F\n" +

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -78,16 +79,16 @@ func (s *State) provisionGroups(c *metapb.Command) {
 
 func hasGroups(p *metapb.Provision) bool { return len(p.GetPutGroups())+len(p.GetDropGroups()) > 0 }
 
-// LevelOfGroup returns the level that a declaration belongs to. An older node would store it without its sink, or without the
+// FeatureOfGroup returns the newest feature that a declaration uses. An older node would store it without its sink, or without the
 // settings for retries.
-func LevelOfGroup(g *metapb.Group) uint32 {
+func FeatureOfGroup(g *metapb.Group) feature.Feature {
 	if g.GetSink() != nil {
-		return LevelSinks
+		return feature.Sinks
 	}
 	if g.GetRetryDelay() != 0 || g.GetMaxRetryDelay() != 0 || g.GetRetriesRejected() || g.GetBuriesUnconfirmed() {
-		return LevelRetries
+		return feature.Retries
 	}
-	return LevelSeals
+	return feature.DeclaredGroups
 }
 
 // writeDeclarations writes the declared groups to a snapshot.

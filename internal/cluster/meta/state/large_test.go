@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -40,7 +41,7 @@ type metadata struct {
 	of *state.Machine
 }
 
-func (metadata) HasGivenUpView() bool { return false }
+func (metadata) Stage() stage.Stage { return stage.Settled }
 func (m metadata) Session(id message.SessionID) (*state.Session, bool) {
 	return m.of.View().Session(id)
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 )
 
@@ -58,15 +59,17 @@ func LevelOf(c *metapb.Command) uint32 {
 	case *metapb.Command_DropWill:
 		return LevelWills
 	case *metapb.Command_Provision:
-		return LevelOfProvision(c.GetProvision())
+		return LevelOfFeature(FeatureOfProvision(c.GetProvision()))
 	case *metapb.Command_ChangeSettings:
-		return levelOfSettings(c.GetChangeSettings())
+		return LevelOfFeature(featureOfSettings(c.GetChangeSettings()))
 	case *metapb.Command_PutGroup:
-		return max(LevelOfGroup(c.GetPutGroup().GetGroup()), LevelOfGroup(c.GetPutGroup().GetFormer()))
+		return LevelOfFeature(findNewest(FeatureOfGroup(c.GetPutGroup().GetGroup()), FeatureOfGroup(c.GetPutGroup().GetFormer())))
 	case *metapb.Command_PutKey:
 		if c.GetPutKey().GetKey().GetName() != "" {
 			return LevelAccounts
 		}
+	case *metapb.Command_ReserveStop:
+		return LevelV06
 	case *metapb.Command_SetRestore:
 		return LevelRestores
 	case *metapb.Command_PutReplica, *metapb.Command_DropReplica, *metapb.Command_CopySource:
@@ -86,18 +89,18 @@ func LevelOf(c *metapb.Command) uint32 {
 	return LevelFirst
 }
 
-// levelOfSettings returns the level of a change of settings. An older node would store a limit on access without applying it.
-func levelOfSettings(c *metapb.ChangeSettings) uint32 {
-	level := LevelFirst
+// featureOfSettings returns the newest feature in a change of settings. An older node would store a limit on access without applying it.
+func featureOfSettings(c *metapb.ChangeSettings) feature.Feature {
+	f := feature.Settings
 	for _, s := range c.GetSet() {
 		switch s.GetKey() {
 		case "client_id_pattern":
-			level = max(level, LevelFineLimits)
+			f = findNewest(f, feature.FineLimits)
 		case "reserve_sessions":
-			level = max(level, LevelSeals)
+			f = findNewest(f, feature.AccessLimits)
 		}
 	}
-	return level
+	return f
 }
 
 // raiseLevel raises the level of the cluster if all members know the new one.

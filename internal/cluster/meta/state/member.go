@@ -78,6 +78,9 @@ func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
 	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
 	s.members.Delete(id)
 	s.dropHolder(id)
+	if s.stopHolder == id {
+		s.stopHolder = 0
+	}
 	s.emit(MemberChanged{Old: old})
 	return Result{}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 )
@@ -20,25 +21,31 @@ type AccountsChanged struct {
 // Accounts returns the users and ACL rules.
 func (v *View) Accounts() *account.Table { return v.accounts }
 
-// LevelOfProvision returns the level that p belongs to. An older node would store deny rules and client id patterns
+// FeatureOfProvision returns the newest feature that p uses. An older node would store deny rules and client id patterns
 // without applying them.
-func LevelOfProvision(p *metapb.Provision) uint32 {
-	level := max(LevelAccounts, levelOfSettings(p.GetSettings()))
-	if hasGroups(p) || slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
-		level = max(level, LevelSeals)
+func FeatureOfProvision(p *metapb.Provision) feature.Feature {
+	f := findNewest(feature.Accounts, featureOfSettings(p.GetSettings()))
+	if hasGroups(p) {
+		f = findNewest(f, feature.DeclaredGroups)
+	}
+	if slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
+		f = findNewest(f, feature.AccessLimits)
 	}
 	for _, g := range p.GetPutGroups() {
-		level = max(level, LevelOfGroup(g))
+		f = findNewest(f, FeatureOfGroup(g))
 	}
 	for _, r := range p.GetRules() {
 		switch a := ruleFromPB(r).Access; {
 		case a.DeniesOneWay():
-			level = max(level, LevelFineLimits)
+			f = findNewest(f, feature.FineLimits)
 		case a == account.Deny:
-			level = max(level, LevelSeals)
+			f = findNewest(f, feature.AccessLimits)
 		}
 	}
-	return level
+	if p.IfObjects != nil {
+		f = findNewest(f, feature.ConditionalImports)
+	}
+	return f
 }
 
 // provision applies all changes of the command, or none if its condition does not hold. The result has one
@@ -48,6 +55,15 @@ func (s *State) provision(c *metapb.Command) Result {
 	if u := p.GetIfAccount(); u != nil && s.accounts.Hash(u.GetName()) != u.GetHash() {
 		return Result{Err: ErrUserChanged}
 	}
+	if p.IfObjects != nil && p.GetIfObjects() != s.CountObjects() {
+		return Result{Err: ErrObjectsChanged}
+	}
+	s.storeObjects(c, p)
+	return Result{Existed: []bool{true}}
+}
+
+// storeObjects applies p, which is the operation of c, without checking its conditions.
+func (s *State) storeObjects(c *metapb.Command, p *metapb.Provision) {
 	s.changeAccounts(p)
 	for _, b := range p.GetDropBans() {
 		s.dropBan(&metapb.DropBan{Target: b})
@@ -63,7 +79,6 @@ func (s *State) provision(c *metapb.Command) Result {
 	}
 	s.changeSettings(p.GetSettings())
 	s.provisionGroups(c)
-	return Result{Existed: []bool{true}}
 }
 
 // changeAccounts replaces the table of users and rules, which observers and other states may share.

@@ -61,6 +61,7 @@ func OpenSnapshot(r io.Reader, payloads message.PayloadStore) (*SnapshotReader, 
 	s.restore = h.GetRestore()
 	s.restoredFile = h.GetRestoredFile()
 	s.firstLevel = h.GetFirstLevel()
+	s.stopHolder = message.NodeID(h.GetStopHolder())
 	out.loader = &loader{State: s}
 	return out, nil
 }

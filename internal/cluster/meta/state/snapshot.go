@@ -82,7 +82,7 @@ func (v *View) snapshotHeader() *metapb.SnapshotHeader {
 	return &metapb.SnapshotHeader{
 		Index: v.index, Cluster: uint64(v.cluster), Generation: v.generation.Number, GenerationId: v.generation.Random,
 		Stamp: v.stamp, Level: v.level, Ended: true, Partings: v.generationEnds, Restore: v.restore, RestoredFile: v.restoredFile,
-		FirstLevel: v.firstLevel,
+		FirstLevel: v.firstLevel, StopHolder: uint64(v.stopHolder),
 	}
 }
 

@@ -237,6 +237,8 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		return s.provision(c), nil
 	case *metapb.Command_PutGroup:
 		return s.putGroup(c, op.PutGroup), nil
+	case *metapb.Command_ReserveStop:
+		s.reserveStop(c)
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
 	case *metapb.Command_PutReplica:

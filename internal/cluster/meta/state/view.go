@@ -28,6 +28,8 @@ type View struct {
 	restore uint64
 	// restoredFile is the SHA-256 of the file that the last restore loaded completely. Its bytes are never changed.
 	restoredFile []byte
+	// stopHolder is the member that has reserved the right to stop, or 0.
+	stopHolder message.NodeID
 
 	members  sorted.Map[message.NodeID, *Member]
 	sessions sorted.Map[string, *Session] // SessionID.Key

@@ -1,0 +1,25 @@
+// Package feature names the things that a cluster can use only when all its members support them. It lets every layer ask for a
+// feature without knowing the metadata, whose state.LevelOfFeature has the level of each.
+package feature
+
+// Feature completes the sentence "an older version does not support …".
+type Feature string
+
+// The features of releases up to 0.5.
+const (
+	Settings       Feature = "cluster-wide settings"
+	Accounts       Feature = "users and ACL rules in the cluster"
+	AccessLimits   Feature = "deny rules, client id patterns and reserve_sessions"
+	DeclaredGroups Feature = "declared groups"
+	Retries        Feature = "retry_delay, max_retry_delay, on_reject=retry and unconfirmed=dead"
+	Delays         Feature = "delayed messages"
+	JobCommands    Feature = "this command for jobs"
+	FineLimits     Feature = "client_id_pattern, and rules with deny-read or deny-write"
+	Sinks          Feature = "sinks"
+)
+
+// The features of release 0.6.
+const (
+	StopReservations   Feature = "--reserve"
+	ConditionalImports Feature = "the import of a joining node's objects"
+)
