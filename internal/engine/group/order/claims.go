@@ -109,8 +109,8 @@ func (c *claim) findClaimant(node message.NodeID) int {
 // RecordArrival records that this node has taken a job for one of its members. If the job has gone to the partition instead,
 // RecordDeparture has to follow.
 func (x *Index[S]) RecordArrival(topic uint64, job Job, d Dispatch) {
-	if x.WouldOvertake(topic, job, d) { // otherwise the dispatcher would move its whole backlog to this node
-		x.report(topic, d, timeDiverted)
+	if x.WouldOvertake(topic, job, d) {
+		x.divert(topic, d)
 	}
 	c := x.openClaim(topic, job)
 	if at := c.findClaimant(d.From); at >= 0 {
@@ -120,6 +120,17 @@ func (x *Index[S]) RecordArrival(topic uint64, job Job, d Dispatch) {
 	}
 	c.latest = d
 	x.enter(topic, c, inFlight)
+}
+
+// divert keeps jobs from following the dispatched ones, here and on the dispatcher. The dispatcher would otherwise move its whole backlog
+// to this node, and two nodes that disagree about the topic's member would pass the job back and forth.
+func (x *Index[S]) divert(topic uint64, d Dispatch) {
+	x.report(topic, d, timeDiverted)
+	for _, c := range x.listClaims(topic) {
+		if c.state == dispatched {
+			x.enter(topic, c, diverted)
+		}
+	}
 }
 
 // RecordDeparture records that a job has left the queue of a member on this node, whether it is finished or not.

@@ -398,7 +398,7 @@ var (
 func TestSearchFindsNoFault(t *testing.T) {
 	models := []model{
 		{nodes: 2, jobs: threeJobs, budget: budget{moves: 1, disconnects: 1, stalls: 1}},
-		{nodes: 2, jobs: mixedJobs, budget: budget{moves: 1, disconnects: 1}},
+		{nodes: 2, jobs: mixedJobs, budget: budget{moves: 1, disconnects: 2}},
 		{nodes: 3, jobs: twoJobs, budget: budget{moves: 2, disconnects: 1}},
 		{nodes: 2, jobs: twoJobs, budget: budget{moves: 1, disconnects: 1, recalls: 1, losses: 1}},
 		{nodes: 2, jobs: mixedJobs, hasRetries: true, budget: budget{moves: 1, failures: 2}},
@@ -408,7 +408,7 @@ func TestSearchFindsNoFault(t *testing.T) {
 		models = []model{
 			{nodes: 3, jobs: twoJobs, budget: budget{moves: 2, disconnects: 2}},
 			{nodes: 3, jobs: threeJobs, budget: budget{moves: 2, disconnects: 1}},
-			{nodes: 2, jobs: mixedJobs, budget: budget{moves: 1, disconnects: 2}},
+			{nodes: 2, jobs: mixedJobs, budget: budget{moves: 2, disconnects: 2}},
 			{nodes: 3, jobs: mixedJobs, hasRetries: true, budget: budget{moves: 2, failures: 2}},
 		}
 	}
