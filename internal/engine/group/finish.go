@@ -10,7 +10,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -32,7 +31,7 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 		a.completed, a.lastAck = a.completed+1, tx.Now()
 	}
 	if isConfirmed && isKnown {
-		a.RecordCompletion(dispatched, tx.Time(), ticket.Time(end.Work.Microseconds()))
+		a.RecordCompletion(dispatched, describeCompletion(tx, job, end.Timing))
 	}
 	m.settle(tx, id, !isConfirmed || a.declared != nil) // the counters of a declared group have to survive a crash
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // account is the state of a member on this node. Guarded by the transaction lock.
@@ -26,6 +27,8 @@ type account struct {
 	isDue      bool
 	place      queue.Place
 	builtIn    builtIn
+	// lastWindow is the window at the last call of issueCredit.
+	lastWindow int
 
 	declared  *groupinfo.Declaration // as of the last review; may be nil
 	completed uint64
@@ -85,9 +88,31 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 	}
 	limits := a.limitsOf(c)
 	limits.IsStalled = limits.IsStalled || m.findPartition(a.key).hasNoRoomForDead()
+	a.Review(tx.Time(), func() ticket.Time { return toTicketTime(m.cfg.Queues.MeasureUnanswered(a.id)) })
+	window := a.Window(limits)
+	if window > a.lastWindow && c.Waiting > 0 {
+		m.cfg.Queues.WidenWindow(tx, a.id, a.key.Name, a.key.Filter, uint16(window))
+	}
+	a.lastWindow = window
 	a.Divide(limits, tx.Time(), func(node message.NodeID, credit dispatch.Credit) {
 		m.sendCredit(tx, node, a, credit)
 	})
+}
+
+func toTicketTime(d time.Duration) ticket.Time { return ticket.Time(d.Microseconds()) }
+
+func describeCompletion(tx *txn.Tx, job *msgstore.Stored, t queue.JobTiming) dispatch.Completion {
+	return dispatch.Completion{
+		At: tx.Time(), DiskWait: toTicketTime(t.DiskWait), TurnWait: toTicketTime(t.TurnWait), RoundTrip: toTicketTime(t.RoundTrip),
+		IsBound: job.Entry.QoS == 2,
+	}
+}
+
+// isFresh reports whether a job was dispatched as soon as it was accepted. Both times come from the dispatcher. If its wall clock
+// has been set, they differ, and the job counts as one from a backlog.
+func isFresh(job *msgstore.Job) bool {
+	waited := time.Duration(job.DispatchID.Time-job.Since) * time.Microsecond
+	return waited.Abs() < time.Millisecond
 }
 
 // EnqueueJob puts a job that a node has dispatched into the queue of a member on this node. The errors are those of queue.Manager.Enqueue.
@@ -98,10 +123,11 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	dispatched.Topic, d.MustReturn = arrival.topic, arrival.wouldOvertake()
 	isOverloaded := a.builtIn.isOverloaded(a.Bytes())
 	a.builtIn.recordSize(dispatched.Bytes)
+	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
+	dispatched.IsFresh, dispatched.IsAlone = isFresh(&d.Job), a.Window(limits) == 1
 	isNew := a.Open(d.Job.DispatchID, dispatched)
 	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil && a.declared.HasRetries()
-	// Partitions may use the same free place at once. The queue then holds the surplus back.
-	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
+	// The queue holds back a job in the standby place, and the surplus of partitions that have used the same free place at once.
 	isSurplus := a.Len() > a.Window(limits)
 	d.Job.Window = 0
 	if limits.Fixed > 0 || isSurplus {

@@ -8,7 +8,7 @@ import (
 )
 
 // Several partitions may use the same free place of a member at once. The surplus waits unsent in the member's queue, and so gives each
-// partition its turn. It must not wait behind a slow job while another member is idle.
+// partition its turn. So does the job in a standby place. Neither may wait behind a slow job while another member is idle.
 
 // surplus has the slow members on this node that may have such jobs.
 type surplus struct {

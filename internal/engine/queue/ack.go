@@ -78,9 +78,9 @@ func (e *entry) recordAnswer(code packet.Reason) {
 		took = time.Since(e.sentAt.Time())
 	}
 	if e.state == entrySent {
-		e.work, e.isReceivedHere = took, true
+		e.timing.RoundTrip, e.isReceivedHere = took, true
 	} else {
-		e.work = (took - e.work).Abs()
+		e.timing.RoundTrip = min(e.timing.RoundTrip, took)
 	}
 }
 

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"errors"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 )
@@ -13,8 +12,8 @@ type JobEnd struct {
 	Job   fate.Job
 	// Code is the reason code with which the client has rejected the job, or 0.
 	Code byte
-	// Work is the time that the client has worked on a completed QoS 2 job.
-	Work time.Duration
+	// Timing is valid for a completed job.
+	Timing JobTiming
 	// Error is the error text that a sink or "group work" has reported for the attempt.
 	Error string
 }
@@ -26,9 +25,7 @@ func (end *JobEnd) IsConfirmed() bool {
 
 // attempt is what the node knows about the delivery of a job. It is not stored.
 type attempt struct {
-	// work is the time of the first half of a QoS 2 exchange, and then the difference between both halves. Each half takes one round
-	// trip, and a client works during only one of them.
-	work time.Duration
+	stopwatch
 	// extensions counts the client's requests for more time.
 	extensions uint32
 	turn       turn
@@ -47,7 +44,7 @@ func (e *entry) describeEnd(event fate.Event) JobEnd {
 	} else if e.job.IsBound {
 		job.Stage = fate.Bound
 	}
-	return JobEnd{Event: event, Job: job, Code: e.code, Work: e.work}
+	return JobEnd{Event: event, Job: job, Code: e.code, Timing: e.timing}
 }
 
 // JobRequest is a wish of a client about a job that it holds.

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // turns delays the packets of jobs in the window, without delaying other messages. While a suspect is in the window, the client gets
-// one job at a time, so that the next failure is charged to the right one. Several partitions may also exceed the member's window
-// together, and a bound job may have to wait for its next attempt. Guarded by Queue.mu.
+// one job at a time, so that the next failure is charged to the right one. A job also waits here while the member's window is
+// full, and a bound job may have to wait for its next attempt. Guarded by Queue.mu.
 type turns struct {
 	suspects int // see isSuspect
 	begun    int // jobs with turnBegun
@@ -76,6 +77,7 @@ func (t *turns) park(o packetOut) {
 	t.parked = append(t.parked, o)
 	o.e.turn = turnParked
 	o.e.queued++
+	o.e.beginWait()
 }
 
 // startDueTimer has the parked packets looked at again when their pause has ended. q.mu is held.
@@ -137,6 +139,28 @@ func (w *inflight) isGroupWindowFull(e *entry) bool {
 	return room <= 0
 }
 
+// WidenWindow applies a member's window to the jobs of a group that have arrived while it was smaller.
+func (m *Manager) WidenWindow(tx *txn.Tx, id message.SessionID, group, filter string, size uint16) {
+	for _, q := range m.queuesOf(id) {
+		q.widenWindow(tx, groupKey{group, filter}, size)
+	}
+}
+
+func (q *Queue) widenWindow(tx *txn.Tx, g groupKey, size uint16) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.att == nil {
+		return
+	}
+	for _, e := range q.inflight.byID.all() {
+		if e.job.Window != 0 && (groupKey{e.group, e.filter}) == g {
+			e.job.Window = max(e.job.Window, size)
+		}
+	}
+	q.inflight.turns.hasChanged = true
+	tx.Wake(q.att.consumer)
+}
+
 // unpark queues the parked packets again, before all others.
 func (w *inflight) unpark() {
 	t := &w.turns
@@ -144,6 +168,7 @@ func (w *inflight) unpark() {
 		return
 	}
 	for i, o := range t.parked {
+		o.e.endTurnWait()
 		o.e.turn, t.parked[i].pubrel = turnNone, o.e.state == entryReceived // the client may have answered a former connection's packet
 	}
 	all := slices.Concat(t.parked, w.toSend.All())

@@ -25,6 +25,9 @@ type write struct {
 }
 
 func (l *writeLog) add(w write) {
+	if w.gated != nil && w.gated.isJob() {
+		w.gated.beginWait()
+	}
 	l.list.Push(w)
 	l.pending++
 }
@@ -112,6 +115,9 @@ func (q *Queue) onDurable(tx *txn.Tx, n int) {
 	hasPackets := false
 	for range n {
 		if e := q.writes.list.PopFront().gated; e != nil {
+			if e.isJob() && !e.ready {
+				e.endDiskWait()
+			}
 			e.ready, hasPackets = true, true
 		}
 	}

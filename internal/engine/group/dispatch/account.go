@@ -21,6 +21,20 @@ type Job struct {
 	Topic uint64
 	// LeavesRoom: the partition could have dispatched another job to the member.
 	LeavesRoom bool
+	// IsFresh: the job has not waited in its partition.
+	IsFresh bool
+	// IsAlone: the window was 1 at its arrival, so the job is sent only when the client has no other.
+	IsAlone bool
+}
+
+// Completion describes the time that a job has spent on its member's node.
+type Completion struct {
+	At ticket.Time
+	// DiskWait and TurnWait are the times for which the node has held back its packets: for disks, and for a place in the window.
+	DiskWait, TurnWait ticket.Time
+	// IsBound: the job was sent with QoS 2. Only such a job shows the RoundTrip to the client.
+	IsBound   bool
+	RoundTrip ticket.Time
 }
 
 // Account divides the window of a member among the partitions.
@@ -39,6 +53,7 @@ type dispatcher struct {
 	// credit is the unused part of the partition's last Credit.
 	credit   places
 	hasAsked bool
+	supply   supply
 }
 
 // places are the numbers of a Credit that change with each job.
@@ -74,6 +89,7 @@ func (a *Account) Open(id ticket.ID, job Job) bool {
 	d.inFlight++
 	d.credit = d.credit.takeOne()
 	d.last, d.lastAt = id, job.Since
+	d.supply.recordArrival(job)
 	a.window.recordArrival(job, len(a.jobs))
 	a.jobs[id] = job
 	a.bytes += int64(job.Bytes)
@@ -91,10 +107,15 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 	return job, ok
 }
 
-// RecordCompletion follows Close for a job that the member has completed. boundWork is the time that the member has worked on a
-// QoS 2 job, without the network's. It is 0 for any other job.
-func (a *Account) RecordCompletion(job Job, now, boundWork ticket.Time) {
-	a.window.recordCompletion(job, len(a.jobs), now, boundWork)
+// RecordCompletion follows Close for a job that the member has completed.
+func (a *Account) RecordCompletion(job Job, c Completion) {
+	a.window.recordCompletion(job, c, a.findDispatcher(job.Dispatcher).supply.delay)
+}
+
+// Review shrinks the window of a member that hangs or is idle. measureUnanswered returns the age of the oldest packet that the client
+// has not answered. It is called only if no job has been completed for long.
+func (a *Account) Review(now ticket.Time, measureUnanswered func() ticket.Time) {
+	a.window.review(len(a.jobs), now, measureUnanswered)
 }
 
 // Has reports whether the member holds a job.
@@ -129,17 +150,24 @@ type Limits struct {
 	IsStalled bool
 }
 
-// Window returns the number of jobs that the member may hold.
+// Window returns the number of jobs that the member may be sent at a time.
 func (a *Account) Window(limits Limits) int {
 	return min(cmp.Or(limits.Fixed, a.window.size()), limits.Jobs)
+}
+
+// countCapacity returns the window plus the standby place, in which the next job of a slow member waits unsent on its node.
+func (a *Account) countCapacity(limits Limits) int {
+	if limits.Fixed == 0 && a.window.needsStandby() {
+		return min(a.window.size()+1, limits.Jobs)
+	}
+	return a.Window(limits)
 }
 
 // Divide calls send for each partition whose room has changed. Each partition that is dispatching gets an equal share of the window,
 // at least 1, as far as the window is free. The partitions may use the same free place at once; the surplus then waits in the
 // member's queue.
 func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeID, Credit)) {
-	a.window.review(len(a.jobs), now)
-	size := a.Window(limits)
+	size := a.countCapacity(limits)
 	free := size - len(a.jobs)
 	if limits.IsStalled || limits.Bytes > 0 && a.bytes >= limits.Bytes {
 		free = 0
@@ -156,6 +184,7 @@ func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeI
 			room = 1 // otherwise the nearest partition would take each free place first, and the others would starve
 		}
 		if c := a.ratePlaces(room, limits); c != d.credit || d.hasAsked {
+			d.supply.recordCredit(d.credit.room, c.room, now)
 			d.credit, d.hasAsked = c, false
 			send(d.node, Credit{Room: c.room, Slow: c.slow, Trial: c.trial, Last: d.last, Spare: limits.Jobs - size})
 		}
@@ -172,7 +201,7 @@ func (a *Account) ratePlaces(room int, limits Limits) places {
 	if len(a.jobs) == 0 {
 		p.slow--
 	}
-	if limits.Fixed == 0 && a.window.trial > 0 {
+	if limits.Fixed == 0 && (a.window.trial > 0 || a.window.needsStandby()) {
 		proven := a.window.size() - a.window.trial
 		p.trial = min(max(len(a.jobs)+room-proven, 0), p.slow)
 	}

@@ -50,8 +50,8 @@ type Member struct {
 // Credit tells a partition how many more jobs it may dispatch to a member.
 type Credit struct {
 	Room int
-	// Slow counts the last places of the room, in which a job may wait behind a slow one. Trial counts the last of those, which only
-	// test whether a larger window makes the member faster.
+	// Slow counts the last places of the room, in which a job may wait behind a slow one. Trial counts the last of those, which are
+	// only for a long backlog: the standby place, and those that test whether a larger window makes the member faster.
 	Slow, Trial int
 	// Last identifies the latest job that has arrived from the partition. Later ones use up the room.
 	Last ticket.ID

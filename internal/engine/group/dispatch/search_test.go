@@ -176,8 +176,11 @@ func (m *realMember) apply(c call) (o outcome) {
 	return o
 }
 
-// describe leaves out the window, which is fixed.
+// describe leaves out the window, which is fixed, and the measurements for it.
 func (m *realMember) describe() string {
+	for i := range m.dispatchers {
+		m.dispatchers[i].supply = supply{}
+	}
 	slices.SortFunc(m.dispatchers, func(a, b dispatcher) int { return int(a.node) - int(b.node) })
 	slices.SortFunc(m.seen, func(a, b ticket.RunSpans) int { return int(a.Run) - int(b.Run) })
 	return fmt.Sprint(m.jobs, m.dispatchers, m.seen)

@@ -3,21 +3,28 @@ package dispatch
 import "github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 
 const (
-	maxWindow = 256
-	// reserve is the work that a member may hold beyond the jobs that it works on. It covers the time that a partition needs to send
-	// the next job. A member that needs longer than this for one job is slow.
+	maxWindow = 1024
+	// reserve is the work that a member may hold beyond the jobs that it works on. It covers the variation of all measured times.
+	// A member that needs longer than this for one job is slow.
 	reserve ticket.Time = 100_000
-	// fullUse is the share of its window that a member must work on at once for a larger one to be worth a trial.
+	// maxDelay limits the delay that a window covers. A longer one is a stall, against which more jobs do not help.
+	maxDelay ticket.Time = 1_000_000
+	// standbyRatio: a delay is worth a standby place if the job time is less than this multiple of it.
+	standbyRatio = 4
+	// fullUse is the share of its window that a member must need for a larger one to be worth a trial.
 	fullUse = 0.75
 	// The number of rounds between two failed trials.
 	firstRest, maxRest = 2, 512
 )
 
-// window is the number of jobs that a member may hold. It is measured in rounds of one window of completed jobs.
+// window is the number of jobs that a member may be sent. It is measured in rounds of one window of completed jobs.
 //
-// By Little's law, the member works on rate × jobTime jobs at once, and all others only wait in its memory. The window is that number
-// plus the reserve, so that of a fast member grows by itself. A slow member may be distant, or work in parallel or in batches. Only a
-// trial with twice the window shows that.
+// A job occupies its place for the member's time and for the cluster's delay. By Little's law, the member needs
+// rate × (jobTime + delay) places, and further jobs only wait in its memory. The window is that number plus the reserve, so that of
+// a fast member grows by itself. The rate counts only the member's own time; otherwise a member that waits for the cluster would
+// seem slow, and would get even fewer jobs.
+//
+// A slow member may be distant, or work in parallel or in batches. Only a trial with twice the window shows that.
 type window struct {
 	// extra is the size minus 1, so that the zero value is the first window.
 	extra int
@@ -25,8 +32,12 @@ type window struct {
 	trial int
 	// rest is the number of rounds until the next trial, and lastRest what it was after the last failed one.
 	rest, lastRest int
-	// jobTime is the time of a job that waits behind no other, or 0 before the first one.
+	// jobTime is the member's time for a job that waits behind no other, or 0 before the first one.
 	jobTime ticket.Time
+	// networkTime is the part of jobTime that the two round trips of a QoS 2 exchange take.
+	networkTime ticket.Time
+	// delay is the cluster's time for a job: the supply from its partition, and the waits for disks on the member's node.
+	delay ticket.Time
 	// progressAt is the time of the last completion, or of the arrival that has ended an idle period.
 	progressAt ticket.Time
 	round      round
@@ -34,19 +45,27 @@ type window struct {
 
 type round struct {
 	completed int
-	// busyTime is the time for which the member has held any job, and totalTime the sum of the times of its jobs.
-	busyTime, totalTime ticket.Time
-	// wasFull: a partition has used up its room. wasShared: a job has arrived while the member held another.
-	wasFull, wasShared bool
+	// busyTime is the time for which the client has had any job. totalTime and totalDelay are sums over the jobs.
+	busyTime, totalTime, totalDelay ticket.Time
+	// wasFull: a partition has used up its room, or a job has waited for a place in the member's queue.
+	wasFull bool
 }
+
+// average returns the share of one job in a sum. It is never 0.
+func (r round) average(sum ticket.Time) ticket.Time { return max(sum/ticket.Time(r.completed), 1) }
 
 func (w *window) size() int { return 1 + w.extra + w.trial }
 
 // isSlow is also true while the speed is not known.
 func (w *window) isSlow() bool { return w.jobTime == 0 || w.jobTime > reserve }
 
+// needsStandby reports whether the member gets one job at a time, and would wait noticeably for the next one.
+func (w *window) needsStandby() bool {
+	return w.size() == 1 && w.isSlow() && w.jobTime < standbyRatio*w.delay
+}
+
 // patience is twice the time in which the member should complete a full window.
-func (w *window) patience() ticket.Time { return 2 * (w.jobTime + reserve) }
+func (w *window) patience() ticket.Time { return 2 * (w.jobTime + reserve + w.delay) }
 
 func elapsed(since, now ticket.Time) ticket.Time { return now - min(since, now) }
 
@@ -54,63 +73,81 @@ func (w *window) recordArrival(job Job, inFlight int) {
 	if inFlight == 0 {
 		w.progressAt = job.Since
 	}
-	w.round.wasShared = w.round.wasShared || inFlight > 0
 	w.round.wasFull = w.round.wasFull || !job.LeavesRoom
 }
 
 // review shrinks the window without waiting for a completion: at once if a job takes far too long, and step by step if a fast member
 // is idle, because its next jobs may be slow ones.
-func (w *window) review(inFlight int, now ticket.Time) {
+func (w *window) review(inFlight int, now ticket.Time, measureUnanswered func() ticket.Time) {
 	switch silence := elapsed(w.progressAt, now); {
 	case inFlight > 0 && silence > w.patience():
-		w.extra, w.trial = 0, 0
+		if w.size() > 1 && measureUnanswered() > w.patience() { // otherwise the jobs have waited for the cluster
+			w.extra, w.trial = 0, 0
+		}
 	case inFlight == 0 && silence >= activeTime && !w.isSlow():
 		w.extra, w.progressAt = w.extra/2, now
 	}
 }
 
-// recordCompletion ends the round after a full window, or as soon as the jobs have become slow. inFlight excludes the completed job.
-func (w *window) recordCompletion(job Job, inFlight int, now, boundWork ticket.Time) {
+// recordCompletion ends the round after a full window, or as soon as the jobs have become slow.
+func (w *window) recordCompletion(job Job, c Completion, supplyDelay ticket.Time) {
 	r := &w.round
-	if elapsed(w.progressAt, now) > w.patience() { // the earlier jobs would hide that this one was slow
-		r.completed = 0
-		r.busyTime, r.totalTime = 0, 0
+	ownTime := elapsed(job.Since+c.DiskWait+c.TurnWait, c.At)
+	// If the last completion is longer ago than this job took, the client was waiting for the cluster in between.
+	busyTime := min(elapsed(w.progressAt, c.At), ownTime)
+	if busyTime > w.patience() { // the earlier jobs would hide that this one was slow
+		*r = round{wasFull: r.wasFull}
 	}
 	r.completed++
-	r.busyTime += elapsed(w.progressAt, now)
-	r.totalTime += elapsed(job.Since, now)
-	w.progressAt = now
+	r.busyTime += busyTime
+	r.totalTime += ownTime
+	r.totalDelay += supplyDelay + c.DiskWait
+	r.wasFull = r.wasFull || c.TurnWait > 0
+	w.progressAt = c.At
+	if c.IsBound && job.IsAlone && w.size() == 1 { // otherwise both halves of the exchange may include the work on another job
+		w.networkTime = 2 * c.RoundTrip
+	}
 	if r.completed < w.size() && r.busyTime <= w.patience() {
 		return
 	}
-	w.measureJobTime()
-	// A trial would bind a second job to a member that may need as long for it, and may lose both.
-	w.resize(boundWork <= reserve)
-	w.round = round{wasShared: inFlight > 0}
-}
-
-// measureJobTime lets the time rise only in a round in which no job has waited for another. One quick job lowers it by half at most.
-func (w *window) measureJobTime() {
-	mean := max(w.round.totalTime/ticket.Time(w.round.completed), 1)
-	if w.round.wasShared && w.jobTime != 0 {
-		w.jobTime = min(w.jobTime, mean)
+	w.measureTimes()
+	if c.IsBound && w.jobTime > w.networkTime+reserve { // a second job would be bound to the member for long, and could be lost too
+		w.extra, w.trial = 0, 0
 	} else {
-		w.jobTime = max(mean, w.jobTime/2)
+		w.resize()
 	}
+	w.round = round{}
 }
 
-func (w *window) resize(mayTry bool) {
-	r, size := w.round, w.size()
-	atOnce := 1.0
-	if r.wasShared {
-		atOnce = float64(r.completed) * float64(w.jobTime) / float64(max(r.busyTime, 1))
+// measureTimes keeps the job time between the two limits that a round shows. It is at least the busy time for each job, and at most
+// the mean time of the jobs, which includes their waits for each other. One quick job lowers it by half at most.
+func (w *window) measureTimes() {
+	r := w.round
+	least, most := r.average(r.busyTime), r.average(r.totalTime)
+	if r.completed == 1 {
+		least = max(least, w.jobTime/2)
 	}
+	w.jobTime = max(min(w.jobTime, most), least)
+	w.delay = min(r.average(r.totalDelay), maxDelay)
+}
+
+// countPlaces returns the number of places that the rate of the last round needs, without and with the reserve.
+func (w *window) countPlaces() (needed float64, wanted int) {
 	const tolerance = 0.25 // for the rounding of measured times
-	wanted := int(min(atOnce*float64(w.jobTime+reserve)/float64(w.jobTime)+tolerance, maxWindow))
-	isUsed := atOnce >= fullUse*float64(size)
+	r := w.round
+	atOnce := float64(min(w.jobTime, r.average(r.totalTime))) / float64(r.average(r.busyTime))
+	rate := atOnce / float64(w.jobTime)
+	needed = atOnce + rate*float64(w.delay)
+	return needed, int(min(needed+rate*float64(reserve)+tolerance, maxWindow))
+}
+
+func (w *window) resize() {
+	size := w.size()
+	needed, wanted := w.countPlaces()
+	isUsed := needed >= fullUse*float64(size)
 	w.rest = max(w.rest-1, 0)
 	switch {
-	case !r.wasFull: // the window was no limit, so a trial has shown nothing yet
+	case !w.round.wasFull: // the window was no limit, so a trial has shown nothing yet
 		size = min(wanted, size-w.trial)
 		isUsed = w.trial > 0
 	case isUsed:
@@ -127,7 +164,7 @@ func (w *window) resize(mayTry bool) {
 	}
 	size = max(size, 1)
 	w.extra, w.trial = size-1, 0
-	if isUsed && mayTry && w.isSlow() && w.rest == 0 {
+	if isUsed && w.isSlow() && w.rest == 0 {
 		w.trial = min(size, maxWindow-size)
 	}
 }
