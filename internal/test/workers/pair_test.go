@@ -28,14 +28,14 @@ type pair struct {
 
 func startPair(t *testing.T) *pair {
 	t.Helper()
-	p := &pair{}
-	for i := range p.nodes {
-		p.nodes[i] = startNode(t, fmt.Sprint("n", i+1))
-	}
+	return joinPair(t, startNode(t, configureNode(t, "n1")), startNode(t, configureNode(t, "n2")))
+}
+
+func joinPair(t *testing.T, first, second *clustertest.Node) *pair {
+	t.Helper()
+	p := &pair{nodes: [2]*clustertest.Node{first, second}}
 	must(t, p.nodes[1].Join(t.Context(), p.nodes[0]))
-	await(t, callInterval, func() error {
-		return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, p.nodes[:]...)
-	})
+	p.awaitCopies(t)
 	conn, err := p.nodes[0].DialAdmin()
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -46,12 +46,23 @@ func startPair(t *testing.T) *pair {
 	return p
 }
 
-func startNode(t *testing.T, name string) *clustertest.Node {
+func (p *pair) awaitCopies(t *testing.T) {
 	t.Helper()
-	n, err := clustertest.New(clustertest.Config{
+	await(t, callInterval, func() error {
+		return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, p.nodes[:]...)
+	})
+}
+
+func configureNode(t *testing.T, name string) clustertest.Config {
+	return clustertest.Config{
 		Bin: clustertest.Bin(), Dir: filepath.Join(t.TempDir(), name), Name: name + "@127.0.0.1",
 		Settings: append(clustertest.PairSettings(), "message_store.copies = 2"),
-	})
+	}
+}
+
+func startNode(t *testing.T, cfg clustertest.Config) *clustertest.Node {
+	t.Helper()
+	n, err := clustertest.New(cfg)
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -93,11 +104,16 @@ func (p *pair) runAdmin(t *testing.T, args ...string) (output string) {
 // publishJobs publishes through both nodes in turn, and returns when all jobs are acknowledged.
 func (p *pair) publishJobs(t *testing.T, topic string, qos byte, jobs ...string) {
 	t.Helper()
+	publishThrough(t, p.producers[:], 32, topic, qos, jobs)
+}
+
+func publishThrough(t *testing.T, producers []*paho.Client, atOnce int, topic string, qos byte, jobs []string) {
+	t.Helper()
 	var publishing errgroup.Group
-	publishing.SetLimit(32)
+	publishing.SetLimit(atOnce)
 	for i, job := range jobs {
 		publishing.Go(func() error {
-			response, err := p.producers[i%2].Publish(t.Context(), &paho.Publish{Topic: topic, QoS: qos, Payload: []byte(job)})
+			response, err := producers[i%len(producers)].Publish(t.Context(), &paho.Publish{Topic: topic, QoS: qos, Payload: []byte(job)})
 			if err == nil && response.ReasonCode != 0 {
 				return fmt.Errorf("job %s got the reason code %#x", job, response.ReasonCode)
 			}

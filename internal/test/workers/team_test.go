@@ -24,6 +24,8 @@ type workerSpec struct {
 	JobMillis                 int64
 	// OutageFile exists while the workers' database is down.
 	OutageFile string
+	// FailureShare is the probability with which an attempt fails. Only the worker in Python uses it.
+	FailureShare float64
 }
 
 const (
@@ -77,10 +79,11 @@ func (w *worker) listRecords(event string) []record {
 type team struct {
 	t *testing.T
 	testCase
-	group      string
-	outageFile string
-	jobs       []string
-	workers    []*worker
+	group        string
+	outageFile   string
+	failureShare float64
+	jobs         []string
+	workers      []*worker
 }
 
 func declareGroup(t *testing.T, c testCase, suffix string, settings ...string) *team {
@@ -96,12 +99,18 @@ func (m *team) launchWorker(clientID string, node int) {
 	spec, err := json.Marshal(workerSpec{
 		Address: m.pair.nodes[node].MQTT, ClientID: clientID, Filter: "$share/" + m.group + "/" + m.group,
 		Version: m.library.version, Loop: m.library.loop, QoS: m.qos, IsDurable: m.isDurable,
-		JobMillis: m.jobTime.Milliseconds(), OutageFile: m.outageFile,
+		JobMillis: m.jobTime.Milliseconds(), OutageFile: m.outageFile, FailureShare: m.failureShare,
 	})
 	must(m.t, err)
 	cmd := m.runtimes.newCommand(m.t, m.library.language, m.library.file, string(spec))
-	m.workers = append(m.workers, &worker{process: startProcess(m.t, cmd), clientID: clientID, node: node})
-	m.awaitRecords(eventReady, len(m.workers))
+	w := &worker{process: startProcess(m.t, cmd), clientID: clientID, node: node}
+	m.workers = append(m.workers, w)
+	await(m.t, 50*time.Millisecond, func() error {
+		if len(w.listRecords(eventReady)) == 0 {
+			return fmt.Errorf("%s has not subscribed", clientID)
+		}
+		return nil
+	})
 }
 
 // startWorkers starts workers on both nodes in turn.
@@ -139,11 +148,16 @@ func (m *team) stopWorkers(signal syscall.Signal, workers ...*worker) {
 
 func (m *team) publishJobs(count int) {
 	m.t.Helper()
+	m.pair.publishJobs(m.t, m.group, m.qos, m.addJobs(count)...)
+}
+
+// addJobs returns the payloads of further jobs, which the caller publishes.
+func (m *team) addJobs(count int) []string {
 	first := len(m.jobs)
 	for i := range count {
 		m.jobs = append(m.jobs, strconv.Itoa(first+i))
 	}
-	m.pair.publishJobs(m.t, m.group, m.qos, m.jobs[first:]...)
+	return m.jobs[first:]
 }
 
 // listRecords returns the records of all workers for one event, the oldest first.

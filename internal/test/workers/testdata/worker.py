@@ -1,6 +1,7 @@
 """A worker with Paho's default settings. Its argument is a workerSpec, and it prints a record for each event."""
 import json
 import os
+import random
 import signal
 import sys
 import time
@@ -21,12 +22,13 @@ def report(event, job=None):
 
 
 def work(client, _data, job):
-    if os.path.exists(spec["OutageFile"]):
+    if os.path.exists(spec["OutageFile"]) or random.random() < spec["FailureShare"]:
         report("refused", job)
         client.publish(f"$job/retry/{job.mid}")
         return
     report("begun", job)
-    time.sleep(spec["JobMillis"] / 1000)
+    if spec["JobMillis"]:
+        time.sleep(spec["JobMillis"] / 1000)
     report("done", job)
 
 
