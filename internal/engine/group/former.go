@@ -2,6 +2,7 @@ package group
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -15,43 +16,117 @@ import (
 // A dispatcher may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
 // ticket. So the tickets of a member have to outlive its session. The job is then sent to each node as a probe, until one has seen it.
 
-// formerMember has the tickets of a queue that has ended on this node.
+// formerMember has the tickets of the sessions with one id that have ended on this node.
 type formerMember struct {
-	number uint64
+	number uint64 // orders the members by their last end, and selects the note
 	id     message.SessionID
 	seen   ticket.Set
+	bytes  int // of the note
 }
 
-// maxFormerMembers is the number that a node keeps. The job of an earlier one counts as unfinished.
-const maxFormerMembers = 4096
+// A disk with an unanswered offer can return at any time, so a node forgets tickets by their amount, and not by their age. The job
+// of a forgotten ticket counts as unfinished.
+const (
+	maxFormerMembers = 4096
+	maxFormerBytes   = 2 << 20
+	// maxFormerSpans applies to each run. Every session adds a span, but a process makes its offers in order, so only its latest
+	// ones can lack an answer.
+	maxFormerSpans = 16
+)
 
 func readFormerMember(r *fields.Reader) formerMember {
-	return formerMember{r.Number(), message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}, ticket.ReadSet(r)}
+	bytes := len(r.Rest)
+	return formerMember{r.Number(), message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}, ticket.ReadSet(r), bytes}
+}
+
+func (f *formerMember) encode() []byte {
+	return f.seen.AppendBinary(fields.AppendStrings(fields.AppendNumbers(nil, f.number), f.id.Mountpoint, f.id.ClientID))
+}
+
+// formerMembers has one formerMember for each id. Their notes form a ring. Guarded by the transaction lock.
+type formerMembers struct {
+	byID  map[message.SessionID]*formerMember
+	list  []*formerMember // by number
+	bytes int
+	// unsaved has the changed notes by their keys. A nil value deletes the note.
+	unsaved map[uint64][]byte
+}
+
+func newFormerMembers() formerMembers {
+	return formerMembers{byID: map[message.SessionID]*formerMember{}, unsaved: map[uint64][]byte{}}
+}
+
+func (l *formerMembers) findTickets(id message.SessionID) ticket.Set {
+	if f := l.byID[id]; f != nil {
+		return f.seen
+	}
+	return nil
+}
+
+// chooseNumber lets a member keep its number while it is far from both limits. Otherwise one worker that runs every minute would push
+// all others out of the ring.
+func (l *formerMembers) chooseNumber(id message.SessionID) uint64 {
+	if len(l.list) == 0 {
+		return 0
+	}
+	latest, f := l.list[len(l.list)-1].number, l.byID[id]
+	if f != nil && latest-f.number < maxFormerMembers/2 && l.bytes < maxFormerBytes/2 {
+		return f.number
+	}
+	return latest + 1
+}
+
+func (l *formerMembers) search(number uint64) int {
+	return sort.Search(len(l.list), func(i int) bool { return l.list[i].number >= number })
+}
+
+// add merges a member that has ended, or was read from the store, with the one that has its id. That also shrinks a store of
+// release 0.5.0, which has a complete note for every session.
+func (l *formerMembers) add(f formerMember) {
+	f.seen = f.seen.CopyLatest(keptRuns, maxFormerSpans)
+	known := l.byID[f.id]
+	if known != nil {
+		l.remove(known)
+		l.unsaved[f.number%maxFormerMembers] = nil
+		f.seen.AddAll(known.seen)
+		f.number, f.seen = max(f.number, known.number), f.seen.CopyLatest(keptRuns, maxFormerSpans)
+	}
+	note := f.encode()
+	for len(l.list) > 0 && (l.list[0].number+maxFormerMembers <= f.number || l.bytes+len(note) > maxFormerBytes) {
+		l.remove(l.list[0])
+	}
+	if known != nil || len(note) != f.bytes {
+		l.unsaved[f.number%maxFormerMembers] = note
+	}
+	f.bytes = len(note)
+	l.bytes += f.bytes
+	l.byID[f.id], l.list = &f, slices.Insert(l.list, l.search(f.number), &f)
+}
+
+func (l *formerMembers) remove(f *formerMember) {
+	i := l.search(f.number)
+	l.list = slices.Delete(l.list, i, i+1)
+	delete(l.byID, f.id)
+	l.bytes -= f.bytes
+	l.unsaved[f.number%maxFormerMembers] = nil
+}
+
+func (l *formerMembers) save(tx *txn.Tx) {
+	for key, note := range l.unsaved {
+		tx.Batch().PutNote(message.SessionID{ClientID: nameFormer}, key, note)
+	}
+	clear(l.unsaved)
 }
 
 // EndMember implements queue.Groups.
 func (m *Manager) EndMember(tx *txn.Tx, id message.SessionID, seen ticket.Set) {
-	f := formerMember{id: id, seen: seen}
-	if n := len(m.former); n > 0 {
-		f.number = m.former[n-1].number + 1
-	}
-	if len(m.former) >= maxFormerMembers {
-		m.former = m.former[1:] // the new note overwrites the note of the oldest member
-	}
-	m.former = append(m.former, f)
-	note := seen.AppendBinary(fields.AppendStrings(fields.AppendNumbers(nil, f.number), id.Mountpoint, id.ClientID))
-	tx.Batch().PutNote(message.SessionID{ClientID: nameFormer}, f.number%maxFormerMembers, note)
+	m.former.add(formerMember{number: m.former.chooseNumber(id), id: id, seen: seen})
+	m.former.save(tx)
 }
 
-// FormerTickets returns the tickets of the last session with an id that has ended on this node as a member.
+// FormerTickets returns the tickets of the sessions with an id that have ended on this node as members.
 func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		for _, f := range m.former {
-			if f.id == id {
-				seen = f.seen
-			}
-		}
-	})
+	m.cfg.Txns.Do(func(*txn.Tx) { seen = m.former.findTickets(id) })
 	return seen
 }
 
@@ -63,16 +138,17 @@ func (m *Manager) probeNodes(tx *txn.Tx, job msgstore.Stored) bool {
 		job.Entry.BeginProbe(m.cfg.Self)
 	}
 	probe := job.Entry.AsProbe()
-	hasSeen := func(f formerMember) bool { return f.id == id && f.seen.Has(probe.Ticket()) }
-	if m.cfg.Queues.HasSeen(id, probe.Ticket()) || slices.ContainsFunc(m.former, hasSeen) {
+	if m.cfg.Queues.HasSeen(id, probe.Ticket()) || m.former.findTickets(id).Has(probe.Ticket()) {
 		return true
 	}
-	for _, node := range m.failover.ListNodes() {
-		if !probe.HasBeenOn(node) && (IsBound(&job) || m.cfg.Cluster.CanDispatchTo(node)) {
-			probe.AddNode(node)
-			m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
-			return true
-		}
+	nodes := slices.DeleteFunc(slices.Clone(m.failover.ListNodes()), probe.HasBeenOn)
+	// Running nodes come first, because they could forget the ticket while the probe waits for another one.
+	next := slices.IndexFunc(nodes, m.cfg.Cluster.CanDispatchTo)
+	if len(nodes) == 0 || next < 0 && !IsBound(&job) {
+		return false
 	}
-	return false
+	node := nodes[max(next, 0)]
+	probe.AddNode(node)
+	m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
+	return true
 }

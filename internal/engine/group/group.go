@@ -91,7 +91,7 @@ type Manager struct {
 	recent     *partition // the last result of findPartition, or nil
 	accounts   map[message.SessionID]map[Key]*account
 	intake     intake
-	former     []formerMember                   // oldest first
+	former     formerMembers
 	taken      map[message.SessionID]*takenJobs // by the name of a segment
 	mail       map[message.NodeID]*notes
 	hold       hold
@@ -119,7 +119,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{
 		cfg: cfg, woken: make(chan struct{}, 1), partitions: map[Key]*partition{}, accounts: map[message.SessionID]map[Key]*account{},
 		intake: intake{open: map[ticket.ID]receipt{}}, taken: map[message.SessionID]*takenJobs{}, mail: map[message.NodeID]*notes{},
-		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{},
+		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{}, former: newFormerMembers(),
 	}
 	m.registerMetrics(cfg.Metrics)
 	m.wheel = newWheel(m)
@@ -162,6 +162,7 @@ const (
 func (m *Manager) Run(ctx context.Context) {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
 	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
+	m.cfg.Txns.Do(m.former.save) // restore may have merged some
 	for tick := time.After(0); ctx.Err() == nil; {
 		select {
 		case <-m.woken:

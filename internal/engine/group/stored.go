@@ -1,10 +1,8 @@
 package group
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -65,7 +63,6 @@ func (m *Manager) restore() error {
 		k, _ := ParseSegment(name)
 		m.findPartition(k).addSegment(m.cfg.Store, name, on).isHeld = true
 	}
-	slices.SortFunc(m.former, func(a, b formerMember) int { return cmp.Compare(a.number, b.number) })
 	return err
 }
 
@@ -75,7 +72,7 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p.isStored = true
 		p.counters, p.inherited = readCounters(r), readTallies(r)
 	} else if name.ClientID == nameFormer {
-		m.former = append(m.former, readFormerMember(r))
+		m.former.add(readFormerMember(r))
 	} else if name.ClientID == nameIntake {
 		all := ticket.ReadSet(r)
 		m.intake.settled = all[max(len(all)-keptRuns, 0):]

@@ -1,6 +1,7 @@
 package ticket
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -102,6 +103,26 @@ func (s *Set) AddSpan(run Run, x Span) int {
 	}
 	(*s)[i].Spans.Add(x)
 	return i
+}
+
+// AddAll adds the tickets of another set.
+func (s *Set) AddAll(other Set) {
+	for _, r := range other {
+		for _, x := range r.Spans {
+			s.AddSpan(r.Run, x)
+		}
+	}
+}
+
+// CopyLatest returns a copy that has only the latest runs, and the latest spans of each.
+func (s Set) CopyLatest(runs, spans int) (part Set) {
+	for _, r := range s {
+		if len(r.Spans) > 0 {
+			part = append(part, RunSpans{r.Run, slices.Clone(r.Spans[max(len(r.Spans)-spans, 0):])})
+		}
+	}
+	slices.SortFunc(part, func(a, b RunSpans) int { return cmp.Compare(a.Spans.Latest(), b.Spans.Latest()) })
+	return slices.Delete(part, 0, max(len(part)-runs, 0))
 }
 
 // Within returns a copy that has only the tickets within a span of time.
