@@ -19,13 +19,14 @@ const (
 	maxRemovals = 256
 )
 
-// removeExpired removes expired sessions and retained messages while this node is the leader. On every node it also
-// repeats the cleanup of sessions that an event may have missed.
+// removeExpired removes expired sessions and retained messages while this node is the leader, or the last of two. On every
+// node it also repeats the cleanup of sessions that an event may have missed.
 func (c *Cluster) removeExpired() {
 	for cadence.Sleep(c.ctx, expiryInterval) {
 		c.ending.Prune(c.cfg.Meta.Session)
 		c.Membership.Remover.ReassignUnowned()
-		if !c.cfg.Meta.Status().Leads {
+		leads := c.cfg.Meta.Status().Leads
+		if !leads && !c.Failover.IsLastNode() {
 			continue
 		}
 		var g errgroup.Group
@@ -33,15 +34,14 @@ func (c *Cluster) removeExpired() {
 		v, now := c.cfg.Meta.View(), c.cfg.Clock.Now()
 		v.AllRetained(func(m *message.Packed) bool {
 			if m.Expired(now.UnixMilli()) {
-				g.Go(func() error {
-					_, err := c.cfg.Meta.DeleteExpiredRetained(c.ctx, m.Mountpoint(), m.Topic(), now)
-					return err
-				})
+				g.Go(func() error { return c.cfg.Meta.ExpireRetained(c.ctx, m.Mountpoint(), m.Topic(), now) })
 			}
 			return c.ctx.Err() == nil
 		})
 		c.removeExpiredSessions(v, &g)
-		g.Go(func() error { return c.cfg.Bans.RemoveExpired(c.ctx, time.Now()) })
+		if leads {
+			g.Go(func() error { return c.cfg.Bans.RemoveExpired(c.ctx, time.Now()) })
+		}
 		if err := g.Wait(); err != nil && c.ctx.Err() == nil {
 			c.log.Warn("could not delete all expired sessions and expired retained messages from the cluster; retrying", "error", err)
 		}
@@ -50,16 +50,19 @@ func (c *Cluster) removeExpired() {
 
 // removeExpiredSessions deletes expired sessions of nodes that are down; a running node does so
 // itself. It only deletes sessions whose client had disconnected before: an isolated node may
-// still have a connection to the other clients, whose sessions have not expired.
+// still have a connection to the other clients, whose sessions have not expired. A majority moves those
+// sessions to running nodes. The last of two does not, so it deletes them too if it has seen their node end.
 func (c *Cluster) removeExpiredSessions(v *state.View, g *errgroup.Group) {
 	isDown := func(m *state.Member) bool { return !m.Up }
 	if !slices.ContainsFunc(v.Members(), isDown) {
 		return
 	}
+	hasOwnerEnded := c.Failover.IsOnlyRunningNode()
 	v.Sessions(message.SessionID{}, func(s *state.Session) bool {
-		if m, ok := v.Member(s.Owner); ok && isDown(m) && s.Absence == state.AbsenceEnded && c.isExpired(s) {
+		hasDisconnected := s.Absence == state.AbsenceEnded || hasOwnerEnded
+		if m, ok := v.Member(s.Owner); ok && isDown(m) && hasDisconnected && c.isPastExpiry(s) {
 			g.Go(func() error {
-				if _, err := c.cfg.Meta.DeleteSession(c.ctx, s.ID, s.Epoch); !isSessionGone(err) {
+				if err := c.cfg.Meta.ExpireSession(c.ctx, s.ID, s.Epoch); !isSessionGone(err) {
 					return err
 				}
 				return nil
@@ -72,6 +75,10 @@ func (c *Cluster) removeExpiredSessions(v *state.View, g *errgroup.Group) {
 // isExpired reports whether a session has been offline for longer than its expiry, for the cases that the timer of its owner does not
 // cover. An owner that was declared down may be isolated, and still have the client.
 func (c *Cluster) isExpired(s *state.Session) bool {
-	canExpire := s.Durable && !s.IsConnected() && s.Absence != state.AbsenceOwnerDown && s.Expiry != message.NeverExpires
+	return s.Absence != state.AbsenceOwnerDown && c.isPastExpiry(s)
+}
+
+func (c *Cluster) isPastExpiry(s *state.Session) bool {
+	canExpire := s.Durable && !s.IsConnected() && s.Expiry != message.NeverExpires
 	return canExpire && c.cfg.Clock.Now().Sub(time.UnixMilli(s.OfflineSince)) > time.Duration(s.Expiry)*time.Second
 }

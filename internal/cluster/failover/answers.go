@@ -65,8 +65,9 @@ func (f *Failover) ExpectWorkers() { f.workersLostAt.Store(monotonic.Now()) }
 func (f *Failover) KnowsAllMembers() bool {
 	at := f.workersLostAt.Load()
 	expectsWorkers := at != 0 && monotonic.Now().Sub(at) < f.cfg.Settings.ReassignAfter()
+	isCurrent := func() bool { return f.HasCurrentView() || f.IsOnlyRunningNode() }
 	// A restore may load the jobs of a group before its members.
-	return !expectsWorkers && f.cfg.Meta.UnfinishedRestore() == 0 && f.HasCurrentView()
+	return !expectsWorkers && f.cfg.Meta.UnfinishedRestore() == 0 && isCurrent()
 }
 
 // CanDispatchTo implements router.Cluster.

@@ -17,12 +17,15 @@ type contacts struct {
 	stopping sync.Map
 	// waitBegan has the time from which the outage of each node counts.
 	waitBegan sync.Map
+	// linked has the nodes to which this process has ever had a link.
+	linked sync.Map
 }
 
 func (c *contacts) recordLink(node message.NodeID, isUp bool) {
 	c.restartWait(node)
 	if isUp {
 		c.stopping.Delete(node)
+		c.linked.Store(node, nil)
 	}
 }
 

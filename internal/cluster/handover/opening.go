@@ -198,6 +198,7 @@ func (r *Receiver) openExpected(id message.SessionID) {
 // openOffline opens the queue of a session without a connection.
 func (r *Receiver) openOffline(s *state.Session) error {
 	o := queue.OpenRequest{ID: s.ID, Durable: true, Expiry: s.Expiry, Options: r.cfg.Settings.QueueOptions()}
+	o.Done = r.cfg.Groups.FormerTickets(s.ID) // the session may have expired here during a netsplit; see state.ExpiryStamp
 	reg := state.Registration{Session: *s}
 	reg.Present, reg.Previous = true, 0
 	q, err := r.openQueue(o, reg)

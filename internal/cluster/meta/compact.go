@@ -1,17 +1,24 @@
 package meta
 
 import (
+	"slices"
+	"time"
+
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// A compaction reads the whole journal, so it runs only when the journal has grown by a part of its size.
+// A compaction reads the whole journal, so it runs only when the journal has grown by a part of its size, or after a pause that
+// grows with its size.
 const (
-	// Smaller journals are compacted only because of Config.MaxOverlay.
+	// Smaller journals are compacted only because of Config.MaxOverlay, or after the pause.
 	compactFromCommands = 4096
 	compactFromBytes    = 16 << 20
 	// overshootDivisor: the journal may exceed Config.MaxOverlay by this part before a compaction finds it full.
 	overshootDivisor = 8
+
+	compactPause           = time.Minute
+	compactPausePerCommand = time.Millisecond
 )
 
 // IsJournalFull reports whether changes are refused because the journal has Config.MaxOverlay commands that are still needed.
@@ -24,6 +31,15 @@ func (s *Store) IsJournalFull() bool {
 // isFull is IsJournalFull for a caller that holds mu.
 func (p *proposer) isFull() bool { return p.cutOff && p.neededCount >= p.maxOverlay }
 
+// compactQuietJournal is compactJournal for a journal that gets no new commands, perhaps because it is full.
+func (s *Store) compactQuietJournal() {
+	if s.mode == isolated {
+		s.applyMu.Lock()
+		defer s.applyMu.Unlock()
+		s.compactJournal()
+	}
+}
+
 // compactJournal deletes superseded commands from the queue and from the file, if that is due. It belongs to the run loop,
 // so no leader is confirmed and no batch is taken meanwhile. The caller holds applyMu, so no op leaves the queue.
 func (s *Store) compactJournal() {
@@ -31,7 +47,12 @@ func (s *Store) compactJournal() {
 	if journal == nil {
 		return
 	}
-	s.committed().MarkSuperseded(journal)
+	isOtherUp := func(m *state.Member) bool { return m.Up && m.ID != s.cfg.NodeID }
+	s.committed().MarkSuperseded(journal, !slices.ContainsFunc(s.Members(), isOtherUp))
+	needless := state.ListNeedlessTombstones(journal)
+	s.mu.Lock()
+	s.localState.ForgetTombstones(needless)
+	s.mu.Unlock()
 	s.journal.compactedSize = s.journal.size
 	if stored, hasChanged := s.proposer.removeSuperseded(journal); hasChanged {
 		if err := s.journal.replace(stored); err != nil {
@@ -46,9 +67,14 @@ func (p *proposer) listIfDue(isFileLarge bool) []state.Journalled {
 	defer p.mu.Unlock()
 	due := min(max(2*p.neededCount, compactFromCommands), p.maxOverlay)
 	due = max(due, p.neededCount+p.neededCount/overshootDivisor+1)
+	pause := compactPause + time.Duration(p.neededCount)*compactPausePerCommand
+	if time.Since(p.compactedAt) >= pause {
+		due = p.neededCount + 1
+	}
 	if !p.cutOff || p.journalledCount < due && !isFileLarge {
 		return nil
 	}
+	p.compactedAt = time.Now()
 	journal := make([]state.Journalled, len(p.ops))
 	for i, o := range p.ops {
 		journal[i] = state.Journalled{Command: o.cmd, Outcome: o.outcome, IsPinned: i < p.everSent || !o.journalled}
@@ -66,6 +92,9 @@ func (p *proposer) removeSuperseded(journal []state.Journalled) (stored []*metap
 			p.journalledCount--
 			hasChanged = true
 			continue
+		}
+		if i < len(journal) {
+			o.outcome = journal[i].Outcome
 		}
 		if hasChanged {
 			o.data = nil // its sequence changes

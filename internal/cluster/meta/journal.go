@@ -186,7 +186,7 @@ func (j *journal) close() error {
 	return f.Close()
 }
 
-// reviveJournal returns ops for the journal of a former process. Each registration also gets a command
+// reviveJournal returns ops for the journal of a former process. Each registration that is still open also gets a command
 // that ends it, because its connection ended with that process.
 func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 	var out []*op
@@ -196,14 +196,18 @@ func reviveJournal(commands []*metapb.Command, wall int64) []*op {
 		}
 		out = append(out, &op{cmd: c, overlay: true, journalled: true})
 	}
-	ended := map[message.SessionID]bool{}
+	ended, released := map[message.SessionID]bool{}, map[uint64]bool{}
 	for _, c := range slices.Backward(commands) { // the last registration of each session counts
+		released[c.GetRelease().GetEpoch().GetIndex()] = true
 		r := c.GetRegister()
 		id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
 		if r == nil || ended[id] {
 			continue
 		}
 		ended[id] = true
+		if released[state.OverlayIndex(c.GetStamp())] { // a second end would restart the expiry
+			continue
+		}
 		end := state.NewCommand(&metapb.Release{
 			Mountpoint: id.Mountpoint, Client: id.ClientID, Epoch: &metapb.Epoch{Index: state.OverlayIndex(c.GetStamp())},
 			Durable: r.GetDurable(), Expiry: r.GetExpiry(), At: wall,

@@ -25,8 +25,10 @@ type op struct {
 	// journalled: the command was applied to localState and answered.
 	journalled bool
 	outcome    state.Outcome // in localState
-	// isRevocation: the command is accepted even if the journal is full.
-	isRevocation bool
+	// ignoresLimit: the command is accepted even if the journal is full, because it revokes access or may make room.
+	ignoresLimit bool
+	// isSessionExpiry: without a quorum, the command gets state.ExpiryStamp.
+	isSessionExpiry bool
 	// done gets the result once. It is nil when no caller waits for it.
 	done chan state.Result
 }

@@ -43,7 +43,7 @@ func (s *Store) revokeOne(ctx context.Context, operation proto.Message, assumed 
 // newRevocation returns an op that takes access away. A node that serves clients must always be able to shut one out.
 func newRevocation(operation proto.Message) *op {
 	o := newOp(operation, Options{WithoutQuorum: true})
-	o.isRevocation = true
+	o.ignoresLimit = true
 	return o
 }
 

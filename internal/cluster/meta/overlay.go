@@ -2,6 +2,7 @@ package meta
 
 import (
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -13,7 +14,7 @@ import (
 func (p *proposer) setCutOff(off bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.cutOff = off
+	p.cutOff, p.compactedAt = off, time.Now()
 	if !off {
 		p.neededCount = 0
 		latch.Signal(p.batchReady)
@@ -54,6 +55,9 @@ func (p *proposer) unjournalledOps(seen uint64) []*op {
 			p.setIncarnation(o.cmd)
 			if r := o.cmd.GetRegister(); r != nil {
 				r.SeenIndex = seen
+			}
+			if o.isSessionExpiry {
+				o.cmd.Stamp = state.ExpiryStamp
 			}
 			out = append(out, o)
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -54,6 +55,8 @@ type proposer struct {
 	paused          bool // no batch is sent
 	fenced          bool // the state machine refused the incarnation
 	verified        bool // no earlier process has used the incarnation; see verifyIncarnation
+	// compactedAt is the time of the last compaction, or the beginning of the netsplit.
+	compactedAt time.Time
 
 	batchReady chan struct{} // capacity 1: takeBatch may have commands
 	wakeLoop   chan struct{} // capacity 1: the run loop should make a step
@@ -107,7 +110,7 @@ func (p *proposer) enqueue(o *op) error {
 	switch {
 	case p.cutOff && !o.overlay:
 		err = ErrNoQuorum
-	case p.isFull() && !o.isRevocation:
+	case p.isFull() && !o.ignoresLimit:
 		err = ErrOverlayFull
 	}
 	if err != nil {

@@ -30,11 +30,10 @@ func (s *Store) serveProvisional(revived []*op) error {
 	}
 	st.SetLocal()
 	for _, o := range revived {
-		r, err := st.Apply(st.Index(), o.cmd)
+		o.outcome, err = st.ApplyRevived(o.cmd)
 		if err != nil {
 			return err
 		}
-		o.outcome.Succeeded = r.Err == nil // CreatedSession stays false, because a leader may have the command from the former process
 	}
 	st.TakeEvents()
 	s.clock.observe(st.LastStamp())

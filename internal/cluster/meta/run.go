@@ -136,6 +136,7 @@ func (s *Store) runStep(now time.Time) {
 		return
 	}
 	s.loop.checkedAt = now
+	s.compactQuietJournal()
 	s.node.updateInventory()
 	if err := s.node.log.Err(); errors.Is(err, pebbledb.ErrDamaged) {
 		s.fatal(err)

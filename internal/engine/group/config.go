@@ -60,10 +60,12 @@ type Tracer interface {
 	OnRefused(by dispatch.Member, job *message.Message)
 }
 
-// Failover knows the stores that this node can still ask about a job. It is called inside a transaction.
+// Failover knows the nodes that this one can still ask. It is called inside a transaction.
 type Failover interface {
 	// ListNodes returns the nodes whose stores may have received a job.
 	ListNodes() []message.NodeID
+	// IsLastNode reports whether this node has no majority, and no longer waits for the other one of two.
+	IsLastNode() bool
 }
 
 // StandIns offer the outboxes of nodes that are down. Implemented by standin.Service.
@@ -87,3 +89,4 @@ func (standalone) GroupSettings() Settings          { return Settings{} }
 func (standalone) SupportsRetries() bool            { return true }
 func (standalone) ListNodes() []message.NodeID      { return nil }
 func (standalone) Settle(message.NodeID, ticket.ID) {}
+func (standalone) IsLastNode() bool                 { return false }

@@ -44,6 +44,17 @@ func (p *partition) hasEnded() bool {
 	return p.m.cfg.Cluster.KnowsAllMembers() || p.isDeleted && p.m.cfg.Cluster.HasCurrentView()
 }
 
+// isUnused reports whether a group without members can be forgotten although some may still return: the partition is empty, and the
+// counters of the group add up without it. Otherwise such groups would pile up while another node is silent or keeps restarting.
+func (p *partition) isUnused() bool {
+	if p.roster != nil || len(p.segments) > 0 {
+		return false
+	}
+	c := p.sumCounters()
+	isBalanced := c.Accepted == c.Completed+c.Dead+c.Dropped+c.Moved
+	return isBalanced && (p.m.cfg.Cluster.HasCurrentView() || p.m.failover.IsLastNode())
+}
+
 // onGroupsChanged forgets a deleted group at once, because it may be declared again before the next tick.
 func (p *partition) onGroupsChanged(tx *txn.Tx) {
 	if p.declared != nil && p.m.cfg.Cluster.FindRoster(p.key) == nil {
@@ -68,7 +79,7 @@ func (p *partition) isForgettable(tx *txn.Tx) bool {
 
 // forgetIfEnded deletes the counters of a group that has ended, and reports whether it did.
 func (p *partition) forgetIfEnded(tx *txn.Tx) bool {
-	if !p.hasEnded() {
+	if !p.hasEnded() && !p.isUnused() {
 		return false
 	}
 	if p.endedAt.IsZero() {

@@ -10,47 +10,21 @@ import (
 // This file and superseded_sessions.go find the commands of a netsplit that the cluster does not need, because later commands
 // of the same node have overwritten them. A kind of command that they do not know is always kept.
 
-// Journalled is a command that a node has answered without a quorum.
-type Journalled struct {
-	Command *metapb.Command
-	Outcome
-	// IsPinned: the command has to stay, because a leader may have it.
-	IsPinned bool
-	// IsSuperseded is set by MarkSuperseded.
-	IsSuperseded bool
-}
-
-// Outcome is the effect that a journalled command had on its own node. The zero value is safe for any command.
-type Outcome struct {
-	// Succeeded: the command had an effect, so it can overwrite another one.
-	Succeeded bool
-	// CreatedSession: the command registered a session that did not exist, and replaced no will.
-	CreatedSession bool
-}
-
-// ApplyJournalled applies a command to a local state.
-func (s *State) ApplyJournalled(c *metapb.Command) (Result, Outcome) {
-	_, hadWill := s.Will(message.SessionID{Mountpoint: c.GetRegister().GetMountpoint(), ClientID: c.GetRegister().GetClient()})
-	r, err := s.Apply(s.index, c)
-	if err != nil {
-		r.Err = err
-	}
-	return r, Outcome{Succeeded: r.Err == nil, CreatedSession: r.Registration != nil && r.Registration.Previous == 0 && !hadWill}
-}
-
 // MarkSuperseded marks the commands that need not be committed. v is the committed state, and journal has all commands of
-// one node that v lacks, in order.
-func (v *View) MarkSuperseded(journal []Journalled) {
+// one node that v lacks, in order. isLastNode says that the node has declared all other members down. The caller keeps the outcomes,
+// which may have changed, for the next call.
+func (v *View) MarkSuperseded(journal []Journalled, isLastNode bool) {
 	written := map[itemKey]bool{}
 	for i := range slices.Backward(journal) {
 		j := &journal[i]
 		items := listItems(j.Command)
 		j.IsSuperseded = !j.IsPinned && len(items) > 0 && !slices.ContainsFunc(items, func(k itemKey) bool { return !written[k] })
 		for _, k := range items {
-			written[k] = written[k] || j.Succeeded
+			written[k] = written[k] || j.Succeeded && !isRetainedExpiry(j.Command)
 		}
 	}
 	v.markNeedlessClears(journal)
+	markTransientItems(journal, isLastNode)
 	for _, connections := range groupConnections(journal) {
 		markReplacedConnections(markTransientSessions(connections))
 	}
@@ -72,7 +46,7 @@ type itemKey struct {
 	mountpoint, client, name string
 }
 
-// listItems returns the entries that a command sets or deletes regardless of their values, if it has no other effect.
+// listItems returns the entries that a command sets or deletes, if it has no other effect.
 func listItems(c *metapb.Command) (items []itemKey) {
 	add := func(kind itemKind, mountpoint, client string, names ...string) {
 		for _, name := range names {
@@ -85,9 +59,7 @@ func listItems(c *metapb.Command) (items []itemKey) {
 			add(retainedItem, m.Mountpoint, "", m.Topic)
 		}
 	case *metapb.DeleteRetained:
-		if op.GetExpiredAt() == 0 {
-			add(retainedItem, op.GetMountpoint(), "", op.GetTopic())
-		}
+		add(retainedItem, op.GetMountpoint(), "", op.GetTopic())
 	case *metapb.SetRoute:
 		add(routeItem, op.GetMountpoint(), "", append([]string{op.GetFilter()}, op.GetMore()...)...)
 	case *metapb.ClearRoute:
@@ -132,5 +104,39 @@ func (v *View) markNeedlessClears(journal []Journalled) {
 				return isCommitted || announced[k]
 			})
 		}
+	}
+}
+
+// isRetainedExpiry reports whether a command deletes a retained message only if that has expired. It cannot overwrite another command.
+func isRetainedExpiry(c *metapb.Command) bool { return c.GetDeleteRetained().GetExpiredAt() != 0 }
+
+func deletesItems(c *metapb.Command) bool {
+	return c.GetDeleteRetained() != nil || c.GetUnsubscribe() != nil || c.GetLeaveShared() != nil
+}
+
+// markTransientItems marks the deletions of retained messages and subscriptions that began in the journal. Such a deletion would
+// also apply to a value from the other side of a cut, so it stays while another member may be running.
+func markTransientItems(journal []Journalled, isLastNode bool) {
+	previous := map[itemKey]*Journalled{}
+	for i := range journal {
+		j := &journal[i]
+		items := listItems(j.Command)
+		mayGo := isLastNode && deletesItems(j.Command) && j.Succeeded && !j.IsPinned
+		areNew := len(items) > 0
+		for _, k := range items {
+			before := previous[k]
+			previous[k] = j
+			if before == nil {
+				areNew = areNew && j.HasNewItems
+				continue
+			}
+			if mayGo && isRetainedExpiry(j.Command) && before.HasNewItems && !before.IsPinned {
+				before.IsSuperseded = true
+			}
+			// The item stays new only if the cluster will get none of its earlier commands.
+			areNew = areNew && before.HasNewItems && before.IsSuperseded
+		}
+		j.HasNewItems = areNew
+		j.IsSuperseded = j.IsSuperseded || areNew && mayGo
 	}
 }

@@ -19,6 +19,10 @@ type sessionOperation interface {
 	GetClient() string
 }
 
+func sessionOf(op sessionOperation) message.SessionID {
+	return message.SessionID{Mountpoint: op.GetMountpoint(), ClientID: op.GetClient()}
+}
+
 // groupConnections returns the connections of each session, in order.
 func groupConnections(journal []Journalled) map[message.SessionID][]connection {
 	sessions := map[message.SessionID][]connection{}
@@ -28,7 +32,7 @@ func groupConnections(journal []Journalled) map[message.SessionID][]connection {
 		if !ok || j.IsSuperseded {
 			continue
 		}
-		id := message.SessionID{Mountpoint: op.GetMountpoint(), ClientID: op.GetClient()}
+		id := sessionOf(op)
 		switch list := sessions[id]; {
 		case j.Command.GetRegister() != nil && j.Succeeded:
 			sessions[id] = append(list, connection{j})
@@ -55,6 +59,8 @@ type connectionEffect struct {
 	changesSession bool
 	endsSession    bool
 	leavesWill     bool
+	// hasExpired: the session has ended with ExpiryStamp.
+	hasExpired bool
 }
 
 func (c connection) findEffect() connectionEffect {
@@ -73,6 +79,7 @@ func (c connection) findEffect() connectionEffect {
 			e.endsSession = e.endsSession || j.Succeeded && !op.GetDurable()
 		case *metapb.DeleteSession:
 			e.changesSession, e.endsSession = true, e.endsSession || j.Succeeded
+			e.hasExpired = e.hasExpired || j.Succeeded && isLocalExpiry(j.Command)
 			e.isPinned = e.isPinned || op.GetEpoch() == nil // it applies to a session on another node too
 		default:
 			e.isPinned = true
@@ -92,6 +99,8 @@ func markTransientSessions(connections []connection) (kept []connection) {
 		switch e := c.findEffect(); {
 		case e.isPinned:
 			begin = -1
+		case begin >= 0 && kept[begin][0].IsRevived && !e.hasExpired:
+			// If a leader has the registration, it needs the end too. It would ignore an expiry.
 		case begin >= 0 && e.endsSession && !e.leavesWill:
 			for _, ended := range kept[begin:] {
 				ended.markSuperseded()

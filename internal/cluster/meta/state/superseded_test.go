@@ -20,9 +20,9 @@ func drawOperation(r *rand.Rand, s *State) proto.Message {
 	cur, ok := s.Session(message.SessionID{ClientID: client})
 	switch n := r.IntN(16); {
 	case n == 0:
-		return retainedCmd(name, fmt.Sprint(r.Int())).GetSetRetained()
+		return expiringRetained(name, fmt.Sprint(r.Int()), r.Int64N(2))
 	case n == 1:
-		return &metapb.DeleteRetained{Topic: name}
+		return &metapb.DeleteRetained{Topic: name, ExpiredAt: 2 * r.Int64N(2)}
 	case n == 2:
 		return &metapb.SetRoute{Filter: name, More: []string{"t0"}}
 	case n == 3:
@@ -46,6 +46,11 @@ func drawOperation(r *rand.Rand, s *State) proto.Message {
 		return subscribeCmd(client, cur.Epoch, name, r.Uint32N(3)).GetSubscribe()
 	}
 	return &metapb.Unsubscribe{Client: client, Epoch: EpochToPB(cur.Epoch), Filters: []string{name}}
+}
+
+func expiringRetained(topic, payload string, expires int64) *metapb.SetRetained {
+	m := &message.Message{Topic: topic, Payload: []byte(payload), Retain: true, Expires: expires}
+	return &metapb.SetRetained{Message: m.AppendBinary(nil)}
 }
 
 // describeMerged commits a journal to a copy of s, and returns everything that clients can observe afterwards.
@@ -97,19 +102,44 @@ func TestSupersededCommandsHaveNoEffect(t *testing.T) {
 			if kept = append(kept, all[i]); r.IntN(15) > 0 && i < 79 {
 				continue
 			}
-			committed.MarkSuperseded(kept)
+			committed.MarkSuperseded(kept, seed%3 > 0)
+			local.ForgetTombstones(ListNeedlessTombstones(kept))
 			kept = slices.DeleteFunc(kept, func(j Journalled) bool { return j.IsSuperseded })
 			if diff := cmp.Diff(describeMerged(t, committed, all), describeMerged(t, committed, kept)); diff != "" {
 				t.Fatalf("seed %d, command %d (-all +kept):\n%s", seed, i, diff)
 			}
 		}
-		if pinned := int(seed % 4); !slices.Equal(kept[:pinned], all[:pinned]) {
+		if pinned := int(seed % 4); !slices.EqualFunc(kept[:pinned], all[:pinned], func(a, b Journalled) bool { return a.Command == b.Command }) {
 			t.Fatalf("seed %d: a pinned command was deleted", seed)
 		}
 		total, left = total+len(all), left+len(kept)
 	}
 	if left > total/2 {
 		t.Errorf("%d of %d commands are left", left, total)
+	}
+}
+
+func TestOnlyTheLastNodeForgetsItsDeletions(t *testing.T) {
+	for isLastNode, want := range map[bool]int{false: 3, true: 0} {
+		m := newMaker()
+		committed, _ := twoMembers(t, m)
+		local := committed.Copy()
+		local.SetLocal()
+		var journal []Journalled
+		for _, op := range []proto.Message{
+			expiringRetained("cleared", "a", 0), expiringRetained("cleared", "b", 0), &metapb.DeleteRetained{Topic: "cleared"},
+			expiringRetained("expired", "a", 1), &metapb.DeleteRetained{Topic: "expired", ExpiredAt: 2},
+		} {
+			c := m.from(1, NewCommand(op))
+			_, outcome := local.ApplyJournalled(c)
+			journal = append(journal, Journalled{Command: c, Outcome: outcome})
+			committed.MarkSuperseded(journal, isLastNode)
+			local.ForgetTombstones(ListNeedlessTombstones(journal))
+			journal = slices.DeleteFunc(journal, func(j Journalled) bool { return j.IsSuperseded })
+		}
+		if n := local.CountTombstones(); len(journal) != want || n != min(want, 2) {
+			t.Errorf("last node: %t; %d commands and %d tombstones are left", isLastNode, len(journal), n)
+		}
 	}
 }
 

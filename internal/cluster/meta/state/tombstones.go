@@ -16,6 +16,8 @@ const (
 	tombGroup    = "g"
 	// tombEpoch is for sessions that were deleted in the log entry that registered them.
 	tombEpoch = "e"
+	// tombExpiry is for sessions that were deleted with ExpiryStamp. Only a local state has it.
+	tombExpiry = "x"
 )
 
 // addTombstone records a deletion.
