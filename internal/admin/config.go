@@ -92,11 +92,11 @@ func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb
 	return out
 }
 
-// isNodeSpecific reports whether a setting is the node's name, zone or seeds, or on every node a path or an address that the node
-// listens on. A node that was added later has more seeds than the others, which no longer need theirs to find the cluster.
+// isNodeSpecific reports whether a setting is the node's name, zone, seeds or announced address, or on every node a path or an
+// address that the node listens on. A node that was added later has more seeds than the others, which no longer need theirs.
 func isNodeSpecific(key string, values []string) bool {
 	isOwnAddress := strings.Contains(key, "listener") || strings.Contains(key, "advertise")
-	isOwnValue := slices.Contains([]string{"nodename", "cluster.zone", "cluster.seeds"}, key)
+	isOwnValue := slices.Contains([]string{"nodename", "cluster.zone", "cluster.seeds", "cluster.announced_address"}, key)
 	return isOwnValue || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {
 		_, _, err := net.SplitHostPort(v)
 		return !filepath.IsAbs(v) && !(isOwnAddress && err == nil)

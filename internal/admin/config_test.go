@@ -6,10 +6,13 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Zones are meant to differ, so doctor must not report them.
-func TestZoneIsSpecificToANode(t *testing.T) {
+// Zones and announced addresses are meant to differ, so doctor must not report them.
+func TestZoneAndAddressAreSpecificToANode(t *testing.T) {
 	node := func(name, zone string) *pb.NodeSettings {
-		return &pb.NodeSettings{Node: name, Settings: []*pb.Setting{{Key: "cluster.zone", Value: zone, Origin: pb.SettingOrigin_SETTING_ORIGIN_SET}}}
+		return &pb.NodeSettings{Node: name, Settings: []*pb.Setting{
+			{Key: "cluster.zone", Value: zone, Origin: pb.SettingOrigin_SETTING_ORIGIN_SET},
+			{Key: "cluster.announced_address", Value: name + ":44053", Origin: pb.SettingOrigin_SETTING_ORIGIN_SET},
+		}}
 	}
 	if got := compareNodes([]*pb.NodeSettings{node("n1", "east"), node("n2", "west")}, false); got != nil {
 		t.Error(got)
