@@ -166,7 +166,7 @@ func (q *Queue) startExpiryTimer() {
 	}
 	end := q.absence.since.Add(time.Duration(q.expiry) * time.Second)
 	var timer *time.Timer
-	timer = time.AfterFunc(max(q.m.clock().Until(end), 0), func() {
+	timer = q.m.cfg.Txns.AfterFunc(max(q.m.clock().Until(end), 0), func() {
 		remaining := q.m.clock().Until(end) // another node may have shown that the clock was ahead
 		if remaining <= 0 && q.m.cluster.MayExpire(q.id) {
 			q.onExpiry(&timer)

@@ -107,7 +107,7 @@ func (a *Attachment) startRetryTimer() {
 	if q.opts.RetryInterval <= 0 || q.inflight.len() == 0 || q.retryTimer != nil {
 		return
 	}
-	q.retryTimer = time.AfterFunc(q.opts.RetryInterval, a.resendUnacknowledged)
+	q.retryTimer = q.m.cfg.Txns.AfterFunc(q.opts.RetryInterval, a.resendUnacknowledged)
 }
 
 // resendUnacknowledged sends packets again that were not acknowledged within RetryInterval.
@@ -154,7 +154,7 @@ func (a *Attachment) retryReadLater() {
 		return
 	}
 	a.willRetryRead = true
-	time.AfterFunc(readRetryPause, func() {
+	a.q.m.cfg.Txns.AfterFunc(readRetryPause, func() {
 		a.q.mu.Lock()
 		a.willRetryRead = false
 		a.q.mu.Unlock()

@@ -93,7 +93,7 @@ func (a *Attachment) startDueTimer() {
 	t.timerDue = t.due
 	t.stopDueTimer()
 	var timer *time.Timer
-	timer = time.AfterFunc(q.m.clock().Until(time.UnixMicro(int64(t.due))), func() {
+	timer = q.m.cfg.Txns.AfterFunc(q.m.clock().Until(time.UnixMicro(int64(t.due))), func() {
 		q.mu.Lock()
 		if q.att == a && q.inflight.turns.dueTimer == timer {
 			t := &q.inflight.turns

@@ -50,7 +50,7 @@ func (k *willKeeper) resumeAll() {
 // startWillTimer publishes q.absence.will after a delay. q.mu is held.
 func (q *Queue) startWillTimer(after time.Duration) {
 	w := q.absence.will
-	q.absence.willTimer = time.AfterFunc(after, func() {
+	q.absence.willTimer = q.m.cfg.Txns.AfterFunc(after, func() {
 		q.mu.Lock()
 		mine := q.absence.will == w
 		if mine {

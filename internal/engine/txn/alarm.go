@@ -2,6 +2,17 @@ package txn
 
 import "time"
 
+// AfterFunc is time.AfterFunc for queues, outboxes and groups. It counts the calls, so that tests notice timers that multiply.
+func (m *Manager) AfterFunc(wait time.Duration, fn func()) *time.Timer {
+	return time.AfterFunc(wait, func() {
+		m.timerCalls.Add(1)
+		fn()
+	})
+}
+
+// CountTimerCalls returns the number of functions that AfterFunc has called.
+func (m *Manager) CountTimerCalls() int64 { return m.timerCalls.Load() }
+
 // Alarm runs a function in a later transaction. It has one timer however often it is set, so its callbacks cannot multiply. The zero
 // value is not set. An Alarm is guarded by the transaction lock, and must not be copied.
 type Alarm struct {
@@ -17,7 +28,7 @@ func (a *Alarm) Set(m *Manager, wait time.Duration, fn func(*Tx)) {
 	}
 	a.Stop()
 	var timer *time.Timer
-	timer = time.AfterFunc(wait, func() {
+	timer = m.AfterFunc(wait, func() {
 		m.Do(func(tx *Tx) {
 			if a.timer == timer { // it may have been replaced while it waited for the lock
 				a.timer = nil

@@ -116,7 +116,7 @@ func (m *Manager) scheduleRetry(cause error) {
 		return
 	}
 	m.willRetry = true
-	time.AfterFunc(retryPause, func() {
+	m.AfterFunc(retryPause, func() {
 		m.Do(func(tx *Tx) {
 			m.willRetry = false
 			tx.Sync()

@@ -43,8 +43,9 @@ type Manager struct {
 	hasFailedBatch bool
 	willRetry      bool
 
-	hasStored atomic.Bool // a batch has succeeded
-	begun     atomic.Int64
+	hasStored  atomic.Bool // a batch has succeeded
+	begun      atomic.Int64
+	timerCalls atomic.Int64
 
 	outcomes     outcomes
 	onStoredFunc func(error) // bound once, because binding allocates
