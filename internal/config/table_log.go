@@ -108,7 +108,7 @@ func logSettings() []Setting {
 func rotationSettings(name string, like Setting) []Setting {
 	size, keep, pack := like, like, like
 	size.Key, size.Type, size.Words, size.Default = "log."+name+".rotation.size", TypeBytes, []string{infinity}, infinity
-	if name == "audit" {
+	if name != "crash" { // that log has the limit log.crash.size
 		size.Default = "10MB"
 	}
 	size.Doc = "Rotate the " + name + " log when it reaches this size."
