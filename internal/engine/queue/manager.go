@@ -34,6 +34,8 @@ type Manager struct {
 	removals atomic.Uint64 // queues that were removed from shard
 
 	closed atomic.Bool
+	// creating counts the calls of createQueue for each stored session. Guarded by the transaction lock.
+	creating map[message.SessionID]int
 
 	waitingCache waitingCache
 
@@ -63,6 +65,7 @@ type Manager struct {
 // they are needed. Start begins their timers.
 func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, cluster: Standalone{}, failover: Standalone{}, pageSize: defaultPageSize, seed: maphash.MakeSeed()}
+	m.creating = map[message.SessionID]int{}
 	m.evictions.added = make(chan struct{}, 1)
 	m.wills = willKeeper{m: m, publisher: Standalone{}, stored: map[message.SessionID]*Will{}}
 	m.log = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))

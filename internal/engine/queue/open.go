@@ -53,18 +53,40 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 			<-q.unregistered.Done() // the session has ended
 			continue
 		}
-		q := m.newQueue(r)
-		if err := q.createRecord(r.Subscriptions); err != nil {
-			return nil, err
+		if q, err := m.createQueue(r); q != nil || err != nil {
+			return q, err
 		}
-		if err := q.recordDone(r.Done); err != nil {
-			return nil, err
-		}
-		if m.registerQueue(q) {
-			m.setup.Inc()
-			q.updateSubscriptions(r.Subscriptions)
-			return q, nil
-		}
+	}
+}
+
+// createQueue returns neither a queue nor an error if another call has registered a queue for the session first.
+func (m *Manager) createQueue(r OpenRequest) (*Queue, error) {
+	q := m.newQueue(r)
+	if q.stored {
+		m.cfg.Txns.Do(func(*txn.Tx) { m.creating[r.ID]++ })
+		defer m.cfg.Txns.Do(func(tx *txn.Tx) { m.endCreation(tx, r.ID) })
+	}
+	err := q.createRecord(r.Subscriptions)
+	if err == nil {
+		err = q.recordDone(r.Done)
+	}
+	if err != nil || !m.registerQueue(q) {
+		return nil, err
+	}
+	m.setup.Inc()
+	q.updateSubscriptions(r.Subscriptions)
+	return q, nil
+}
+
+// endCreation deletes the record of a session that has got no queue, because the store writes a failed batch later.
+func (m *Manager) endCreation(tx *txn.Tx, id message.SessionID) {
+	m.creating[id]--
+	if m.creating[id] > 0 {
+		return
+	}
+	delete(m.creating, id)
+	if m.Get(id) == nil && !m.closed.Load() {
+		tx.LazyBatch().DeleteSession(id)
 	}
 }
 

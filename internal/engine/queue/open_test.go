@@ -53,3 +53,16 @@ func TestFirstOpenWaitsForTheReplica(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedOpenLeavesNoRecord(t *testing.T) {
+	r, replica := newCopiedRig(t)
+	replica.Fails.Store(true)
+	if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true}); err == nil {
+		t.Fatal("the session was opened without its second copy")
+	}
+	replica.Fails.Store(false)
+	r.must(r.m.cfg.Txns.Flush(t.Context()))
+	if record, err := r.store.Session(sid); record != nil || err != nil {
+		t.Errorf("the store has %+v, %v", record, err)
+	}
+}
