@@ -57,8 +57,8 @@ func (o queueObserver) OnDropped(id message.SessionID, m *message.Message, qos b
 	o.b.sessions.OnMessageDropped(id, reason)
 }
 
-func (o queueObserver) OnExpired(id message.SessionID) {
-	o.b.notifier.SessionExpired(id, func() []message.Subscription { return o.b.router.Subscriptions(id) })
+func (o queueObserver) OnExpired(id message.SessionID, subs []message.Subscription) {
+	o.b.notifier.SessionExpired(id, subs)
 }
 
 // runDelivery sends the outboxes and dispatches the jobs until ctx ends. It first waits for a batch, because the store may still have to

@@ -19,6 +19,29 @@ const (
 	maxRemovals = 256
 )
 
+// ExpireSession implements queue.Cluster. The metadata orders the deletion with the registrations of all nodes, so a client that
+// connects at the same time gets either its whole session or a new one.
+func (c *Cluster) ExpireSession(id message.SessionID, epoch message.Epoch) (subs []message.Subscription, hasEnded bool) {
+	if !c.Failover.KnowsAllRegistrations() && !c.Failover.IsLastNode() {
+		return nil, false
+	}
+	s, ok := c.cfg.Meta.Session(id)
+	if !ok {
+		return nil, true
+	}
+	// A client can give up between its registration and the opening of the queue, which then has an older epoch.
+	isStillValid := s.IsConnected() || s.Expiry != message.NeverExpires && !c.isPastExpiry(s)
+	if s.Owner != c.cfg.Self || !s.HasEpoch(epoch) && isStillValid {
+		return nil, false
+	}
+	subs = c.cfg.Meta.Subscriptions(id)
+	err := c.cfg.Meta.ExpireSession(c.ctx, id, s.Epoch)
+	if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {
+		c.log.Warn("an expired session could not be removed from the cluster; retrying", "client", id.String(), "error", err)
+	}
+	return subs, err == nil
+}
+
 // removeExpired removes expired sessions and retained messages while this node is the leader, or the last of two. On every
 // node it also repeats the cleanup of sessions that an event may have missed.
 func (c *Cluster) removeExpired() {

@@ -189,26 +189,10 @@ func isSessionGone(err error) bool {
 	return errors.Is(err, state.ErrStaleEpoch) || errors.Is(err, state.ErrNoSession) || errors.Is(err, state.ErrSuperseded)
 }
 
-// MayExpire reports whether the queue of an offline session may be deleted at its expiry. It may not while the client
-// could have resumed the session on another node, which has yet to fetch the messages.
-func (c *Cluster) MayExpire(id message.SessionID) bool {
-	return !c.HasMoved(id) && (c.Failover.KnowsAllRegistrations() || c.Failover.IsLastNode())
-}
-
 // HasMoved reports whether another node owns a session.
 func (c *Cluster) HasMoved(id message.SessionID) bool {
 	s, ok := c.cfg.Meta.Session(id)
 	return ok && s.Owner != c.cfg.Self
-}
-
-// OnSessionExpired deletes a durable session whose expiry has passed on this node.
-func (c *Cluster) OnSessionExpired(id message.SessionID, epoch message.Epoch) {
-	c.node.Go(func() {
-		err := c.cfg.Meta.ExpireSession(c.ctx, id, epoch)
-		if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {
-			c.log.Warn("an expired session could not be removed from the cluster", "client", id.String(), "error", err)
-		}
-	})
 }
 
 // Owner returns the name of the node that owns a session, "" without one.

@@ -66,13 +66,13 @@ func (n *Notifier) OfflineMessage(id message.SessionID, m *message.Message, qos 
 }
 
 // SessionExpired queues on_session_expired, and on_topic_unsubscribed for the filters of
-// the session. It calls subscriptions only if a plugin uses that hook.
-func (n *Notifier) SessionExpired(id message.SessionID, subscriptions func() []message.Subscription) {
+// the session.
+func (n *Notifier) SessionExpired(id message.SessionID, subs []message.Subscription) {
 	if n.has(PointOnSessionExpired) {
 		n.put(func() { n.chain.OnSessionExpired(id) })
 	}
 	if n.has(PointOnTopicUnsubscribed) {
-		if filters := Filters(subscriptions()); len(filters) > 0 {
+		if filters := Filters(subs); len(filters) > 0 {
 			n.put(func() { n.chain.OnTopicUnsubscribed(id, filters) })
 		}
 	}

@@ -38,7 +38,7 @@ func TestNotifier(t *testing.T) {
 		tell := func() {
 			n.MessageDrop(id, m, 1, "queue_full")
 			n.OfflineMessage(id, m, 1)
-			n.SessionExpired(id, func() []message.Subscription { return []message.Subscription{{Filter: "a"}, {Filter: "b"}} })
+			n.SessionExpired(id, []message.Subscription{{Filter: "a"}, {Filter: "b"}})
 		}
 		dropped := counts.Counter("plugin_events_dropped", "")
 		tell() // nobody listens

@@ -51,8 +51,8 @@ type Observer interface {
 	// OnDropped is called for each message that a limit or an expiry dropped ("queue_full", "expired"), or an operator
 	// deleted ("purged").
 	OnDropped(id message.SessionID, m *message.Message, qos byte, reason string)
-	// OnExpired is called before Cluster.OnSessionExpired, so the session still has its subscriptions.
-	OnExpired(id message.SessionID)
+	// OnExpired is called for a session that has expired, with the subscriptions that it had.
+	OnExpired(id message.SessionID, subs []message.Subscription)
 }
 
 // Tracer lets tests record the path of each message. It is called under the lock of a queue.
@@ -67,11 +67,9 @@ type Tracer interface {
 type Cluster interface {
 	// HasMoved reports whether another node owns a session. It is called under the lock of the queue.
 	HasMoved(id message.SessionID) bool
-	// MayExpire reports whether this node can be sure that the client of an offline session has not resumed it on
-	// another node. The session is kept until it can.
-	MayExpire(id message.SessionID) bool
-	// OnSessionExpired is called after a durable session has been deleted because its expiry passed, from a goroutine of its own.
-	OnSessionExpired(id message.SessionID, epoch message.Epoch)
+	// ExpireSession ends the registration of an offline session whose expiry has passed, and returns its subscriptions. It returns false
+	// if the client may have resumed the session, here or on another node. It may block.
+	ExpireSession(id message.SessionID, epoch message.Epoch) (subs []message.Subscription, hasEnded bool)
 }
 
 // Wills publishes the wills that are due.

@@ -168,8 +168,7 @@ func (q *Queue) startExpiryTimer() {
 	var timer *time.Timer
 	timer = q.m.cfg.Txns.AfterFunc(max(q.m.clock().Until(end), 0), func() {
 		remaining := q.m.clock().Until(end) // another node may have shown that the clock was ahead
-		if remaining <= 0 && q.m.cluster.MayExpire(q.id) {
-			q.onExpiry(&timer)
+		if remaining <= 0 && q.onExpiry(&timer) {
 			return
 		}
 		q.lock()
@@ -181,20 +180,25 @@ func (q *Queue) startExpiryTimer() {
 	q.absence.expiryTimer = timer
 }
 
-// expiryRetry is the pause before Cluster.MayExpire is asked again.
+// expiryRetry is the pause before Cluster.ExpireSession is called again.
 const expiryRetry = 2 * time.Second
 
-// onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile.
+// onExpiry ends the session, unless *timer, which q.mu guards, has been replaced meanwhile. The registration ends before the queue does.
+// Otherwise a client that is just connecting could be told that its session is present, and keep packet identifiers that the
+// next queue uses again.
 func (q *Queue) onExpiry(timer **time.Timer) bool {
-	var epoch message.Epoch
-	due := func() bool {
-		epoch = q.epoch
-		return q.absence.expiryTimer == *timer && q.att == nil
-	}
-	if !q.endSessionIf(due, packet.NormalDisconnection, endDeleted) {
+	isDue := func() bool { return q.absence.expiryTimer == *timer && q.att == nil }
+	q.mu.Lock()
+	epoch, wasDue := q.epoch, isDue()
+	q.mu.Unlock()
+	if !wasDue {
 		return false
 	}
-	q.m.cfg.Observer.OnExpired(q.id)
-	q.m.cluster.OnSessionExpired(q.id, epoch)
+	subs, hasEnded := q.m.cluster.ExpireSession(q.id, epoch)
+	if !hasEnded {
+		return false
+	}
+	q.endSessionIf(isDue, packet.NormalDisconnection, endDeleted)
+	q.m.cfg.Observer.OnExpired(q.id, subs)
 	return true
 }

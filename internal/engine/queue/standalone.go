@@ -28,16 +28,15 @@ func (Standalone) OnStored(message.SessionID, *message.Message, byte) {}
 func (Standalone) OnDropped(message.SessionID, *message.Message, byte, string) {}
 
 // OnExpired implements Observer.
-func (Standalone) OnExpired(message.SessionID) {}
+func (Standalone) OnExpired(message.SessionID, []message.Subscription) {}
 
 // HasMoved implements Cluster.
 func (Standalone) HasMoved(message.SessionID) bool { return false }
 
-// MayExpire implements Cluster.
-func (Standalone) MayExpire(message.SessionID) bool { return true }
-
-// OnSessionExpired implements Cluster.
-func (Standalone) OnSessionExpired(message.SessionID, message.Epoch) {}
+// ExpireSession implements Cluster.
+func (Standalone) ExpireSession(message.SessionID, message.Epoch) ([]message.Subscription, bool) {
+	return nil, true
+}
 
 // Publish implements Wills. Without a router, a will has no destination.
 func (Standalone) Publish(_ message.SessionID, _ Will, done func(error)) { done(nil) }

@@ -398,8 +398,9 @@ type queueCluster struct {
 	n *node
 }
 
-func (c queueCluster) OnSessionExpired(id message.SessionID, _ message.Epoch) {
+func (c queueCluster) ExpireSession(id message.SessionID, _ message.Epoch) ([]message.Subscription, bool) {
 	c.n.registrar.expired(id)
+	return nil, true
 }
 
 func (c queueCluster) Publish(id message.SessionID, w queue.Will, done func(error)) {
