@@ -275,6 +275,8 @@ func (s surroundings) HasCurrentView() bool           { return !s.own().hasStale
 func (surroundings) ClusterID() message.ClusterID     { return 1 }
 func (surroundings) CountDispatch(message.NodeID)     {}
 
+func (surroundings) IsLastNode() bool { return false }
+
 func (s surroundings) ListNodes() (ids []message.NodeID) {
 	for _, n := range locked(s.c, func() []*node { return s.c.nodes }) {
 		ids = append(ids, n.id)

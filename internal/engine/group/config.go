@@ -58,6 +58,8 @@ type Tracer interface {
 	OnDispatched(to dispatch.Member, job *message.Message)
 	// OnRefused is called for each QoS 0 message that a member has refused.
 	OnRefused(by dispatch.Member, job *message.Message)
+	// OnReleased is called for each delayed message that leaves its segment, to be routed or for another segment.
+	OnReleased(m *message.Message)
 }
 
 // Failover knows the nodes that this one can still ask. It is called inside a transaction.

@@ -87,7 +87,7 @@ func (r *Release) Take(tx *txn.Tx) error {
 		delete(r.wheel.retryAt, r.segment.bucket)
 	}
 	if !r.NeedsRetaining() {
-		r.segment.take(tx, it)
+		r.wheel.take(tx, r.segment, it)
 		return nil
 	}
 	it.Entry.Job.Due = wasRouted

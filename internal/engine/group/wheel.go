@@ -129,7 +129,14 @@ func (w *Wheel) move(tx *txn.Tx, s *segment, it *disklist.Item, c class, b bucke
 	if isRestored := s.run%2 == 0; isRestored {
 		run = s.run
 	}
-	return w.appendTo(tx, c, b, run, &s.take(tx, it).Stored)
+	return w.appendTo(tx, c, b, run, &w.take(tx, s, it).Stored)
+}
+
+func (w *Wheel) take(tx *txn.Tx, s *segment, it *disklist.Item) *disklist.Item {
+	if tracer := w.m.cfg.Tracer; tracer != nil {
+		tracer.OnReleased(it.Message)
+	}
+	return s.take(tx, it)
 }
 
 // needsSplit reports whether a span is near. The time until its start is enough to split it, even if it has very many messages.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -14,7 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-// finish waits until nothing is missing, for a limited time, and returns the history of the run.
+// finish waits until nothing is missing, for a limited time, and returns the history of the run without its events.
 func (w *workload) finish() *record.Run {
 	// The subscribers keep their connections at first, because a new connection would hide a queue that is stuck.
 	w.awaitComplete(2 * check.Patience)
@@ -34,7 +35,6 @@ func (w *workload) finish() *record.Run {
 	}
 	r := w.recordRun()
 	w.logQueues()
-	r.Events = w.c.History.Record()
 	return r
 }
 
@@ -60,10 +60,14 @@ func (w *workload) recordRun() *record.Run {
 	}
 	r := &record.Run{
 		Plan: w.plan.summary(), Seed: w.plan.seed, Nodes: w.plan.nodes, Settings: w.plan.settings, Delay: w.plan.delay, End: w.c.History.Now(),
-		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: slices.Clone(w.findings),
+		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: w.listFindings(),
+		Groups: map[string]*record.Group{},
 	}
 	if w.hasFailed() { // the clients have not finished, so their messages prove nothing
 		return r
+	}
+	if h := w.plan.hardware; h != nil {
+		r.Latency = h.syncTime + h.roundTrip
 	}
 	in := inspection{w, r}
 	for _, p := range w.pubs {
@@ -72,6 +76,13 @@ func (w *workload) recordRun() *record.Run {
 	}
 	for _, s := range w.subs {
 		r.Subscribers = append(r.Subscribers, s.recordHistory())
+		if d, isDeclared := w.declared[s.group]; s.group != "" {
+			dropsJobs := d.MaxMessages > 0 && d.Overflow != groupinfo.Refuse
+			r.Groups[s.group] = &record.Group{IsDeclared: isDeclared, DropsJobs: dropsJobs, Policy: d.Policy}
+		}
+	}
+	if w.builtIn != nil {
+		r.Subscribers = append(r.Subscribers, w.builtIn.recordHistory())
 	}
 	for _, d := range w.devices {
 		r.Devices = append(r.Devices, d.recordHistory())
@@ -169,9 +180,8 @@ func (in inspection) inspectQueues(n *simulation.Node) {
 }
 
 func (in inspection) addCounts(n *simulation.Node) {
-	sum := &in.run.Counts
-	sum.IsDeclared = in.w.isDeclared
 	for _, r := range n.Parts().Groups.Reports() {
+		sum := in.run.Groups[r.Name]
 		in.w.c.History.Add(n.Name, "group %s: %+v, %d waiting, %d in flight", r.Name, r.Counters, r.Waiting, r.InFlight)
 		sum.Accepted, sum.Waiting, sum.InFlight = sum.Accepted+int(r.Accepted), sum.Waiting+int(r.Waiting), sum.InFlight+int(r.InFlight)
 		sum.Completed, sum.Dead, sum.Dropped = sum.Completed+int(r.Completed), sum.Dead+int(r.Dead), sum.Dropped+int(r.Dropped)

@@ -71,15 +71,21 @@ type publisher struct {
 	actor
 	stirred chan struct{}
 	sent    []*simulation.Sending
+	feeds   bool // the group of the job plan
 }
 
-func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) {
+func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) *publisher {
 	p := &publisher{actor: w.newActor(id, 10+len(w.pubs), true), stirred: make(chan struct{})}
 	p.node, p.stays = n, !roams
 	w.pubs = append(w.pubs, p)
+	return p
 }
 
 func (p *publisher) run() {
+	if p.feeds {
+		p.feed()
+		return
+	}
 	for !p.w.over() {
 		if p.Connected() == nil {
 			p.move()
@@ -176,6 +182,7 @@ type subscriber struct {
 	qos           byte
 	sleeps        bool // it is offline most of the time
 	steady        bool // it never ends a connection itself
+	recurs        bool // its session expires between its runs
 	hasSubscribed bool
 }
 
@@ -186,6 +193,10 @@ func (w *workload) addSubscriber(id, filter string, durable bool) *subscriber {
 }
 
 func (s *subscriber) run() {
+	if s.recurs {
+		s.recur()
+		return
+	}
 	for !s.w.over() {
 		if s.sleeps {
 			s.Drop()
@@ -271,7 +282,7 @@ func (s *subscriber) ensureConnected() error {
 
 // connect connects, and subscribes if the session is new.
 func (s *subscriber) connect(how func(*simulation.Node) (bool, error)) error {
-	if _, err := s.dial(how); err != nil || s.Durable && s.hasSubscribed {
+	if _, err := s.dial(how); err != nil || s.Durable && s.hasSubscribed && !s.recurs {
 		return err
 	}
 	if err := s.Subscribe(s.filter, s.qos, s.others...); err != nil {
@@ -287,8 +298,15 @@ func (s *subscriber) recordHistory() *record.Subscriber {
 	if s.filter == topics[0] {
 		topics = topics[:1]
 	}
+	if s.group == jobGroup {
+		topics = jobTopics
+	}
+	client := s.Record()
+	if s.recurs {
+		client.Expiry = time.Duration(s.Expiry) * time.Second
+	}
 	return &record.Subscriber{
-		Client: s.Record(), Topics: topics, Group: s.group, QoS: s.qos, Work: s.Work, Receipts: s.Receipts(),
+		Client: client, Topics: topics, Group: s.group, QoS: s.qos, Work: s.Work, Receipts: s.Receipts(),
 		WatchesWills: slices.Contains(s.others, willFilter),
 	}
 }

@@ -238,6 +238,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	n, torn, err := c.out.write(b, c.closed, &c.wd)
+	c.out.net.traffic.countWrite(c.out.from, c.out.to, n)
 	switch {
 	case torn:
 		c.out.end(nil)

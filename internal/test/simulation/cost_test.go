@@ -163,16 +163,20 @@ func countAllocations(fn func()) int64 {
 
 // sumProfiledAllocations adds up the memory profile, without the simulated clients, network and disks.
 func sumProfiledAllocations() (sum int64) {
-	runtime.GC() // publishes the profile
-	n, _ := runtime.MemProfile(nil, true)
-	records := make([]runtime.MemProfileRecord, 2*n+100)
-	n, _ = runtime.MemProfile(records, true)
-	for _, r := range records[:n] {
+	for _, r := range readMemoryProfile() {
 		if !isSimulated(r.Stack()) {
 			sum += r.AllocObjects
 		}
 	}
 	return sum
+}
+
+func readMemoryProfile() []runtime.MemProfileRecord {
+	runtime.GC() // publishes the profile
+	n, _ := runtime.MemProfile(nil, true)
+	records := make([]runtime.MemProfileRecord, 2*n+100)
+	n, _ = runtime.MemProfile(records, true)
+	return records[:n]
 }
 
 func isSimulated(stack []uintptr) bool {

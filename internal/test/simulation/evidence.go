@@ -3,7 +3,9 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,7 +34,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
-		Lags: slices.Clone(e.Lags),
+		Lags: slices.Clone(e.Lags), Releases: slices.Clone(e.Releases),
 	}
 }
 
@@ -92,15 +94,23 @@ func (w *witness) recordPlacement(s *state.Session) {
 	}
 }
 
+// nameClient removes the random part from the id of a built-in member, so that all its sessions have one history.
+func nameClient(id string) string {
+	if strings.HasPrefix(id, message.WorkerPrefix) {
+		return path.Dir(id)
+	}
+	return id
+}
+
 func (w *witness) OnAccepted(id message.SessionID, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	h.Add(id.ClientID, "queued %s on %s", unpad(m.Payload), w.n.Name)
+	h.Add(nameClient(id.ClientID), "queued %s on %s", Unpad(m.Payload), w.n.Name)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(unpad(m.Payload))})
+	e.Entries = append(e.Entries, record.Entry{At: h.Now(), Node: w.n.Name, Client: nameClient(id.ClientID), Payload: string(Unpad(m.Payload))})
 }
 
 func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting bool) {
@@ -108,10 +118,10 @@ func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting b
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	h.Add(id.ClientID, "queued %s on %s %s", unpad(m.Payload), w.n.Name, map[bool]string{false: "by a merge", true: "until a merge"}[isWaiting])
+	h.Add(nameClient(id.ClientID), "queued %s on %s %s", Unpad(m.Payload), w.n.Name, map[bool]string{false: "by a merge", true: "until a merge"}[isWaiting])
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	entry := record.Entry{At: h.Now(), Node: w.n.Name, Client: id.ClientID, Payload: string(unpad(m.Payload))}
+	entry := record.Entry{At: h.Now(), Node: w.n.Name, Client: nameClient(id.ClientID), Payload: string(Unpad(m.Payload))}
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
@@ -122,9 +132,9 @@ func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.Add(to.ClientID, "dispatched %s from %s to %s", unpad(m.Payload), w.n.Name, e.names[to.Node])
+	h.Add(nameClient(to.ClientID), "dispatched %s from %s to %s", Unpad(m.Payload), w.n.Name, e.names[to.Node])
 	e.Dispatches = append(e.Dispatches, record.Dispatch{
-		At: h.Now(), Dispatcher: w.n.Name, Node: e.names[to.Node], Client: to.ClientID, Payload: string(unpad(m.Payload)),
+		At: h.Now(), Dispatcher: w.n.Name, Node: e.names[to.Node], Client: nameClient(to.ClientID), Payload: string(Unpad(m.Payload)),
 	})
 }
 
@@ -132,8 +142,19 @@ func (w *witness) OnRefused(by dispatch.Member, m *message.Message) {
 	e, h := &w.n.c.evidence, w.n.c.History
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	h.Add(by.ClientID, "refuses %s on %s", unpad(m.Payload), e.names[by.Node])
-	e.Refusals = append(e.Refusals, record.Entry{At: h.Now(), Node: e.names[by.Node], Client: by.ClientID, Payload: string(unpad(m.Payload))})
+	h.Add(nameClient(by.ClientID), "refuses %s on %s", Unpad(m.Payload), e.names[by.Node])
+	e.Refusals = append(e.Refusals, record.Entry{At: h.Now(), Node: e.names[by.Node], Client: nameClient(by.ClientID), Payload: string(Unpad(m.Payload))})
+}
+
+func (w *witness) OnReleased(m *message.Message) {
+	if w.host.hasLostDisk.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	h.Add(w.n.Name, "releases %s", Unpad(m.Payload))
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Releases = append(e.Releases, record.Entry{At: h.Now(), Node: w.n.Name, Payload: string(Unpad(m.Payload))})
 }
 
 // recordLink records the outages that can fall between two samples.
@@ -154,9 +175,9 @@ func (w *witness) recordDrop(x loss.Loss) {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	d := record.Drop{At: h.Now(), Node: w.n.Name, Reason: x.Reason.String(), Client: x.Client.ClientID}
+	d := record.Drop{At: h.Now(), Node: w.n.Name, Reason: x.Reason.String(), Client: nameClient(x.Client.ClientID)}
 	if x.Message != nil {
-		d.Payload = string(unpad(x.Message.Payload))
+		d.Payload = string(Unpad(x.Message.Payload))
 	}
 	h.Add(d.Node, "drops %s for %q: %s", d.Payload, d.Client, d.Reason)
 	e.mu.Lock()

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -176,12 +177,22 @@ func (cl *Client) RecordMessages(sent []*Sending) (messages []*record.Message) {
 	defer cl.mu.Unlock()
 	for _, s := range sent {
 		if len(s.attempts) > 0 {
+			topic, delay := s.splitDelay()
 			messages = append(messages, &record.Message{
-				Topic: s.Topic, Payload: s.Payload, QoS: s.QoS, Retain: s.Retain, PacketID: s.pid, Attempts: slices.Clone(s.attempts),
+				Topic: topic, Delay: delay, Payload: s.Payload, QoS: s.QoS, Retain: s.Retain, PacketID: s.pid, Attempts: slices.Clone(s.attempts),
 				Lifetime:     time.Duration(s.Lifetime) * time.Second,
 				Acknowledged: cl.c.History.Offset(s.KeptAt), Completed: cl.c.History.Offset(s.completed),
 			})
 		}
 	}
 	return messages
+}
+
+// splitDelay returns the topic on which subscribers get the message, and the time after which they do.
+func (s *Sending) splitDelay() (topic string, delay time.Duration) {
+	var seconds int
+	if _, err := fmt.Sscanf(s.Topic, "$delayed/%d/%s", &seconds, &topic); err != nil {
+		return s.Topic, 0
+	}
+	return topic, time.Duration(seconds) * time.Second
 }

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -56,4 +57,27 @@ func TestExpirationSetLater(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The session expires while the registration of its returning client is on its way to the leader.
+func TestClientThatReturnsAtItsExpiryGetsAllOrNothing(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
+		q.Net.SetRoundTrip(80 * time.Millisecond)
+		pub := connect(q.Cluster, "pub", 5, true, a)
+		for i := range 40 {
+			id := fmt.Sprint("client", i)
+			cl := subscribeExpiring(q.Cluster, id, 2, q.Nodes[i%2], id)
+			cl.Disconnect()
+			returns := time.Now().Add(2*time.Second - time.Duration(i/4-1)*20*time.Millisecond)
+			time.Sleep(time.Second)
+			publish(q.Cluster, pub, id, "waiting", 2, false)
+			time.Sleep(time.Until(returns))
+			isPresent, err := cl.Connect(q.Nodes[i/2%2])
+			q.must(err)
+			time.Sleep(time.Second)
+			if got := payloads(cl); isPresent != (len(got) == 1) {
+				q.T.Errorf("%s: the session is present: %t, but the client got %q", id, isPresent, got)
+			}
+		}
+	})
 }

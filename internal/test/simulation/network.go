@@ -16,6 +16,7 @@ import (
 // ends.
 type Network struct {
 	schedule *schedule
+	traffic  traffic
 
 	mu        sync.Mutex
 	opened    map[string]int // number of connections so far, by route
@@ -26,6 +27,7 @@ type Network struct {
 	cut       map[direction]int // how many faults block each direction
 	changed   chan struct{}     // closed and replaced when cut changes
 	slow      time.Duration     // the most that a segment takes between hosts
+	roundTrip time.Duration     // added between nodes
 	lossy     int               // percentage of segments that are lost and sent again
 	port      int
 }
@@ -58,6 +60,9 @@ func (n *Network) latency(g *generator, from, to *endpoint) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := 50*time.Microsecond + g.duration(n.slow)
+	if from.host != clientHost && to.host != clientHost {
+		d += n.roundTrip / 2
+	}
 	if g.number(100) < n.lossy {
 		d += 200*time.Millisecond + n.slow
 	}
@@ -69,6 +74,13 @@ func (n *Network) SetDelay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.slow = max(d, time.Microsecond)
+}
+
+// SetRoundTrip sets the time that the distance between two nodes adds to each exchange. Clients are near every node.
+func (n *Network) SetRoundTrip(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.roundTrip = d
 }
 
 // SetLoss sets the percentage of segments that are lost and arrive only when they are sent again.

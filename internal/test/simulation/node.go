@@ -43,6 +43,7 @@ type Node struct {
 	offset  cadence.Offset
 	disk    *Disk
 	defects *defects
+	meter   meter
 	host    *endpoint
 	running atomic.Pointer[process]
 	// listening is the last process that has opened its admin API, which it does before it serves clients.
@@ -186,6 +187,7 @@ func (n *Node) startOnce() error {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p = &process{b: b, ctx: ctx, stop: stop, done: make(chan struct{})}
+	n.meter.beginProcess(b.Parts())
 	n.c.countLosses(n.host, b.Parts().Losses)
 	if n.c.o.CollectsEvidence {
 		w.attach(ctx, b.Parts())

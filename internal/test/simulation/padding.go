@@ -17,8 +17,8 @@ func pad(name []byte) []byte {
 	return append(append(bytes.Clone(name), 0), bytes.Repeat(name, 1+2*message.LargeSize/len(name))...)
 }
 
-// unpad reverses pad. It returns any other payload unchanged, so that the checker reports one that was damaged.
-func unpad(payload []byte) []byte {
+// Unpad reverses pad. It returns any other payload unchanged, so that the checker reports one that was damaged.
+func Unpad(payload []byte) []byte {
 	if name, _, isPadded := bytes.Cut(payload, []byte{0}); isPadded && bytes.Equal(pad(name), payload) {
 		return name
 	}

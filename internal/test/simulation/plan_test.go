@@ -129,6 +129,9 @@ type plan struct {
 	delay           time.Duration // the longest that a segment ordinarily takes
 	syncTime        time.Duration // as in simulation.Options
 	faults, actions []step
+	// hardware replaces syncTime unless it is nil. jobs may be nil too.
+	hardware *hardware
+	jobs     *jobPlan
 	// badStarts: some starts of brokers meet a disk with I/O errors.
 	badStarts bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
@@ -140,6 +143,35 @@ type plan struct {
 	// lifetime is the expiry of messages and durable sessions in seconds, or 0 for none. clockErrors is as in simulation.Options.
 	lifetime    uint32
 	clockErrors []time.Duration
+}
+
+// hardware describes the disks of the nodes, and the distance between them.
+type hardware struct{ syncTime, roundTrip time.Duration }
+
+func (p *plan) findHardware() hardware { return *cmp.Or(p.hardware, &hardware{syncTime: p.syncTime}) }
+
+// isHasty reports whether a timeout is so short that a late packet causes a failover.
+func (p *plan) isHasty() bool {
+	return p.isSet("link_ack_timeout", "100") || p.isSet("metadata.leader_timeout", "200ms") || p.isSet("netsplit_grace", "0", "10") ||
+		p.isSet("message_store.copy_timeout", "100ms") || p.isSet("outgoing_cluster_handshake_ack_timeout", "500")
+}
+
+// withWholeProduct adds hardware and a work queue to the plans of a function. It leaves their other choices as they are.
+func withWholeProduct(draw func(seed uint64) plan) func(uint64) plan {
+	return func(seed uint64) plan {
+		p, rng := draw(seed), rand.New(rand.NewPCG(seed, 93))
+		upTo := func(most time.Duration) time.Duration {
+			return pick(rng, 0, most, between(rng, 0, most), between(rng, 0, most/4))
+		}
+		if !p.isHasty() { // such nodes could not work over slow links and disks
+			p.hardware = &hardware{upTo(30 * time.Millisecond), upTo(80 * time.Millisecond)}
+		}
+		if p.count(actionWipeOne, actionWipeAll) == 0 { // a wipe can delete the declaration
+			p.jobs = drawJobPlan(rng)
+		}
+		p.keepTimeRunning()
+		return p
+	}
 }
 
 // pick returns a random element.
@@ -214,7 +246,7 @@ func (p *plan) drawUnusualCluster(rng *rand.Rand) {
 func (p *plan) keepTimeRunning() {
 	if p.isSet("message_store.max_pending_bytes", "1") {
 		p.settings["message_store.copies"] = "1"
-		p.syncTime = 0
+		p.syncTime, p.hardware = 0, nil
 	}
 }
 

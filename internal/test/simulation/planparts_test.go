@@ -9,10 +9,12 @@ import (
 
 // This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
 
-// The names of plan.badStarts and plan.syncTime.
+// The names of plan.badStarts, plan.syncTime, plan.hardware and plan.jobs.
 const (
 	partBadStarts = "bad-starts"
 	partSlowSyncs = "slow-syncs"
+	partHardware  = "hardware"
+	partJobs      = "work-queue"
 )
 
 // name identifies a step within its plan, for example kill@4.844s.
@@ -38,6 +40,12 @@ func (p *plan) listParts() [][]string {
 	if p.syncTime > 0 {
 		rest = append(rest, partSlowSyncs)
 	}
+	if p.hardware != nil {
+		rest = append(rest, partHardware)
+	}
+	if p.jobs != nil {
+		rest = append(rest, partJobs)
+	}
 	return [][]string{faults, actions, rest, settings}
 }
 
@@ -52,6 +60,12 @@ func (p *plan) without(names []string) *plan {
 	if isNamed(partSlowSyncs) {
 		rest.syncTime = 0
 	}
+	if isNamed(partHardware) {
+		rest.hardware = nil
+	}
+	if isNamed(partJobs) {
+		rest.jobs = nil
+	}
 	rest.settings = map[string]string{"shutdown_timeout": usualShutdownTimeout}
 	for key, value := range p.settings {
 		if !isNamed(key) {
@@ -65,7 +79,11 @@ func (p *plan) without(names []string) *plan {
 // describe prints the plan, with one line for each step.
 func (p *plan) describe() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d nodes, network delay up to %v, syncs up to %v, bad starts: %v\nsettings: %v\n", p.nodes, p.delay, p.syncTime, p.badStarts, p.settings)
+	fmt.Fprintf(&b, "%d nodes, network delay up to %v, round trip %v, syncs up to %v, bad starts: %v\nsettings: %v\n",
+		p.nodes, p.delay, p.findHardware().roundTrip, p.findHardware().syncTime, p.badStarts, p.settings)
+	if p.jobs != nil {
+		fmt.Fprintf(&b, "work queue: %v\n", p.jobs)
+	}
 	for _, s := range slices.Concat(p.faults, p.actions) {
 		node := fmt.Sprint("n", s.node+1)
 		if s.node == theLeader {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -29,6 +30,7 @@ var (
 	pairSeeds    = flag.Uint64("pair-seeds", defaultPairSeeds, "number of workloads on two nodes to run")
 	restartSeeds = flag.Uint64("restart-seeds", defaultRestartSeeds, "number of workloads with only planned stops to run")
 	clockSeeds   = flag.Uint64("clock-seeds", defaultRestartSeeds, "number of workloads with wrong clocks to run")
+	productSeeds = flag.Uint64("product-seeds", defaultRestartSeeds, "number of workloads with hardware, a work queue and only planned stops to run")
 	budget       = flag.Duration("budget", 0, "real time for which each workload test starts new seeds; overrides the numbers of seeds")
 	firstSeed    = flag.Uint64("first-seed", 1, "the seed of the first workload")
 	without      = flag.String("without", "", "faults, actions, kinds of them, and settings that are removed from each plan, separated by commas")
@@ -42,7 +44,12 @@ func TestRandomWorkload(t *testing.T) {
 	if *seeds == 0 && *budget == 0 {
 		t.Skip("runs in make soak, or with -seeds or -budget")
 	}
-	runWorkloads(t, "seeds", *seeds, newPlan)
+	runWorkloads(t, "seeds", *seeds, withWholeProduct(newPlan))
+}
+
+// TestProductWorkload runs the hardware and the work queue of TestRandomWorkload during rolling restarts.
+func TestProductWorkload(t *testing.T) {
+	runWorkloads(t, "product-seeds", *productSeeds, withWholeProduct(newRestartPlan))
 }
 
 // TestBasicWorkload runs the same clients and checks on three nodes, with one fault at a time.
@@ -87,7 +94,7 @@ func runWorkloads(t *testing.T, countFlag string, count uint64, draw func(seed u
 		r := runPlan(t, p)
 		result := check.Run(r)
 		if len(result.Findings) > 0 {
-			t.Error(check.Explain(r, result))
+			t.Error(p.describe(), check.Explain(r, result))
 		}
 		if t.Failed() || *savesAll {
 			saveHistory(t, r)
@@ -160,13 +167,16 @@ func runPlan(t *testing.T, p *plan) *record.Run {
 					virtualSeconds.Add(1)
 				}
 			}()
+			settings := maps.Clone(p.settings)
+			if p.jobs != nil {
+				settings["delayed_publish"] = "on"
+			}
 			w := newWorkload(simulation.New(t, simulation.Options{
-				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: p.settings,
+				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
-				PadsPayloads: p.seed%3 == 0, SyncTime: p.syncTime, ShiftsTasks: true,
+				PadsPayloads: p.seed%3 == 0, SyncTime: p.findHardware().syncTime, ShiftsTasks: true,
 			}), *p)
-			w.run()
-			r = w.finish()
+			r = w.runAndCheck()
 		})
 	})
 	return r

@@ -26,8 +26,6 @@ type Received struct {
 type incoming struct {
 	record.Receipt
 	message Received
-	// hasFailed is the result of Client.Fails.
-	hasFailed bool
 }
 
 // work is a message that the application has finished, or will have at a time.
@@ -95,7 +93,7 @@ func (cl *Client) Unreleased() (payloads []string) {
 
 // onPublish handles a PUBLISH of the broker. cl.mu is held, as in all functions below.
 func (cl *Client) onPublish(conn *Conn, p *packet.Publish) {
-	p.Payload = unpad(p.Payload)
+	p.Payload = Unpad(p.Payload)
 	cl.c.History.Add(cl.ID, "got %s %s qos=%d dup=%v pid=%d #%d on %s", p.Topic, p.Payload, p.QoS, p.Dup, p.PacketID, cl.number, cl.node.Name)
 	in, ready := cl.have[p.PacketID], time.Now()
 	if p.QoS < 2 || in == nil || in.Payload != string(p.Payload) {
@@ -165,8 +163,8 @@ func (cl *Client) deliverMessage(in *incoming) {
 	cl.got = append(cl.got, in.message)
 	in.Position = len(cl.got)
 	cl.busyUntil = time.Now().Add(max(time.Until(cl.busyUntil), 0) + cl.Work)
-	in.hasFailed = cl.Fails != nil && cl.Fails(in.message)
-	if !in.hasFailed {
+	in.HasFailed = cl.Fails != nil && cl.Fails(in.message)
+	if !in.HasFailed {
 		cl.work = append(cl.work, work{in.Payload, cl.busyUntil})
 	}
 }
@@ -184,7 +182,8 @@ func (cl *Client) acknowledge(conn *Conn, at time.Time, kind packet.Type, in *in
 		})
 		return
 	}
-	if in.hasFailed {
+	if in.HasFailed {
+		cl.c.History.Add(cl.ID, "asks for a retry of %s", in.Payload)
 		cl.send(conn, &packet.Publish{Topic: fmt.Sprint("$job/retry/", in.PacketID)})
 	}
 	if kind != packet.TypePubrec {

@@ -80,7 +80,7 @@ func New(t *testing.T, o Options) *Cluster {
 	o.LeaveTimeout = cmp.Or(o.LeaveTimeout, time.Second)
 	c := &Cluster{
 		T: t, Net: NewNetwork(o.Seed), History: newHistory(), o: o,
-		clients: &endpoint{host: "client"}, open: map[*Conn]bool{}, lost: map[Lost]int{},
+		clients: &endpoint{host: clientHost}, open: map[*Conn]bool{}, lost: map[Lost]int{},
 	}
 	c.Net.SetLoss(o.Loss)
 	c.evidence.names = map[message.NodeID]string{}

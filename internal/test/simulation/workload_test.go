@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,15 +32,15 @@ type workload struct {
 	pubs         []*publisher
 	subs         []*subscriber
 	devices      []*device
-	// isDeclared: the operator has declared the shared group.
-	isDeclared bool
+	builtIn      *builtInMember                   // may be nil
+	declared     map[string]groupinfo.Declaration // by name
 
 	mu       sync.Mutex       // guards findings
 	findings []record.Finding // failures of the cluster that end the run early
 }
 
 func newWorkload(c *simulation.Cluster, p plan) *workload {
-	w := &workload{c: c, plan: p, began: time.Now(), reserved: map[*simulation.Node]chan struct{}{}}
+	w := &workload{c: c, plan: p, began: time.Now(), reserved: map[*simulation.Node]chan struct{}{}, declared: map[string]groupinfo.Declaration{}}
 	w.timeline.history = c.History
 	w.size.Store(int32(p.nodes))
 	for _, n := range c.Nodes {
@@ -68,10 +69,12 @@ func (w *workload) fail(kind record.Kind, format string, args ...any) {
 	w.findings = append(w.findings, record.Finding{Kind: kind, Text: fmt.Sprintf(format, args...)})
 }
 
-func (w *workload) hasFailed() bool {
+func (w *workload) hasFailed() bool { return len(w.listFindings()) > 0 }
+
+func (w *workload) listFindings() []record.Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.findings) > 0
+	return slices.Clone(w.findings)
 }
 
 // recoveryTime is longer than any fault plus the longest retry of a broker.
@@ -142,6 +145,9 @@ func (w *workload) addClients() {
 	if w.plan.isPair || rng.IntN(3) > 0 {
 		w.addGroup(rng)
 	}
+	if w.plan.jobs != nil {
+		w.addWorkQueue()
+	}
 }
 
 // addGroup creates a shared group of durable workers, of clean ones, or of both. The first two stay on different nodes.
@@ -162,16 +168,45 @@ func (w *workload) addGroup(rng *rand.Rand) {
 		}
 	}
 	// A wipe of all nodes would delete the declaration.
-	if w.isDeclared = rng.IntN(2) == 0 && w.plan.count(actionWipeOne, actionWipeAll) == 0; w.isDeclared {
-		d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t/+"})
-		w.repeat("declaring the group", func() error { return w.c.Nodes[0].Parts().Meta.PutGroup(context.Background(), nil, &d) })
+	if rng.IntN(2) == 0 && w.plan.count(actionWipeOne, actionWipeAll) == 0 {
+		w.declareGroup(groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t/+"}))
 	}
+}
+
+// runAndCheck runs the workload while it watches the cost, and returns its history.
+func (w *workload) runAndCheck() *record.Run {
+	var watching sync.WaitGroup
+	ctx, stopWatching := context.WithCancel(context.Background())
+	watching.Go(func() { w.watchEffort(ctx) })
+	awaitWholeSecond()
+	checksResidue := w.plan.hardware != nil || w.plan.jobs != nil // the retention times would double the time of the short workloads
+	var start simulation.Footprint
+	if checksResidue {
+		w.repeat("measuring the empty nodes", func() (err error) {
+			start, err = w.c.MeasureFootprint()
+			return err
+		})
+	}
+	w.run()
+	r := w.finish()
+	isSound := checksResidue && len(r.Findings) == 0
+	if isSound {
+		w.checkResidue(start)
+	}
+	w.builtIn.stop()
+	stopWatching()
+	watching.Wait()
+	if isSound {
+		r.Findings = w.findings
+	}
+	r.Events = w.c.History.Record()
+	return r
 }
 
 // run subscribes, lets clients and faults run, and then lets every client reconnect.
 func (w *workload) run() {
-	awaitWholeSecond()
 	w.c.Net.SetDelay(w.plan.delay)
+	w.c.Net.SetRoundTrip(w.plan.findHardware().roundTrip)
 	w.addClients()
 	w.connectAll()
 	awaitWholeSecond()

@@ -45,12 +45,13 @@ func Run(r *record.Run) Result {
 			k.checkLoss(d)
 			k.checkDuplicates(d)
 			k.checkProgress(d)
+			k.checkDelay(d)
 		}
 		for _, flow := range k.listFlows(deliveries) {
 			k.checkOrder(flow)
 		}
 		if to.isGroup() {
-			k.checkCounts(deliveries)
+			k.checkCounts(k.findGroup(to), deliveries)
 		}
 	}
 	for _, s := range r.Subscribers {

@@ -14,8 +14,7 @@ type imbalance struct {
 }
 
 // checkCounts checks that accepted = waiting + retrying + in flight + completed + dead + dropped + moved.
-func (k *checker) checkCounts(jobs []delivery) {
-	c := k.Counts
+func (k *checker) checkCounts(c record.Group, jobs []delivery) {
 	if b := (imbalance{c.Waiting + c.Retrying + c.InFlight + c.Completed + c.Dead + c.Dropped + c.Moved - c.Accepted, jobs}); b.surplus != 0 {
 		k.judge(findExcuses(k, b, k.rules.counts), record.Finding{Kind: record.KindCounts, Text: fmt.Sprintf("%+v differ by %+d", c, b.surplus)})
 	}

@@ -28,6 +28,15 @@ func (a audience) String() string {
 	return a[0].ID
 }
 
+// findGroup returns the zero value for an audience that is not a group.
+func (k *checker) findGroup(a audience) record.Group {
+	return *cmp.Or(k.Groups[a[0].Group], &record.Group{})
+}
+
+func (k *checker) ordersTopics(a audience) bool {
+	return cmp.Or(k.findGroup(a).Policy, k.Settings["shared_subscription_policy"]) == "by_topic"
+}
+
 // arrival is a receipt with its subscriber.
 type arrival struct {
 	record.Receipt

@@ -16,6 +16,9 @@ type duplicate struct {
 // stores it as a job, and the record of its dispatch can be destroyed.
 func (k *checker) checkDuplicates(d delivery) {
 	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
+		if d.copies[i-1].HasFailed { // the worker has asked for this copy
+			continue
+		}
 		var excuses []string
 		if again := (duplicate{d, d.copies[i-1], d.copies[i]}); d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1 {
 			excuses = findExcuses(k, again, k.rules.twice)

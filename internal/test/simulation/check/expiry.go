@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
@@ -27,4 +28,20 @@ func (k *checker) checkExpiries(p *record.Publisher) {
 			})
 		}
 	}
+}
+
+// checkDelay reports a delayed message that has arrived before its time.
+func (k *checker) checkDelay(d delivery) {
+	if len(d.copies) > 0 && d.copies[0].At < d.First().At+d.Delay-time.Millisecond {
+		k.judge(nil, d.describe(record.KindEarly, "%s arrived after %v, but its delay is %v", d.Payload, d.copies[0].At-d.First().At, d.Delay))
+	}
+}
+
+// mayHaveExpired reports whether a session had been without a connection for its expiry when the client returned. A node in trouble
+// can lose a connection long before the client notices.
+func (k *checker) mayHaveExpired(client *record.Client, next record.Connection) bool {
+	return client.Expiry > 0 && !slices.ContainsFunc(client.Connections, func(c record.Connection) bool {
+		isRecent := c.Accepted < next.From && c.To-k.Delay+client.Expiry > next.Accepted
+		return isRecent && c.ClosedByClient && !k.isImpaired(c.Node, c.From, next.Accepted)
+	})
 }

@@ -8,9 +8,17 @@ import (
 )
 
 func (k *checker) checkLoss(d delivery) {
-	if len(d.copies) == 0 && k.isPromised(d) {
+	if !slices.ContainsFunc(d.copies, k.mayEndJob) && k.isPromised(d) {
 		k.judge(findExcuses(k, d, k.rules.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
 	}
+}
+
+// mayEndJob is false if the application has failed on a message, and the broker is sure to have the request for a retry. That
+// request has QoS 0, so it can be lost with its connection or its node, and the next connection then completes a QoS 2 exchange.
+func (k *checker) mayEndJob(a arrival) bool {
+	until := a.Completed + transit
+	mayLoseRequest := a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until)
+	return !a.HasFailed || a.QoS == 2 && mayLoseRequest
 }
 
 // isPromised reports whether a message was acknowledged, and one subscription of the audience lasted from its
@@ -19,7 +27,7 @@ func (k *checker) isPromised(d delivery) bool {
 	if d.Acknowledged == record.Never {
 		return false
 	}
-	if d.to.isGroup() && k.Counts.IsDeclared {
+	if k.findGroup(d.to).IsDeclared {
 		return true
 	}
 	until := d.Acknowledged
@@ -87,7 +95,8 @@ func (k *checker) wasBoundToCleanMember(d delivery) bool {
 	}
 	return d.isAtMostOnce() && slices.ContainsFunc(k.listDispatches(d, record.Never), func(x record.Dispatch) bool {
 		member := d.to.find(x.Client)
-		return !member.Durable && slices.ContainsFunc(k.Drops, func(drop record.Drop) bool {
+		mayEnd := !member.Durable || member.Expiry > 0
+		return mayEnd && slices.ContainsFunc(k.Drops, func(drop record.Drop) bool {
 			isDead := drop.Payload == d.Payload && drop.Client == x.Client && drop.Reason == "session_ended"
 			return isDead && (k.areApart(x.Dispatcher, x.Node, x.At, drop.At) || k.hasBroken(member, x, drop.At))
 		})
@@ -105,7 +114,7 @@ func (k *checker) hasBroken(member *record.Subscriber, x record.Dispatch, until 
 
 // wasDroppedAtLimit accepts a drop without a client only where the node cannot know one: for groups and clean sessions.
 func (k *checker) wasDroppedAtLimit(d delivery) bool {
-	return k.limitsQueues() && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
+	return (k.limitsQueues() || k.findGroup(d.to).DropsJobs) && slices.ContainsFunc(k.Drops, func(x record.Drop) bool {
 		switch {
 		case x.Payload != d.Payload:
 			return false
@@ -155,7 +164,7 @@ func (k *checker) wasHiddenFromOrigin(d delivery, c record.Connection) bool {
 // wasInUndeclaredGroup reports whether a job was lost because its group keeps nothing for clean members. It was in the memory of
 // a dispatcher that failed, or the group had ended because no member was in sight.
 func (k *checker) wasInUndeclaredGroup(d delivery) bool {
-	if !d.to.isGroup() || k.Counts.IsDeclared {
+	if !d.to.isGroup() || k.findGroup(d.to).IsDeclared {
 		return false
 	}
 	dispatches := k.listDispatches(d, record.Never)

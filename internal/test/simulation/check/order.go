@@ -24,7 +24,7 @@ func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
 	}
 	index := map[key]int{}
 	for _, d := range deliveries {
-		if len(d.copies) == 0 || d.to.isGroup() && !k.IsSet("shared_subscription_policy", "by_topic") {
+		if len(d.copies) == 0 || d.Delay > 0 || d.to.isGroup() && !k.ordersTopics(d.to) {
 			continue
 		}
 		if a := d.copies[0]; !a.by.Durable && len(d.Attempts) > 1 && d.First().At < a.by.Connections[a.Connection].Subscribed {

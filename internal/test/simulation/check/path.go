@@ -14,13 +14,14 @@ type action int
 
 const (
 	accepted   action = iota // from the publisher
+	released                 // from the delayed messages
 	dispatched               // to a member of a group
 	queued                   // for a subscriber
 	withheld                 // in a queue, until another node has said whether it has delivered the message
 	sent                     // to a subscriber; these steps come from the arrivals, and are not in the index
 )
 
-// step says that a node has handled a message. client is the subscriber, unless the action is accepted.
+// step says that a node has handled a message. client is the subscriber, unless the action is accepted or released.
 type step struct {
 	action       action
 	at           record.Time
@@ -42,6 +43,9 @@ func indexSteps(r *record.Run) map[string][]step {
 				add(m.Payload, accepted, a.At, a.Node, "")
 			}
 		}
+	}
+	for _, e := range r.Releases {
+		add(e.Payload, released, e.At, e.Node, "")
 	}
 	for _, d := range r.Dispatches {
 		add(d.Payload, dispatched, d.At, d.Dispatcher, d.Client)
@@ -72,7 +76,7 @@ func compareSteps(a, b step) int {
 // listSteps returns the steps of a message towards its audience up to a time. If actions are given, it returns only those.
 func (k *checker) listSteps(d delivery, until record.Time, actions ...action) (steps []step) {
 	for _, s := range k.steps[d.Payload] {
-		isForAudience := s.action == accepted || d.to.find(s.client) != nil
+		isForAudience := s.action < dispatched || d.to.find(s.client) != nil
 		isWanted := len(actions) == 0 || slices.Contains(actions, s.action)
 		if s.at <= until && isForAudience && isWanted {
 			steps = append(steps, s)

@@ -39,8 +39,8 @@ func (k *checker) checkProgress(d delivery) {
 // message was acknowledged, or record.Never.
 func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) record.Time {
 	for _, c := range s.Connections {
-		ready, limit := max(d.Acknowledged, c.Accepted), min(c.To, k.End)
-		if !s.Durable {
+		ready, limit := max(d.Acknowledged+d.Delay, c.Accepted), min(c.To, k.End)
+		if !s.Durable || s.Expiry > 0 {
 			ready = max(ready, c.Subscribed)
 		}
 		for start := ready; start+wait < limit; start += transit {
@@ -60,7 +60,7 @@ func (k *checker) addWork(s *record.Subscriber, start record.Time, wait time.Dur
 	end := start + wait
 	for _, r := range s.Receipts {
 		if r.At <= end && min(r.Completed, s.Connections[r.Connection].To) >= start {
-			end += s.Work + 6*k.Delay
+			end += s.Work + 6*k.Delay + 4*k.Latency
 		}
 	}
 	return end
@@ -80,7 +80,7 @@ func (k *checker) refusesMessages(node string, from, to record.Time) bool {
 // belongsToOther reports whether by_topic had assigned the topic of a job to another member while the job was waiting. That member
 // has received the topic, or is on a node that could not store it or was letting it finish before a stop.
 func (k *checker) belongsToOther(d delivery, member *record.Subscriber, due record.Time) bool {
-	if !k.IsSet("shared_subscription_policy", "by_topic") {
+	if !k.ordersTopics(d.to) {
 		return false
 	}
 	from := due - Patience

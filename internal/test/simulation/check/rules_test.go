@@ -91,9 +91,9 @@ func listLossExamples() []example {
 			"lost/undeclared-group",
 			func(s story) {
 				s.dispatch().lose("m9").disturb("n1", record.Down)
-				s.Counts.IsDeclared, s.pub.Messages[9].QoS = false, 1
+				s.Groups["g"].IsDeclared, s.pub.Messages[9].QoS = false, 1
 			},
-			func(s story) { s.Counts.IsDeclared = true },
+			func(s story) { s.Groups["g"].IsDeclared = true },
 		},
 		{
 			"lost/reset",
@@ -222,13 +222,13 @@ func listOtherExamples() []example {
 		},
 		{
 			"counts/destroyed", // the lost disk has seen only ten jobs
-			func(s story) { s.dispatch().lackCopy("n1", 0).disturb("n1", lostDisk...).Counts.Accepted = 0 },
-			func(s story) { s.Counts.Completed = 11 },
+			func(s story) { s.dispatch().lackCopy("n1", 0).disturb("n1", lostDisk...).Groups["g"].Accepted = 0 },
+			func(s story) { s.Groups["g"].Completed = 11 },
 		},
 		{
 			"counts/unknown-outcome", // only one job was open
-			func(s story) { s.dispatch().disturb("n2", record.Down).Counts.Completed = 11 },
-			func(s story) { s.Counts.Completed = 12 },
+			func(s story) { s.dispatch().disturb("n2", record.Down).Groups["g"].Completed = 11 },
+			func(s story) { s.Groups["g"].Completed = 12 },
 		},
 		{
 			"will/destroyed",

@@ -34,7 +34,7 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 		}
 	}
 	for _, to := range k.listAudiences() {
-		deliveries := slices.DeleteFunc(k.listDeliveries(to), func(d delivery) bool { return len(d.copies) != 1 })
+		deliveries := slices.DeleteFunc(k.listDeliveries(to), func(d delivery) bool { return len(d.copies) != 1 || d.copies[0].HasFailed })
 		for _, d := range deliveries {
 			first := d.copies[0]
 			if k.isPromised(d) {

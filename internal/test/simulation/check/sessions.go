@@ -33,7 +33,7 @@ type reset struct {
 
 func (k *checker) checkResets(client *record.Client) {
 	for _, c := range client.Connections {
-		if c.Reset {
+		if c.Reset && !k.mayHaveExpired(client, c) {
 			k.judge(findExcuses(k, reset{c, client}, k.rules.reset), record.Finding{
 				Kind: record.KindSession, Text: fmt.Sprintf("the session of %s was missing at %.3f", client.ID, c.Accepted.Seconds()),
 				Payloads: []string{"the session is gone"}, Clients: []string{client.ID},

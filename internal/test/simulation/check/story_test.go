@@ -105,7 +105,7 @@ func (s story) lackCopy(node string, since record.Time) story {
 func (s story) dispatch() story {
 	s.sub.Group, s.sub.Durable = "g", false
 	s.Dispatches = []record.Dispatch{{At: 100 * sec, Dispatcher: "n1", Node: "n2", Client: "sub", Payload: "m9"}}
-	s.Counts = record.Counts{IsDeclared: true, Accepted: 10, Completed: 10}
+	s.Groups = map[string]*record.Group{"g": {IsDeclared: true, Accepted: 10, Completed: 10}}
 	return s
 }
 
@@ -202,4 +202,17 @@ func (s story) missSubscription() {
 	s.sub.Durable, s.sub.Connections[0].Subscribed, s.Entries = false, 99*sec, s.Entries[:9]
 	s.Faults = []record.Fault{{Interval: cut, Nodes: []string{"n1"}, Peers: []string{"n3"}, Effects: []record.Effect{record.Cut}}}
 	s.Outages = []record.Outage{{Interval: cut, Lack: record.NoLease, Node: "n1"}}
+}
+
+// failJob lets the application fail on m9.
+func (s story) failJob() story {
+	s.dispatch().sub.Receipts[9].HasFailed = true
+	return s
+}
+
+// expireAfter lets the subscriber find no session after a second without a connection.
+func (s story) expireAfter(expiry time.Duration) {
+	s.move().sub.Expiry = expiry
+	c := s.sub.Connections
+	c[0].ClosedByClient, c[1].Accepted, c[1].Reset = true, c[1].From, true
 }

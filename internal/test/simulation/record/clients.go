@@ -8,6 +8,8 @@ type Client struct {
 	Version     byte
 	Durable     bool
 	Connections []Connection
+	// Expiry is set if the durable session is meant to expire during the run.
+	Expiry time.Duration
 }
 
 // Connection lasts from CONNECT until the client closes it or notices its end.
@@ -38,6 +40,8 @@ type Message struct {
 	PacketID       uint16
 	// Lifetime is the message expiry interval, or 0 for none.
 	Lifetime time.Duration
+	// Delay is the time for which the broker has to keep a delayed message.
+	Delay time.Duration
 	// Attempts has one element for each PUBLISH packet. Only the last one can have been answered.
 	Attempts []Attempt
 	// Acknowledged is the time of a positive PUBACK or PUBREC. At Completed the packet identifier became free.
@@ -87,6 +91,8 @@ type Receipt struct {
 	Completed Time
 	// Position counts the messages that the client has passed to its application. It is 0 if this one was not passed on.
 	Position int
+	// HasFailed is set if the application failed on the job. The client asks for a retry before it acknowledges such a job.
+	HasFailed bool
 	// Unreleased is set while the client waits for PUBREL.
 	Unreleased bool
 	// CollidesWith is the payload of another message that had the same packet identifier at the same time.

@@ -36,6 +36,8 @@ func (f Fault) Has(effects ...Effect) bool {
 
 // Evidence is observed in the brokers and on their disks. Each list is in the order of time.
 type Evidence struct {
+	// Releases are the times at which delayed messages have left a segment. They have no client.
+	Releases   []Entry
 	Entries    []Entry
 	Merges     []Merge
 	Dispatches []Dispatch `json:"Loans"` // the name in older histories
@@ -59,9 +61,12 @@ type Merge struct {
 	IsWaiting bool
 }
 
-// Counts are the figures of the shared group at the end, summed over all nodes.
-type Counts struct {
-	IsDeclared                                                             bool
+// Group has the declaration of a shared group, and its figures at the end, summed over all nodes.
+type Group struct {
+	IsDeclared, DropsJobs bool
+	// Policy replaces shared_subscription_policy, unless it is empty.
+	Policy string
+
 	Accepted, Waiting, Retrying, InFlight, Completed, Dead, Dropped, Moved int
 }
 

@@ -33,14 +33,16 @@ type Run struct {
 	Settings map[string]string
 	// Delay is the longest time that a network segment ordinarily takes.
 	Delay time.Duration
-	End   Time
+	// Latency is the time that distant nodes and slow disks add to a write with its second copy.
+	Latency time.Duration
+	End     Time
 
 	Publishers  []*Publisher
 	Subscribers []*Subscriber
 	Devices     []*Device
 	Faults      []Fault
 	Evidence
-	Counts Counts
+	Groups map[string]*Group // by name
 	// Retained has the retained payload of each topic at the end.
 	Retained map[string]string
 	// Findings were made by inspecting the running brokers.
@@ -77,6 +79,8 @@ const (
 	KindOwner        Kind = "owner"
 	KindLeftover     Kind = "leftover"
 	KindCounts       Kind = "counts"
+	KindCost         Kind = "cost"
+	KindResidue      Kind = "residue"
 	KindRetained     Kind = "retained"
 	KindWillLost     Kind = "will-lost"
 	KindWillLate     Kind = "will-late"

@@ -1,0 +1,66 @@
+package simulation_test
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// tariff limits one kind of work. Its rates apply to each node of the cluster.
+type tariff struct {
+	name                                     string
+	read                                     func(simulation.Effort) int64
+	perRequest, perByte, perStart, perSecond int64
+}
+
+// The rates are at least twice the highest that were seen, and about five times the usual ones. DESIGN.md has them too.
+var tariffs = []tariff{
+	{"transactions", func(e simulation.Effort) int64 { return e.Transactions }, 5, 0, 100, 40},
+	{"timer calls", func(e simulation.Effort) int64 { return e.TimerCalls }, 1, 0, 10, 5},
+	{"link writes", func(e simulation.Effort) int64 { return e.LinkWrites }, 5, 0, 300, 150},
+	{"link bytes", func(e simulation.Effort) int64 { return e.LinkBytes }, 2000, 10, 200_000, 20_000},
+	{"stored bytes", func(e simulation.Effort) int64 { return e.StoredBytes }, 1000, 5, 5000, 200},
+}
+
+// effortSeconds is the time over which work is compared. A quiet minute thus does not pay for a later storm.
+const effortSeconds = 30
+
+// checkEffort returns an error if the brokers have done more than a multiple of the tariffs within effortSeconds.
+func checkEffort(from, to simulation.Effort, multiple int) error {
+	requests, bytes, starts := to.Requests-from.Requests, to.ClientBytes-from.ClientBytes, to.Starts-from.Starts
+	for _, t := range tariffs {
+		limit := int64(multiple) * (t.perRequest*requests + t.perByte*bytes + t.perStart*starts + t.perSecond*effortSeconds)
+		if done := t.read(to) - t.read(from); done > limit {
+			return fmt.Errorf("%d %s for %d requests within %d s; the limit is %d", done, t.name, requests, effortSeconds, limit)
+		}
+	}
+	return nil
+}
+
+// watchEffort checks the work every second until ctx ends. Work that multiplies would keep the run from ending, so it is not enough to
+// look afterwards.
+func (w *workload) watchEffort(ctx context.Context) {
+	samples := []simulation.Effort{{}}
+	multiple := len(w.c.Nodes)
+	if w.plan.isHasty() { // its nodes keep failing over, without any fault
+		multiple *= 10
+	}
+	for cadence.Pause(ctx, time.Second) {
+		now := w.c.Effort()
+		if err := checkEffort(samples[max(len(samples)-effortSeconds, 0)], now, multiple); err != nil {
+			w.fail(record.KindCost, "at %.0f: %v", w.c.History.Now().Seconds(), err)
+			for _, n := range w.nodes() {
+				if w.tryReserve(n) {
+					n.Kill()
+					w.release(n)
+				}
+			}
+			return
+		}
+		samples = append(samples, now)
+	}
+}
