@@ -3,6 +3,7 @@ package standin
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -142,6 +143,9 @@ func (s *Service) dropReplica(node message.NodeID) error {
 	for q := range in.queues.Each {
 		if now, ok := s.cfg.Meta.Session(q.ID); !ok || now.CleanStartStamp != 0 && !now.HasSource(node) {
 			in.queues.Delete(q.ID)
+			if in.queues.Get(q.ID) != nil {
+				return fmt.Errorf("could not read the jobs of the session %s from the second copy", q.ID)
+			}
 		}
 	}
 	if err := cmp.Or(s.cfg.Groups.InheritNotes(node, in.store), in.store.Err(), s.cfg.Txns.Flush(in.ctx)); err != nil {

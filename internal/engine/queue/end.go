@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -43,13 +44,46 @@ type ending struct {
 
 // deleteSession implements endSessionIf. q.mu is held, and released.
 func (end ending) deleteSession() {
-	q, reason, cause := end.q, end.reason, end.cause
+	q := end.q
 	q.closed = true
 	a, w := q.att, q.absence.will
 	q.att, q.absence.will = nil, nil
 	q.stopTimers()
-	if cause != endMoved {
-		end.finishJobs()
+	end.deleteQueue()
+	a.close(end.reason)
+	if w != nil { // the end of the session cuts the delay short
+		q.m.wills.publish(q.id, w)
+	}
+}
+
+// errUnreadJobs keeps a new session from replacing a queue whose jobs have not returned to their groups.
+var errUnreadJobs = errors.New("the queue of the previous session cannot be read from the message store at present")
+
+// awaitDeleted waits until a closed queue has left the table, unless that has been postponed.
+func (q *Queue) awaitDeleted() error {
+	q.mu.Lock()
+	isPostponed := q.isEndPostponed
+	q.mu.Unlock()
+	if isPostponed {
+		return errUnreadJobs
+	}
+	<-q.unregistered.Done()
+	return nil
+}
+
+// deleteQueue deletes a closed queue. Its jobs belong to their groups, so it stays until they can be read. q.mu is held, and released.
+func (end ending) deleteQueue() {
+	q, reason, cause := end.q, end.reason, end.cause
+	q.isEndPostponed = cause != endMoved && !end.finishJobs()
+	if q.isEndPostponed {
+		q.mu.Unlock()
+		q.m.cfg.Txns.AfterFunc(readRetryPause, func() {
+			if !q.m.closed.Load() { // the next process finds the queue
+				q.lock()
+				end.deleteQueue()
+			}
+		})
+		return
 	}
 	if cause != endMoved && cause != endObserved {
 		end.dropReoffered()
@@ -79,10 +113,6 @@ func (end ending) deleteSession() {
 	q.m.workers.Delete(q)
 	q.unregistered.Close()
 	q.m.teardown.Inc()
-	a.close(reason)
-	if w != nil { // the end of the session cuts the delay short
-		q.m.wills.publish(q.id, w)
-	}
 }
 
 // reportLosses counts and reports the messages that are lost with the session. q.mu is held.

@@ -188,6 +188,13 @@ func (j *jobs) reportFinished(tx *txn.Tx, groups Groups, member message.SessionI
 
 // takeJobs removes the jobs of the wanted groups for which decide returns an event. q.mu is held.
 func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) fate.Event) error {
+	stored, err := q.readJobs(isWanted)
+	q.takeReadJobs(stored, isWanted, decide)
+	return err
+}
+
+// takeReadJobs is takeJobs for the result of readJobs, and for the jobs that are only in memory.
+func (q *Queue) takeReadJobs(stored []Stored, isWanted func(groupKey) bool, decide func(*entry) fate.Event) {
 	take := func(e *entry) bool {
 		if !e.isJob() || !isWanted(groupKey{e.group, e.filter}) {
 			return false
@@ -199,13 +206,16 @@ func (q *Queue) takeJobs(isWanted func(groupKey) bool, decide func(*entry) fate.
 		return event != fate.None
 	}
 	q.takeUnstored(take)
+	q.takeStored(stored, take)
+}
+
+// readJobs returns the stored jobs of the wanted groups. q.mu is held.
+func (q *Queue) readJobs(isWanted func(groupKey) bool) ([]Stored, error) {
 	if err := q.indexJobs(); err != nil {
-		return err
+		return nil, err
 	}
 	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq]) })
-	list, err := q.readMessages(seqs)
-	q.takeStored(list, take)
-	return err
+	return q.readMessages(seqs)
 }
 
 // indexJobs finds the jobs that a previous process has stored. q.mu is held.
@@ -222,10 +232,16 @@ func (q *Queue) indexJobs() error {
 	return err
 }
 
-// finishJobs finishes all jobs of a session that has ended. q.mu is held.
-func (end ending) finishJobs() {
-	q := end.q
-	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
+// finishJobs finishes all jobs of a session that has ended. It returns false, and changes nothing, if they cannot be read at present.
+// The jobs in a damaged file never can, and are counted as lost. q.mu is held.
+func (end ending) finishJobs() bool {
+	q, all := end.q, func(groupKey) bool { return true }
+	stored, err := q.readJobs(all)
+	q.m.logCommit(err)
+	if err != nil && !msgstore.IsDamaged(err) {
+		return false
+	}
+	q.takeReadJobs(stored, all, func(e *entry) fate.Event {
 		mayBeSent := e.state == entrySent || q.isBeingDrained() // the next owner may have sent it
 		switch {
 		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
@@ -236,7 +252,8 @@ func (end ending) finishJobs() {
 			e.job.IsBound = true
 		}
 		return fate.Unavailable
-	}))
+	})
+	return true
 }
 
 // HasSeen reports whether a queue on this node has or had an entry.

@@ -3,8 +3,10 @@ package queue
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // fakeGroups records the jobs that have left the queue.
@@ -52,6 +55,7 @@ func TestJobsLeaveTheirMember(t *testing.T) {
 		"session ends":                 {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.Delete(sid) }, ended, false},
 		"clean start elsewhere":        {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.DeleteMoved(sid, alwaysTheirs) }, ended, false},
 		"session ends after a restart": {func(r *rig, _ *Attachment, _ *fakeGroups) { r.restart(); r.m.Delete(sid) }, ended, true},
+		"session ends on a bad disk":   {endDuringReadErrors, ended, true},
 		"stalled":                      {func(r *rig, _ *Attachment, _ *fakeGroups) { r.m.ReturnUnsentJobs(sid) }, outcomes{fate.Return: {"3"}}, false},
 		"permission lost":              {func(_ *rig, a *Attachment, _ *fakeGroups) { a.Restrict(allBut("g")) }, outcomes{fate.Return: {"3"}}, false},
 		"offline": {func(r *rig, a *Attachment, _ *fakeGroups) {
@@ -153,4 +157,31 @@ func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
 		r.m.SetMissing(sid, 20, alwaysTheirs)
 		r.same([]string{"2", "1"}, g.finished[fate.Return])
 	})
+}
+
+type failingReads struct {
+	Store
+	fails atomic.Bool
+}
+
+func (s *failingReads) ListQueue(id message.SessionID, from uint64, limit int) ([]Stored, error) {
+	if s.fails.Load() {
+		return nil, msgstore.ErrUnavailable
+	}
+	return s.Store.ListQueue(id, from, limit)
+}
+
+func endDuringReadErrors(r *rig, _ *Attachment, _ *fakeGroups) {
+	r.restart()
+	store := &failingReads{Store: r.m.cfg.Store}
+	store.fails.Store(true)
+	r.m.cfg.Store = store
+	r.m.Delete(sid)
+	time.Sleep(time.Minute)
+	if _, err := r.m.Open(OpenRequest{ID: sid, Durable: true}); !errors.Is(err, errUnreadJobs) {
+		r.t.Fatalf("opening the next session: %v", err)
+	}
+	q := r.m.Get(sid)
+	store.fails.Store(false)
+	<-q.unregistered.Done()
 }

@@ -50,7 +50,9 @@ func (m *Manager) Open(r OpenRequest) (*Queue, error) {
 			} else if err != ErrClosed { //nolint:errorlint // a wrapped one comes from the store, and the queue stays
 				return nil, err
 			}
-			<-q.unregistered.Done() // the session has ended
+			if err := q.awaitDeleted(); err != nil {
+				return nil, err
+			}
 			continue
 		}
 		if q, err := m.createQueue(r); q != nil || err != nil {

@@ -72,18 +72,19 @@ type Queue struct {
 	eviction  *eviction // nil unless the queue has been full while offline
 
 	// The session.
-	epoch         message.Epoch // of its registration
-	expiry        uint32        // seconds; 0: the session ends with its connection
-	closed        bool          // the session has ended here
-	extentLoaded  bool          // ledger has been read from the store
-	windowLoaded  bool          // inflight has been read from the store
-	inboundLoaded bool
-	resetPending  bool                // see BeginReset
-	unregistered  latch.Latch         // closed once the queue has left the manager's table
-	subs          storedSubscriptions // copy of its subscriptions in the message store
-	startedAt     int64               // Unix nanoseconds
-	drops         dropCounter
-	divergence    divergence
+	epoch          message.Epoch // of its registration
+	expiry         uint32        // seconds; 0: the session ends with its connection
+	closed         bool          // the session has ended here
+	isEndPostponed bool          // see deleteQueue
+	extentLoaded   bool          // ledger has been read from the store
+	windowLoaded   bool          // inflight has been read from the store
+	inboundLoaded  bool
+	resetPending   bool                // see BeginReset
+	unregistered   latch.Latch         // closed once the queue has left the manager's table
+	subs           storedSubscriptions // copy of its subscriptions in the message store
+	startedAt      int64               // Unix nanoseconds
+	drops          dropCounter
+	divergence     divergence
 
 	// The connection.
 	att        *Attachment // nil while the session is offline
