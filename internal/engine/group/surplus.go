@@ -23,7 +23,7 @@ const idleTime = 50 * time.Millisecond
 func (p *partition) watchSurplus(a *account) {
 	s := &p.surplus
 	if len(s.accounts) == 0 {
-		time.AfterFunc(idleTime, p.returnSurplus)
+		p.m.cfg.Txns.AfterFunc(idleTime, p.returnSurplus)
 	}
 	if !slices.Contains(s.accounts, a) {
 		s.accounts = append(s.accounts, a)
@@ -47,7 +47,7 @@ func (p *partition) returnSurplus() {
 			crowded, *s = s.accounts, surplus{}
 		default:
 			s.idleTurn = turn
-			time.AfterFunc(idleTime, p.returnSurplus)
+			p.m.cfg.Txns.AfterFunc(idleTime, p.returnSurplus)
 		}
 	})
 	for _, a := range crowded {
