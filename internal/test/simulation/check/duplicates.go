@@ -116,5 +116,5 @@ func (k *checker) wasInFlightAtReset(d duplicate) bool {
 	if k.isImpaired(d.first.Node, d.first.At, min(end, d.first.Completed+transit)) { // later connections may have been to the other side
 		end = record.Never
 	}
-	return d.QoS == 2 && d.first.by == d.second.by && hasReset(&d.first.by.Client, d.first.At, min(d.second.At, end))
+	return d.QoS == 2 && d.first.by == d.second.by && k.hasReset(&d.first.by.Client, d.first.At, min(d.second.At, end))
 }

@@ -90,7 +90,7 @@ func (k *checker) wasDeliverable(d delivery, last step, until record.Time) bool 
 // wasBoundToCleanMember follows from MQTT-4.8.2-5: a job that may have been sent to a member whose session has ended goes to no
 // other one. The member has received it without PUBREL, or a node has made it a dead letter because it lost sight of that member.
 func (k *checker) wasBoundToCleanMember(d delivery) bool {
-	if slices.ContainsFunc(d.withheld, func(a arrival) bool { return !a.by.Durable && k.isBroken(a.by.Connections[a.Connection]) }) {
+	if slices.ContainsFunc(d.withheld, func(a arrival) bool { return a.hasLostSession() && k.isBroken(a.by.Connections[a.Connection]) }) {
 		return true
 	}
 	return d.isAtMostOnce() && slices.ContainsFunc(k.listDispatches(d, record.Never), func(x record.Dispatch) bool {
@@ -101,6 +101,12 @@ func (k *checker) wasBoundToCleanMember(d delivery) bool {
 			return isDead && (k.areApart(x.Dispatcher, x.Node, x.At, drop.At) || k.hasBroken(member, x, drop.At))
 		})
 	})
+}
+
+// hasLostSession reports whether the session in which a message arrived is clean, or has expired since.
+func (a arrival) hasLostSession() bool {
+	isReset := func(c record.Connection) bool { return c.Reset }
+	return !a.by.Durable || a.by.Expiry > 0 && a.CollidesWith == "" && slices.ContainsFunc(a.by.Connections[a.Connection+1:], isReset)
 }
 
 // hasBroken reports whether the connection to which a job was dispatched had broken by some time. Its node may not have noticed an
@@ -193,5 +199,5 @@ func (k *checker) lacksMembers(group audience, node string, at record.Time) bool
 
 // wasDiscardedAtReset concerns a client that delivers at PUBREL.
 func (k *checker) wasDiscardedAtReset(d delivery) bool {
-	return slices.ContainsFunc(d.withheld, func(a arrival) bool { return a.CollidesWith == "" && hasReset(&a.by.Client, a.At, k.End) })
+	return slices.ContainsFunc(d.withheld, func(a arrival) bool { return a.CollidesWith == "" && k.hasReset(&a.by.Client, a.At, k.End) })
 }

@@ -185,9 +185,12 @@ func (k *checker) hasDrop(payload, client string, reasons ...string) bool {
 	})
 }
 
-// hasReset reports whether a client was told to discard its messages in flight during an interval.
-func hasReset(c *record.Client, from, to record.Time) bool {
-	return slices.ContainsFunc(c.Connections, func(c record.Connection) bool { return c.Reset && c.Accepted >= from && c.Accepted <= to })
+// hasReset reports whether a client was told to discard its messages in flight during an interval, although its session went on.
+func (k *checker) hasReset(client *record.Client, from, to record.Time) bool {
+	return slices.ContainsFunc(client.Connections, func(c record.Connection) bool {
+		isInTime := c.Reset && c.Accepted >= from && c.Accepted <= to
+		return isInTime && (!k.mayHaveExpired(client, c) || k.wasResetAnnounced(reset{c, client}))
+	})
 }
 
 // isBroken reports whether a connection was ended by its client or by a trouble, and so not by a planned stop.

@@ -113,7 +113,7 @@ func (k *checker) hasWaitedForOutcome(d delay) bool {
 func (k *checker) hasWaitedForMember(d delay) bool {
 	return slices.ContainsFunc(k.listDispatches(d.delivery, d.due), func(x record.Dispatch) bool {
 		member, arrived := d.to.find(x.Client), d.copies[0]
-		wasSent := arrived.by == member && (arrived.Dup || hasReset(&member.Client, x.At, arrived.At))
+		wasSent := arrived.by == member && (arrived.Dup || k.hasReset(&member.Client, x.At, arrived.At))
 		isBound := wasSent && member != d.idle && member.Durable && d.isAtMostOnce()
 		return slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
 			hadJob := c.Node == x.Node || c.To > x.At

@@ -37,7 +37,9 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 		deliveries := slices.DeleteFunc(k.listDeliveries(to), func(d delivery) bool { return len(d.copies) != 1 || d.copies[0].HasFailed })
 		for _, d := range deliveries {
 			first := d.copies[0]
-			if k.isPromised(d) {
+			// A job that became a dead letter when its worker expired would not be lost without its copy.
+			isDead := first.by.Expiry > 0 && k.hasDrop(d.Payload, first.by.ID, "session_ended")
+			if k.isPromised(d) && !isDead {
 				try(inventedLoss, func() { k.checkLoss(d.replaceCopies()) })
 			}
 			if d.isAtMostOnce() {
