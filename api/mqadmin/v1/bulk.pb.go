@@ -194,7 +194,9 @@ type CloseSessionsResponse struct {
 	//
 	//	*CloseSessionsResponse_Progress
 	//	*CloseSessionsResponse_Result
-	Event         isCloseSessionsResponse_Event `protobuf_oneof:"event"`
+	Event isCloseSessionsResponse_Event `protobuf_oneof:"event"`
+	// Nodes that did not respond or failed, as in the result. Only the last message has them.
+	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -250,6 +252,13 @@ func (x *CloseSessionsResponse) GetResult() *CloseSessionsResult {
 		if x, ok := x.Event.(*CloseSessionsResponse_Result); ok {
 			return x.Result
 		}
+	}
+	return nil
+}
+
+func (x *CloseSessionsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -528,10 +537,11 @@ const file_mqadmin_v1_bulk_proto_rawDesc = "" +
 	"\x04rate\x18\x05 \x01(\rR\x04rate\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\a \x01(\bR\tlocalOnly\"\x92\x01\n" +
+	"local_only\x18\a \x01(\bR\tlocalOnly\"\xc7\x01\n" +
 	"\x15CloseSessionsResponse\x125\n" +
 	"\bprogress\x18\x01 \x01(\v2\x17.mqadmin.v1.JobProgressH\x00R\bprogress\x129\n" +
-	"\x06result\x18\x02 \x01(\v2\x1f.mqadmin.v1.CloseSessionsResultH\x00R\x06resultB\a\n" +
+	"\x06result\x18\x02 \x01(\v2\x1f.mqadmin.v1.CloseSessionsResultH\x00R\x06result\x123\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailuresB\a\n" +
 	"\x05event\"7\n" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
@@ -593,15 +603,16 @@ var file_mqadmin_v1_bulk_proto_depIdxs = []int32{
 	7, // 2: mqadmin.v1.CloseSessionsRequest.offline_for:type_name -> google.protobuf.Duration
 	3, // 3: mqadmin.v1.CloseSessionsResponse.progress:type_name -> mqadmin.v1.JobProgress
 	4, // 4: mqadmin.v1.CloseSessionsResponse.result:type_name -> mqadmin.v1.CloseSessionsResult
-	8, // 5: mqadmin.v1.CloseSessionsResult.failures:type_name -> mqadmin.v1.NodeFailure
-	5, // 6: mqadmin.v1.CloseSessionsResult.departures:type_name -> mqadmin.v1.GroupDeparture
-	1, // 7: mqadmin.v1.BulkSessionService.CloseSessions:input_type -> mqadmin.v1.CloseSessionsRequest
-	2, // 8: mqadmin.v1.BulkSessionService.CloseSessions:output_type -> mqadmin.v1.CloseSessionsResponse
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	8, // 5: mqadmin.v1.CloseSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8, // 6: mqadmin.v1.CloseSessionsResult.failures:type_name -> mqadmin.v1.NodeFailure
+	5, // 7: mqadmin.v1.CloseSessionsResult.departures:type_name -> mqadmin.v1.GroupDeparture
+	1, // 8: mqadmin.v1.BulkSessionService.CloseSessions:input_type -> mqadmin.v1.CloseSessionsRequest
+	2, // 9: mqadmin.v1.BulkSessionService.CloseSessions:output_type -> mqadmin.v1.CloseSessionsResponse
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_bulk_proto_init() }

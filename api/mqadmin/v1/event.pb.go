@@ -276,7 +276,9 @@ type WatchEventsResponse struct {
 	// report new events.
 	Live bool `protobuf:"varint,4,opt,name=live,proto3" json:"live,omitempty"`
 	// True if the node in missing_node runs a version that does not support this call.
-	Outdated      bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	Outdated bool `protobuf:"varint,5,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// The node in missing_node, with the reason.
+	Failures      []*NodeFailure `protobuf:"bytes,6,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +346,13 @@ func (x *WatchEventsResponse) GetOutdated() bool {
 		return x.Outdated
 	}
 	return false
+}
+
+func (x *WatchEventsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
 }
 
 // Event is one event. Fields that do not apply to the type of the event are empty.
@@ -479,7 +488,7 @@ var File_mqadmin_v1_event_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/event.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xc8\x02\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xc8\x02\n" +
 	"\x12WatchEventsRequest\x12\x16\n" +
 	"\x06follow\x18\x01 \x01(\bR\x06follow\x12\x19\n" +
 	"\x05limit\x18\x02 \x01(\rH\x00R\x05limit\x88\x01\x01\x12+\n" +
@@ -494,13 +503,14 @@ const file_mqadmin_v1_event_proto_rawDesc = "" +
 	"\n" +
 	"local_only\x18\t \x01(\bR\tlocalOnlyB\b\n" +
 	"\x06_limitB\r\n" +
-	"\v_mountpoint\"\xa5\x01\n" +
+	"\v_mountpoint\"\xda\x01\n" +
 	"\x13WatchEventsResponse\x12'\n" +
 	"\x05event\x18\x01 \x01(\v2\x11.mqadmin.v1.EventR\x05event\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\x04R\x04lost\x12!\n" +
 	"\fmissing_node\x18\x03 \x01(\tR\vmissingNode\x12\x12\n" +
 	"\x04live\x18\x04 \x01(\bR\x04live\x12\x1a\n" +
-	"\boutdated\x18\x05 \x01(\bR\boutdated\"\xa7\x02\n" +
+	"\boutdated\x18\x05 \x01(\bR\boutdated\x123\n" +
+	"\bfailures\x18\x06 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa7\x02\n" +
 	"\x05Event\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12)\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x15.mqadmin.v1.EventTypeR\x04type\x12\x12\n" +
@@ -558,20 +568,22 @@ var file_mqadmin_v1_event_proto_goTypes = []any{
 	(*WatchEventsResponse)(nil),   // 2: mqadmin.v1.WatchEventsResponse
 	(*Event)(nil),                 // 3: mqadmin.v1.Event
 	(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+	(*NodeFailure)(nil),           // 5: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_event_proto_depIdxs = []int32{
 	0, // 0: mqadmin.v1.WatchEventsRequest.types:type_name -> mqadmin.v1.EventType
 	4, // 1: mqadmin.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
 	3, // 2: mqadmin.v1.WatchEventsResponse.event:type_name -> mqadmin.v1.Event
-	4, // 3: mqadmin.v1.Event.time:type_name -> google.protobuf.Timestamp
-	0, // 4: mqadmin.v1.Event.type:type_name -> mqadmin.v1.EventType
-	1, // 5: mqadmin.v1.EventService.WatchEvents:input_type -> mqadmin.v1.WatchEventsRequest
-	2, // 6: mqadmin.v1.EventService.WatchEvents:output_type -> mqadmin.v1.WatchEventsResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 3: mqadmin.v1.WatchEventsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	4, // 4: mqadmin.v1.Event.time:type_name -> google.protobuf.Timestamp
+	0, // 5: mqadmin.v1.Event.type:type_name -> mqadmin.v1.EventType
+	1, // 6: mqadmin.v1.EventService.WatchEvents:input_type -> mqadmin.v1.WatchEventsRequest
+	2, // 7: mqadmin.v1.EventService.WatchEvents:output_type -> mqadmin.v1.WatchEventsResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_event_proto_init() }
@@ -580,6 +592,7 @@ func file_mqadmin_v1_event_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_event_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

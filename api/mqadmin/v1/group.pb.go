@@ -266,7 +266,12 @@ type Group struct {
 	SinkRunners []*SinkRunner `protobuf:"bytes,51,rep,name=sink_runners,json=sinkRunners,proto3" json:"sink_runners,omitempty"`
 	// The sum of waiting, retrying and in_flight. Scale workers by this number, because it is 0 only
 	// when no worker has a job.
-	Unfinished    int64 `protobuf:"varint,36,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	Unfinished int64 `protobuf:"varint,36,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	// Whether the group was pruned or has got another topic, and exists only for its remaining jobs,
+	// dead letters and members.
+	Retired bool `protobuf:"varint,60,opt,name=retired,proto3" json:"retired,omitempty"`
+	// The new topic filter of a retired group. It is empty if the group was pruned.
+	NewTopic      string `protobuf:"bytes,61,opt,name=new_topic,json=newTopic,proto3" json:"new_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -567,6 +572,20 @@ func (x *Group) GetUnfinished() int64 {
 	return 0
 }
 
+func (x *Group) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+func (x *Group) GetNewTopic() string {
+	if x != nil {
+		return x.NewTopic
+	}
+	return ""
+}
+
 // SinkRunner is the state of a sink on one node.
 type SinkRunner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -653,7 +672,7 @@ func (x *SinkRunner) GetErrorSeconds() float64 {
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of paused, sink_unavailable, held, dead_letters_full, no_members, full, stalled, qos0,
+	// One of retired, paused, sink_unavailable, held, dead_letters_full, no_members, full, stalled, qos0,
 	// publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
@@ -1826,7 +1845,10 @@ type SetGroupRequest struct {
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, nothing is changed, and the response counts the jobs on this node that have waited for
 	// longer than message_expiry. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,6,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// Gives the group another topic filter, and moves the jobs that match it. This needs a majority,
+	// and cannot be combined with settings.
+	NewTopic      string `protobuf:"bytes,7,opt,name=new_topic,json=newTopic,proto3" json:"new_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1901,6 +1923,13 @@ func (x *SetGroupRequest) GetLocalOnly() bool {
 		return x.LocalOnly
 	}
 	return false
+}
+
+func (x *SetGroupRequest) GetNewTopic() string {
+	if x != nil {
+		return x.NewTopic
+	}
+	return ""
 }
 
 // SetGroupResponse reports the change.
@@ -3332,7 +3361,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\a_pausedB\f\n" +
 	"\n" +
 	"_on_rejectB\x0e\n" +
-	"\f_unconfirmed\"\xf5\v\n" +
+	"\f_unconfirmed\"\xac\f\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3379,7 +3408,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\fsink_runners\x183 \x03(\v2\x16.mqadmin.v1.SinkRunnerR\vsinkRunners\x12\x1e\n" +
 	"\n" +
 	"unfinished\x18$ \x01(\x03R\n" +
-	"unfinishedB\x13\n" +
+	"unfinished\x12\x18\n" +
+	"\aretired\x18< \x01(\bR\aretired\x12\x1b\n" +
+	"\tnew_topic\x18= \x01(\tR\bnewTopicB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
@@ -3508,7 +3539,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\">\n" +
 	"\x10AddGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd0\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xed\x01\n" +
 	"\x0fSetGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3518,7 +3549,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\bsettings\x18\x04 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\bsettings\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bB\x04\xe8\xc1\x18\x02R\tlocalOnly\">\n" +
+	"local_only\x18\x06 \x01(\bB\x04\xe8\xc1\x18\x02R\tlocalOnly\x12\x1b\n" +
+	"\tnew_topic\x18\a \x01(\tR\bnewTopic\">\n" +
 	"\x10SetGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"w\n" +
 	"\x12DeleteGroupRequest\x12\x12\n" +

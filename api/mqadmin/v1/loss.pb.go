@@ -201,7 +201,9 @@ type ShowLossesResponse struct {
 	// Nodes whose queued messages were lost during the period, oldest first. The
 	// broker cannot know how many messages these nodes held, so the field `total`
 	// does not include them.
-	LostDisks     []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
+	LostDisks []*LostDisk `protobuf:"bytes,7,rep,name=lost_disks,json=lostDisks,proto3" json:"lost_disks,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +283,13 @@ func (x *ShowLossesResponse) GetOutdatedNodes() []string {
 func (x *ShowLossesResponse) GetLostDisks() []*LostDisk {
 	if x != nil {
 		return x.LostDisks
+	}
+	return nil
+}
+
+func (x *ShowLossesResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -535,7 +544,7 @@ var File_mqadmin_v1_loss_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/loss.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xdb\x01\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xdb\x01\n" +
 	"\x11ShowLossesRequest\x12#\n" +
 	"\x02by\x18\x01 \x01(\x0e2\x13.mqadmin.v1.LossKeyR\x02by\x12/\n" +
 	"\x05since\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05since\x12\x14\n" +
@@ -545,7 +554,7 @@ const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"mountpoint\x18\x05 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\xb1\x02\n" +
+	"local_only\x18\x06 \x01(\bR\tlocalOnly\"\xe6\x02\n" +
 	"\x12ShowLossesResponse\x12(\n" +
 	"\x06losses\x18\x01 \x03(\v2\x10.mqadmin.v1.LossR\x06losses\x12(\n" +
 	"\x06others\x18\x02 \x01(\v2\x10.mqadmin.v1.LossR\x06others\x12\x14\n" +
@@ -554,7 +563,8 @@ const file_mqadmin_v1_loss_proto_rawDesc = "" +
 	"\rmissing_nodes\x18\x05 \x03(\tR\fmissingNodes\x12%\n" +
 	"\x0eoutdated_nodes\x18\x06 \x03(\tR\routdatedNodes\x123\n" +
 	"\n" +
-	"lost_disks\x18\a \x03(\v2\x14.mqadmin.v1.LostDiskR\tlostDisks\"j\n" +
+	"lost_disks\x18\a \x03(\v2\x14.mqadmin.v1.LostDiskR\tlostDisks\x123\n" +
+	"\bfailures\x18\b \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"j\n" +
 	"\bLostDisk\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\x04R\bsessions\x12.\n" +
@@ -608,6 +618,7 @@ var file_mqadmin_v1_loss_proto_goTypes = []any{
 	(*LossReason)(nil),            // 5: mqadmin.v1.LossReason
 	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
 	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*NodeFailure)(nil),           // 8: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_loss_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.v1.ShowLossesRequest.by:type_name -> mqadmin.v1.LossKey
@@ -616,16 +627,17 @@ var file_mqadmin_v1_loss_proto_depIdxs = []int32{
 	4,  // 3: mqadmin.v1.ShowLossesResponse.others:type_name -> mqadmin.v1.Loss
 	7,  // 4: mqadmin.v1.ShowLossesResponse.since:type_name -> google.protobuf.Timestamp
 	3,  // 5: mqadmin.v1.ShowLossesResponse.lost_disks:type_name -> mqadmin.v1.LostDisk
-	7,  // 6: mqadmin.v1.LostDisk.time:type_name -> google.protobuf.Timestamp
-	5,  // 7: mqadmin.v1.Loss.reasons:type_name -> mqadmin.v1.LossReason
-	7,  // 8: mqadmin.v1.Loss.last:type_name -> google.protobuf.Timestamp
-	1,  // 9: mqadmin.v1.LossService.ShowLosses:input_type -> mqadmin.v1.ShowLossesRequest
-	2,  // 10: mqadmin.v1.LossService.ShowLosses:output_type -> mqadmin.v1.ShowLossesResponse
-	10, // [10:11] is the sub-list for method output_type
-	9,  // [9:10] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	8,  // 6: mqadmin.v1.ShowLossesResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	7,  // 7: mqadmin.v1.LostDisk.time:type_name -> google.protobuf.Timestamp
+	5,  // 8: mqadmin.v1.Loss.reasons:type_name -> mqadmin.v1.LossReason
+	7,  // 9: mqadmin.v1.Loss.last:type_name -> google.protobuf.Timestamp
+	1,  // 10: mqadmin.v1.LossService.ShowLosses:input_type -> mqadmin.v1.ShowLossesRequest
+	2,  // 11: mqadmin.v1.LossService.ShowLosses:output_type -> mqadmin.v1.ShowLossesResponse
+	11, // [11:12] is the sub-list for method output_type
+	10, // [10:11] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_loss_proto_init() }
@@ -634,6 +646,7 @@ func file_mqadmin_v1_loss_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_query_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -143,7 +143,10 @@ type ApplyManifestRequest struct {
 	// that section are kept.
 	Prune bool `protobuf:"varint,2,opt,name=prune,proto3" json:"prune,omitempty"`
 	// If true, the call lists the changes but does not make them.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If true, pruned groups and sinks lose their jobs and dead letters. Otherwise they are retired:
+	// they collect no more jobs, and keep those that they have.
+	DiscardJobs   bool `protobuf:"varint,4,opt,name=discard_jobs,json=discardJobs,proto3" json:"discard_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,6 +198,13 @@ func (x *ApplyManifestRequest) GetPrune() bool {
 func (x *ApplyManifestRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *ApplyManifestRequest) GetDiscardJobs() bool {
+	if x != nil {
+		return x.DiscardJobs
 	}
 	return false
 }
@@ -349,11 +359,12 @@ const file_mqadmin_v1_manifest_proto_rawDesc = "" +
 	"\x16ExportManifestResponse\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\tB\x03\x80\x01\x01R\bmanifest\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12'\n" +
-	"\x0fsecrets_omitted\x18\x03 \x01(\bR\x0esecretsOmitted\"f\n" +
+	"\x0fsecrets_omitted\x18\x03 \x01(\bR\x0esecretsOmitted\"\x89\x01\n" +
 	"\x14ApplyManifestRequest\x12\x1f\n" +
 	"\bmanifest\x18\x01 \x01(\fB\x03\x80\x01\x01R\bmanifest\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x9f\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12!\n" +
+	"\fdiscard_jobs\x18\x04 \x01(\bR\vdiscardJobs\"\x9f\x01\n" +
 	"\x15ApplyManifestResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\x128\n" +
 	"\vdifferences\x18\x02 \x03(\v2\x16.mqadmin.v1.DifferenceR\vdifferences\x12\x1a\n" +

@@ -225,7 +225,9 @@ type ShowSessionsResponse struct {
 	// The next rows of the list.
 	Rows []*SessionRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// The summary, which only the last message of the stream contains.
-	Summary       *ShowSessionsSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	Summary *ShowSessionsSummary `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	// Nodes that did not respond or failed, as in the summary. Only the last message has them.
+	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +272,13 @@ func (x *ShowSessionsResponse) GetRows() []*SessionRow {
 func (x *ShowSessionsResponse) GetSummary() *ShowSessionsSummary {
 	if x != nil {
 		return x.Summary
+	}
+	return nil
+}
+
+func (x *ShowSessionsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -1070,7 +1079,9 @@ type DisconnectSessionsResponse struct {
 	//
 	//	*DisconnectSessionsResponse_Progress
 	//	*DisconnectSessionsResponse_Result
-	Event         isDisconnectSessionsResponse_Event `protobuf_oneof:"event"`
+	Event isDisconnectSessionsResponse_Event `protobuf_oneof:"event"`
+	// Nodes that did not respond or failed, as in the result. Only the last message has them.
+	Failures      []*NodeFailure `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1126,6 +1137,13 @@ func (x *DisconnectSessionsResponse) GetResult() *DisconnectResult {
 		if x, ok := x.Event.(*DisconnectSessionsResponse_Result); ok {
 			return x.Result
 		}
+	}
+	return nil
+}
+
+func (x *DisconnectSessionsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -1951,10 +1969,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\a \x01(\tR\tpageToken\x12\x1b\n" +
 	"\tpage_only\x18\b \x01(\bR\bpageOnly\x12\x1a\n" +
-	"\breceives\x18\t \x01(\tR\breceives\"}\n" +
+	"\breceives\x18\t \x01(\tR\breceives\"\xb2\x01\n" +
 	"\x14ShowSessionsResponse\x12*\n" +
 	"\x04rows\x18\x01 \x03(\v2\x16.mqadmin.v1.SessionRowR\x04rows\x129\n" +
-	"\asummary\x18\x02 \x01(\v2\x1f.mqadmin.v1.ShowSessionsSummaryR\asummary\"\xd0\x01\n" +
+	"\asummary\x18\x02 \x01(\v2\x1f.mqadmin.v1.ShowSessionsSummaryR\asummary\x123\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xd0\x01\n" +
 	"\x13ShowSessionsSummary\x12\x14\n" +
 	"\x05shown\x18\x01 \x01(\x04R\x05shown\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x18\n" +
@@ -2091,10 +2110,11 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\acleanup\x18\x06 \x01(\bR\acleanup\x12\x1d\n" +
 	"\n" +
 	"local_only\x18\a \x01(\bR\tlocalOnly\x12#\n" +
-	"\rvalidate_only\x18\b \x01(\bR\fvalidateOnly\"\x9b\x01\n" +
+	"\rvalidate_only\x18\b \x01(\bR\fvalidateOnly\"\xd0\x01\n" +
 	"\x1aDisconnectSessionsResponse\x12<\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1e.mqadmin.v1.DisconnectProgressH\x00R\bprogress\x126\n" +
-	"\x06result\x18\x02 \x01(\v2\x1c.mqadmin.v1.DisconnectResultH\x00R\x06resultB\a\n" +
+	"\x06result\x18\x02 \x01(\v2\x1c.mqadmin.v1.DisconnectResultH\x00R\x06result\x123\n" +
+	"\bfailures\x18\x03 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailuresB\a\n" +
 	"\x05event\">\n" +
 	"\x12DisconnectProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x14\n" +
@@ -2222,33 +2242,35 @@ var file_mqadmin_v1_session_proto_depIdxs = []int32{
 	22, // 2: mqadmin.v1.ShowSessionsRequest.order_by:type_name -> mqadmin.v1.Order
 	4,  // 3: mqadmin.v1.ShowSessionsResponse.rows:type_name -> mqadmin.v1.SessionRow
 	3,  // 4: mqadmin.v1.ShowSessionsResponse.summary:type_name -> mqadmin.v1.ShowSessionsSummary
-	23, // 5: mqadmin.v1.ShowSessionsSummary.failures:type_name -> mqadmin.v1.NodeFailure
-	9,  // 6: mqadmin.v1.DisconnectSessionsResponse.progress:type_name -> mqadmin.v1.DisconnectProgress
-	10, // 7: mqadmin.v1.DisconnectSessionsResponse.result:type_name -> mqadmin.v1.DisconnectResult
-	23, // 8: mqadmin.v1.DisconnectResult.failures:type_name -> mqadmin.v1.NodeFailure
-	24, // 9: mqadmin.v1.SubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
-	24, // 10: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
-	18, // 11: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
-	0,  // 12: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
-	1,  // 13: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
-	5,  // 14: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
-	7,  // 15: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
-	11, // 16: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
-	13, // 17: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
-	15, // 18: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
-	17, // 19: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
-	2,  // 20: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
-	6,  // 21: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
-	8,  // 22: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
-	12, // 23: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
-	14, // 24: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
-	16, // 25: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
-	19, // 26: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
-	20, // [20:27] is the sub-list for method output_type
-	13, // [13:20] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	23, // 5: mqadmin.v1.ShowSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	23, // 6: mqadmin.v1.ShowSessionsSummary.failures:type_name -> mqadmin.v1.NodeFailure
+	9,  // 7: mqadmin.v1.DisconnectSessionsResponse.progress:type_name -> mqadmin.v1.DisconnectProgress
+	10, // 8: mqadmin.v1.DisconnectSessionsResponse.result:type_name -> mqadmin.v1.DisconnectResult
+	23, // 9: mqadmin.v1.DisconnectSessionsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	23, // 10: mqadmin.v1.DisconnectResult.failures:type_name -> mqadmin.v1.NodeFailure
+	24, // 11: mqadmin.v1.SubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	24, // 12: mqadmin.v1.UnsubscribeSessionResponse.effect:type_name -> mqadmin.v1.Effect
+	18, // 13: mqadmin.v1.ImportSessionRequest.subscriptions:type_name -> mqadmin.v1.ImportedSubscription
+	0,  // 14: mqadmin.v1.ImportSessionResponse.outcome:type_name -> mqadmin.v1.ImportOutcome
+	1,  // 15: mqadmin.v1.SessionService.ShowSessions:input_type -> mqadmin.v1.ShowSessionsRequest
+	5,  // 16: mqadmin.v1.SessionService.DisconnectSession:input_type -> mqadmin.v1.DisconnectSessionRequest
+	7,  // 17: mqadmin.v1.SessionService.DisconnectSessions:input_type -> mqadmin.v1.DisconnectSessionsRequest
+	11, // 18: mqadmin.v1.SessionService.SubscribeSession:input_type -> mqadmin.v1.SubscribeSessionRequest
+	13, // 19: mqadmin.v1.SessionService.UnsubscribeSession:input_type -> mqadmin.v1.UnsubscribeSessionRequest
+	15, // 20: mqadmin.v1.SessionService.ReauthorizeSession:input_type -> mqadmin.v1.ReauthorizeSessionRequest
+	17, // 21: mqadmin.v1.SessionService.ImportSession:input_type -> mqadmin.v1.ImportSessionRequest
+	2,  // 22: mqadmin.v1.SessionService.ShowSessions:output_type -> mqadmin.v1.ShowSessionsResponse
+	6,  // 23: mqadmin.v1.SessionService.DisconnectSession:output_type -> mqadmin.v1.DisconnectSessionResponse
+	8,  // 24: mqadmin.v1.SessionService.DisconnectSessions:output_type -> mqadmin.v1.DisconnectSessionsResponse
+	12, // 25: mqadmin.v1.SessionService.SubscribeSession:output_type -> mqadmin.v1.SubscribeSessionResponse
+	14, // 26: mqadmin.v1.SessionService.UnsubscribeSession:output_type -> mqadmin.v1.UnsubscribeSessionResponse
+	16, // 27: mqadmin.v1.SessionService.ReauthorizeSession:output_type -> mqadmin.v1.ReauthorizeSessionResponse
+	19, // 28: mqadmin.v1.SessionService.ImportSession:output_type -> mqadmin.v1.ImportSessionResponse
+	22, // [22:29] is the sub-list for method output_type
+	15, // [15:22] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_session_proto_init() }

@@ -419,7 +419,9 @@ func (x *NodeSettingsChanged) GetUnreachable() bool {
 type SetSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The result of each node.
-	Nodes         []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +459,13 @@ func (*SetSettingsResponse) Descriptor() ([]byte, []int) {
 func (x *SetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *SetSettingsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -572,7 +581,9 @@ func (x *ResetSettingsRequest) GetDryRun() bool {
 type ResetSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The result of each node, ordered by node name.
-	Nodes         []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*NodeSettingsChanged `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,6 +621,13 @@ func (*ResetSettingsResponse) Descriptor() ([]byte, []int) {
 func (x *ResetSettingsResponse) GetNodes() []*NodeSettingsChanged {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ResetSettingsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -859,7 +877,9 @@ func (x *NodeSettings) GetError() string {
 type ShowSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The result of each node, ordered by node name.
-	Nodes         []*NodeSettings `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*NodeSettings `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -897,6 +917,13 @@ func (*ShowSettingsResponse) Descriptor() ([]byte, []int) {
 func (x *ShowSettingsResponse) GetNodes() []*NodeSettings {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ShowSettingsResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
 	}
 	return nil
 }
@@ -1053,7 +1080,7 @@ var File_mqadmin_v1_setting_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/setting.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"7\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"7\n" +
 	"\rSettingChange\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"\xb4\x01\n" +
@@ -1078,9 +1105,10 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x124\n" +
 	"\achanges\x18\x02 \x03(\v2\x1a.mqadmin.v1.SettingChangedR\achanges\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12 \n" +
-	"\vunreachable\x18\x04 \x01(\bR\vunreachable\"L\n" +
+	"\vunreachable\x18\x04 \x01(\bR\vunreachable\"\x81\x01\n" +
 	"\x13SetSettingsResponse\x125\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\"\xad\x01\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xad\x01\n" +
 	"\x14ResetSettingsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -1088,9 +1116,10 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\x06global\x18\x04 \x01(\bR\x06global\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x10\n" +
 	"\x03all\x18\x06 \x01(\bR\x03all\x12\x1d\n" +
-	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"N\n" +
+	"\adry_run\x18\a \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"\x83\x01\n" +
 	"\x15ResetSettingsResponse\x125\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\"\xbc\x01\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x1f.mqadmin.v1.NodeSettingsChangedR\x05nodes\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xbc\x01\n" +
 	"\aSetting\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x121\n" +
@@ -1107,9 +1136,10 @@ const file_mqadmin_v1_setting_proto_rawDesc = "" +
 	"\fNodeSettings\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
 	"\bsettings\x18\x02 \x03(\v2\x13.mqadmin.v1.SettingR\bsettings\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"F\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"{\n" +
 	"\x14ShowSettingsResponse\x12.\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x18.mqadmin.v1.NodeSettingsR\x05nodes\"-\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x18.mqadmin.v1.NodeSettingsR\x05nodes\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"-\n" +
 	"\x17DescribeSettingsRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\":\n" +
 	"\x12SettingDescription\x12\x10\n" +
@@ -1161,29 +1191,33 @@ var file_mqadmin_v1_setting_proto_goTypes = []any{
 	(*DescribeSettingsRequest)(nil),  // 12: mqadmin.v1.DescribeSettingsRequest
 	(*SettingDescription)(nil),       // 13: mqadmin.v1.SettingDescription
 	(*DescribeSettingsResponse)(nil), // 14: mqadmin.v1.DescribeSettingsResponse
+	(*NodeFailure)(nil),              // 15: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_setting_proto_depIdxs = []int32{
 	1,  // 0: mqadmin.v1.SetSettingsRequest.changes:type_name -> mqadmin.v1.SettingChange
 	3,  // 1: mqadmin.v1.NodeSettingsChanged.changes:type_name -> mqadmin.v1.SettingChanged
 	4,  // 2: mqadmin.v1.SetSettingsResponse.nodes:type_name -> mqadmin.v1.NodeSettingsChanged
-	4,  // 3: mqadmin.v1.ResetSettingsResponse.nodes:type_name -> mqadmin.v1.NodeSettingsChanged
-	0,  // 4: mqadmin.v1.Setting.origin:type_name -> mqadmin.v1.SettingOrigin
-	8,  // 5: mqadmin.v1.NodeSettings.settings:type_name -> mqadmin.v1.Setting
-	10, // 6: mqadmin.v1.ShowSettingsResponse.nodes:type_name -> mqadmin.v1.NodeSettings
-	13, // 7: mqadmin.v1.DescribeSettingsResponse.settings:type_name -> mqadmin.v1.SettingDescription
-	2,  // 8: mqadmin.v1.SettingService.SetSettings:input_type -> mqadmin.v1.SetSettingsRequest
-	6,  // 9: mqadmin.v1.SettingService.ResetSettings:input_type -> mqadmin.v1.ResetSettingsRequest
-	9,  // 10: mqadmin.v1.SettingService.ShowSettings:input_type -> mqadmin.v1.ShowSettingsRequest
-	12, // 11: mqadmin.v1.SettingService.DescribeSettings:input_type -> mqadmin.v1.DescribeSettingsRequest
-	5,  // 12: mqadmin.v1.SettingService.SetSettings:output_type -> mqadmin.v1.SetSettingsResponse
-	7,  // 13: mqadmin.v1.SettingService.ResetSettings:output_type -> mqadmin.v1.ResetSettingsResponse
-	11, // 14: mqadmin.v1.SettingService.ShowSettings:output_type -> mqadmin.v1.ShowSettingsResponse
-	14, // 15: mqadmin.v1.SettingService.DescribeSettings:output_type -> mqadmin.v1.DescribeSettingsResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	15, // 3: mqadmin.v1.SetSettingsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	4,  // 4: mqadmin.v1.ResetSettingsResponse.nodes:type_name -> mqadmin.v1.NodeSettingsChanged
+	15, // 5: mqadmin.v1.ResetSettingsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	0,  // 6: mqadmin.v1.Setting.origin:type_name -> mqadmin.v1.SettingOrigin
+	8,  // 7: mqadmin.v1.NodeSettings.settings:type_name -> mqadmin.v1.Setting
+	10, // 8: mqadmin.v1.ShowSettingsResponse.nodes:type_name -> mqadmin.v1.NodeSettings
+	15, // 9: mqadmin.v1.ShowSettingsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	13, // 10: mqadmin.v1.DescribeSettingsResponse.settings:type_name -> mqadmin.v1.SettingDescription
+	2,  // 11: mqadmin.v1.SettingService.SetSettings:input_type -> mqadmin.v1.SetSettingsRequest
+	6,  // 12: mqadmin.v1.SettingService.ResetSettings:input_type -> mqadmin.v1.ResetSettingsRequest
+	9,  // 13: mqadmin.v1.SettingService.ShowSettings:input_type -> mqadmin.v1.ShowSettingsRequest
+	12, // 14: mqadmin.v1.SettingService.DescribeSettings:input_type -> mqadmin.v1.DescribeSettingsRequest
+	5,  // 15: mqadmin.v1.SettingService.SetSettings:output_type -> mqadmin.v1.SetSettingsResponse
+	7,  // 16: mqadmin.v1.SettingService.ResetSettings:output_type -> mqadmin.v1.ResetSettingsResponse
+	11, // 17: mqadmin.v1.SettingService.ShowSettings:output_type -> mqadmin.v1.ShowSettingsResponse
+	14, // 18: mqadmin.v1.SettingService.DescribeSettings:output_type -> mqadmin.v1.DescribeSettingsResponse
+	15, // [15:19] is the sub-list for method output_type
+	11, // [11:15] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_setting_proto_init() }
@@ -1192,6 +1226,7 @@ func file_mqadmin_v1_setting_proto_init() {
 		return
 	}
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_query_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

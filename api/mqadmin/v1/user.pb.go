@@ -52,8 +52,10 @@ type ChangeReport struct {
 	JobsDeleted uint64 `protobuf:"varint,21,opt,name=jobs_deleted,json=jobsDeleted,proto3" json:"jobs_deleted,omitempty"`
 	// Number of dead letters that are lost because their group is deleted.
 	DeadLettersDeleted uint64 `protobuf:"varint,22,opt,name=dead_letters_deleted,json=deadLettersDeleted,proto3" json:"dead_letters_deleted,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Number of jobs that stay in pruned groups and sinks until they are moved or purged.
+	JobsKept      uint64 `protobuf:"varint,24,opt,name=jobs_kept,json=jobsKept,proto3" json:"jobs_kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeReport) Reset() {
@@ -173,6 +175,13 @@ func (x *ChangeReport) GetJobsDeleted() uint64 {
 func (x *ChangeReport) GetDeadLettersDeleted() uint64 {
 	if x != nil {
 		return x.DeadLettersDeleted
+	}
+	return 0
+}
+
+func (x *ChangeReport) GetJobsKept() uint64 {
+	if x != nil {
+		return x.JobsKept
 	}
 	return 0
 }
@@ -1691,7 +1700,7 @@ var File_mqadmin_v1_user_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/user.proto\x12\n" +
-	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\xc0\x04\n" +
+	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\xdd\x04\n" +
 	"\fChangeReport\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12-\n" +
@@ -1705,7 +1714,8 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\bwarnings\x18\b \x03(\tR\bwarnings\x128\n" +
 	"\baffected\x18\x14 \x01(\v2\x1c.mqadmin.v1.AffectedSessionsR\baffected\x12!\n" +
 	"\fjobs_deleted\x18\x15 \x01(\x04R\vjobsDeleted\x120\n" +
-	"\x14dead_letters_deleted\x18\x16 \x01(\x04R\x12deadLettersDeleted\"h\n" +
+	"\x14dead_letters_deleted\x18\x16 \x01(\x04R\x12deadLettersDeleted\x12\x1b\n" +
+	"\tjobs_kept\x18\x18 \x01(\x04R\bjobsKept\"h\n" +
 	"\x10AffectedSessions\x12\x18\n" +
 	"\aclients\x18\x01 \x01(\x04R\aclients\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x1e\n" +

@@ -826,7 +826,9 @@ func (x *NodeWebhookCache) GetError() string {
 type ClearWebhookCacheResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The result of each node.
-	Nodes         []*NodeWebhookCache `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*NodeWebhookCache `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Nodes that did not respond or failed. The result does not cover them.
+	Failures      []*NodeFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -868,12 +870,19 @@ func (x *ClearWebhookCacheResponse) GetNodes() []*NodeWebhookCache {
 	return nil
 }
 
+func (x *ClearWebhookCacheResponse) GetFailures() []*NodeFailure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
 var File_mqadmin_v1_webhook_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/webhook.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x15\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x15\n" +
 	"\x13ShowWebhooksRequest\"\xc5\x01\n" +
 	"\aWebhook\x12\x12\n" +
 	"\x04hook\x18\x01 \x01(\tR\x04hook\x12\x1a\n" +
@@ -922,9 +931,10 @@ const file_mqadmin_v1_webhook_proto_rawDesc = "" +
 	"\x10NodeWebhookCache\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acleared\x18\x02 \x01(\x04R\acleared\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"O\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\x84\x01\n" +
 	"\x19ClearWebhookCacheResponse\x122\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x1c.mqadmin.v1.NodeWebhookCacheR\x05nodes2\xff\x05\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x1c.mqadmin.v1.NodeWebhookCacheR\x05nodes\x123\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures2\xff\x05\n" +
 	"\x0eWebhookService\x12h\n" +
 	"\fShowWebhooks\x12\x1f.mqadmin.v1.ShowWebhooksRequest\x1a .mqadmin.v1.ShowWebhooksResponse\"\x15\xc8\xc1\x18\x01\xd2\xc1\x18\rGET /webhooks\x12r\n" +
 	"\x0fRegisterWebhook\x12\".mqadmin.v1.RegisterWebhookRequest\x1a#.mqadmin.v1.RegisterWebhookResponse\"\x16\xc8\xc1\x18\x03\xd2\xc1\x18\x0ePOST /webhooks\x12z\n" +
@@ -964,6 +974,7 @@ var file_mqadmin_v1_webhook_proto_goTypes = []any{
 	(*ClearWebhookCacheResponse)(nil),      // 14: mqadmin.v1.ClearWebhookCacheResponse
 	(*durationpb.Duration)(nil),            // 15: google.protobuf.Duration
 	(*Effect)(nil),                         // 16: mqadmin.v1.Effect
+	(*NodeFailure)(nil),                    // 17: mqadmin.v1.NodeFailure
 }
 var file_mqadmin_v1_webhook_proto_depIdxs = []int32{
 	15, // 0: mqadmin.v1.Webhook.response_timeout:type_name -> google.protobuf.Duration
@@ -974,23 +985,24 @@ var file_mqadmin_v1_webhook_proto_depIdxs = []int32{
 	8,  // 5: mqadmin.v1.ShowWebhookCacheResponse.stats:type_name -> mqadmin.v1.WebhookCacheStat
 	16, // 6: mqadmin.v1.ResetWebhookCacheStatsResponse.effect:type_name -> mqadmin.v1.Effect
 	13, // 7: mqadmin.v1.ClearWebhookCacheResponse.nodes:type_name -> mqadmin.v1.NodeWebhookCache
-	0,  // 8: mqadmin.v1.WebhookService.ShowWebhooks:input_type -> mqadmin.v1.ShowWebhooksRequest
-	3,  // 9: mqadmin.v1.WebhookService.RegisterWebhook:input_type -> mqadmin.v1.RegisterWebhookRequest
-	5,  // 10: mqadmin.v1.WebhookService.DeregisterWebhook:input_type -> mqadmin.v1.DeregisterWebhookRequest
-	7,  // 11: mqadmin.v1.WebhookService.ShowWebhookCache:input_type -> mqadmin.v1.ShowWebhookCacheRequest
-	10, // 12: mqadmin.v1.WebhookService.ResetWebhookCacheStats:input_type -> mqadmin.v1.ResetWebhookCacheStatsRequest
-	12, // 13: mqadmin.v1.WebhookService.ClearWebhookCache:input_type -> mqadmin.v1.ClearWebhookCacheRequest
-	2,  // 14: mqadmin.v1.WebhookService.ShowWebhooks:output_type -> mqadmin.v1.ShowWebhooksResponse
-	4,  // 15: mqadmin.v1.WebhookService.RegisterWebhook:output_type -> mqadmin.v1.RegisterWebhookResponse
-	6,  // 16: mqadmin.v1.WebhookService.DeregisterWebhook:output_type -> mqadmin.v1.DeregisterWebhookResponse
-	9,  // 17: mqadmin.v1.WebhookService.ShowWebhookCache:output_type -> mqadmin.v1.ShowWebhookCacheResponse
-	11, // 18: mqadmin.v1.WebhookService.ResetWebhookCacheStats:output_type -> mqadmin.v1.ResetWebhookCacheStatsResponse
-	14, // 19: mqadmin.v1.WebhookService.ClearWebhookCache:output_type -> mqadmin.v1.ClearWebhookCacheResponse
-	14, // [14:20] is the sub-list for method output_type
-	8,  // [8:14] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	17, // 8: mqadmin.v1.ClearWebhookCacheResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	0,  // 9: mqadmin.v1.WebhookService.ShowWebhooks:input_type -> mqadmin.v1.ShowWebhooksRequest
+	3,  // 10: mqadmin.v1.WebhookService.RegisterWebhook:input_type -> mqadmin.v1.RegisterWebhookRequest
+	5,  // 11: mqadmin.v1.WebhookService.DeregisterWebhook:input_type -> mqadmin.v1.DeregisterWebhookRequest
+	7,  // 12: mqadmin.v1.WebhookService.ShowWebhookCache:input_type -> mqadmin.v1.ShowWebhookCacheRequest
+	10, // 13: mqadmin.v1.WebhookService.ResetWebhookCacheStats:input_type -> mqadmin.v1.ResetWebhookCacheStatsRequest
+	12, // 14: mqadmin.v1.WebhookService.ClearWebhookCache:input_type -> mqadmin.v1.ClearWebhookCacheRequest
+	2,  // 15: mqadmin.v1.WebhookService.ShowWebhooks:output_type -> mqadmin.v1.ShowWebhooksResponse
+	4,  // 16: mqadmin.v1.WebhookService.RegisterWebhook:output_type -> mqadmin.v1.RegisterWebhookResponse
+	6,  // 17: mqadmin.v1.WebhookService.DeregisterWebhook:output_type -> mqadmin.v1.DeregisterWebhookResponse
+	9,  // 18: mqadmin.v1.WebhookService.ShowWebhookCache:output_type -> mqadmin.v1.ShowWebhookCacheResponse
+	11, // 19: mqadmin.v1.WebhookService.ResetWebhookCacheStats:output_type -> mqadmin.v1.ResetWebhookCacheStatsResponse
+	14, // 20: mqadmin.v1.WebhookService.ClearWebhookCache:output_type -> mqadmin.v1.ClearWebhookCacheResponse
+	15, // [15:21] is the sub-list for method output_type
+	9,  // [9:15] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_webhook_proto_init() }
@@ -1000,6 +1012,7 @@ func file_mqadmin_v1_webhook_proto_init() {
 	}
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_webhook_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

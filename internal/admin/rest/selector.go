@@ -13,7 +13,9 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
 	case "AddUser":
 		return []string{"client_id"}
-	case "SetGroup", "DeleteGroup", "PurgeGroup", "ReleaseJobs", "ReplayDeadLetters", "DeleteDeadLetters", "SetSink", "DeleteSink":
+	case "SetGroup":
+		return []string{"topic", "new_topic"}
+	case "DeleteGroup", "PurgeGroup", "ReleaseJobs", "ReplayDeadLetters", "DeleteDeadLetters", "SetSink", "DeleteSink":
 		return []string{"topic"}
 	case "MoveJobs":
 		return []string{"topic", "to_topic"}

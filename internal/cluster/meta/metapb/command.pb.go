@@ -3454,6 +3454,7 @@ type Provision struct {
 	DropKeys []*DropKey      `protobuf:"bytes,8,rep,name=drop_keys,json=dropKeys,proto3" json:"drop_keys,omitempty"`
 	Settings *ChangeSettings `protobuf:"bytes,9,opt,name=settings,proto3" json:"settings,omitempty"`
 	// Since level 16. Of a dropped group, only the mountpoint, name and filter are read.
+	// Since level 20, an entry of drop_groups that is retired drops only a retired group.
 	PutGroups  []*Group `protobuf:"bytes,20,rep,name=put_groups,json=putGroups,proto3" json:"put_groups,omitempty"`
 	DropGroups []*Group `protobuf:"bytes,21,rep,name=drop_groups,json=dropGroups,proto3" json:"drop_groups,omitempty"`
 	// Since level 20. If present, the command has no effect unless the cluster has this number of objects.
@@ -3597,7 +3598,10 @@ type Group struct {
 	RetriesRejected   bool  `protobuf:"varint,15,opt,name=retries_rejected,json=retriesRejected,proto3" json:"retries_rejected,omitempty"`
 	BuriesUnconfirmed bool  `protobuf:"varint,16,opt,name=buries_unconfirmed,json=buriesUnconfirmed,proto3" json:"buries_unconfirmed,omitempty"`
 	// Since level 19. Absent: the group has no sink.
-	Sink          *Sink `protobuf:"bytes,17,opt,name=sink,proto3" json:"sink,omitempty"`
+	Sink *Sink `protobuf:"bytes,17,opt,name=sink,proto3" json:"sink,omitempty"`
+	// Since level 20.
+	Retired       bool   `protobuf:"varint,30,opt,name=retired,proto3" json:"retired,omitempty"`
+	NewFilter     string `protobuf:"bytes,31,opt,name=new_filter,json=newFilter,proto3" json:"new_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3749,6 +3753,20 @@ func (x *Group) GetSink() *Sink {
 		return x.Sink
 	}
 	return nil
+}
+
+func (x *Group) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+func (x *Group) GetNewFilter() string {
+	if x != nil {
+		return x.NewFilter
+	}
+	return ""
 }
 
 // Sink is the target of a group's jobs. See groupinfo.Sink for the fields. Times are in milliseconds.
@@ -5402,7 +5420,7 @@ const file_command_proto_rawDesc = "" +
 	"dropGroups\x12\"\n" +
 	"\n" +
 	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
-	"\v_if_objects\"\xb1\x04\n" +
+	"\v_if_objects\"\xea\x04\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5425,7 +5443,10 @@ const file_command_proto_rawDesc = "" +
 	"\x0fmax_retry_delay\x18\x0e \x01(\x03R\rmaxRetryDelay\x12)\n" +
 	"\x10retries_rejected\x18\x0f \x01(\bR\x0fretriesRejected\x12-\n" +
 	"\x12buries_unconfirmed\x18\x10 \x01(\bR\x11buriesUnconfirmed\x12&\n" +
-	"\x04sink\x18\x11 \x01(\v2\x12.mqadmin.meta.SinkR\x04sink\"\x8e\x02\n" +
+	"\x04sink\x18\x11 \x01(\v2\x12.mqadmin.meta.SinkR\x04sink\x12\x18\n" +
+	"\aretired\x18\x1e \x01(\bR\aretired\x12\x1d\n" +
+	"\n" +
+	"new_filter\x18\x1f \x01(\tR\tnewFilter\"\x8e\x02\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +
