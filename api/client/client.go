@@ -14,12 +14,24 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 )
 
 // dialTimeout limits the time to connect to one address.
 const dialTimeout = 2 * time.Second
+
+// A node that sends nothing for pingInterval gets a ping, and has pingTimeout to answer it. All versions of the broker close a
+// connection whose pings arrive less than 10 s apart.
+const (
+	pingInterval = 12 * time.Second
+	pingTimeout  = 8 * time.Second
+)
+
+// maxRedialPause limits the pause between two rounds through the addresses. That of gRPC would grow to two minutes.
+const maxRedialPause = 2 * time.Second
 
 // maxResponse is the largest response accepted from a broker, in bytes. It has room for a row with the largest MQTT payload.
 const maxResponse = 512 << 20
@@ -74,8 +86,9 @@ func (e *UnreachableError) Unwrap() []error { return e.errs }
 // Dial connects to a broker. Unlike grpc.NewClient it connects at once, and returns an *UnreachableError with the
 // cause if that fails. The caller must close the connection.
 //
-// If the connection breaks, the calls in progress fail and are not repeated. Later calls connect again, to the first
-// address that works. Use OnNode for calls that are meant for one particular node.
+// If the connection breaks, or the node behind an address is silent for 20 s, the calls in progress fail with the status
+// Unavailable and are not repeated. Later calls connect again, to the first address that works. Use OnNode for calls that are
+// meant for one particular node.
 func Dial(ctx context.Context, c Config) (*grpc.ClientConn, error) {
 	switch {
 	case (c.Socket == "") == (c.Address == ""):
@@ -93,7 +106,12 @@ func Dial(ctx context.Context, c Config) (*grpc.ClientConn, error) {
 	}
 	return connect(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) {
 		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
-	}, options...)
+	}, append(options, detectSilence())...)
+}
+
+// detectSilence also pings between calls, so that the next call does not begin on a dead connection.
+func detectSilence() grpc.DialOption {
+	return grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingTimeout, PermitWithoutStream: true})
 }
 
 type dialFunc func(ctx context.Context, address string) (net.Conn, error)
@@ -104,11 +122,14 @@ func connect(ctx context.Context, addresses []string, dial dialFunc, options ...
 	if err != nil {
 		return nil, err
 	}
+	pauses := backoff.DefaultConfig
+	pauses.MaxDelay = maxRedialPause
 	first := make(chan net.Conn, 1)
 	first <- conn
 	client, err := grpc.NewClient("passthrough:///"+addresses[0], append(options,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // dial has already set up TLS
 		grpc.WithDisableServiceConfig(),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: time.Duration(len(addresses))*dialTimeout + pingInterval + pingTimeout}),
 		grpc.WithUnaryInterceptor(guardUnary), grpc.WithStreamInterceptor(guardStream),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponse)),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
