@@ -59,6 +59,8 @@ type APIKey struct {
 	Name        string
 	Scope, Role string
 	ExpiresAt   time.Time
+	// Secret is the key itself. Parse replaces it with its hash.
+	Secret string
 }
 
 // Group is an entry of the section groups.
@@ -85,6 +87,13 @@ type Setting struct {
 	Keep bool
 }
 
+func (s Setting) newValue() *yaml.Node {
+	if s.Keep {
+		return newKeep()
+	}
+	return newString(s.Value)
+}
+
 // field connects a key of an entry to its value. Exactly one of the pointers is set.
 type field struct {
 	key  string
@@ -93,6 +102,8 @@ type field struct {
 	time *time.Time
 	// mayBeKept allows a text to be Kept.
 	mayBeKept bool
+	// isSecret allows a text to be a Reference.
+	isSecret bool
 }
 
 // entry is a pointer to an element of a list section. fields returns its line and its fields, in the order of the file.
@@ -102,7 +113,9 @@ type entry[T any] interface {
 }
 
 func (u *User) fields() (*int, []field) {
-	return &u.Line, []field{{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash}, {key: "client_id", text: &u.ClientID}}
+	return &u.Line, []field{
+		{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash, isSecret: true}, {key: "client_id", text: &u.ClientID},
+	}
 }
 
 func (r *Rule) fields() (*int, []field) {
@@ -124,7 +137,8 @@ func (b *Ban) fields() (*int, []field) {
 
 func (k *APIKey) fields() (*int, []field) {
 	return &k.Line, []field{
-		{key: "sha256", text: &k.SHA256},
+		{key: "sha256", text: &k.SHA256, isSecret: true},
+		{key: "key", text: &k.Secret, isSecret: true},
 		{key: "name", text: &k.Name},
 		{key: "scope", text: &k.Scope},
 		{key: "role", text: &k.Role},
@@ -143,7 +157,7 @@ func (g *Group) fields() (*int, []field) {
 func (s *Sink) fields() (*int, []field) {
 	var target []field
 	for _, f := range s.Target.Fields() {
-		target = append(target, field{key: f.Key, text: f.Value, mayBeKept: f.IsSecret})
+		target = append(target, field{key: f.Key, text: f.Value, mayBeKept: f.IsSecret, isSecret: f.IsSecret})
 	}
 	line, group := s.Group.fields()
 	return line, slices.Insert(group, len(group)-len(s.Settings.Fields()), target...)
@@ -169,19 +183,11 @@ func (m *Manifest) Marshal() (string, error) {
 	writeList(w, "rules", m.Rules)
 	writeList(w, "bans", m.Bans)
 	writeList(w, "api_keys", m.APIKeys)
-	if len(m.Groups) > 0 { // older versions refuse a file with this section
-		writeList(w, "groups", m.Groups)
-	}
-	if len(m.Sinks) > 0 { // and with this one
-		writeList(w, "sinks", m.Sinks)
-	}
+	writeList(w, "groups", m.Groups)
+	writeList(w, "sinks", m.Sinks)
 	settings := &yaml.Node{Kind: yaml.MappingNode}
 	for _, s := range m.Settings {
-		value := newString(s.Value)
-		if s.Keep {
-			value = newKeep()
-		}
-		settings.Content = append(settings.Content, newString(s.Key), value)
+		settings.Content = append(settings.Content, newString(s.Key), s.newValue())
 	}
 	w.encode(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{newString("settings"), settings}})
 	w.out.WriteString(lastLine + "\n")

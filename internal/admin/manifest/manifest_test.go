@@ -14,6 +14,7 @@ import (
 
 func TestRoundTrip(t *testing.T) {
 	m := &Manifest{APIKeys: []APIKey{{SHA256: "1e5", Scope: "mgmt", Role: "admin", ExpiresAt: time.UnixMilli(1900000000123)}}}
+	m.Groups, m.Sinks = []Group{}, []Sink{}
 	for _, s := range []string{
 		"007", "null", "~", "yes", "#", "a #b", "%u/x", "a: b", "- a", "<<", "*a", "!a", " a ", "\na\n", "a\r\nb", "\x1b[1m", "größe", "\u2028", "\u0085",
 		`'"\`, "2030-01-01", "---", strings.Repeat("long text ", 30),
@@ -44,7 +45,7 @@ func TestRoundTrip(t *testing.T) {
 func TestEmptyAndMissingSections(t *testing.T) {
 	text, _ := new(Manifest).Marshal()
 	for text, want := range map[string]*Manifest{
-		text:                           {Users: []User{}, Rules: []Rule{}, Bans: []Ban{}, APIKeys: []APIKey{}, Settings: []Setting{}},
+		text:                           {Users: []User{}, Rules: []Rule{}, Bans: []Ban{}, APIKeys: []APIKey{}, Groups: []Group{}, Sinks: []Sink{}, Settings: []Setting{}},
 		"\ufeff---\r\nbans: []\r\n---": {Bans: []Ban{}},
 		`{"users": [{"name": 007}]}`:   {Users: []User{{Line: 1, Name: "007"}}},
 	} {

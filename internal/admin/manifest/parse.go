@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,7 +31,14 @@ func errorAt(n *yaml.Node, format string, args ...any) *Error {
 const sectionNames = "users, rules, bans, api_keys, groups, sinks and settings"
 
 // Parse reads a file in UTF-8, or in UTF-16 with a byte-order mark. Every error is an *Error.
+// It refuses references, because a caller of the API must not read the files or the environment of a broker.
 func Parse(data []byte) (*Manifest, error) {
+	return parse(data, func(Reference) (string, error) {
+		return "", errors.New("only mqadmin reads secrets from files and from the environment; use it, or send the value itself")
+	})
+}
+
+func parse(data []byte, read SecretReader) (*Manifest, error) {
 	root, err := parseDocument(textfile.Decode(data))
 	if err != nil {
 		return nil, err
@@ -47,19 +55,20 @@ func Parse(data []byte) (*Manifest, error) {
 	return m, eachPair(root, func(key, value *yaml.Node) (err error) {
 		switch key.Value {
 		case "users":
-			m.Users, err = parseList[User](key, value)
+			m.Users, err = parseList[User](key, value, read)
 		case "rules":
-			m.Rules, err = parseList[Rule](key, value)
+			m.Rules, err = parseList[Rule](key, value, read)
 		case "bans":
-			m.Bans, err = parseList[Ban](key, value)
+			m.Bans, err = parseList[Ban](key, value, read)
 		case "api_keys":
-			m.APIKeys, err = parseList[APIKey](key, value)
+			m.APIKeys, err = parseList[APIKey](key, value, read)
+			err = cmp.Or(err, hashKeys(m.APIKeys))
 		case "groups":
-			m.Groups, err = parseList[Group](key, value)
+			m.Groups, err = parseList[Group](key, value, read)
 		case "sinks":
-			m.Sinks, err = parseList[Sink](key, value)
+			m.Sinks, err = parseList[Sink](key, value, read)
 		case "settings":
-			m.Settings, err = parseSettings(key, value)
+			m.Settings, err = parseSettings(key, value, read)
 		default:
 			err = errorAt(key, "unknown section %.40q; the sections are %s", redact.Key(key.Value), sectionNames)
 		}
@@ -109,7 +118,7 @@ func resolveAlias(n *yaml.Node) *yaml.Node {
 
 // parseList refuses a section without a value. It may be the end of a truncated file, and with --prune an empty
 // section deletes everything.
-func parseList[T any, P entry[T]](section, list *yaml.Node) ([]T, error) {
+func parseList[T any, P entry[T]](section, list *yaml.Node, read SecretReader) ([]T, error) {
 	if list.Kind != yaml.SequenceNode {
 		return nil, errorAt(section, "%s must be a list whose entries begin with \"- \"; for an empty list, write \"%[1]s: []\"", section.Value)
 	}
@@ -125,7 +134,7 @@ func parseList[T any, P entry[T]](section, list *yaml.Node) ([]T, error) {
 			if j < 0 {
 				return errorAt(key, "unknown key %.40q in %s; the keys are %s", redact.Key(key.Value), section.Value, listKeys(fields))
 			}
-			return fields[j].set(key, value)
+			return fields[j].set(key, value, read)
 		})
 		if err != nil {
 			return nil, err
@@ -143,10 +152,18 @@ func listKeys(fields []field) string {
 }
 
 // set takes a scalar as it is written, so that the user 007 does not become the number 7.
-func (f field) set(key, value *yaml.Node) (err error) {
-	switch {
+func (f field) set(key, value *yaml.Node, read SecretReader) (err error) {
+	switch reference, isReference := parseReference(value); {
+	case isReference && f.isSecret:
+		if *f.text, err = reference.resolve(read); err != nil {
+			return errorAt(key, "%s: %v", key.Value, err)
+		}
+	case isReference:
+		return errorAt(key, "%s is not a secret, so it cannot come from a file or from the environment", key.Value)
 	case f.mayBeKept && isKeep(value):
 		*f.text = Kept
+	case f.isSecret && value.Kind == yaml.MappingNode:
+		return errorAt(key, "%s must be a single value, {env: VARIABLE} or {file: PATH}; if it begins with {, put it in quotes", key.Value)
 	case value.Kind != yaml.ScalarNode:
 		return errorAt(key, "%s must be a single value; if it begins with [ or {, put it in quotes", key.Value)
 	case !strings.HasPrefix(value.ShortTag(), "!!"):
@@ -184,7 +201,7 @@ func parseTime(s string) (t time.Time, err error) {
 	return t, err
 }
 
-func parseSettings(section, mapping *yaml.Node) ([]Setting, error) {
+func parseSettings(section, mapping *yaml.Node, read SecretReader) ([]Setting, error) {
 	if mapping.Kind != yaml.MappingNode {
 		return nil, errorAt(section, "settings must consist of indented \"key: value\" lines; for no settings, write \"settings: {}\"")
 	}
@@ -196,7 +213,7 @@ func parseSettings(section, mapping *yaml.Node) ([]Setting, error) {
 		}
 		var err error
 		if !s.Keep {
-			err = field{text: &s.Value}.set(key, value)
+			err = field{text: &s.Value, isSecret: true}.set(key, value, read)
 		}
 		out = append(out, s)
 		return err
