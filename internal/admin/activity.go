@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -76,8 +77,8 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 }
 
 // addActivity makes the answers of all members one. Only topics can be in several.
-func addActivity(answers []answer[*pb.ShowActivityResponse], limit int) *pb.ShowActivityResponse {
-	nodes, failures := splitAnswers(answers)
+func addActivity(answers []fanout.Answer[*pb.ShowActivityResponse], limit int) *pb.ShowActivityResponse {
+	nodes, failures := fanout.Split(answers)
 	sum := &pb.ShowActivityResponse{Failures: failures}
 	topics := map[[2]string]*pb.TopicActivity{}
 	for _, node := range nodes {

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -48,11 +49,25 @@ func (k keyService) CreateApiKey(ctx context.Context, req *pb.CreateApiKeyReques
 		return nil, err
 	}
 	effect := newEffect(req, counts{"keys_added": oneIf(plan.IsAdded), "keys_updated": oneIf(plan.IsUpdated)})
+	if req.GetSecret() == "" {
+		effect.Warnings = k.describeNamesakes(key)
+	}
 	resp := &pb.CreateApiKeyResponse{Secret: secret, Key: k.toProto(key), Effect: effect}
 	if req.GetDryRun() && req.GetSecret() == "" {
 		resp.Key.Id = "" // it depends on the secret, which a dry run does not generate
 	}
 	return resp, nil
+}
+
+// describeNamesakes warns of the other valid keys with the name of a new one, which a repeated script leaves behind.
+func (k keyService) describeNamesakes(key apikey.Key) (warnings []string) {
+	others, _ := k.s.cfg.Keys.List(key.Scope) // the scope of a new key is valid
+	for _, o := range others {
+		if o.Name != "" && o.Name == key.Name && o.Hash != key.Hash && !k.s.cfg.Keys.Expired(o) {
+			warnings = append(warnings, fmt.Sprintf(`the key %s has the same name, and stays valid until "api-key delete"`, o.Label()))
+		}
+	}
+	return warnings
 }
 
 func (k keyService) DeleteApiKey(ctx context.Context, req *pb.DeleteApiKeyRequest) (*pb.DeleteApiKeyResponse, error) { //nolint:revive,staticcheck // the name is that of the generated code

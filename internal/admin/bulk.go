@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -171,20 +172,15 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 	if !req.GetLocalOnly() {
 		undeclared = b.s.readUndeclaredGroups(ctx)
 	}
-	parts, errs := make([]*pb.CloseSessionsResult, len(names)), make([]error, len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() {
-			if name == b.s.cfg.Name {
-				parts[i], errs[i] = b.closeHere(ctx, req, list, t)
-			} else {
-				parts[i], errs[i] = b.closeOn(ctx, name, req, t)
-			}
-		})
-	}
-	wg.Wait()
+	answers := fanout.Ask(names, func(name string) (*pb.CloseSessionsResult, error) {
+		if name == b.s.cfg.Name {
+			return b.closeHere(ctx, req, list, t)
+		}
+		return b.closeOn(ctx, name, req, t)
+	})
 	sum, leaving := &pb.CloseSessionsResult{DryRun: req.GetDryRun()}, departures{}
-	for i, part := range parts {
+	for _, a := range answers {
+		part := a.Value // a node that fails may have done a part
 		sum.Disconnected += part.GetDisconnected()
 		sum.Deleted += part.GetDeleted()
 		sum.DeletedMessages += part.GetDeletedMessages()
@@ -193,15 +189,15 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 		for _, d := range part.GetDepartures() {
 			leaving[groupspec.KeyOf(d)] += d.GetMembers()
 		}
-		if errs[i] != nil {
-			sum.Failures = append(sum.Failures, newNodeFailure(names[i], errs[i]))
+		if a.Err != nil {
+			sum.Failures = append(sum.Failures, newNodeFailure(a.Node, a.Err))
 		}
 	}
 	sum.DeletedJobs = leaving.countLostJobs(undeclared)
 	if req.GetLocalOnly() {
-		sum.Departures = parts[0].GetDepartures()
+		sum.Departures = answers[0].Value.GetDepartures()
 	}
-	return send.end(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: sum}}, ctx.Err())
+	return send.end(&pb.CloseSessionsResponse{Event: &pb.CloseSessionsResponse_Result{Result: sum}, Failures: sum.GetFailures()}, ctx.Err())
 }
 
 func newNodeFailure(node string, err error) *pb.NodeFailure {

@@ -57,18 +57,18 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 		}
 		wg.Go(func() {
 			a := ask.askOne(ctx, m.GetNode(), self)
-			if a.err != nil {
+			if a.Err != nil {
 				if m.Running = self; !self {
 					m.Since = nil // the link is up since then; the time at which the member stopped to answer is unknown
 				}
 				return
 			}
-			spools[i] = a.value.GetSpooledBytes()
-			m.Sessions, m.Queued = new(a.value.GetNumOnline()+a.value.GetNumOffline()), new(a.value.GetNumQueued())
-			m.Applied, m.Cordoned, m.Ready = new(a.value.GetApplied()), a.value.GetCordoned(), new(a.value.GetReady())
-			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.value.GetNotReadyReasons(), a.value.GetAutonomy(), a.value.GetCopyMissing()
-			if a.value.GetStartedAt() != nil { // the member's own start time is more accurate
-				m.Since = a.value.GetStartedAt()
+			spools[i] = a.Value.GetSpooledBytes()
+			m.Sessions, m.Queued = new(a.Value.GetNumOnline()+a.Value.GetNumOffline()), new(a.Value.GetNumQueued())
+			m.Applied, m.Cordoned, m.Ready = new(a.Value.GetApplied()), a.Value.GetCordoned(), new(a.Value.GetReady())
+			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.Value.GetNotReadyReasons(), a.Value.GetAutonomy(), a.Value.GetCopyMissing()
+			if a.Value.GetStartedAt() != nil { // the member's own start time is more accurate
+				m.Since = a.Value.GetStartedAt()
 			}
 		})
 	}

@@ -44,8 +44,8 @@ func (c configService) DiffConfig(ctx context.Context, req *pb.DiffConfigRequest
 	}
 	resp := &pb.DiffConfigResponse{}
 	for _, a := range files {
-		if resp.AgainstFile = append(resp.AgainstFile, a.value...); a.err != nil {
-			resp.Failures = append(resp.Failures, newNodeFailure(a.node, a.err))
+		if resp.AgainstFile = append(resp.AgainstFile, a.Value...); a.Err != nil {
+			resp.Failures = append(resp.Failures, newNodeFailure(a.Node, a.Err))
 		}
 	}
 	if req.GetLocalOnly() {

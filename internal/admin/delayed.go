@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -66,7 +67,7 @@ func askForDelayed[Req any, Resp interface{ GetFailures() []*pb.NodeFailure }](c
 			return remote(pb.NewDelayedServiceClient(conn), ctx, req)
 		},
 	}.ask(asking, target{all: true})
-	parts, failures = splitAnswers(answers)
+	parts, failures = fanout.Split(answers)
 	for _, part := range parts {
 		failures = append(failures, part.GetFailures()...)
 	}

@@ -47,7 +47,7 @@ func (ss sessionService) DisconnectSessions(req *pb.DisconnectSessionsRequest, s
 	if err != nil {
 		return b.send.end(nil, err)
 	}
-	return b.send.end(&pb.DisconnectSessionsResponse{Event: &pb.DisconnectSessionsResponse_Result{Result: b.result}}, nil)
+	return b.send.end(&pb.DisconnectSessionsResponse{Event: &pb.DisconnectSessionsResponse_Result{Result: b.result}, Failures: b.result.GetFailures()}, nil)
 }
 
 // batch is one call of DisconnectSessions.

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -211,7 +213,8 @@ func (w *eventWatch) applyReport(r memberReport) error {
 		delete(w.running, r.node)
 		if (r.err != nil || w.request.GetFollow()) && !w.missing[r.node] {
 			w.missing[r.node] = true
-			return w.send(&pb.WatchEventsResponse{MissingNode: r.node, Outdated: isOutdated(r.err)})
+			failure := newNodeFailure(r.node, cmp.Or(r.err, errors.New("the node has ended its stream")))
+			return w.send(&pb.WatchEventsResponse{MissingNode: r.node, Outdated: isOutdated(r.err), Failures: []*pb.NodeFailure{failure}})
 		}
 	case r.resp.GetLive():
 		delete(w.missing, r.node)

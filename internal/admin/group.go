@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -50,15 +51,24 @@ func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScop
 			return remote(pb.NewGroupServiceClient(conn), ctx, req)
 		},
 	}.ask(ctx, target{all: true})
-	parts, failures = splitAnswers(answers)
+	parts, failures = fanout.Split(answers)
 	return parts, failures, cmp.Or(err, ctx.Err())
 }
 
 func groupPageSize(limit uint32) int { return int(min(cmp.Or(limit, defaultGroupRows), maxGroupRows)) }
 
-// ShowGroups asks each node for one group more than fits on the page. A group that is among the first of the cluster is
-// also among the first of every node that has it, so its sum is complete.
+// ShowGroups omits the retired groups that only wait for the deletion of their declarations.
 func (v groupService) ShowGroups(ctx context.Context, req *pb.ShowGroupsRequest) (*pb.ShowGroupsResponse, error) {
+	resp, err := v.listGroups(ctx, req)
+	if err == nil && !req.GetLocalOnly() && len(resp.GetFailures()) == 0 {
+		resp.Groups = slices.DeleteFunc(resp.Groups, groupstats.IsFinished)
+	}
+	return resp, err
+}
+
+// listGroups asks each node for one group more than fits on the page. A group that is among the first of the cluster is
+// also among the first of every node that has it, so its sum is complete.
+func (v groupService) listGroups(ctx context.Context, req *pb.ShowGroupsRequest) (*pb.ShowGroupsResponse, error) {
 	from, err := parseGroupToken(req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -112,12 +122,12 @@ func parseGroupToken(token string) (groupinfo.Key, error) {
 
 // findGroup returns the one group of the cluster that a request selects.
 func (v groupService) findGroup(ctx context.Context, req groupspec.Named) (groupScope, error) {
-	resp, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: req.GetName(), Topic: req.GetTopic(), Mountpoint: req.GetMountpoint(), Limit: 2})
+	resp, err := v.listGroups(ctx, &pb.ShowGroupsRequest{Name: req.GetName(), Topic: req.GetTopic(), Mountpoint: req.GetMountpoint()})
 	if err != nil {
 		return groupScope{}, err
 	}
 	var keys []groupinfo.Key
-	for _, g := range resp.GetGroups() {
+	for _, g := range omitIfOthers(resp.GetGroups(), func(g *pb.Group) bool { return g.GetRetired() && g.GetUnfinished()+g.GetDeadLetters() == 0 }) {
 		keys = append(keys, groupspec.KeyOf(g))
 	}
 	if failed := resp.GetFailures(); keys == nil && len(failed) > 0 {
@@ -128,6 +138,14 @@ func (v groupService) findGroup(ctx context.Context, req groupspec.Named) (group
 		return groupScope{}, err
 	}
 	return groupScope{Key: keys[0], failed: resp.GetFailures()}, nil
+}
+
+// omitIfOthers removes the minor elements from a list, unless it has no others.
+func omitIfOthers[T any](list []T, isMinor func(T) bool) []T {
+	if others := slices.DeleteFunc(slices.Clone(list), isMinor); len(others) > 0 {
+		return others
+	}
+	return list
 }
 
 // checkOneGroup fails unless a request has selected exactly one group.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -18,6 +19,11 @@ import (
 // Declarations are the declared groups of the cluster. *cluster.Declarations implements it.
 type Declarations interface {
 	List(ctx context.Context) ([]*groupinfo.Declaration, error)
+	// ListKnown and Find read this node's copy.
+	ListKnown() []*groupinfo.Declaration
+	Find(k groupinfo.Key) *groupinfo.Declaration
+	ChangeTopic(ctx context.Context, former *groupinfo.Declaration, filter string, dryRun bool) error
+	DeleteRetired(ctx context.Context, d *groupinfo.Declaration) error
 	// Put returns state.ErrGroupChanged if former, which is nil for a new group, is not the present declaration.
 	Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error
 	Delete(ctx context.Context, k groupinfo.Key, dryRun bool) error
@@ -32,10 +38,9 @@ func (v groupService) findDeclaration(ctx context.Context, req groupspec.Named) 
 		return nil, err
 	}
 	var keys []groupinfo.Key
-	for _, d := range all {
-		if groupspec.Selects(groupspec.KeyOf(req), d.Key) {
-			found, keys = d, append(keys, d.Key)
-		}
+	all = slices.DeleteFunc(all, func(d *groupinfo.Declaration) bool { return !groupspec.Selects(groupspec.KeyOf(req), d.Key) })
+	for _, d := range omitIfOthers(all, (*groupinfo.Declaration).IsRetired) {
+		found, keys = d, append(keys, d.Key)
 	}
 	if found == nil && v.s.mayLackChanges() { // the majority may have declared it
 		return nil, meta.ErrNoQuorum
@@ -65,12 +70,12 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 		return nil, err
 	}
 	former, err := v.findDeclaration(ctx, req)
-	if isGroupUnknown(err) {
+	for isGroupUnknown(err) || former.IsRetired() {
 		if err := d.ValidateNew(v.s.cfg.MaxTopicDepth()); err != nil {
 			return nil, explainFieldError(err)
 		}
-		effect := addJobLoss(newEffect(req, counts{"groups_added": 1}), v.PreviewChange(ctx, nil, &d))
-		if err = v.s.cfg.Declarations.Put(ctx, nil, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
+		effect := addJobLoss(newEffect(req, counts{"groups_added": 1}), v.PreviewChange(ctx, former, &d))
+		if err = v.s.cfg.Declarations.Put(ctx, former, &d, req.GetDryRun()); !errors.Is(err, state.ErrGroupChanged) {
 			return &pb.AddGroupResponse{Effect: v.s.warnInEffect(effect)}, err
 		}
 		former, err = v.findDeclaration(ctx, req)
@@ -92,6 +97,9 @@ func (v groupService) AddGroup(ctx context.Context, req *pb.AddGroupRequest) (*p
 func (v groupService) SetGroup(ctx context.Context, req *pb.SetGroupRequest) (*pb.SetGroupResponse, error) {
 	if req.GetLocalOnly() {
 		return v.countOwnOverdue(ctx, req)
+	}
+	if req.GetNewTopic() != "" {
+		return v.changeTopic(ctx, req)
 	}
 	if proto.Size(req.GetSettings()) == 0 {
 		return nil, missing("settings", "specify at least one setting")

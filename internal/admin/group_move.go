@@ -53,7 +53,7 @@ func (v groupService) findTarget(ctx context.Context, from groupinfo.Key, req *p
 	for _, g := range resp.GetGroups() {
 		if groupspec.KeyOf(g) == from {
 			isSource = true
-		} else if g.GetMountpoint() == from.Mountpoint {
+		} else if g.GetMountpoint() == from.Mountpoint && !g.GetRetired() {
 			others = append(others, g)
 		}
 	}

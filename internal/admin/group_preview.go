@@ -21,8 +21,7 @@ import (
 
 // PreviewDeletion implements impact.Groups.
 func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declaration) (loss impact.JobLoss) {
-	figures, err := v.ShowGroups(ctx, &pb.ShowGroupsRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint})
-	g := cmp.Or(figures.GetGroups()...)
+	g, failures, err := v.readFigures(ctx, d.Key)
 	jobs := groupstats.CountBacklog(g)
 	warn := func(format string, args ...any) {
 		loss.Warnings = append(loss.Warnings, fmt.Sprintf("the group %.200q ", d.Key)+fmt.Sprintf(format, args...))
@@ -43,8 +42,20 @@ func (v groupService) PreviewDeletion(ctx context.Context, d *groupinfo.Declarat
 		loss.Jobs, loss.DeadLetters = int(jobs), int(g.GetDeadLetters())
 		warn("has no members, so it ends and loses %s and %s", plural.Count(jobs, "job"), plural.Count(g.GetDeadLetters(), "dead letter"))
 	}
-	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, figures.GetFailures(), err)...)
+	loss.Warnings = append(loss.Warnings, describeUncounted(d.Key, failures, err)...)
 	return loss
+}
+
+// CountJobs implements impact.Groups.
+func (v groupService) CountJobs(ctx context.Context, k groupinfo.Key) impact.JobLoss {
+	g, failures, err := v.readFigures(ctx, k)
+	return impact.JobLoss{Jobs: int(g.GetUnfinished()), DeadLetters: int(g.GetDeadLetters()), Warnings: describeUncounted(k, failures, err)}
+}
+
+// readFigures returns the sum of all nodes, or nil if none of them has the group.
+func (v groupService) readFigures(ctx context.Context, k groupinfo.Key) (*pb.Group, []*pb.NodeFailure, error) {
+	resp, err := v.listGroups(ctx, &pb.ShowGroupsRequest{Name: k.Name, Topic: k.Filter, Mountpoint: k.Mountpoint})
+	return cmp.Or(resp.GetGroups()...), resp.GetFailures(), err
 }
 
 // PreviewChange implements impact.Groups. Of the settings, only a shorter message expiry deletes jobs.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -62,7 +63,7 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 		if err != nil {
 			return nil, err
 		}
-		sum.add(answer[*pb.ShowLossesResponse]{value: own})
+		sum.add(fanout.Answer[*pb.ShowLossesResponse]{Value: own})
 		return sum.result(int(cmp.Or(req.GetLimit(), math.MaxInt32))), nil
 	}
 	answers, err := members[*pb.ShowLossesResponse]{
@@ -77,6 +78,7 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 	if err != nil {
 		return nil, err
 	}
+	sum.response.Failures = fanout.ListFailures(answers)
 	for _, a := range answers {
 		sum.add(a)
 	}
@@ -165,22 +167,22 @@ type lossSum struct {
 	response *pb.ShowLossesResponse
 }
 
-func (s *lossSum) add(a answer[*pb.ShowLossesResponse]) {
-	if a.err != nil {
-		s.response.MissingNodes = append(s.response.MissingNodes, a.node)
-		if isOutdated(a.err) {
-			s.response.OutdatedNodes = append(s.response.OutdatedNodes, a.node)
+func (s *lossSum) add(a fanout.Answer[*pb.ShowLossesResponse]) {
+	if a.Err != nil {
+		s.response.MissingNodes = append(s.response.MissingNodes, a.Node)
+		if isOutdated(a.Err) {
+			s.response.OutdatedNodes = append(s.response.OutdatedNodes, a.Node)
 		}
 		return
 	}
 	r := s.response
-	r.Total += a.value.GetTotal()
-	r.LostDisks = append(r.LostDisks, a.value.GetLostDisks()...)
+	r.Total += a.Value.GetTotal()
+	r.LostDisks = append(r.LostDisks, a.Value.GetLostDisks()...)
 	slices.SortFunc(r.LostDisks, func(a, b *pb.LostDisk) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
-	if t := a.value.GetSince(); r.Since == nil || t.AsTime().Before(r.Since.AsTime()) {
+	if t := a.Value.GetSince(); r.Since == nil || t.AsTime().Before(r.Since.AsTime()) {
 		r.Since = t
 	}
-	for _, l := range a.value.GetLosses() {
+	for _, l := range a.Value.GetLosses() {
 		id := lossID{l.GetReason(), l.GetClientId(), l.GetMountpoint(), l.GetTopic(), l.GetNode()}
 		if s.rows[id] == nil {
 			s.rows[id] = l
@@ -188,7 +190,7 @@ func (s *lossSum) add(a answer[*pb.ShowLossesResponse]) {
 			mergeLoss(s.rows[id], l)
 		}
 	}
-	s.others(a.value.GetOthers())
+	s.others(a.Value.GetOthers())
 }
 
 func (s *lossSum) others(l *pb.Loss) {

@@ -41,6 +41,9 @@ func (v manifestService) ApplyManifest(stream grpc.ClientStreamingServer[pb.Appl
 	if err != nil {
 		return err
 	}
+	if r := resp.GetReport(); !r.GetDryRun() && v.s.cfg.Groups != nil && r.GetGroups().GetUpdated()+r.GetSinks().GetUpdated() > 0 {
+		groupService{s: v.s}.forwardBacklogs(stream.Context())
+	}
 	resp.Report = v.s.warnInReport(resp.GetReport())
 	return stream.SendAndClose(resp)
 }

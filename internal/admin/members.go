@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/query"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
@@ -25,39 +25,9 @@ type target struct {
 	all  bool
 }
 
-// answer is the answer of one member.
-type answer[T any] struct {
-	node  string
-	value T
-	err   error
-}
-
-// text returns the error of the member, "" without one.
-func (a answer[T]) text() string {
-	if a.err == nil {
-		return ""
-	}
-	if e, ok := status.FromError(a.err); ok {
-		return e.Message()
-	}
-	return a.err.Error()
-}
-
-// splitAnswers returns the values of the members that answered, and the errors of the others.
-func splitAnswers[T any](answers []answer[T]) (values []T, failures []*pb.NodeFailure) {
-	for _, a := range answers {
-		if a.err != nil {
-			failures = append(failures, &pb.NodeFailure{Node: a.node, Message: a.text()})
-		} else {
-			values = append(values, a.value)
-		}
-	}
-	return values, failures
-}
-
-// unreachable reports that the member could not be asked.
-func (a answer[T]) unreachable() bool {
-	c := status.Code(a.err)
+// isUnreachable reports whether a member could not be asked.
+func isUnreachable(err error) bool {
+	c := status.Code(err)
 	return c == codes.Unavailable || c == codes.DeadlineExceeded
 }
 
@@ -77,7 +47,7 @@ type members[T any] struct {
 
 // ask asks the members of t at the same time. A single member's failure is the
 // call's; of several, each has its own. Answers are ordered by name.
-func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
+func (m members[T]) ask(ctx context.Context, t target) ([]fanout.Answer[T], error) {
 	if t.all && t.node != "" {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "specify either one node or all nodes, not both", "argument", "all")
 	}
@@ -91,41 +61,39 @@ func (m members[T]) ask(ctx context.Context, t target) ([]answer[T], error) {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, "the cluster has no node named "+name, "node", name)
 		}
 		a := m.askOne(ctx, name, name == m.s.cfg.Name)
-		return []answer[T]{a}, a.err
+		return []fanout.Answer[T]{a}, a.Err
 	}
 	names = append(names, m.s.cfg.Name)
 	slices.Sort(names)
-	out := make([]answer[T], len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() { out[i] = m.askOne(ctx, name, name == m.s.cfg.Name) })
-	}
-	wg.Wait()
+	out := fanout.Ask(names, func(name string) (T, error) {
+		a := m.askOne(ctx, name, name == m.s.cfg.Name)
+		return a.Value, a.Err
+	})
 	return out, findUsageError(out)
 }
 
 // findUsageError returns the error of an argument that no member has accepted. Such a call has not failed partially.
-func findUsageError[T any](answers []answer[T]) (err error) {
+func findUsageError[T any](answers []fanout.Answer[T]) (err error) {
 	for _, a := range answers {
-		if a.err == nil {
+		if a.Err == nil {
 			return nil
 		}
-		if err == nil && status.Code(a.err) == codes.InvalidArgument {
-			err = a.err
+		if err == nil && status.Code(a.Err) == codes.InvalidArgument {
+			err = a.Err
 		}
 	}
 	return err
 }
 
 // askOne asks one member, this one itself.
-func (m members[T]) askOne(ctx context.Context, name string, self bool) answer[T] {
-	a := answer[T]{node: name}
+func (m members[T]) askOne(ctx context.Context, name string, self bool) fanout.Answer[T] {
+	a := fanout.Answer[T]{Node: name}
 	if self {
-		a.value, a.err = m.local(ctx)
+		a.Value, a.Err = m.local(ctx)
 		return a
 	}
 	if i := slices.IndexFunc(m.failed, func(f *pb.NodeFailure) bool { return f.GetNode() == name }); i >= 0 {
-		a.err = errors.New(m.failed[i].GetMessage())
+		a.Err = errors.New(m.failed[i].GetMessage())
 		return a
 	}
 	if !m.isLong {
@@ -135,11 +103,11 @@ func (m members[T]) askOne(ctx context.Context, name string, self bool) answer[T
 	}
 	conn, err := m.s.cfg.Peers.Conn(ctx, name)
 	if err != nil {
-		a.err = toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))
+		a.Err = toStatus(apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, fmt.Sprintf("%s cannot be reached: %v", name, err), "node", name))
 		return a
 	}
-	if a.value, a.err = m.remote(ctx, conn); isOutdated(a.err) {
-		a.err = toStatus(a.err)
+	if a.Value, a.Err = m.remote(ctx, conn); isOutdated(a.Err) {
+		a.Err = toStatus(a.Err)
 	}
 	return a
 }

@@ -69,8 +69,8 @@ func (m metricsService) SumMetrics(ctx context.Context, req *pb.SumMetricsReques
 	}
 	parts := make([]metricsum.Part, len(answers))
 	for i, a := range answers {
-		if parts[i] = (metricsum.Part{Node: a.node, Metrics: a.value.GetMetrics()}); a.err != nil {
-			parts[i].Failure = newNodeFailure(a.node, a.err)
+		if parts[i] = (metricsum.Part{Node: a.Node, Metrics: a.Value.GetMetrics()}); a.Err != nil {
+			parts[i].Failure = newNodeFailure(a.Node, a.Err)
 		}
 	}
 	return metricsum.Add(parts), nil

@@ -58,5 +58,5 @@ func (s *Server) newStatusQuestion() members[*pb.GetNodeStatusResponse] {
 // readStatus returns the status of a member, which may be this node.
 func (s *Server) readStatus(ctx context.Context, node string) (*pb.GetNodeStatusResponse, error) {
 	a := s.newStatusQuestion().askOne(ctx, node, node == s.cfg.Name)
-	return a.value, a.err
+	return a.Value, a.Err
 }

@@ -194,10 +194,10 @@ func (r *rebalance) countClients(ctx context.Context) ([]uint64, error) {
 	counts := make([]uint64, len(r.nodes))
 	for i, n := range r.nodes {
 		a := status.askOne(ctx, n.GetNode(), n.GetNode() == r.s.cfg.Name)
-		if a.err != nil {
-			return nil, a.err
+		if a.Err != nil {
+			return nil, a.Err
 		}
-		counts[i] = uint64(a.value.GetNumOnline())
+		counts[i] = uint64(a.Value.GetNumOnline())
 	}
 	return counts, nil
 }

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // Settings are those of this node.
@@ -103,7 +104,7 @@ func (v settingService) SetSettings(ctx context.Context, req *pb.SetSettingsRequ
 	if err == nil && req.GetAll() && !req.GetValidateOnly() {
 		err = toStatus(v.s.cfg.Settings.Share(ctx, r.Changes))
 	}
-	return &pb.SetSettingsResponse{Nodes: changedNodes(answers)}, err
+	return &pb.SetSettingsResponse{Nodes: changedNodes(answers), Failures: fanout.ListFailures(answers)}, err
 }
 
 func (v settingService) ResetSettings(ctx context.Context, req *pb.ResetSettingsRequest) (*pb.ResetSettingsResponse, error) {
@@ -127,7 +128,7 @@ func (v settingService) ResetSettings(ctx context.Context, req *pb.ResetSettings
 	if err == nil && req.GetAll() && !r.DryRun {
 		err = toStatus(v.s.cfg.Settings.Unshare(ctx, r))
 	}
-	return &pb.ResetSettingsResponse{Nodes: changedNodes(answers)}, err
+	return &pb.ResetSettingsResponse{Nodes: changedNodes(answers), Failures: fanout.ListFailures(answers)}, err
 }
 
 func firstChanges(nodes []*pb.NodeSettingsChanged) []*pb.SettingChanged {
@@ -137,10 +138,10 @@ func firstChanges(nodes []*pb.NodeSettingsChanged) []*pb.SettingChanged {
 	return nodes[0].GetChanges()
 }
 
-func changedNodes(answers []answer[[]*pb.SettingChanged]) []*pb.NodeSettingsChanged {
+func changedNodes(answers []fanout.Answer[[]*pb.SettingChanged]) []*pb.NodeSettingsChanged {
 	var out []*pb.NodeSettingsChanged
 	for _, a := range answers {
-		out = append(out, &pb.NodeSettingsChanged{Node: a.node, Changes: a.value, Error: a.text(), Unreachable: a.unreachable()})
+		out = append(out, &pb.NodeSettingsChanged{Node: a.Node, Changes: a.Value, Error: a.ErrorText(), Unreachable: isUnreachable(a.Err)})
 	}
 	return out
 }
@@ -171,9 +172,9 @@ func (v settingService) ShowSettings(ctx context.Context, req *pb.ShowSettingsRe
 			return resp.GetNodes()[0].GetSettings(), nil
 		},
 	}.ask(ctx, target{req.GetNode(), req.GetAll()})
-	resp := &pb.ShowSettingsResponse{}
+	resp := &pb.ShowSettingsResponse{Failures: fanout.ListFailures(answers)}
 	for _, a := range answers {
-		resp.Nodes = append(resp.Nodes, &pb.NodeSettings{Node: a.node, Settings: a.value, Error: a.text()})
+		resp.Nodes = append(resp.Nodes, &pb.NodeSettings{Node: a.Node, Settings: a.Value, Error: a.ErrorText()})
 	}
 	return resp, err
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
@@ -81,7 +82,7 @@ func (v sinkService) ShowSinks(ctx context.Context, req *pb.ShowSinksRequest) (*
 			return pb.NewSinkServiceClient(conn).ShowSinks(ctx, local)
 		},
 	}.ask(ctx, target{all: true})
-	nodes, failures := splitAnswers(answers)
+	nodes, failures := fanout.Split(answers)
 	resp := &pb.ShowSinksResponse{Failures: failures}
 	var parts []*pb.Group
 	for _, node := range nodes {
@@ -154,7 +155,7 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 			return pb.NewSinkServiceClient(conn).TestSink(ctx, &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, LocalOnly: true})
 		},
 	}.ask(asking, target{all: true})
-	nodes, failures := splitAnswers(answers)
+	nodes, failures := fanout.Split(answers)
 	resp := &pb.TestSinkResponse{Failures: failures}
 	for _, node := range nodes {
 		resp.Results = append(resp.Results, node.GetResults()...)

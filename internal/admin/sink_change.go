@@ -67,7 +67,7 @@ func (v sinkService) addSink(ctx context.Context, req *pb.AddSinkRequest) (*pb.E
 	for _, other := range all {
 		if other.IsSink() && other.Name == key.Name && other.Mountpoint == key.Mountpoint {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_SINK_EXISTS,
-				fmt.Sprintf("the sink %.200q already exists with the topic %.200q, which cannot be changed; choose another name", key.Name, other.Filter))
+				fmt.Sprintf("the sink %.200q already exists with the topic %.200q, so choose another name, or use \"group set\" with new-topic", key.Name, other.Filter))
 		}
 	}
 	if err := d.ValidateNew(v.s.cfg.MaxTopicDepth()); err != nil {

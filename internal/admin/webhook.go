@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // Webhooks are the HTTP endpoints that the plugin vmq_webhooks of this node calls.
@@ -95,9 +96,9 @@ func (v webhookService) ClearWebhookCache(ctx context.Context, req *pb.ClearWebh
 			return n, err
 		},
 	}.ask(ctx, target{all: !req.GetLocalOnly()})
-	resp := &pb.ClearWebhookCacheResponse{}
+	resp := &pb.ClearWebhookCacheResponse{Failures: fanout.ListFailures(answers)}
 	for _, a := range answers {
-		resp.Nodes = append(resp.Nodes, &pb.NodeWebhookCache{Node: a.node, Cleared: uint64(a.value), Error: a.text()})
+		resp.Nodes = append(resp.Nodes, &pb.NodeWebhookCache{Node: a.Node, Cleared: uint64(a.Value), Error: a.ErrorText()})
 	}
 	return resp, err
 }

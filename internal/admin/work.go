@@ -16,7 +16,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
@@ -42,7 +44,11 @@ func (w workService) TakeJobs(stream workStream) error {
 	} else if err != nil {
 		return err
 	}
-	member, err := w.join(stream.Context(), req)
+	d, err := w.findGroup(stream.Context(), req)
+	if err != nil {
+		return err
+	}
+	member, err := w.join(stream.Context(), d.Key, req.GetWindow())
 	if err != nil {
 		return err
 	}
@@ -50,7 +56,15 @@ func (w workService) TakeJobs(stream workStream) error {
 	if err := stream.Send(&pb.TakeJobsResponse{ClientId: member.ClientID()}); err != nil {
 		return err
 	}
-	c := &workCall{stream: stream, member: member, held: map[uint64]*worker.Job{}}
+	c := &workCall{stream: stream, member: member, held: map[uint64]*worker.Job{}, outdated: make(chan struct{})}
+	if req.GetTopic() == "" { // the caller means the group of this name, whichever topic it has
+		go func() { // ends with the call
+			if w.awaitNewTopic(stream.Context(), d.Key) {
+				close(c.outdated)
+				member.Drain()
+			}
+		}()
+	}
 	received := make(chan error, 1)
 	go func() { received <- c.receiveResults() }() // ends with the call, because nothing else can interrupt Recv
 	switch err := c.sendJobs(); {
@@ -65,7 +79,7 @@ func (w workService) TakeJobs(stream workStream) error {
 	}
 }
 
-func (w workService) join(ctx context.Context, req *pb.TakeJobsRequest) (*worker.Member, error) {
+func (w workService) findGroup(ctx context.Context, req *pb.TakeJobsRequest) (*groupinfo.Declaration, error) {
 	if req.GetWindow() > worker.MaxWindow {
 		return nil, invalidArgument("window", fmt.Sprintf("a worker can hold at most %d jobs", worker.MaxWindow))
 	}
@@ -80,7 +94,21 @@ func (w workService) join(ctx context.Context, req *pb.TakeJobsRequest) (*worker
 	case !w.s.cfg.Declarations.SupportsRetries():
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "a node runs a version without built-in workers; upgrade all nodes first")
 	}
-	member, err := w.s.cfg.Workers.Join(ctx, worker.Options{Group: d.Key, Name: "command", Window: int(cmp.Or(req.GetWindow(), 1))})
+	return d, nil
+}
+
+// awaitNewTopic reports whether the group gets another topic before ctx ends.
+func (w workService) awaitNewTopic(ctx context.Context, k groupinfo.Key) bool {
+	return cadence.Await(ctx, retiredInterval, func() bool {
+		successor, ok := w.s.cfg.Declarations.Find(k).Successor()
+		return ok && w.s.cfg.Declarations.Find(successor).IsActive()
+	})
+}
+
+func (w workService) join(ctx context.Context, k groupinfo.Key, window uint32) (*worker.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.s.cfg.CallTimeout)
+	defer cancel()
+	member, err := w.s.cfg.Workers.Join(ctx, worker.Options{Group: k, Name: "command", Window: int(cmp.Or(window, 1))})
 	if err != nil {
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, err.Error())
 	}
@@ -91,6 +119,8 @@ func (w workService) join(ctx context.Context, req *pb.TakeJobsRequest) (*worker
 type workCall struct {
 	stream workStream
 	member *worker.Member
+	// outdated is closed when the group has got another topic.
+	outdated chan struct{}
 
 	mu   sync.Mutex             // guards held
 	held map[uint64]*worker.Job // by WorkJob.number
@@ -114,11 +144,27 @@ func (c *workCall) sendJobs() error {
 		}
 	}
 	select {
+	case <-c.outdated:
+		return c.leaveWhenIdle(ctx)
 	case <-c.member.Done():
 		return c.member.Err()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// leaveWhenIdle lets the caller finish its jobs, so that none runs twice, and returns an error that makes it join again.
+func (c *workCall) leaveWhenIdle(ctx context.Context) error {
+	cadence.Await(ctx, retiredInterval, func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return len(c.held) == 0 || c.member.Err() != nil
+	})
+	if err := cmp.Or(ctx.Err(), c.member.Err()); err != nil {
+		return err
+	}
+	c.member.Leave()
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "the group has got another topic")
 }
 
 func (c *workCall) sendJob(number uint64, j *worker.Job) error {
@@ -164,9 +210,9 @@ func (c *workCall) applyRequest(req *pb.TakeJobsRequest) error {
 		return nil
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock() // leaveWhenIdle must not overtake the result
 	job := c.held[result.GetNumber()]
 	delete(c.held, result.GetNumber())
-	c.mu.Unlock()
 	switch {
 	case job == nil:
 		return invalidArgument("result", fmt.Sprintf("the caller holds no job with the number %d", result.GetNumber()))

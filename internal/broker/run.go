@@ -125,6 +125,7 @@ func startConfigured(ctx context.Context, b *Broker, group *errgroup.Group) {
 	group.Go(func() error { b.bridgeSessions.run(ctx); return nil })
 	group.Go(func() error { b.presence.Run(ctx); return nil })
 	group.Go(func() error { b.sinks.Run(ctx); return nil })
+	group.Go(func() error { b.admin.TendRetiredGroups(ctx); return nil })
 	group.Go(func() error { sweepExpired(ctx, b); return nil })
 }
 

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -27,13 +29,36 @@ func (g *Declarations) List(ctx context.Context) ([]*groupinfo.Declaration, erro
 	return g.Meta.Declarations(), nil
 }
 
+// ListKnown returns the declarations that this node has, without asking another node.
+func (g *Declarations) ListKnown() []*groupinfo.Declaration { return g.Meta.Declarations() }
+
+// Find returns the declaration that this node has, or nil.
+func (g *Declarations) Find(k groupinfo.Key) *groupinfo.Declaration {
+	return g.Meta.View().Declaration(k)
+}
+
+// ChangeTopic gives a group another filter, and retires its former declaration. It needs a quorum, also for a dry run.
+func (g *Declarations) ChangeTopic(ctx context.Context, former *groupinfo.Declaration, filter string, dryRun bool) error {
+	if err := cmp.Or(g.Meta.Sync(ctx), g.Meta.View().Require(feature.RetiredGroups)); err != nil || dryRun {
+		return err
+	}
+	d := *former
+	d.Filter = filter
+	return g.Meta.ChangeGroups(ctx, append(groupinfo.RetireForTopic(g.ListKnown(), former.Key, filter), &d), nil)
+}
+
+// DeleteRetired deletes a retired declaration, unless the group has been declared again.
+func (g *Declarations) DeleteRetired(ctx context.Context, d *groupinfo.Declaration) error {
+	return g.Meta.ChangeGroups(ctx, nil, []*groupinfo.Declaration{d})
+}
+
 // Put replaces the declaration former, which is nil for a new group. It returns state.ErrGroupChanged if former is out of date.
 func (g *Declarations) Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error {
 	view := g.Meta.View()
 	if err := view.Require(state.FeatureOfGroup(state.DeclarationToPB(d))); err != nil {
 		return err
 	}
-	if limit := g.Max(); former == nil && len(view.Declarations()) >= limit {
+	if limit := g.Max(); d.IsActive() && !former.IsActive() && len(groupinfo.KeepActive(view.Declarations())) >= limit {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_LIMIT_REACHED,
 			fmt.Sprintf("the cluster has reached the limit of %d declared groups; raise max_declared_groups", limit), "limit", "max_declared_groups")
 	}

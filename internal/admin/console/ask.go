@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 )
 
 // memberTimeout is how long a page waits for a member.
@@ -20,11 +21,7 @@ const memberTimeout = 3 * time.Second
 const nodeKey = "mqadmin-node"
 
 // answer is the answer of a member, or its error.
-type answer[T any] struct {
-	Node  string
-	Value T
-	Err   error
-}
+type answer[T any] fanout.Answer[T]
 
 // Error is why there is no answer; empty if there is one.
 func (a answer[T]) Error() string { return sentence(messageOf(a.Err)) }
@@ -34,14 +31,9 @@ func askAll[T any](ctx context.Context, nodes []string, ask func(ctx context.Con
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	out := make([]answer[T], len(nodes))
-	var wg sync.WaitGroup
-	for i, node := range nodes {
-		wg.Go(func() {
-			v, err := ask(metadata.AppendToOutgoingContext(ctx, nodeKey, node), node)
-			out[i] = answer[T]{node, v, err}
-		})
+	for i, a := range fanout.Ask(nodes, func(node string) (T, error) { return ask(metadata.AppendToOutgoingContext(ctx, nodeKey, node), node) }) {
+		out[i] = answer[T](a)
 	}
-	wg.Wait()
 	return out
 }
 

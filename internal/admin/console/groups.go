@@ -238,6 +238,8 @@ func findGroupRemedy(f *pb.GroupFinding) string {
 		return remedy.JobDone
 	case groupstats.KindSinkUnavailable:
 		return remedy.SinkOutage
+	case groupstats.KindRetired:
+		return remedy.RetiredGroup
 	case groupstats.KindHeld:
 		return remedy.NodeDown
 	}

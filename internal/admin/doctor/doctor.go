@@ -19,6 +19,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
@@ -111,11 +112,10 @@ func (e *examination) addFailure(kind finding.Kind, check, text string, err erro
 func (e *examination) onEachNode(ctx context.Context, fn func(ctx context.Context, node string)) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, node := range e.running {
-		wg.Go(func() { fn(client.OnNode(ctx, node), node) })
-	}
-	wg.Wait()
+	fanout.Ask(e.running, func(node string) (struct{}, error) {
+		fn(client.OnNode(ctx, node), node)
+		return struct{}{}, nil // fn reports its failures as problems
+	})
 }
 
 func (e *examination) checkClock(ctx context.Context, node string) {

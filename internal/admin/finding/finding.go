@@ -94,6 +94,7 @@ const (
 
 // The findings in the verdict of a group; see OfGroup.
 const (
+	GroupRetired         Kind = "group.retired"
 	GroupPaused          Kind = "group.paused"
 	GroupSinkUnavailable Kind = "group.sink_unavailable"
 	GroupHeld            Kind = "group.held"

@@ -176,7 +176,8 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 	s := ToProto(&d)
 	proto.Merge(s, changes)
 	d = groupinfo.Declaration{
-		Key: d.Key, Sink: d.Sink, MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
+		Key: d.Key, Sink: d.Sink, Retirement: d.Retirement,
+		MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
 		DeliveryLimit: int(s.GetDeliveryLimit()), Window: int(s.GetWindow()), Policy: s.GetPolicy(), Paused: s.GetPaused(),
 		RetriesRejected: s.GetOnReject() == endRetry, BuriesUnconfirmed: BuriesUnconfirmed(s),
 		// Merge combines the seconds and nanoseconds of two durations, and ignores 0.

@@ -66,6 +66,7 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	}
 	if g.declaration != nil {
 		out.Declared, out.Settings = true, groupspec.ToProto(g.declaration)
+		out.Retired, out.NewTopic = g.declaration.IsRetired(), g.declaration.Retirement.NewFilter
 	}
 	if g.declaration.IsSink() {
 		m.describeSink(out, g.declaration, now)

@@ -34,6 +34,7 @@ func Sum(parts []*pb.Group, isPartial bool) (groups []*pb.Group) {
 func addFigures(g, part *pb.Group) {
 	g.Declared, g.Settings = g.GetDeclared() || part.GetDeclared(), cmp.Or(g.GetSettings(), part.GetSettings())
 	g.SinkType, g.SinkRunners = cmp.Or(g.GetSinkType(), part.GetSinkType()), append(g.SinkRunners, part.GetSinkRunners()...)
+	g.Retired, g.NewTopic = g.GetRetired() || part.GetRetired(), cmp.Or(g.GetNewTopic(), part.GetNewTopic())
 	g.Members += part.GetMembers()
 	g.OnlineMembers += part.GetOnlineMembers()
 	g.Waiting += part.GetWaiting()

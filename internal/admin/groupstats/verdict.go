@@ -29,6 +29,8 @@ const (
 	KindHeld = "held"
 	// KindDeadLettersFull: the dead letters have reached their limit, which stops the group.
 	KindDeadLettersFull = "dead_letters_full"
+	// KindRetired: the group was pruned, or has got another topic.
+	KindRetired = "retired"
 	// KindQoS0: a member has subscribed with QoS 0.
 	KindQoS0 = "qos0"
 	// KindUnconfirmed: QoS 2 jobs may not have been done.
@@ -77,7 +79,7 @@ func addForecast(g *pb.Group) {
 
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
-	findings := []*pb.GroupFinding{judgePause(g), judgeSink(g)}
+	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g)}
 	for _, p := range g.GetPartitions() {
 		findings = append(findings, judgeHeld(p))
 	}
@@ -113,7 +115,7 @@ func judgePause(g *pb.Group) *pb.GroupFinding {
 }
 
 func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
-	if g.GetOnlineMembers() > 0 {
+	if g.GetOnlineMembers() > 0 || g.GetRetired() {
 		return nil
 	}
 	if isSink(g) {

@@ -2,15 +2,21 @@ package impact
 
 import (
 	"context"
+	"fmt"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // Groups predicts which jobs a change deletes. Its methods must be called before the change.
 type Groups interface {
 	// PreviewDeletion is for a declaration that is deleted.
 	PreviewDeletion(ctx context.Context, d *groupinfo.Declaration) JobLoss
+	// CountJobs returns the unfinished jobs and the dead letters of a group. It has warnings only if they may be incomplete.
+	CountJobs(ctx context.Context, k groupinfo.Key) JobLoss
+	// CheckNewTopic returns the reason why the group k cannot get another filter without repeating jobs, or nil.
+	CheckNewTopic(ctx context.Context, k groupinfo.Key, filter string) error
 	// PreviewChange is for a declaration that replaces former, which is nil for a new one.
 	PreviewChange(ctx context.Context, former, d *groupinfo.Declaration) JobLoss
 	// PreviewDisconnects returns a warning if undeclared groups lose their jobs when some of the clients that a search finds are
@@ -22,4 +28,17 @@ type Groups interface {
 type JobLoss struct {
 	Jobs, DeadLetters int
 	Warnings          []string
+}
+
+// DescribeNewTopic returns the warnings for a group or sink that gets another filter.
+func DescribeNewTopic(former *groupinfo.Declaration, filter string) (warnings []string) {
+	if !former.IsSink() {
+		warnings = append(warnings, fmt.Sprintf("the MQTT workers of %.200q must subscribe to %.200q instead",
+			former.Key, groupinfo.Key{Name: former.Name, Filter: filter}))
+	}
+	if !topic.Covers(filter, former.Filter) {
+		warnings = append(warnings, fmt.Sprintf(`jobs that do not match %.200q are no longer collected; those that exist stay in %.200q `+
+			`until "group move" or "group purge"`, filter, former.Key))
+	}
+	return warnings
 }

@@ -29,13 +29,15 @@ func (s *Service) ApplyManifest(ctx context.Context, r *pb.ApplyManifestRequest,
 	var resp *pb.ApplyManifestResponse
 	report, err := s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		resp = &pb.ApplyManifestResponse{}
-		a := &applier{plan: p, service: s, manifest: m, prune: r.GetPrune(), caller: caller, now: time.Now(), response: resp}
-		for _, step := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, a.planGroups, a.planSinks, a.checkGroupLimit, a.planSettings} {
+		a := &applier{
+			plan: p, service: s, manifest: m, prune: r.GetPrune(), discardsJobs: r.GetDiscardJobs(), caller: caller, now: time.Now(), response: resp,
+		}
+		planDeclarations := func() error { return a.planDeclarations(ctx) }
+		for _, step := range []func() error{a.planUsers, a.planRules, a.planBans, a.planAPIKeys, planDeclarations, a.planSettings} {
 			if err := step(); err != nil {
 				return err
 			}
 		}
-		s.reportLostJobs(ctx, p)
 		p.report.Warnings = append(p.report.Warnings, s.findWarnings(len(m.Users) > 0, len(m.Rules) > 0)...)
 		p.report.Warnings = append(p.report.Warnings, p.findConflicts(listManifestRules(m))...)
 		return nil
@@ -61,6 +63,10 @@ type applier struct {
 	caller   string
 	now      time.Time
 	response *pb.ApplyManifestResponse
+	// discardsJobs makes prune delete groups and sinks instead of retiring them.
+	discardsJobs bool
+	// predecessors has the declarations whose topic changes, by their new keys.
+	predecessors map[groupinfo.Key]*groupinfo.Declaration
 	// listedGroups is nil until listsGroup needs it.
 	listedGroups map[groupinfo.Key]bool
 }

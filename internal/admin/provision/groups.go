@@ -1,10 +1,11 @@
 package provision
 
 import (
-	"cmp"
+	"context"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -13,7 +14,7 @@ import (
 // A manifest does not say whether a group is paused, so that a scheduled apply does not resume a group during an incident.
 
 func exportGroups(v *state.View) (out []manifest.Group) {
-	for _, d := range v.Declarations() {
+	for _, d := range groupinfo.KeepActive(v.Declarations()) {
 		if !d.IsSink() {
 			out = append(out, exportGroup(d))
 		}
@@ -25,12 +26,25 @@ func exportGroup(d *groupinfo.Declaration) manifest.Group {
 	return manifest.Group{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Settings: *groupspec.Format(groupspec.ToProto(d))}
 }
 
-func (a *applier) planGroups() error {
+// planDeclarations plans the sections groups and sinks. A manifest neither lists nor prunes retired groups.
+func (a *applier) planDeclarations(ctx context.Context) error {
+	ctx, cancel := impact.LimitSearch(ctx)
+	defer cancel()
+	for _, step := range []func(context.Context) error{a.findNewTopics, a.planGroups, a.planSinks} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	a.reportLostJobs(ctx)
+	return a.checkGroupLimit()
+}
+
+func (a *applier) planGroups(ctx context.Context) error {
 	if a.manifest.Groups == nil {
 		return nil
 	}
 	a.report.Groups = &pb.ChangeCount{}
-	keys, stored := listed{}, a.view.Declarations()
+	keys := listed{}
 	for _, e := range a.manifest.Groups {
 		d, err := parseGroup(e)
 		if err == nil && a.view.Declaration(d.Key) == nil {
@@ -42,20 +56,19 @@ func (a *applier) planGroups() error {
 		if err := keys.add(listedGroup(d.Key), e.Line); err != nil {
 			return err
 		}
-		former := cmp.Or(a.view.Declaration(d.Key), &groupinfo.Declaration{})
+		former := a.findFormer(d.Key)
 		if former.IsSink() {
 			return invalidFile(manifestFile, e.Line, `this group belongs to a sink; list it in the section sinks, or first use "sink delete --keep-jobs"`)
 		}
 		d.Paused = former.Paused
-		if act := chooseAction(former.Key == d.Key, *former == d); a.count(a.report.GetGroups(), act) {
-			a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(&d))
-			a.list(act, "group", d.Key.String(), describeUpdate(act, describeGroup(former), describeGroup(&d)))
+		if act := chooseAction(former.Name != "", *former == d); a.count(a.report.GetGroups(), act) {
+			a.putDeclaration(&d)
+			a.list(act, "group", d.Key.String(), describeNewTopic(former, &d)+describeUpdate(act, describeGroup(former), describeGroup(&d)))
 		}
 	}
-	for _, d := range stored {
-		if !d.IsSink() && !a.listsGroup(d.Key) && a.pruneEntry("group", d.Key.String(), describeGroup(d)) {
-			a.count(a.report.GetGroups(), actionDelete)
-			a.command.DropGroups = append(a.command.DropGroups, state.DeclarationToPB(d))
+	for _, d := range a.listUnlisted() {
+		if !d.IsSink() {
+			a.pruneDeclaration(ctx, d)
 		}
 	}
 	if len(a.command.GetDropGroups()) > 0 {
@@ -68,14 +81,16 @@ func (a *applier) planGroups() error {
 func (a *applier) checkGroupLimit() error {
 	change := &pb.ChangeCount{}
 	for _, g := range a.command.GetPutGroups() {
-		if a.view.Declaration(state.DeclarationFromPB(g).Key) == nil {
+		if wasActive := a.view.Declaration(state.DeclarationFromPB(g).Key).IsActive(); wasActive && g.GetRetired() {
+			change.Deleted++
+		} else if !wasActive && !g.GetRetired() {
 			change.Added++
 		}
 	}
 	for range a.command.GetDropGroups() {
 		change.Deleted++
 	}
-	return a.service.checkLimit("max_declared_groups", "declared groups", len(a.view.Declarations()), change)
+	return a.service.checkLimit("max_declared_groups", "declared groups", len(groupinfo.KeepActive(a.view.Declarations())), change)
 }
 
 func keyOf(e manifest.Group) groupinfo.Key {

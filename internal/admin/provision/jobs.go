@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
@@ -11,13 +12,11 @@ import (
 func (s *Service) SetGroups(groups impact.Groups) { s.groups = groups }
 
 // reportLostJobs adds the jobs that the plan deletes to its report.
-func (s *Service) reportLostJobs(ctx context.Context, p *plan) {
+func (a *applier) reportLostJobs(ctx context.Context) {
+	s, p, r := a.service, a.plan, a.report
 	if s.groups == nil {
 		return
 	}
-	ctx, cancel := impact.LimitSearch(ctx)
-	defer cancel()
-	r := p.report
 	add := func(loss impact.JobLoss) {
 		r.JobsDeleted += uint64(loss.Jobs)
 		r.DeadLettersDeleted += uint64(loss.DeadLetters)
@@ -27,10 +26,14 @@ func (s *Service) reportLostJobs(ctx context.Context, p *plan) {
 		add(s.groups.PreviewDeletion(ctx, state.DeclarationFromPB(g)))
 	}
 	if r.GetJobsDeleted() > 0 && r.GetDryRun() {
-		r.Warnings = append(r.Warnings, `to keep the jobs, apply the file without --prune first, and move them to another group with "group move"`)
+		r.Warnings = append(r.Warnings, `to keep the jobs, apply the file without --yes, and move them to another group with "group move"`)
 	}
 	for _, g := range p.command.GetPutGroups() {
 		d := state.DeclarationFromPB(g)
-		add(s.groups.PreviewChange(ctx, p.view.Declaration(d.Key), d))
+		former := cmp.Or(a.predecessors[d.Key], p.view.Declaration(d.Key))
+		if former != nil {
+			d.Key = former.Key // the jobs are still there
+		}
+		add(s.groups.PreviewChange(ctx, former, d))
 	}
 }

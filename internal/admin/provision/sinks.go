@@ -2,6 +2,7 @@ package provision
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -39,7 +40,7 @@ func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, exposed 
 	return out, exposed
 }
 
-func (a *applier) planSinks() error {
+func (a *applier) planSinks(ctx context.Context) error {
 	if a.manifest.Sinks == nil {
 		return nil
 	}
@@ -49,7 +50,7 @@ func (a *applier) planSinks() error {
 		if err := names.add(e.Mountpoint+"\x00"+e.Name, e.Line); err != nil {
 			return err
 		}
-		former := cmp.Or(a.view.Declaration(keyOf(e.Group)), &groupinfo.Declaration{})
+		former := a.findFormer(keyOf(e.Group))
 		d, err := a.parseSink(e, former)
 		if err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
@@ -59,22 +60,19 @@ func (a *applier) planSinks() error {
 			a.report.Warnings = append(a.report.Warnings, fmt.Sprintf("a sink takes over the declared group %.200q, whose workers then get no more jobs", d.Key))
 		}
 		if act := chooseAction(former.IsSink(), *former == d); a.count(a.report.GetSinks(), act) {
-			a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(&d))
+			a.putDeclaration(&d)
 			a.list(act, "sink", d.Name, describeUpdate(act, describeSink(former), describeSink(&d))+describeSecrets(former, &d))
 		}
 	}
-	for _, d := range a.view.Declarations() {
-		if !d.IsSink() || a.listsGroup(d.Key) {
+	for _, d := range a.listUnlisted() {
+		if !d.IsSink() {
 			continue
 		}
 		if line := names[d.Mountpoint+"\x00"+d.Name]; line > 0 && !a.prune {
-			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, which cannot be changed; "+
-				"choose another name, or add --prune to replace the sink and delete its jobs", d.Filter))
+			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, which cannot be changed while a node runs an "+
+				"older version or a group has the new topic; choose another name, or add --prune to replace the sink", d.Filter))
 		}
-		if a.pruneEntry("sink", d.Name, describeSink(d)) {
-			a.count(a.report.GetSinks(), actionDelete)
-			a.command.DropGroups = append(a.command.DropGroups, state.DeclarationToPB(d))
-		}
+		a.pruneDeclaration(ctx, d)
 	}
 	return nil
 }
@@ -104,7 +102,7 @@ func (a *applier) parseSink(e manifest.Sink, former *groupinfo.Declaration) (d g
 			continue
 		}
 		if *f.Value = *stored[i].Value; *f.Value == "" {
-			return d, fmt.Errorf("the cluster has no %s of this sink that it could keep; write the value itself", f.Key)
+			return d, fmt.Errorf("the cluster has no %s of this sink that it could keep; write {env: VARIABLE}, {file: PATH} or the value itself", f.Key)
 		}
 	}
 	e.Target.URL = strings.TrimSpace(e.Target.URL) // a block scalar ends with a line break
@@ -113,7 +111,7 @@ func (a *applier) parseSink(e manifest.Sink, former *groupinfo.Declaration) (d g
 	if err := cmp.Or(targetErr, groupErr); err != nil {
 		return d, err
 	}
-	if d, err = sinkspec.Apply(sinkspec.NewDeclaration(keyOf(e.Group)), target, group); err != nil || d.Sink == former.Sink {
+	if d, err = sinkspec.Apply(sinkspec.NewDeclaration(keyOf(e.Group)), target, group); err != nil || d.Sink == former.Sink && d.Key == former.Key {
 		return d, err
 	}
 	if former.Key != d.Key {

@@ -44,7 +44,7 @@ func (e *Engine) ShowSessions(ctx context.Context, limits Limits, req *pb.ShowSe
 	if err != nil {
 		return err
 	}
-	return send(&pb.ShowSessionsResponse{Rows: rows.rows, Summary: sum})
+	return send(&pb.ShowSessionsResponse{Rows: rows.rows, Summary: sum, Failures: sum.GetFailures()})
 }
 
 func newSessionQuery(ctx context.Context, limits Limits, req *pb.ShowSessionsRequest) (*sessionQuery, error) {

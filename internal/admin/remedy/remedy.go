@@ -24,6 +24,7 @@ const (
 	Bridge           = "docs/guides/bridges.md#when-messages-are-not-forwarded"
 	Backlog          = "docs/guides/work-queues.md#watch-the-rates"
 	GroupFull        = "docs/guides/work-queues.md#when-the-group-is-full"
+	RetiredGroup     = "docs/guides/users.md#pruned-groups-and-new-topics"
 	HungWorker       = "docs/guides/work-queues.md#hung-workers-and-poison-jobs"
 	JobDone          = "docs/guides/work-queues.md#when-a-job-counts-as-done"
 	SinkOutage       = "docs/guides/sinks.md#outages"

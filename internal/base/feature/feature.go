@@ -20,6 +20,7 @@ const (
 
 // The features of release 0.6.
 const (
+	RetiredGroups      Feature = "retired groups, and a new topic for a group"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
 )

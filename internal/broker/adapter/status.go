@@ -3,10 +3,10 @@ package adapter
 import (
 	"context"
 	"slices"
-	"sync"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/web"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
@@ -63,21 +63,16 @@ type StatusPage struct {
 func (s StatusPage) Nodes(ctx context.Context) []web.NodeStatus {
 	names := s.Peers.Names()
 	slices.Sort(names)
-	answers := make([]*pb.GetNodeStatusResponse, len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() {
-			if conn, err := s.Peers.Conn(ctx, name); err == nil {
-				answers[i], _ = pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{}) // nodes without an answer are left out
-			}
-		})
-	}
-	wg.Wait()
+	answers, _ := fanout.Split(fanout.Ask(names, func(name string) (*pb.GetNodeStatusResponse, error) {
+		conn, err := s.Peers.Conn(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		return pb.NewNodeServiceClient(conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{})
+	}))
 	out := []web.NodeStatus{webStatus(s.Node.Status())}
 	for _, r := range answers {
-		if r != nil {
-			out = append(out, webStatus(r))
-		}
+		out = append(out, webStatus(r))
 	}
 	return out
 }

@@ -26,7 +26,19 @@ func (s *Store) PutGroup(ctx context.Context, former, d *groupinfo.Declaration) 
 // DropGroup deletes a declaration. It needs a quorum: otherwise it could delete, days later, the jobs that another
 // node has accepted in the meantime.
 func (s *Store) DropGroup(ctx context.Context, k groupinfo.Key) error {
-	index, err := s.Provision(ctx, &metapb.Provision{DropGroups: []*metapb.Group{state.DeclarationToPB(&groupinfo.Declaration{Key: k})}})
+	return s.ChangeGroups(ctx, nil, []*groupinfo.Declaration{{Key: k}})
+}
+
+// ChangeGroups stores and deletes declarations in one step. A retired element of drop is deleted only if it is still retired.
+func (s *Store) ChangeGroups(ctx context.Context, put, drop []*groupinfo.Declaration) error {
+	p := &metapb.Provision{}
+	for _, d := range put {
+		p.PutGroups = append(p.PutGroups, state.DeclarationToPB(d))
+	}
+	for _, d := range drop {
+		p.DropGroups = append(p.DropGroups, state.DeclarationToPB(d))
+	}
+	index, err := s.Provision(ctx, p)
 	if err != nil {
 		return err
 	}

@@ -100,16 +100,31 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 	if t.groups.Len() == 0 {
 		return
 	}
+	var retired []*roster
 	t.groups.Match(m.Topic, func(_ group.Key, g *roster) {
-		if g.isEmpty() {
-			return
-		}
-		s.groups = append(s.groups, g)
-		if g.Declaration() != nil {
-			s.groups[len(s.groups)-1], s.groups[s.declared] = s.groups[s.declared], g
-			s.declared++
+		if g.Declaration().IsRetired() {
+			retired = append(retired, g)
+		} else if !g.isEmpty() {
+			s.addGroup(g)
 		}
 	})
+	// A retired group collects nothing, but the subscriptions of clients still apply. A group whose topic has changed is one
+	// group with two keys, and gets each message once.
+	for _, g := range retired {
+		successor, _ := g.Declaration().Successor()
+		isSuccessor := func(o *roster) bool { return o.key == successor }
+		if !slices.ContainsFunc(s.groups[:s.declared], isSuccessor) && g.hasClients() {
+			s.addGroup(g)
+		}
+	}
+}
+
+func (s *scratch) addGroup(g *roster) {
+	s.groups = append(s.groups, g)
+	if g.Declaration() != nil {
+		s.groups[len(s.groups)-1], s.groups[s.declared] = s.groups[s.declared], g
+		s.declared++
+	}
 }
 
 // hit is one copy of a message for one session of this node. It merges all matching subscriptions

@@ -51,6 +51,18 @@ func (g *roster) setDeclaration(d *groupinfo.Declaration) {
 
 func (g *roster) isEmpty() bool { return g.size.Load() == 0 && g.Declaration() == nil }
 
+// hasClients reports whether the group has a member that is not built in.
+func (g *roster) hasClients() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for p, m := range g.members.All() {
+		if p.session.Load() != nil && !(message.SessionID{ClientID: m.ClientID}).IsWorker() {
+			return true
+		}
+	}
+	return false
+}
+
 // setMember adds or replaces the member of a session, or with nil removes it.
 func (g *roster) setMember(p *presence, m *dispatch.Member) {
 	g.mu.Lock()

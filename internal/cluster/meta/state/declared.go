@@ -67,6 +67,9 @@ func (s *State) setDeclaration(c *metapb.Command, d *groupinfo.Declaration) {
 func (s *State) provisionGroups(c *metapb.Command) {
 	for _, g := range c.GetProvision().GetDropGroups() {
 		key := declarationKey(DeclarationFromPB(g).Key)
+		if old, _ := s.declared.Get(key); g.GetRetired() && old.group.IsActive() { // it was declared again meanwhile
+			continue
+		}
 		if old, had := s.declared.Delete(key); had {
 			s.addTombstone(tombGroup, key, s.changeStamp(c, old.stamp))
 			s.emit(DeclarationChanged{Old: old.group})
@@ -82,6 +85,9 @@ func hasGroups(p *metapb.Provision) bool { return len(p.GetPutGroups())+len(p.Ge
 // FeatureOfGroup returns the newest feature that a declaration uses. An older node would store it without its sink, or without the
 // settings for retries.
 func FeatureOfGroup(g *metapb.Group) feature.Feature {
+	if g.GetRetired() {
+		return feature.RetiredGroups
+	}
 	if g.GetSink() != nil {
 		return feature.Sinks
 	}
@@ -110,6 +116,7 @@ func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
 		MessageExpiry: d.MessageExpiry.Milliseconds(), Window: uint32(d.Window), Policy: d.Policy, Paused: d.Paused,
 		RetryDelay: d.RetryDelay.Milliseconds(), MaxRetryDelay: d.MaxRetryDelay.Milliseconds(),
 		RetriesRejected: d.RetriesRejected, BuriesUnconfirmed: d.BuriesUnconfirmed, Sink: sinkToPB(d.Sink),
+		Retired: d.Retirement.IsRetired, NewFilter: d.Retirement.NewFilter,
 	}
 }
 
@@ -122,6 +129,7 @@ func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
 		MessageExpiry: groupinfo.FromMillis(p.GetMessageExpiry()), Window: int(p.GetWindow()), Policy: p.GetPolicy(), Paused: p.GetPaused(),
 		RetryDelay: groupinfo.FromMillis(p.GetRetryDelay()), MaxRetryDelay: groupinfo.FromMillis(p.GetMaxRetryDelay()),
 		RetriesRejected: p.GetRetriesRejected(), BuriesUnconfirmed: p.GetBuriesUnconfirmed(), Sink: sinkFromPB(p.GetSink()),
+		Retirement: groupinfo.Retirement{IsRetired: p.GetRetired(), NewFilter: p.GetNewFilter()},
 	}
 }
 

@@ -82,6 +82,8 @@ type Declaration struct {
 	BuriesUnconfirmed bool
 	// Sink is the zero value unless the broker delivers the jobs itself.
 	Sink Sink
+	// Retirement is the zero value unless the group was pruned or has got another topic.
+	Retirement Retirement
 }
 
 // DefaultDeliveryLimit also limits the retries that a member asks for in a group that is not declared.

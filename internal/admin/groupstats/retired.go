@@ -1,0 +1,41 @@
+package groupstats
+
+import (
+	"fmt"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// IsFinished reports whether a group is retired and has nothing left. g must be a result of Sum.
+func IsFinished(g *pb.Group) bool {
+	return g.GetRetired() && g.GetUnfinished()+g.GetDeadLetters()+g.GetMembers() == 0
+}
+
+func judgeRetirement(g *pb.Group) *pb.GroupFinding {
+	if !g.GetRetired() {
+		return nil
+	}
+	cause := "The group was pruned"
+	if g.GetNewTopic() != "" {
+		cause = fmt.Sprintf("The group now has the topic %.200q", g.GetNewTopic())
+	}
+	f := &pb.GroupFinding{Kind: KindRetired, IsProblem: true}
+	switch {
+	case CountBacklog(g) > 0:
+		f.Text = cause + ", and has left a backlog of " + plural.Count(CountBacklog(g), "job") + "."
+		f.Help = `Give the jobs to another group with "mqadmin group move", or delete them with "mqadmin group purge".`
+	case g.GetDeadLetters() > 0:
+		f.Text = cause + ", and has left " + plural.Count(g.GetDeadLetters(), "dead letter") + "."
+		f.Help = `Delete them with "mqadmin dead-letter delete", or replay them, so that they can move to another group.`
+		f.Command = formatCommand("dead-letter replay group", g)
+	case g.GetMembers() > 0 && g.GetNewTopic() != "":
+		successor := groupinfo.Key{Name: g.GetName(), Filter: g.GetNewTopic()}
+		f.Text = cause + ", but the former topic still has " + plural.Count(g.GetMembers(), "member") + "."
+		f.Help = fmt.Sprintf("Make the workers subscribe to %.200q, and end their former subscriptions.", successor.Subscription())
+	default:
+		f.Text, f.IsProblem = cause+", and ends when it has no jobs and no members.", false
+	}
+	return f
+}

@@ -1,0 +1,157 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/admin/impact"
+	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// This file plans the groups and sinks that a manifest no longer lists, or lists with another topic.
+
+// canRetire reports whether all nodes know retired declarations.
+func (a *applier) canRetire() bool { return a.view.Supports(feature.RetiredGroups) }
+
+// listUnlisted returns the active declarations that the manifest does not have, not even with another topic.
+func (a *applier) listUnlisted() []*groupinfo.Declaration {
+	changed := map[groupinfo.Key]bool{}
+	for _, d := range a.predecessors {
+		changed[d.Key] = true
+	}
+	return slices.DeleteFunc(a.view.Declarations(), func(d *groupinfo.Declaration) bool {
+		return d.IsRetired() || a.listsGroup(d.Key) || changed[d.Key]
+	})
+}
+
+// findNewTopics fills a.predecessors. Several groups may share a name, so a topic changes only if a name has exactly one new
+// entry in the manifest, and exactly one unlisted declaration in the cluster.
+func (a *applier) findNewTopics(ctx context.Context) error {
+	type name struct {
+		mountpoint, name string
+		isSink           bool
+	}
+	added, unlisted := map[name][]groupinfo.Key{}, map[name]int{}
+	noteEntry := func(e manifest.Group, isSink bool) {
+		if n := (name{e.Mountpoint, e.Name, isSink}); !a.view.Declaration(keyOf(e)).IsActive() {
+			added[n] = append(added[n], keyOf(e))
+		}
+	}
+	for _, e := range a.manifest.Groups {
+		noteEntry(e, false)
+	}
+	for _, e := range a.manifest.Sinks {
+		noteEntry(e.Group, true)
+	}
+	candidates := a.listUnlisted()
+	for _, d := range candidates {
+		unlisted[name{d.Mountpoint, d.Name, d.IsSink()}]++
+	}
+	a.predecessors = map[groupinfo.Key]*groupinfo.Declaration{}
+	for _, d := range candidates {
+		n := name{d.Mountpoint, d.Name, d.IsSink()}
+		if len(added[n]) != 1 || unlisted[n] != 1 || !a.isSameGroup(d, added[n][0].Filter) {
+			continue
+		}
+		switch err := a.checkNewTopic(ctx, d.Key, added[n][0].Filter); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			a.warn("the topic of %.200q is not changed in place: %v", d.Key, err)
+		default:
+			a.predecessors[added[n][0]] = d
+		}
+	}
+	return nil
+}
+
+// isSameGroup reports whether an entry with the name of d and another filter stands for d. Without prune, the manifest may be one
+// of several, so a group with an unrelated topic is a second group. The name of $queue/ groups identifies nothing.
+func (a *applier) isSameGroup(d *groupinfo.Declaration, filter string) bool {
+	isRelated := topic.Covers(filter, d.Filter) || topic.Covers(d.Filter, filter)
+	return a.prune || d.IsSink() || isRelated && !topic.HasQueuePrefix(d.Name+"/")
+}
+
+func (a *applier) checkNewTopic(ctx context.Context, k groupinfo.Key, filter string) error {
+	if !a.canRetire() || a.service.groups == nil {
+		return errors.New("a node of the cluster runs an older version")
+	}
+	return a.service.groups.CheckNewTopic(ctx, k, filter)
+}
+
+// findFormer returns the declaration that an entry changes, or the zero value for a new entry.
+func (a *applier) findFormer(k groupinfo.Key) *groupinfo.Declaration {
+	if d := a.view.Declaration(k); d.IsActive() {
+		return d
+	}
+	return cmp.Or(a.predecessors[k], &groupinfo.Declaration{})
+}
+
+// putDeclaration stores d, and retires its predecessor if it has one.
+func (a *applier) putDeclaration(d *groupinfo.Declaration) {
+	a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(d))
+	former := a.predecessors[d.Key]
+	if former == nil {
+		return
+	}
+	for _, retired := range groupinfo.RetireForTopic(a.view.Declarations(), former.Key, d.Filter) {
+		if !a.listsGroup(retired.Key) {
+			a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(retired))
+		}
+	}
+	a.report.Warnings = append(a.report.Warnings, impact.DescribeNewTopic(former, d.Filter)...)
+}
+
+func describeNewTopic(former, d *groupinfo.Declaration) string {
+	if former.Filter == "" || former.Filter == d.Filter {
+		return ""
+	}
+	return "topic " + former.Filter + " -> " + d.Filter + "; "
+}
+
+// pruneDeclaration plans an unlisted group or sink. Even an empty one is retired, because a job may arrive before the commit.
+func (a *applier) pruneDeclaration(ctx context.Context, d *groupinfo.Declaration) {
+	kind, name, detail, count := "group", d.Key.String(), describeGroup(d), a.report.GetGroups()
+	if d.IsSink() {
+		kind, name, detail, count = "sink", d.Name, describeSink(d), a.report.GetSinks()
+	}
+	var kept impact.JobLoss
+	if a.prune && !a.discardsJobs && a.service.groups != nil {
+		kept = a.service.groups.CountJobs(ctx, d.Key)
+	}
+	a.report.Warnings = append(a.report.Warnings, kept.Warnings...)
+	hasJobs := kept.Jobs+kept.DeadLetters > 0
+	if !a.canRetire() && (hasJobs || kept.Warnings != nil) {
+		a.warn("the %s %.200q is not pruned, because it would lose its jobs while a node runs an older version; upgrade all nodes, or add --yes", kind, name)
+		return
+	}
+	if !a.pruneEntry(kind, name, detail) {
+		return
+	}
+	a.count(count, actionDelete)
+	if a.discardsJobs || !a.canRetire() {
+		a.command.DropGroups = append(a.command.DropGroups, state.DeclarationToPB(d))
+		return
+	}
+	a.command.PutGroups = append(a.command.PutGroups, state.DeclarationToPB(d.Retire("")))
+	a.report.JobsKept += uint64(kept.Jobs)
+	if hasJobs {
+		a.warn(`the pruned %s %.200q keeps %s and %s for "group move" or "group purge"`,
+			kind, name, plural.Count(kept.Jobs, "job"), plural.Count(kept.DeadLetters, "dead letter"))
+	}
+	if hasJobs && a.report.GetDryRun() {
+		a.warn("with --yes, the %s %.200q would not keep them", kind, name)
+	}
+}
+
+func (a *applier) warn(format string, args ...any) {
+	a.report.Warnings = append(a.report.Warnings, fmt.Sprintf(format, args...))
+}
