@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/base/version"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/doctorcmd"
@@ -38,7 +39,7 @@ type System struct {
 // Process returns the streams and environment of this process.
 func Process() System {
 	return System{
-		In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
+		In: os.Stdin, Out: pipe.Wrap(os.Stdout), Err: pipe.Wrap(os.Stderr),
 		InTTY:  term.IsTerminal(int(os.Stdin.Fd())),
 		OutTTY: term.IsTerminal(int(os.Stdout.Fd())),
 		ErrTTY: term.IsTerminal(int(os.Stderr.Fd())),
@@ -61,6 +62,7 @@ func Run(ctx context.Context, args []string, sys System) int {
 		IO:     command.IO{In: sys.In, Out: sys.Out, Err: sys.Err, InTTY: sys.InTTY, OutTTY: sys.OutTTY, ErrTTY: sys.ErrTTY, Size: sys.Size},
 		Getenv: sys.Getenv,
 	}
+	f.IO.Pipe, _ = sys.Out.(*pipe.Writer)
 	command.Connect(f)
 	defer f.Close()
 	if sys.Dial != nil {
@@ -88,6 +90,7 @@ func execute(ctx context.Context, f *command.Factory, words []string) int {
 
 // executeLine runs a line, reports its failure, and returns the exit code.
 func executeLine(ctx context.Context, f *command.Factory, root *cobra.Command, words []string) int {
+	words = markSwitches(root, words)
 	failure := executeOn(ctx, f, root, takeConnectionFlags(f, root, words))
 	if failure == nil {
 		return command.ExitOK
@@ -294,6 +297,9 @@ var flagValues = map[string]string{
 
 // flagError describes a mistake in a flag, with the probable correction of an unknown one.
 func flagError(cmd *cobra.Command, err error) error {
+	if words := cmd.Flags().Args(); command.IsGroup(cmd) && len(words) > 0 { // the flag may be right for the intended command
+		return command.Subcommand(cmd, words)
+	}
 	if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		why := bad.Unwrap().Error()
 		if want := flagValues[bad.GetFlag().Value.Type()]; want != "" {

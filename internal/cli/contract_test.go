@@ -20,6 +20,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -172,6 +173,7 @@ func TestContract(t *testing.T) {
 		}
 		r.checkRefusals()
 		r.checkTerminal()
+		r.checkClosedPipe()
 		switch c.kind {
 		case reads, streams:
 			r.checkFormats("")
@@ -214,6 +216,29 @@ func (r contractRun) succeed(flags string) commandResult {
 		r.t.Errorf("expected success: %s", result)
 	}
 	return result
+}
+
+// checkClosedPipe checks that a command succeeds although the reader of its output has exited.
+func (r contractRun) checkClosedPipe() {
+	line := r.line
+	switch r.kind {
+	case fails:
+		return
+	case reads, streams:
+	default:
+		line += " --dry-run"
+	}
+	reader, writer, err := os.Pipe()
+	r.check(err)
+	defer writer.Close()
+	r.check(reader.Close())
+	result := r.executeWords(strings.Fields(r.expand(line)), r.stdin, func(f *command.Factory) {
+		f.IO.Pipe = pipe.Wrap(writer).(*pipe.Writer)
+		f.IO.Out = f.IO.Pipe
+	})
+	if result.code != command.ExitOK && (result.code != command.ExitCheck || r.kind != reads) {
+		r.t.Errorf("expected success with a closed pipe: %s", result)
+	}
 }
 
 // checkFormats checks --format api, --jq and --no-headers.

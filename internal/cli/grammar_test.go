@@ -52,7 +52,7 @@ func listGrammarFaults(cmd *cobra.Command) (faults []string) {
 		check(f.Name == "username", "session reauthorize", "call the key user")
 		check(f.Name == "topic" && f.Shorthand != "t", "", "-t is the topic")
 		check(f.Shorthand == "m" && f.Name != "mountpoint", "listener show,plugin disable,plugin enable", "-m is the mountpoint")
-		check(f.Name == "name" && !strings.Contains(cmd.Use, "[name=]") && !strings.Contains(cmd.Use, "[<name>]"), "", "the name is a bare word")
+		check(f.Name == "name" && !strings.Contains(cmd.Use, "[name=]") && !strings.Contains(cmd.Use, "[<name>]"), "api-key delete", "the name is a bare word")
 		check(f.Value.Type() == "duration" && f.Value.Set("1w2d3min") != nil, "", "a duration has the units min, d and w")
 		check(kv.Lookup(cmd, strings.ReplaceAll(f.Name, "-", "_")) != f, "", "- and _ are the same")
 	})

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"regexp"
 	"testing"
@@ -12,6 +14,8 @@ func TestSurvivorScript(t *testing.T) { runPairScript(t, "survivor.txtar") }
 func TestGroupScript(t *testing.T) { runPairScript(t, "group.txtar") }
 
 func TestJobsScript(t *testing.T) { runPairScript(t, "jobs.txtar") }
+
+func TestPipelineScript(t *testing.T) { runPairScript(t, "pipeline.txtar") }
 
 func TestDelayedScript(t *testing.T) { runPairScript(t, "delayed.txtar") }
 
@@ -30,5 +34,7 @@ func runPairScript(t *testing.T, file string) {
 	}
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
 	run(t, nodes[1], "cluster", "join", "discovery-node=n1@"+address)
-	scripts(t, nodes, nil, []string{filepath.Join("testdata", "pair", file)})
+	web := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(web.Close)
+	scripts(t, nodes, map[string]string{"TARGET": web.Listener.Addr().String()}, []string{filepath.Join("testdata", "pair", file)})
 }

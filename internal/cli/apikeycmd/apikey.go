@@ -2,6 +2,7 @@
 package apikeycmd
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -80,7 +81,8 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 			"the metrics. The argument expires= takes either a duration, such as 30d, or a timestamp. A timestamp\n" +
 			"is read as local time, unless it ends with Z or a UTC offset.\n\n" +
 			"Each call creates a new key, even if a key with that name exists. You can therefore create a\n" +
-			"replacement before you revoke the old key.",
+			"replacement before you revoke the old key. A script that may be repeated should list its keys in the\n" +
+			"file of \"apply\" instead.",
 		Example: "  mqadmin api-key create\n" +
 			"  mqadmin api-key create name=deploy role=operator expires=30d\n" +
 			"  mqadmin api-key create role=viewer expires=2099-01-31T23:59:59\n" +
@@ -145,6 +147,7 @@ func create(ctx context.Context, f *command.Factory, o createOptions) error {
 	if o.secret != "" || f.DryRun {
 		return f.PrintEffect("ok", resp.GetEffect(), nil)
 	}
+	f.NoteWarnings(resp.GetEffect().GetWarnings())
 	f.NoteChanges(command.Counts{"keys_added": 1})
 	f.Note("note: save this key now, because it cannot be shown again; its id is %s", resp.GetKey().GetId())
 	if f.OutputFormat() == output.CSV { // which omits messages
@@ -157,15 +160,24 @@ type deleteOptions struct{ key, scope string }
 
 func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) error) *cobra.Command {
 	var o deleteOptions
+	var name string
 	cmd := &cobra.Command{
-		Use:   "delete",
-		Short: "Revoke an API key on all nodes",
+		Use:     "delete",
+		Aliases: []string{"revoke"},
+		Short:   "Revoke an API key on all nodes",
 		Long: "Revokes an API key. New requests with the key are rejected, but requests that are already running\n" +
 			"continue. Give the key itself, or the id or name that \"api-key show\" prints. If several keys have\n" +
 			"that name, you must give the id. If the scope of the key is not mgmt, you must also give scope=.",
 		Example: "  mqadmin api-key delete key=7d865e959b2466f9\n" +
 			"  mqadmin api-key delete scope=metrics key=7d865e959b2466f9",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.key != "" && name != "" {
+				return command.Usage("give either key= or name=, not both")
+			}
+			o.key = cmp.Or(o.key, name)
+			if o.key == "" {
+				return command.Usage("key is missing")
+			}
 			if runF != nil {
 				return runF(cmd.Context(), o)
 			}
@@ -173,10 +185,11 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "key", Usage: "the API key, its id or its name", Value: &o.key, Required: true, Complete: keyIDs(f)},
+		kv.Arg{Key: "key", Usage: "the API key, its id or its name", Value: &o.key, Bare: true, Complete: keyIDs(f)},
+		kv.Arg{Key: "name", Usage: "name of the key, instead of key=", Value: &name},
 		kv.Arg{Key: "scope", Usage: "the API that the key is valid for", Value: &o.scope, Enum: scopes()})
 	command.MarkDestructive(cmd)
-	command.MarkHTTP(cmd, "key", "scope")
+	command.MarkHTTP(cmd, "key", "name", "scope")
 	return cmd
 }
 

@@ -68,7 +68,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	fs.BoolVar(&o.failed, "failed", false, "show only calls that failed")
 	command.MarkPerNode(cmd)
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "Node", "Arguments", "Caller")
+	command.MarkMinor(cmd, "Node", "Arguments")
 	command.MarkWide(cmd, "For", "Remote", "Target", "Error", "Took")
 	command.MarkHTTP(cmd, "caller", "failed", "method", "since")
 	return cmd
@@ -101,6 +101,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		}
 		if t == nil {
 			t = f.Table("Node", "Time", "Caller", "For", "Remote", "Method", "Arguments", "Target", "Code", "Error", "Took")
+			t.OmitOnlyMinor() // an entry is useless without its time, caller, method or result
 		}
 		if err != nil {
 			f.SetNewest("entries", entries, o.limit)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
@@ -23,6 +24,8 @@ type IO struct {
 	In                    io.Reader
 	Out, Err              io.Writer
 	InTTY, OutTTY, ErrTTY bool
+	// Pipe is the standard output if that is a pipe, also while a command has replaced Out.
+	Pipe *pipe.Writer
 	// Size returns how many columns and lines the terminal behind Out, or else Err, has; nil or 0 when
 	// that is not known.
 	Size func() (columns, lines int)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -79,18 +78,6 @@ func Tense(dryRun bool, did, would string) string {
 		return would
 	}
 	return did
-}
-
-// PartialFailures returns the error for nodes that did not do their part, or nil.
-func PartialFailures(failures []*pb.NodeFailure) error {
-	var list []string
-	for _, n := range failures {
-		list = append(list, n.GetNode()+" ("+n.GetMessage()+")")
-	}
-	if list == nil {
-		return nil
-	}
-	return Partial("the result is incomplete, because of errors on %s", strings.Join(list, ", "))
 }
 
 // ParseAge parses a positive duration such as 90m, 30d or 2w.

@@ -3,17 +3,59 @@ package command
 import (
 	"slices"
 	"strings"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// Missing collects the nodes that are missing from a result.
-type Missing struct{ silent, outdated []string }
+// PartialFailures returns the error for nodes that did not do their part, or nil.
+func PartialFailures(failures []*pb.NodeFailure) error {
+	var list []string
+	for _, n := range failures {
+		list = append(list, n.GetNode()+" ("+strings.TrimPrefix(n.GetMessage(), n.GetNode()+" ")+")")
+	}
+	if list == nil {
+		return nil
+	}
+	return Partial("the result is incomplete, because of errors on %s", strings.Join(list, ", "))
+}
+
+// nodeResult is the part of a response that belongs to one node.
+type nodeResult interface {
+	GetNode() string
+	GetError() string
+}
+
+// ListFailures returns the field failures of a response with a part for each node. Older brokers do not send that field.
+func ListFailures[N nodeResult](nodes []N) (failures []*pb.NodeFailure) {
+	for _, n := range nodes {
+		if n.GetError() != "" {
+			failures = append(failures, &pb.NodeFailure{Node: n.GetNode(), Message: n.GetError()})
+		}
+	}
+	return failures
+}
+
+// ReportFailures is PartialFailures for a result that the command has put together. It adds the field failures to --format api.
+func (f *Factory) ReportFailures(failures []*pb.NodeFailure) error {
+	list := []Message{}
+	for _, n := range failures {
+		list = append(list, Message{n})
+	}
+	f.SetField("failures", list)
+	return PartialFailures(failures)
+}
+
+// Missing collects the nodes that are missing from a result, each once and ordered by name.
+type Missing []*pb.NodeFailure
 
 // Add records a missing node. isOutdated means that its version does not support the call.
 func (m *Missing) Add(node string, isOutdated bool) {
+	failure := &pb.NodeFailure{Node: node, Message: "no answer"}
 	if isOutdated {
-		m.outdated = append(m.outdated, node)
-	} else {
-		m.silent = append(m.silent, node)
+		failure.Message = "its version is too old for this command"
+	}
+	if i, found := slices.BinarySearchFunc(*m, node, func(n *pb.NodeFailure, name string) int { return strings.Compare(n.GetNode(), name) }); !found {
+		*m = slices.Insert(*m, i, failure)
 	}
 }
 
@@ -22,22 +64,4 @@ func (m *Missing) AddAll(nodes, outdated []string) {
 	for _, node := range nodes {
 		m.Add(node, slices.Contains(outdated, node))
 	}
-}
-
-// Err returns the failure for a partial answer, or nil if no member is missing.
-func (m *Missing) Err() error {
-	var reasons []string
-	list := func(nodes []string) string {
-		return strings.Join(slices.Compact(slices.Sorted(slices.Values(nodes))), ", ")
-	}
-	if len(m.silent) > 0 {
-		reasons = append(reasons, "no answer from "+list(m.silent))
-	}
-	if len(m.outdated) > 0 {
-		reasons = append(reasons, "the broker version on "+list(m.outdated)+" is too old for this command")
-	}
-	if len(reasons) == 0 {
-		return nil
-	}
-	return Partial("%s", strings.Join(reasons, "; "))
 }

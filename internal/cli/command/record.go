@@ -37,7 +37,7 @@ func (c recordingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, met
 	if err != nil || ctx.Value(unrecordedKey{}) != nil {
 		return stream, err
 	}
-	return &recordingStream{ClientStream: stream, result: c.result}, nil
+	return &recordingStream{ClientStream: stream, result: c.result, isNextPage: ctx.Value(reopenedKey{}) != nil}, nil
 }
 
 // recordingStream merges the messages of a stream into one response, as the REST API does:
@@ -105,6 +105,12 @@ func joinPages(pages []proto.Message) proto.Message {
 				sum += page.ProtoReflect().Get(field).Message().Get(fd).Uint()
 			}
 			summary.Set(fd, protoreflect.ValueOfUint64(sum))
+		}
+	}
+	if fd := all.Descriptor().Fields().ByName("failures"); fd != nil { // each page names them again
+		all.Clear(fd)
+		if last := pages[len(pages)-1].ProtoReflect(); last.Has(fd) {
+			all.Set(fd, last.Get(fd))
 		}
 	}
 	all.Set(field, protoreflect.ValueOfMessage(summary))

@@ -169,7 +169,9 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 			once = func() error { return f.runWithAPIFormat(cmd.Context(), plain) }
 		}
 		if f.Watch > 0 {
-			return f.watch(cmd.Context(), once)
+			ctx, cancel := f.UntilOutputCloses(cmd.Context())
+			defer cancel()
+			return f.watch(ctx, once)
 		}
 		if err := once(); err != nil || !f.MustChange || f.hasChanged {
 			return err
@@ -271,7 +273,7 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 	m := &merged{f: f}
 	f.merged = m
 	defer func() { f.merged, f.Node = nil, "" }()
-	var failed []string
+	var failed []*pb.NodeFailure
 	var first error
 	var results []object
 	unknown := 0 // the nodes that do not know a name in the arguments
@@ -288,7 +290,7 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 		case ctx.Err() != nil || errors.Is(err, ErrRefused):
 			return err
 		}
-		failed = append(failed, name+" ("+explain(err, f.Name).Message+")")
+		failed = append(failed, &pb.NodeFailure{Node: name, Message: explain(err, f.Name).Message})
 		if status.Code(err) == codes.NotFound && Reason(err) != "NODE_UNKNOWN" {
 			unknown++
 		}
@@ -313,8 +315,5 @@ func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
 			return err
 		}
 	}
-	if failed == nil {
-		return nil
-	}
-	return Partial("%d of %d nodes failed: %s", len(failed), len(names), strings.Join(failed, ", "))
+	return f.ReportFailures(failed)
 }

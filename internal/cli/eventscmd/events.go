@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -155,18 +157,18 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	}
 	if req.GetFollow() {
 		f.StreamResponses()
+		var stop context.CancelFunc
+		ctx, stop = f.UntilOutputCloses(ctx)
+		defer stop()
 	} else if f.IsAPIFormat() {
 		return collect(ctx, f, pb.NewEventServiceClient(conn), req)
 	}
-	stream, err := pb.NewEventServiceClient(conn).WatchEvents(ctx, req)
-	if err != nil {
-		return err
-	}
+	receive := followEvents(ctx, f, pb.NewEventServiceClient(conn), req)
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
 	var missing command.Missing
 	isEmpty := true
 	for {
-		r, err := stream.Recv()
+		r, err := receive()
 		ended := errors.Is(err, io.EOF) || ctx.Err() != nil && (status.Code(err) == codes.Canceled || errors.Is(err, context.Canceled))
 		if err != nil && !ended {
 			return err
@@ -201,7 +203,22 @@ func watch(ctx context.Context, f *command.Factory, req *pb.WatchEventsRequest, 
 	if isEmpty && !req.GetFollow() {
 		f.Note("no events match")
 	}
-	return missing.Err()
+	return command.PartialFailures(missing)
+}
+
+// followEvents returns the Recv function of a stream that continues after its newest event if the node fails.
+func followEvents(ctx context.Context, f *command.Factory, client pb.EventServiceClient, req *pb.WatchEventsRequest) func() (*pb.WatchEventsResponse, error) {
+	rest := proto.CloneOf(req)
+	receive := command.Follow(ctx, f, func(ctx context.Context) (grpc.ServerStreamingClient[pb.WatchEventsResponse], error) {
+		return client.WatchEvents(ctx, proto.CloneOf(rest))
+	})
+	return func() (*pb.WatchEventsResponse, error) {
+		r, err := receive()
+		if at := r.GetEvent().GetTime(); at != nil && !at.AsTime().Before(rest.GetSince().AsTime()) {
+			rest.Since, rest.Limit = timestamppb.New(at.AsTime().Add(time.Nanosecond)), nil
+		}
+		return r, err
+	}
 }
 
 // collect makes the past events one object for --format api.
@@ -229,7 +246,7 @@ func collect(ctx context.Context, f *command.Factory, client pb.EventServiceClie
 	}
 	f.SetNewest("events", events, limit)
 	f.SetField("missing_nodes", missingNodes)
-	return missing.Err()
+	return f.ReportFailures(missing)
 }
 
 // columns are those of machines.

@@ -71,15 +71,24 @@ func newAdd(f *command.Factory) *cobra.Command {
 
 func newSet(f *command.Factory) *cobra.Command {
 	var t target
+	var newTopic string
 	var text groupspec.Text
 	cmd := &cobra.Command{
 		Use:   "set",
 		Short: "Change the settings of a declared group",
 		Long: "Changes the given settings on all nodes, and keeps the others. \"group inspect\" shows the present ones.\n\n" +
-			"A shorter message-expiry also drops the jobs that are already older. --dry-run gives their number.",
-		Example: "  mqadmin group set name=billing max-messages=500000 ack-timeout=2m",
+			"A shorter message-expiry also drops the jobs that are already older. --dry-run gives their number.\n\n" +
+			"new-topic changes the topic of a group or sink, without losing or repeating a job. The backlog moves\n" +
+			"along, as far as it matches. MQTT workers must then subscribe to the new topic.",
+		Example: "  mqadmin group set name=billing max-messages=500000 ack-timeout=2m\n  mqadmin group set name=billing new-topic=invoices/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if text == (groupspec.Text{}) {
+			switch hasSettings := text != (groupspec.Text{}); {
+			case newTopic != "" && hasSettings:
+				return command.Usage("new-topic cannot be combined with settings; change them with a second command")
+			case newTopic != "":
+				return command.Do(cmd.Context(), f, "Done", pb.NewGroupServiceClient, pb.GroupServiceClient.SetGroup,
+					&pb.SetGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, NewTopic: newTopic})
+			case !hasSettings:
 				return command.Usage("give at least one setting, such as max-messages=100000")
 			}
 			settings, err := parseSettings(&text)
@@ -89,7 +98,8 @@ func newSet(f *command.Factory) *cobra.Command {
 			return setGroup(cmd.Context(), f, t, settings)
 		},
 	}
-	bindArgs(cmd, append(t.listArgs(f, "name"), listSettingArgs(&text)...)...)
+	args := append(t.listArgs(f, "name"), kv.Arg{Key: "new-topic", Usage: "topic filter that replaces the present one", Value: &newTopic})
+	bindArgs(cmd, append(args, listSettingArgs(&text)...)...)
 	command.MarkChanging(cmd)
 	return cmd
 }

@@ -6,9 +6,9 @@ import (
 	"os/exec"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/runner"
@@ -64,15 +64,12 @@ func work(ctx context.Context, f *command.Factory, t target, parallel uint32, pr
 	if err != nil {
 		return err
 	}
+	ctx, stop := f.UntilOutputCloses(ctx)
+	defer stop()
 	return runner.Run(ctx, runner.Config{
-		Open: func(ctx context.Context) (runner.Stream, error) {
-			base, _ := f.Dial(ctx) // it returns the open connection
-			if c, ok := base.(*grpc.ClientConn); ok {
-				c.ResetConnectBackoff() // gRPC's own pause grows to two minutes
-			}
-			return pb.NewWorkServiceClient(conn).TakeJobs(ctx)
-		},
+		Open:    func(ctx context.Context) (runner.Stream, error) { return pb.NewWorkServiceClient(conn).TakeJobs(ctx) },
 		Request: &pb.TakeJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Window: parallel},
-		Program: program, Stdout: f.IO.Out, Stderr: f.IO.Err, Note: f.Note, Limit: f.Context,
+		// A job whose output is lost must not count as done, so the programs get the pipes themselves.
+		Program: program, Stdout: pipe.Unwrap(f.IO.Out), Stderr: pipe.Unwrap(f.IO.Err), Note: f.Note, Limit: f.Context,
 	})
 }

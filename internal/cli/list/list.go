@@ -377,14 +377,7 @@ func (t *listSummary) report(f *command.Factory) error {
 	if t.expired > 0 {
 		f.Note("%d expired messages are not shown; to delete them, run: %s retain delete-expired", t.expired, f.Name)
 	}
-	if len(t.failures) == 0 {
-		return nil
-	}
-	var names []string
-	for _, n := range t.failures {
-		names = append(names, n.GetNode()+" ("+n.GetMessage()+")")
-	}
-	return command.Partial("no answer from %s", strings.Join(names, ", "))
+	return command.PartialFailures(t.failures)
 }
 
 func (t *listSummary) reportRange(f *command.Factory) {

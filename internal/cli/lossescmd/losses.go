@@ -128,7 +128,7 @@ func show(ctx context.Context, f *command.Factory, req *pb.ShowLossesRequest) er
 	}
 	var missing command.Missing
 	missing.AddAll(resp.GetMissingNodes(), resp.GetOutdatedNodes())
-	return missing.Err()
+	return command.PartialFailures(missing)
 }
 
 // diskRow returns the row of the reason disk_lost. In machine-readable formats it has no number of messages.

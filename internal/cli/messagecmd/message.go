@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -106,12 +108,16 @@ func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesReq
 	if req.GetCount() == 0 && req.GetDuration() == nil {
 		f.StreamResponses()
 	}
-	stream, err := pb.NewMessageServiceClient(conn).WatchMessages(ctx, req)
+	if req.GetCount() == 0 { // otherwise the exit code depends on the remaining messages
+		ctx, cancel = f.UntilOutputCloses(ctx)
+		defer cancel()
+	}
+	receive := followMessages(ctx, f, pb.NewMessageServiceClient(conn), req)
 	t, received := f.Table("topic", "payload", "retained"), uint32(0)
 	var skipped uint64
 	for err == nil {
 		var resp *pb.WatchMessagesResponse
-		if resp, err = stream.Recv(); err == nil && len(resp.GetMessages()) == 0 && resp.GetSkipped() == 0 && f.OutputFormat() == output.Human {
+		if resp, err = receive(); err == nil && len(resp.GetMessages()) == 0 && resp.GetSkipped() == 0 && f.OutputFormat() == output.Human {
 			f.Note("subscribed to %s", req.GetTopic())
 		}
 		if skipped == 0 && resp.GetSkipped() > 0 {
@@ -140,6 +146,38 @@ func subscribe(ctx context.Context, f *command.Factory, req *pb.WatchMessagesReq
 		return command.CheckFailed(fmt.Sprintf("received only %d of %d messages", received, req.GetCount()))
 	}
 	return nil
+}
+
+// followMessages returns the Recv function of a stream that continues with the rest of its count and duration if the node fails.
+func followMessages(ctx context.Context, f *command.Factory, client pb.MessageServiceClient, req *pb.WatchMessagesRequest,
+) func() (*pb.WatchMessagesResponse, error) {
+	var began time.Time
+	var received uint32
+	receive := command.Follow(ctx, f, func(ctx context.Context) (grpc.ServerStreamingClient[pb.WatchMessagesResponse], error) {
+		rest := proto.CloneOf(req)
+		if req.GetCount() > 0 {
+			if received >= req.GetCount() {
+				return nil, io.EOF
+			}
+			rest.Count -= received
+		}
+		if req.GetDuration() != nil && !began.IsZero() {
+			left := req.GetDuration().AsDuration() - time.Since(began)
+			if left <= 0 {
+				return nil, io.EOF
+			}
+			rest.Duration = durationpb.New(left)
+		}
+		return client.WatchMessages(ctx, rest)
+	})
+	return func() (*pb.WatchMessagesResponse, error) {
+		resp, err := receive()
+		if began.IsZero() {
+			began = time.Now()
+		}
+		received += uint32(len(resp.GetMessages()))
+		return resp, err
+	}
 }
 
 func printMessage(f *command.Factory, t *output.Table, m *pb.ReceivedMessage) error {

@@ -2,11 +2,10 @@ package metricscmd
 
 import (
 	"context"
-	"strings"
-	"sync"
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/fanout"
 	"github.com/mqadmin/mqadmin/internal/admin/metricsum"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -24,15 +23,10 @@ func showSum(ctx context.Context, f *command.Factory, o showOptions, selection *
 	if sum.Metrics, err = choose(sum.GetMetrics(), o.names, len(req.GetLabels()) > 0); err != nil {
 		return err
 	}
-	if err := printMetrics(f, o, &pb.ShowMetricsResponse{Metrics: sum.GetMetrics()}); err != nil || len(sum.GetFailures()) == 0 {
+	if err := printMetrics(f, o, &pb.ShowMetricsResponse{Metrics: sum.GetMetrics()}); err != nil {
 		return err
 	}
-	var missing []string
-	for _, n := range sum.GetFailures() {
-		missing = append(missing, n.GetNode()+" ("+n.GetMessage()+")")
-	}
-	covered := len(sum.GetNodes())
-	return command.Partial("the sum covers only %d of %d nodes; missing: %s", covered, covered+len(missing), strings.Join(missing, ", "))
+	return command.PartialFailures(sum.GetFailures())
 }
 
 // emulateSum asks all nodes at the same time, so that their values belong together. It fails only if no node answers.
@@ -41,20 +35,19 @@ func emulateSum(ctx context.Context, f *command.Factory, req *pb.ShowMetricsRequ
 	if err != nil {
 		return nil, err
 	}
-	parts, errs := make([]metricsum.Part, len(names)), make([]error, len(names))
-	var calls sync.WaitGroup
-	for i, name := range names {
-		calls.Go(func() {
-			resp, err := command.Ask(client.OnNode(ctx, name), f, pb.NewMetricsServiceClient, pb.MetricsServiceClient.ShowMetrics, req)
-			if parts[i], errs[i] = (metricsum.Part{Node: name, Metrics: resp.GetMetrics()}), err; err != nil {
-				parts[i].Failure = &pb.NodeFailure{Node: name, Message: command.Explain(ctx, err, f.Name, "").Message}
-			}
-		})
+	answers := fanout.Ask(names, func(name string) (*pb.ShowMetricsResponse, error) {
+		return command.Ask(client.OnNode(ctx, name), f, pb.NewMetricsServiceClient, pb.MetricsServiceClient.ShowMetrics, req)
+	})
+	parts := make([]metricsum.Part, len(names))
+	for i, a := range answers {
+		parts[i] = metricsum.Part{Node: a.Node, Metrics: a.Value.GetMetrics()}
+		if a.Err != nil {
+			parts[i].Failure = &pb.NodeFailure{Node: a.Node, Message: command.Explain(ctx, a.Err, f.Name, "").Message}
+		}
 	}
-	calls.Wait()
 	sum := metricsum.Add(parts)
-	if len(sum.GetNodes()) == 0 && len(errs) > 0 {
-		return nil, errs[0]
+	if len(sum.GetNodes()) == 0 && len(answers) > 0 {
+		return nil, answers[0].Err
 	}
 	return sum, nil
 }

@@ -44,7 +44,7 @@ histogram.wait_count = 4
 	if out.String() != want {
 		t.Errorf("got:\n%s", out)
 	}
-	if command.ExitCode(err) != command.ExitPartial || err.Error() != "the sum covers only 2 of 3 nodes; missing: c (down)" {
+	if command.ExitCode(err) != command.ExitPartial || err.Error() != "the result is incomplete, because of errors on c (down)" {
 		t.Error(err)
 	}
 }

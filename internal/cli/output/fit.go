@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,6 +21,9 @@ func (t *Table) Fit(columns int) { t.room = columns }
 // OmitFirst names the columns that Fit omits first, the least important first. Columns without any value precede
 // them, and the others follow from the right.
 func (t *Table) OmitFirst(columns ...string) { t.minor = columns }
+
+// OmitOnlyMinor limits Fit to the empty columns and those of OmitFirst. If the box is still too wide, each row becomes a paragraph.
+func (t *Table) OmitOnlyMinor() { cmp.Or(t.whole, t).omitsOnlyMinor = true }
 
 // KeepColumns forbids Fit to omit a column. If the box is too wide, each row becomes a paragraph with a line per column.
 func (t *Table) KeepColumns() {
@@ -73,7 +77,7 @@ func (t *Table) chooseOmitted(columns []column) (omitted []string) {
 		}
 	}
 	omit(slices.Concat(empty, t.minor), column.readableWidth)
-	if len(t.human) > 1 { // a single row reads well as a paragraph
+	if len(t.human) > 1 && !t.omitsOnlyMinor { // a single row reads well as a paragraph
 		omit(fromRight, column.leastWidth)
 	}
 	for _, name := range slices.Backward(slices.Clone(omitted)) { // a wide column may have left room for narrow ones

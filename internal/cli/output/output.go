@@ -77,9 +77,10 @@ type Table struct {
 	hidden []string
 	widths Widths
 	// room, minor and keepsColumns are set by Fit, OmitFirst and KeepColumns.
-	room         int
-	minor        []string
-	keepsColumns bool
+	room           int
+	minor          []string
+	keepsColumns   bool
+	omitsOnlyMinor bool
 	// whole and prefix make it a part of another table, see Part.
 	whole  *Table
 	prefix []any

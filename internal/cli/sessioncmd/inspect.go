@@ -98,7 +98,7 @@ func (i *inspection) run(ctx context.Context, f *command.Factory) error {
 	if err := i.print(f); err != nil {
 		return err
 	}
-	return i.missing.Err()
+	return f.ReportFailures(i.missing)
 }
 
 func (i *inspection) print(f *command.Factory) error {

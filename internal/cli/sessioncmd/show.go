@@ -59,7 +59,7 @@ func newShow(f *command.Factory, runF func(context.Context, *showOptions) error)
 	o.rowTimeout = 100
 	fs.Var(command.InMilliseconds(&o.rowTimeout), "rowtimeout", "timeout for reading one session")
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "peer_port", "peer_host")
+	command.MarkMinor(cmd, "peer_port", "mountpoint", "is_online") // an offline client has no peer_host
 	command.MarkHTTP(cmd, "rowtimeout")
 	return cmd
 }

@@ -118,7 +118,6 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 		}
 		return f.Text(lines...)
 	}
-	failed := 0
 	t := f.Table("Node", "Node Down/Unreachable", "Result")
 	for _, n := range nodes {
 		result := n.GetError()
@@ -128,8 +127,6 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 				lines = append(lines, sentence(c, verb))
 			}
 			result = strings.Join(lines, "; ")
-		} else {
-			failed++
 		}
 		if err := t.Row(n.GetNode(), n.GetUnreachable(), result); err != nil {
 			return err
@@ -138,10 +135,7 @@ func changed(f *command.Factory, nodes []*pb.NodeSettingsChanged, all bool, verb
 	if err := t.Close(); err != nil {
 		return err
 	}
-	if failed > 0 {
-		return command.Partial("%d of %d nodes did not apply the change", failed, len(nodes))
-	}
-	return nil
+	return command.PartialFailures(command.ListFailures(nodes))
 }
 
 // countChanged returns the number of settings that have changed on at least one node.

@@ -57,10 +57,8 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		columns = append(columns, key+".origin")
 	}
 	t := f.Table(columns...)
-	var failed []string
 	for _, n := range resp.GetNodes() {
 		if n.GetError() != "" {
-			failed = append(failed, n.GetNode()+": "+n.GetError())
 			continue
 		}
 		row := []any{n.GetNode()}
@@ -77,10 +75,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err := t.Close(); err != nil {
 		return err
 	}
-	if failed != nil {
-		return command.Partial("%d of %d nodes did not answer: %s", len(failed), len(resp.GetNodes()), strings.Join(failed, "; "))
-	}
-	return nil
+	return command.PartialFailures(command.ListFailures(resp.GetNodes()))
 }
 
 func newDescribe(f *command.Factory, runF func(context.Context, []string) error) *cobra.Command {

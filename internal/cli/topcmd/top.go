@@ -2,6 +2,7 @@
 package topcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -99,10 +100,7 @@ func printOnce(ctx context.Context, f *command.Factory, o *options) error {
 		}
 		err = t.Close()
 	}
-	if err == nil && len(resp.GetFailures()) > 0 {
-		return command.Partial("no answer from %s", failures(resp))
-	}
-	return err
+	return cmp.Or(err, command.PartialFailures(resp.GetFailures()))
 }
 
 func failures(resp *pb.ShowActivityResponse) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -89,7 +90,7 @@ func (o clientOptions) check() error {
 const startTimeout = 5 * time.Second
 
 func client(ctx context.Context, f *command.Factory, o clientOptions) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := f.UntilOutputCloses(ctx)
 	defer cancel()
 	conn, err := f.Conn(ctx)
 	if err != nil {
@@ -103,13 +104,15 @@ func client(ctx context.Context, f *command.Factory, o clientOptions) error {
 		defer timer.Stop()
 		onStart = sync.OnceFunc(func() { timer.Reset(o.duration) })
 	}
-	stream, err := pb.NewTraceServiceClient(conn).TraceClient(ctx, &pb.TraceClientRequest{
-		ClientId: o.client, Mountpoint: o.mountpoint, RateMax: uint32(o.rateMax),
-		RateInterval: durationpb.New(time.Duration(o.rateInterval) * time.Millisecond), TruncPayload: new(uint32(o.truncate)),
+	receive := command.Follow(ctx, f, func(ctx context.Context) (grpc.ServerStreamingClient[pb.TraceClientResponse], error) {
+		return pb.NewTraceServiceClient(conn).TraceClient(ctx, &pb.TraceClientRequest{
+			ClientId: o.client, Mountpoint: o.mountpoint, RateMax: uint32(o.rateMax),
+			RateInterval: durationpb.New(time.Duration(o.rateInterval) * time.Millisecond), TruncPayload: new(uint32(o.truncate)),
+		})
 	})
 	for err == nil {
 		var e *pb.TraceClientResponse
-		if e, err = stream.Recv(); err == nil {
+		if e, err = receive(); err == nil {
 			onStart()
 			err = write(f, t, o, e)
 		}

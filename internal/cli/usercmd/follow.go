@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"os"
-	"slices"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -38,16 +36,19 @@ func followFile(ctx context.Context, f *command.Factory, o applyOptions) error {
 		return command.Usage("--follow cannot ask before each deletion; add --yes, or omit --prune")
 	}
 	w := follower{
-		read:       func() ([]byte, error) { return os.ReadFile(o.file) },
+		read:       func() ([]byte, error) { return readManifest(f, o.file) },
 		checkReady: func(ctx context.Context) error { return checkReady(ctx, f) },
 		apply: func(ctx context.Context, file []byte) error {
-			return applyParts(ctx, f, o, slices.Collect(slices.Chunk(file, partSize)))
+			return applyFile(ctx, f, o, file)
 		},
 		report: func(err error) {
 			f.Note("warning: %s is not applied yet: %s", o.file, command.Explain(ctx, err, f.Name, "").Message)
 		},
 	}
-	return w.run(ctx)
+	following, cancel := f.UntilOutputCloses(ctx)
+	defer cancel()
+	_ = w.run(following) // it only ends with its context
+	return ctx.Err()
 }
 
 // checkReady keeps the file from a node that is still looking for its cluster, because such a node discards its users when it joins.

@@ -80,16 +80,19 @@ func askPassword(f *command.Factory, terminal *os.File) ([]byte, error) {
 }
 
 // readParts reads a file, or standard input, and splits it for an upload. An empty path has no parts.
-func readParts(f *command.Factory, path string) (_ [][]byte, err error) {
-	var data []byte
+func readParts(f *command.Factory, path string) ([][]byte, error) {
+	data, err := readInput(f, path)
+	return slices.Collect(slices.Chunk(data, partSize)), err
+}
+
+func readInput(f *command.Factory, path string) ([]byte, error) {
 	switch path {
 	case "":
+		return nil, nil
 	case stdinName:
-		data, err = io.ReadAll(f.IO.In)
-	default:
-		data, err = os.ReadFile(path)
+		return io.ReadAll(f.IO.In)
 	}
-	return slices.Collect(slices.Chunk(data, partSize)), err
+	return os.ReadFile(path)
 }
 
 // fileContext returns the context for a call that transfers a file.

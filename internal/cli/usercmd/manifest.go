@@ -99,11 +99,11 @@ func newDiff(f *command.Factory) *cobra.Command {
 }
 
 func diff(ctx context.Context, f *command.Factory, o applyOptions) error {
-	parts, err := readParts(f, o.file)
+	file, err := readManifest(f, o.file)
 	if err != nil {
 		return err
 	}
-	resp, err := sendManifest(ctx, f, o, parts)
+	resp, err := sendManifest(ctx, f, o, file)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,9 @@ func newApply(f *command.Factory) *cobra.Command {
 			"or none of them. If the file has an error, the command reports the line number.\n\n" +
 			"With --prune, the command also deletes entries that exist in the cluster but not in the file. If the\n" +
 			"file omits a whole section, the cluster keeps its existing entries for that section. Be careful with\n" +
-			"--prune, because it can delete the API key that you are using.\n\n" +
+			"--prune, because it can delete the API key that you are using. A pruned group or sink stops\n" +
+			"collecting jobs. It keeps its backlog for \"group move\" or \"group purge\", unless you add --yes.\n\n" +
+			"A secret can be written as {env: VARIABLE} or {file: PATH}. This command reads it, not the broker.\n\n" +
 			"With --follow, the command keeps running. It waits until the node is ready, applies the file, and\n" +
 			"applies it again whenever it changes. It reports errors without ending. Replace the file in one\n" +
 			"step, for example with mv, so that the command cannot read half of it.",
@@ -154,47 +156,59 @@ func newApply(f *command.Factory) *cobra.Command {
 }
 
 func apply(ctx context.Context, f *command.Factory, o applyOptions) error {
-	parts, err := readParts(f, o.file)
+	file, err := readManifest(f, o.file)
 	if err != nil {
 		return err
 	}
-	return applyParts(ctx, f, o, parts)
+	return applyFile(ctx, f, o, file)
 }
 
-func applyParts(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) error {
+func applyFile(ctx context.Context, f *command.Factory, o applyOptions, file []byte) error {
 	if o.prune && f.AsksFirst() {
-		if err := confirmPrune(ctx, f, o, parts); err != nil {
+		if err := confirmPrune(ctx, f, o, file); err != nil {
 			return err
 		}
 	}
-	resp, err := sendManifest(ctx, f, o, parts)
+	resp, err := sendManifest(ctx, f, o, file)
 	if err != nil {
 		return err
 	}
-	if o.prune && slices.ContainsFunc(listCounts(resp.GetReport()), func(c kindCount) bool { return c.GetDeleted() > 0 }) {
+	hasKeptJobs := resp.GetReport().GetJobsKept() > 0 // the advice to add --yes would delete them next time
+	if o.prune && !hasKeptJobs && slices.ContainsFunc(listCounts(resp.GetReport()), func(c kindCount) bool { return c.GetDeleted() > 0 }) {
 		f.WarnIfUnconfirmed("--prune has deleted entries")
 	}
+	noteDeletions(f, resp)
 	noteUnlisted(f, resp)
 	return printReport(f, resp.GetReport())
 }
 
 // confirmPrune shows the result of a dry run before it asks.
-func confirmPrune(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) error {
+func confirmPrune(ctx context.Context, f *command.Factory, o applyOptions, file []byte) error {
 	o.dryRun = true
-	preview, err := sendManifest(command.Unrecorded(ctx), f, o, parts)
+	preview, err := sendManifest(command.Unrecorded(ctx), f, o, file)
 	if err != nil {
 		return err
 	}
+	noteDeletions(f, preview)
 	printWarnings(f, preview.GetReport())
 	return f.Confirm(summarize(preview.GetReport()) + ". Apply the file, and delete the entries that it does not list?")
 }
 
-func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, parts [][]byte) (*pb.ApplyManifestResponse, error) {
-	requests := []*pb.ApplyManifestRequest{{Prune: o.prune, DryRun: o.dryRun}}
-	for _, part := range parts {
+func sendManifest(ctx context.Context, f *command.Factory, o applyOptions, file []byte) (*pb.ApplyManifestResponse, error) {
+	requests := []*pb.ApplyManifestRequest{{Prune: o.prune, DryRun: o.dryRun, DiscardJobs: o.prune && f.Yes}}
+	for part := range slices.Chunk(file, partSize) {
 		requests = append(requests, &pb.ApplyManifestRequest{Manifest: part})
 	}
 	return upload(ctx, f, pb.NewManifestServiceClient, pb.ManifestServiceClient.ApplyManifest, requests)
+}
+
+// noteDeletions names the entries that a dry run would delete.
+func noteDeletions(f *command.Factory, resp *pb.ApplyManifestResponse) {
+	for _, d := range resp.GetDifferences() {
+		if d.GetAction() == "delete" && !f.IsAPIFormat() { // that format prints the differences
+			f.Note("would delete %s %s", d.GetKind(), d.GetName())
+		}
+	}
 }
 
 func noteUnlisted(f *command.Factory, resp *pb.ApplyManifestResponse) {

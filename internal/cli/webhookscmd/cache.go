@@ -91,17 +91,13 @@ func clearCache(ctx context.Context, f *command.Factory, o clearOptions) error {
 	if err != nil {
 		return err
 	}
-	failed, cleared := 0, uint64(0)
+	failures, cleared := command.ListFailures(resp.GetNodes()), uint64(0)
 	for _, n := range resp.GetNodes() {
 		cleared += n.GetCleared()
-		if n.GetError() != "" {
-			failed++
-			f.Note("warning: %s did not clear its cache: %s", n.GetNode(), n.GetError())
-		}
 	}
-	if err := f.Changed("Done", command.Counts{"cached_responses_deleted": cleared}); err != nil || failed == 0 {
+	if err := f.Changed("Done", command.Counts{"cached_responses_deleted": cleared}); err != nil || failures == nil {
 		return err
 	}
-	return command.Partial("%d of %d nodes did not clear their cache; repeat the command when they are reachable (a restart also clears the cache)", failed,
-		len(resp.GetNodes()))
+	f.Note("warning: repeat the command when all nodes are reachable; a restart also clears the cache")
+	return command.PartialFailures(failures)
 }

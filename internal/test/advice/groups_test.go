@@ -12,7 +12,7 @@ import (
 )
 
 func listGroupRows() []row {
-	return slices.Concat(listWorkerRows(), listLimitRows(), listTrendRows())
+	return slices.Concat(listWorkerRows(), listLimitRows(), listTrendRows(), listRetiredRows())
 }
 
 func listWorkerRows() []row {

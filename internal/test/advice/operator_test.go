@@ -164,7 +164,8 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 
 // listFindings asks the command that reports the row's kind.
 func (o *operator) listFindings() (found []advice, err error) {
-	if !o.kind.IsOfGroup() || o.kind == finding.GroupSinkUnavailable { // the group billing has no sink
+	// The group billing has no sink, and a retired group ends with its finding.
+	if !o.kind.IsOfGroup() || o.kind == finding.GroupSinkUnavailable || o.kind == finding.GroupRetired {
 		return o.askDoctor()
 	}
 	g, err := o.inspectGroup()

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+)
+
+func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
+	session := &pb.SessionRow{
+		ClientId: new("0b5e7c1a-3f52-4a8e-9d10-7c2f6e4b8a91"), IsOnline: new(true), Mountpoint: new("m"),
+		PeerHost: new("192.168.100.200"), User: new("production-device-user"),
+	}
+	entry := &pb.AuditEntry{Caller: "API key 7d865e959b2466f9 (deploy)", Method: "ManifestService/ApplyManifest", Code: "PermissionDenied", Time: timestamppb.Now()}
+	for _, c := range []struct {
+		line     string
+		response proto.Message
+		want     []string
+	}{
+		{"session show", &pb.ShowSessionsResponse{Rows: []*pb.SessionRow{session, session}, Summary: &pb.ShowSessionsSummary{}}, []string{"192.168.100.200", "production-device-user"}},
+		{"audit show", &pb.ShowAuditResponse{Entries: []*pb.AuditEntry{entry, entry}}, []string{"(deploy)", "PermissionDenied"}},
+	} {
+		var out strings.Builder
+		Run(t.Context(), strings.Fields("mqadmin "+c.line), System{
+			Out: &out, Err: &out, OutTTY: true, Size: func() (int, int) { return terminalWidth, 24 }, Getenv: func(string) string { return "" },
+			Dial: func(context.Context) (grpc.ClientConnInterface, error) {
+				return &failingNode{response: c.response, calls: 2}, nil // its failures are over
+			},
+		})
+		for _, want := range c.want {
+			if !strings.Contains(out.String(), want) {
+				t.Errorf("%s lacks %q:\n%s", c.line, want, &out)
+			}
+		}
+	}
+}
