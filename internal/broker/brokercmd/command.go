@@ -116,7 +116,7 @@ func (c *command) root() *cobra.Command {
 		})
 	}
 	add("console", "Run the broker in the foreground", "console --config broker.conf", c.console)
-	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.withService(c.start))
+	add("start", "Start the broker in the background and wait until it is ready", "start --config broker.conf", c.withService(c.startUnlessRunning))
 	add("stop", "Stop the broker that runs in the background", "stop --config broker.conf", c.withService(c.stop))
 	add("restart", "Stop the broker and start it again", "restart --config broker.conf", c.withService(c.restart))
 	add("reload", "Make the running broker reload its files, and report mistakes in them", "reload --config broker.conf", c.withService(c.reload))

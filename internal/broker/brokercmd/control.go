@@ -24,13 +24,24 @@ func pidFile(cfg *config.Config) string {
 // startTimeout bounds how long `start` waits.
 const startTimeout = 30 * time.Second
 
+// startUnlessRunning succeeds for a running broker, so that a script can be repeated. "vernemq start" fails as in VerneMQ.
+func (c *command) startUnlessRunning(cmd *cobra.Command) error {
+	err := c.start(cmd)
+	if errors.Is(err, errStarted) && c.name != "vernemq" {
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), err)
+	}
+	return err
+}
+
+var errStarted = errors.New("the broker is already running")
+
 func (c *command) start(cmd *cobra.Command) error {
 	cfg, err := c.load()
 	if err != nil {
 		return err
 	}
 	if pid, err := daemon.Ping(pidFile(cfg)); err == nil {
-		return fmt.Errorf("the broker is already running (pid %d)", pid)
+		return fmt.Errorf("%w (pid %d)", errStarted, pid)
 	}
 	if c.isForService {
 		return startService(cmd)

@@ -26,7 +26,7 @@ const defaultClusterWait = time.Minute
 type deployOptions struct {
 	dir, user, local string
 	wait             time.Duration
-	cookie           bool
+	cookie, update   bool
 }
 
 func (c *command) deployCommand() *cobra.Command {
@@ -41,6 +41,8 @@ func (c *command) deployCommand() *cobra.Command {
 			"until the nodes have found each other. A host that already has its configuration\n" +
 			"gets only the certificate and its key, without a restart. The command refuses a\n" +
 			"host with any other configuration that accepts connections from the network.\n\n" +
+			"With --update, a configured host also gets an edited broker.conf and all other files\n" +
+			"except the cookie. Its broker reloads them, and names the settings that need a restart.\n" +
 			"With --cookie, a configured host gets only the cookie, for \"mqadmin cookie rotate\".\n" +
 			"Replaced files are moved to /etc/mqadmin/previous-DATE.",
 		Example: "  " + c.name + " deploy --dir cluster\n  " + c.name + " deploy --local cluster/10.0.0.1",
@@ -63,6 +65,7 @@ func (c *command) deployCommand() *cobra.Command {
 	f.StringVar(&o.user, "user", "", "`name` with which ssh logs in")
 	f.StringVar(&o.local, "local", "", "install this `folder` on this machine")
 	f.BoolVar(&o.cookie, "cookie", false, "install the cookie instead of the certificate")
+	f.BoolVar(&o.update, "update", false, "also install a changed configuration")
 	f.DurationVar(&o.wait, "wait", 0, "time for the cluster to form: 1m, or 0 with --local")
 	return cmd
 }
@@ -76,6 +79,8 @@ func (o deployOptions) parse(args []string, hasConfig bool) ([]setup.Host, error
 		return nil, errors.New("--dir or --local is required, for example: deploy --dir cluster")
 	case o.local == "" && hasConfig:
 		return nil, errors.New("--config applies only with --local")
+	case o.cookie && o.update:
+		return nil, errors.New("--cookie and --update cannot be combined")
 	case o.wait < 0:
 		return nil, errors.New("--wait must not be negative")
 	}
@@ -127,6 +132,9 @@ func (o deployOptions) sendBundle(ctx context.Context, h setup.Host, bundle setu
 	remote := "broker deploy --local - --wait " + o.wait.String()
 	if o.cookie {
 		remote += " --cookie"
+	}
+	if o.update {
+		remote += " --update"
 	}
 	if o.user != "root" {
 		remote = "sudo " + remote

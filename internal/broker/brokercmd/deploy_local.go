@@ -82,6 +82,8 @@ func (c *command) deployLocally(cmd *cobra.Command, o deployOptions) error {
 	switch isSameNode := noCookie == nil && former.String("nodename") == next.String("nodename"); {
 	case isSameNode && o.cookie:
 		return d.installFiles(d.bundle.Cookie(), "the cookie")
+	case isSameNode && o.update:
+		return d.updateNode(next)
 	case isSameNode:
 		return d.installCertificate(former)
 	case acceptsOtherMachines(former):
@@ -208,6 +210,21 @@ func (d deployment) startBroker() error {
 	return nil
 }
 
+// updateNode does not restart the broker, because all hosts are updated at the same time.
+func (d deployment) updateNode(next *config.Config) error {
+	if err := checkAddresses(next); err != nil {
+		return err
+	}
+	if err := d.installFiles(d.bundle.WithoutCookie(), "the configuration"); err != nil {
+		return err
+	}
+	d.cmd.SetErr(d.cmd.OutOrStdout()) // over ssh, only the standard output of a success is shown
+	if err := d.broker.reload(d.cmd); err != nil {
+		return fmt.Errorf("the files are installed, but the broker has not loaded them; start it if it is stopped: %w", err)
+	}
+	return nil
+}
+
 // installCertificate leaves the configuration and the cookie alone, because they may have been changed on this host.
 func (d deployment) installCertificate(cfg *config.Config) error {
 	if err := d.installFiles(d.bundle.KeyPair(), "the certificate"); err != nil {
@@ -215,6 +232,7 @@ func (d deployment) installCertificate(cfg *config.Config) error {
 	}
 	if kept := d.bundle.ListChanged(d.dir); len(kept) > 0 {
 		d.report("did not replace files that differ on this host: %s", strings.Join(kept, ", "))
+		d.report("to install them, add --update, or --cookie for the cookie")
 	}
 	ctx, cancel := context.WithTimeout(d.cmd.Context(), reloadTimeout)
 	defer cancel()

@@ -22,11 +22,12 @@ const (
 
 // initOptions has the flags of "init".
 type initOptions struct {
-	dir, cert, key string
-	names          []string
-	days           int
-	add, renew     bool
-	newCookie      bool
+	dir, cert, key  string
+	names           []string
+	days            int
+	add, renew      bool
+	newCookie       bool
+	health, metrics bool
 }
 
 func (c *command) initCommand() *cobra.Command {
@@ -44,7 +45,7 @@ func (c *command) initCommand() *cobra.Command {
 			"Keep DIR, because --add and --renew need it. The command never overwrites a\n" +
 			"file: --renew moves the former certificates to DIR/previous-DATE. Without a\n" +
 			"HOST, it renews those of all hosts. --new-cookie takes no HOST, and keeps the\n" +
-			"former cookie in the same way.",
+			"former cookie in the same way. A repeated init or --add changes nothing.",
 		Example: "  " + c.name + " init 10.0.0.1 10.0.0.2 --dir cluster\n" +
 			"  " + c.name + " init mq1 mq2 --dir cluster --cert '{host}.crt' --key '{host}.key'\n" +
 			"  " + c.name + " init --add 10.0.0.3 --dir cluster\n" +
@@ -65,6 +66,8 @@ func (c *command) initCommand() *cobra.Command {
 	f.BoolVar(&o.add, "add", false, "add hosts to the cluster in the directory")
 	f.BoolVar(&o.renew, "renew", false, "give the hosts new keys and certificates")
 	f.BoolVar(&o.newCookie, "new-cookie", false, "give all hosts a new cookie")
+	f.BoolVar(&o.health, "health", false, "serve /health to load balancers on port 8887")
+	f.BoolVar(&o.metrics, "metrics", false, "serve /metrics with TLS and an API key on port 8886")
 	f.StringSliceVar(&o.names, "name", nil, "another `name` that clients connect to")
 	f.IntVar(&o.days, "days", defaultCertificateDays, "lifetime of new certificates")
 	f.StringVar(&o.cert, "cert", "", "`file` with an existing certificate and its chain")
@@ -76,6 +79,8 @@ func (o initOptions) parse(args []string, hasDays bool) (hosts []setup.Host, c s
 	switch {
 	case o.add && o.renew:
 		return nil, c, errors.New("--add and --renew cannot be combined")
+	case o.renew && (o.health || o.metrics):
+		return nil, c, errors.New("--health and --metrics do not apply to --renew, which changes only certificates")
 	case len(args) == 0 && !o.renew:
 		return nil, c, errors.New("at least one host is required, for example: init 10.0.0.1 10.0.0.2 --dir cluster")
 	case o.dir == "":
@@ -95,17 +100,36 @@ func (o initOptions) parse(args []string, hasDays bool) (hosts []setup.Host, c s
 	return hosts, c, err
 }
 
+func (o initOptions) listListeners() (listeners []setup.Listener) {
+	if o.health {
+		listeners = append(listeners, setup.Health)
+	}
+	if o.metrics {
+		listeners = append(listeners, setup.Metrics)
+	}
+	return listeners
+}
+
 func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.Certificates) error {
 	dir := setup.Dir(o.dir)
-	write, describe := dir.Create, describeCreation
+	var r setup.Result
+	var err error
+	describe := describeCreation
 	switch {
 	case o.add:
-		write, describe = dir.Add, describeAddition
+		describe = describeAddition
+		r, err = dir.Add(hosts, certificates, o.listListeners()...)
 	case o.renew:
-		write, describe = dir.Renew, describeRenewal
+		describe = describeRenewal
+		r, err = dir.Renew(hosts, certificates)
+	default:
+		r, err = dir.Create(hosts, certificates, o.listListeners()...)
 	}
-	r, err := write(hosts, certificates)
 	if err != nil {
+		return err
+	}
+	if len(r.Hosts) == 0 {
+		_, err = fmt.Fprintf(out, "Nothing changed: %s already has the files of %s.\n", dir, setup.JoinHosts(hosts, ", "))
 		return err
 	}
 	var text strings.Builder
@@ -116,12 +140,18 @@ func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.C
 	if !certificates.AreSupplied() {
 		fmt.Fprintf(&text, "Clients need %s. Keep %s secret.\n", dir.Path(setup.CAFile), dir.Path(setup.CAKeyFile))
 	}
+	if slices.Contains(r.Listeners, setup.Health) {
+		text.WriteString("Load balancers can check http://HOST:8887/health.\n")
+	}
+	if slices.Contains(r.Listeners, setup.Metrics) {
+		text.WriteString("Prometheus can read https://HOST:8886/metrics with a key from\n\"mqadmin api-key create scope=metrics\".\n")
+	}
 	_, err = io.WriteString(out, text.String()+describe(dir, r))
 	return err
 }
 
 func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
-	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key"}, cmd.Flags().Changed)
+	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key", "health", "metrics"}, cmd.Flags().Changed)
 	if len(args) > 0 || hasOtherFlag || o.dir == "" {
 		return &usageError{errors.New("--new-cookie applies to all hosts, and takes only --dir: init --new-cookie --dir cluster")}
 	}

@@ -72,6 +72,13 @@ func (b Bundle) KeyPair() Bundle { return Bundle{CertFile: b[CertFile], KeyFile:
 // Cookie returns the part of the bundle that a new cookie changes.
 func (b Bundle) Cookie() Bundle { return Bundle{CookieFile: b[CookieFile]} }
 
+// WithoutCookie returns the part of the bundle that a host can take without the other hosts.
+func (b Bundle) WithoutCookie() Bundle {
+	rest := maps.Clone(b)
+	delete(rest, CookieFile)
+	return rest
+}
+
 // ListChanged returns the names of the files that dir lacks, or has with other contents.
 func (b Bundle) ListChanged(dir string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(b)), func(name string) bool {

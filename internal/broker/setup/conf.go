@@ -5,9 +5,14 @@ import (
 	_ "embed" // for confTemplate
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"text/template"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 //go:embed broker.conf.tmpl
@@ -23,6 +28,26 @@ func NetsplitSettings() []string {
 	}
 }
 
+// Listener is the name of an optional listener for other machines.
+type Listener string
+
+// The values of Listener.
+const (
+	Health  Listener = "health"
+	Metrics Listener = "metrics"
+)
+
+var optionalListener = regexp.MustCompile(`(?m)^\s*listener\.https?\.(health|metrics)\s*=`)
+
+// readListeners returns the optional listeners of a host.
+func (d Dir) readListeners(h Host) (listeners []Listener, _ error) {
+	text, err := os.ReadFile(d.Path(string(h), ConfFile))
+	for _, match := range optionalListener.FindAllSubmatch(textfile.Decode(text), -1) {
+		listeners = append(listeners, Listener(match[1]))
+	}
+	return listeners, err
+}
+
 // conf has the data of the template.
 type conf struct {
 	Host             Host
@@ -30,7 +55,11 @@ type conf struct {
 	IsPair           bool
 	NetsplitSettings []string
 	Folder           string
+	Listeners        []Listener
 }
+
+// Has reports whether the host gets an optional listener.
+func (c conf) Has(l Listener) bool { return slices.Contains(c.Listeners, l) }
 
 // Listen returns the address of a listener for other machines.
 func (c conf) Listen(port uint16) netip.AddrPort { return netip.AddrPortFrom(c.Host.listenIP(), port) }
@@ -44,7 +73,7 @@ func (c conf) ListenLocally(port uint16) netip.AddrPort {
 }
 
 // renderConf returns the configuration file of one host of a cluster.
-func (d Dir) renderConf(h Host, cluster []Host) ([]byte, error) {
+func (d Dir) renderConf(h Host, cluster []Host, listeners []Listener) ([]byte, error) {
 	folder, err := filepath.Abs(d.Folder(h))
 	if err != nil {
 		return nil, err
@@ -60,6 +89,7 @@ func (d Dir) renderConf(h Host, cluster []Host) ([]byte, error) {
 	var text bytes.Buffer
 	err = t.Execute(&text, conf{
 		Host: h, Seeds: JoinHosts(cluster, ", "), IsPair: len(cluster) == PairSize, NetsplitSettings: NetsplitSettings(), Folder: folder,
+		Listeners: listeners,
 	})
 	return text.Bytes(), err
 }

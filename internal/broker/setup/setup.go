@@ -34,6 +34,8 @@ type Dir string
 type Result struct {
 	// Hosts have got new files. Cluster lists all hosts of the directory.
 	Hosts, Cluster []Host
+	// Listeners are the optional listeners of new hosts.
+	Listeners []Listener
 	// Expires is the earliest end of the new certificates.
 	Expires time.Time
 	// Archive is the folder with the certificates or cookies that were replaced.
@@ -87,11 +89,14 @@ func (d Dir) SelectHosts(wanted []Host) ([]Host, error) {
 }
 
 // Create writes the folders of a new cluster. Unless certificates are supplied, it signs with the directory's CA, which it
-// creates if there is none.
-func (d Dir) Create(hosts []Host, certificates Certificates) (Result, error) {
+// creates if there is none. If the directory already has this cluster, the result has no hosts.
+func (d Dir) Create(hosts []Host, certificates Certificates, listeners ...Listener) (Result, error) {
 	former, err := d.listHosts()
 	if err != nil {
 		return Result{}, err
+	}
+	if len(former) == len(hosts) && containsAll(former, hosts) {
+		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, listeners)
 	}
 	if len(former) > 0 {
 		return Result{}, fmt.Errorf("%s already has the files of %s; use --add for another host, --renew for new certificates, or another directory",
@@ -107,16 +112,20 @@ func (d Dir) Create(hosts []Host, certificates Certificates) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Hosts: hosts, Cluster: hosts}
+	r := Result{Hosts: hosts, Cluster: hosts, Listeners: listeners}
 	d.writeFolders(&c, &r, generateCookie(), func(h Host) (keyPair, error) { return certificates.obtain(ca, h, nil) })
 	return r, c.finish()
 }
 
 // Add writes the folders of further hosts. Their certificates also get the names that those of the other hosts share.
-func (d Dir) Add(hosts []Host, certificates Certificates) (Result, error) {
+// They get the optional listeners of the first host too. If the directory already has them all, the result has no hosts.
+func (d Dir) Add(hosts []Host, certificates Certificates, listeners ...Listener) (Result, error) {
 	former, err := d.SelectHosts(nil)
 	if err != nil {
 		return Result{}, err
+	}
+	if containsAll(former, hosts) {
+		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, listeners)
 	}
 	if i := slices.IndexFunc(hosts, func(h Host) bool { return slices.Contains(former, h) }); i >= 0 {
 		return Result{}, fmt.Errorf("%s already has a folder for %s", d, hosts[i])
@@ -133,8 +142,12 @@ func (d Dir) Add(hosts []Host, certificates Certificates) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	inherited, err := d.readListeners(former[0])
+	if err != nil {
+		return Result{}, err
+	}
 	var c change
-	r := Result{Hosts: hosts, Cluster: slices.Concat(former, hosts)}
+	r := Result{Hosts: hosts, Cluster: slices.Concat(former, hosts), Listeners: slices.Concat(inherited, listeners)}
 	d.writeFolders(&c, &r, cookie, func(h Host) (keyPair, error) { return certificates.obtain(ca, h, shared) })
 	return r, c.finish()
 }
@@ -191,7 +204,7 @@ func (d Dir) writeFolders(c *change, r *Result, cookie []byte, obtain func(Host)
 		c.fail(err)
 		d.writeKeyPair(c, r, h, pair)
 		c.createFile(d.Path(string(h), CookieFile), cookie, secretMode)
-		text, err := d.renderConf(h, r.Cluster)
+		text, err := d.renderConf(h, r.Cluster, r.Listeners)
 		c.fail(err)
 		c.createFile(d.Path(string(h), ConfFile), text, secretMode) // operators may add passwords to it
 	}

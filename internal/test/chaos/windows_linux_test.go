@@ -293,7 +293,7 @@ func (w *wine) testService(t *testing.T) {
 
 	w.enter(t, "elsewhere")
 	w.expect(t, 0, "is running", "broker", "start")
-	w.expect(t, 1, `already running \(pid`, "broker", "start")
+	w.expect(t, 0, `already running \(pid`, "broker", "start")
 	w.expect(t, 0, "pong", "broker", "ping")
 	w.expect(t, 0, "ok", "broker", "reload")
 	w.expect(t, 0, "Done", "mqadmin", "group", "add", "name=jobs", "topic=jobs")

@@ -253,13 +253,14 @@ func TestStartTwice(t *testing.T) {
 		t.Errorf("start printed %q", got)
 	}
 	t.Cleanup(func() { n.Broker(context.Background(), "stop") })
-	for _, how := range []string{"start", "console"} {
-		mistake{
-			how, func(ctx context.Context) clustertest.Result { return n.Broker(ctx, how) },
-			exitFailed,
-			[]string{`already running`, `\d+`},
-		}.check(t)
+	if got := run("start"); !strings.Contains(got, "already running") {
+		t.Errorf("a second start printed %q", got)
 	}
+	mistake{
+		"console", func(ctx context.Context) clustertest.Result { return n.Broker(ctx, "console") },
+		exitFailed,
+		[]string{`already running`, `\d+`},
+	}.check(t)
 	awaitMembers(t, n)
 	c := connect(t, who{Addr: n.MQTT, ID: "c", Version: 5})
 	if got := run("restart"); !strings.Contains(got, "\n"+clustertest.ServingLine) {
