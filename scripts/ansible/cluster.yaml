@@ -1,0 +1,8 @@
+users:
+- {name: alice, password_hash: {file: /etc/mqadmin/alice.hash}}
+rules:
+- {user: alice, topic: '#', access: readwrite}
+groups:
+- {name: billing, topic: 'jobs/#'}
+sinks:
+- {name: archive, topic: 'jobs/#', type: http, url: {file: /etc/mqadmin/archive.url}}
