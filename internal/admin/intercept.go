@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"strings"
@@ -109,9 +110,22 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 	}
 	defer s.streams.Since(time.Now())
 	w := &watchedStream{ServerStream: ss}
-	return s.runCall(ss.Context(), method, func() proto.Message { return w.request }, func(ctx context.Context, c *call) error {
+	return s.runCall(ss.Context(), method, func() proto.Message { return w.request }, func(ctx context.Context, c *call) (err error) {
 		w.garbage = limitsOf(ctx).Garbage
-		w.onRequest = func(req proto.Message) error { return s.admitRequest(c, req) }
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		w.onRequest = func(req proto.Message) error {
+			if isEndless(req) {
+				stop := context.AfterFunc(s.stopping, func() { cancel(errStopping) })
+				context.AfterFunc(ctx, func() { stop() })
+			}
+			return s.admitRequest(c, req)
+		}
+		defer func() {
+			if errors.Is(context.Cause(ctx), errStopping) {
+				err = errStopping
+			}
+		}()
 		serve := func(ctx context.Context) error {
 			if w.ctx = ctx; c.target != "" {
 				return s.forwardStream(ctx, c.target, method, w)

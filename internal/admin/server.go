@@ -11,11 +11,13 @@ import (
 
 	"github.com/fullstorydev/grpchan/inprocgrpc"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
@@ -154,6 +156,9 @@ type Server struct {
 	local func() *inprocgrpc.Channel
 	// stoppedPeers maps the name of a node to the incarnation in which it accepted a StopNode call from this server.
 	stoppedPeers sync.Map
+	// stopping ends when Shutdown begins, and with it the streams that have no end of their own.
+	stopping   context.Context //nolint:containedctx // it lasts as long as the server
+	endStreams context.CancelFunc
 
 	mu      sync.Mutex // guards servers, closed
 	servers []*grpc.Server
@@ -162,6 +167,9 @@ type Server struct {
 
 // ErrClosed is returned by Serve after Shutdown.
 var ErrClosed = errors.New("admin server is closed")
+
+// errStopping has the status of a lost connection, so that the caller continues on another node.
+var errStopping = status.Error(codes.Unavailable, "the node is stopping")
 
 // New checks cfg and returns a Server that does not listen yet.
 func New(cfg Config) (*Server, error) {
@@ -218,6 +226,7 @@ func New(cfg Config) (*Server, error) {
 	for _, c := range allClasses() {
 		s.capacity[c] = capacity{calls: make(pool, cfg.MaxCalls), streams: make(pool, cfg.MaxStreams)}
 	}
+	s.stopping, s.endStreams = context.WithCancel(context.Background())
 	s.refusals.write = s.writeRefusals
 	s.local = sync.OnceValue(s.openLocal)
 	took := func(kind string) *metrics.Histogram {
@@ -352,8 +361,9 @@ func (s *Server) ServerOptions() []grpc.ServerOption {
 }
 
 // Shutdown stops accepting, waits for running calls until ctx ends, and then
-// cuts them off.
+// cuts them off. It ends endless streams at once.
 func (s *Server) Shutdown(ctx context.Context) {
+	s.endStreams()
 	s.mu.Lock()
 	servers := s.servers
 	s.servers, s.closed = nil, true

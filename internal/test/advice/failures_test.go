@@ -3,6 +3,7 @@ package advice
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
@@ -19,6 +20,18 @@ func TestMissingNodeIsInFailures(t *testing.T) {
 			if got.code != command.ExitPartial || got.stdout != s.n2.FullName()+"\n" || !isNamedOnce {
 				s.t.Errorf("%s: %+v", line, got)
 			}
+		}
+	})
+}
+
+func TestStoppingNodeEndsItsStreams(t *testing.T) {
+	inSite(t, row{}, func(s *site) {
+		results := make(chan result, 1)
+		go func() { results <- s.try("mqadmin events --follow --for 5m") }()
+		synctest.Wait()
+		s.n1.Stop()
+		if got := <-results; got.code != command.ExitUnreachable || !strings.Contains(got.stderr, "the node is stopping") {
+			s.t.Errorf("exit %d: %s", got.code, got.stderr)
 		}
 	})
 }
