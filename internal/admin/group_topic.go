@@ -62,6 +62,13 @@ func (v groupService) CheckNewTopic(ctx context.Context, k groupinfo.Key, filter
 	if err != nil || groupstats.IsFinished(g) || !g.GetDeclared() && g.GetMembers() == 0 {
 		return err
 	}
+	// A playbook applies its file on all nodes at once, so the group may exist because another call has just made this change.
+	if _, err := v.s.cfg.Declarations.List(ctx); err != nil { // brings Find up to date
+		return err
+	}
+	if successor, _ := v.s.cfg.Declarations.Find(k).Successor(); successor == next {
+		return nil
+	}
 	return invalidArgument("new_topic", fmt.Sprintf("the group %.200q already exists, and may have received the same jobs as %.200q; "+
 		`if it has not, use "group move"`, next, k))
 }

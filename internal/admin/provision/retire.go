@@ -3,14 +3,15 @@ package provision
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -62,12 +63,12 @@ func (a *applier) findNewTopics(ctx context.Context) error {
 			continue
 		}
 		switch err := a.checkNewTopic(ctx, d.Key, added[n][0].Filter); {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil:
-			a.warn("the topic of %.200q is not changed in place: %v", d.Key, err)
-		default:
+		case err == nil:
 			a.predecessors[added[n][0]] = d
+		case !a.canRetire() || apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT:
+			a.warn("the topic of %.200q is not changed in place: %v", d.Key, err)
+		default: // a failed check is no reason to prune the group
+			return err
 		}
 	}
 	return nil
@@ -81,8 +82,8 @@ func (a *applier) isSameGroup(d *groupinfo.Declaration, filter string) bool {
 }
 
 func (a *applier) checkNewTopic(ctx context.Context, k groupinfo.Key, filter string) error {
-	if !a.canRetire() || a.service.groups == nil {
-		return errors.New("a node of the cluster runs an older version")
+	if err := a.view.Require(feature.RetiredGroups); err != nil || a.service.groups == nil {
+		return err
 	}
 	return a.service.groups.CheckNewTopic(ctx, k, filter)
 }
