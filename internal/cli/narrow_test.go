@@ -17,13 +17,18 @@ func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
 		ClientId: new("0b5e7c1a-3f52-4a8e-9d10-7c2f6e4b8a91"), IsOnline: new(true), Mountpoint: new("m"),
 		PeerHost: new("192.168.100.200"), User: new("production-device-user"),
 	}
-	entry := &pb.AuditEntry{Caller: "API key 7d865e959b2466f9 (deploy)", Method: "ManifestService/ApplyManifest", Code: "PermissionDenied", Time: timestamppb.Now()}
+	entry := &pb.AuditEntry{
+		Caller: "API key 7d865e959b2466f9 (deploy)", Method: "ManifestService/ApplyManifest", Code: "PermissionDenied", Time: timestamppb.Now(),
+	}
 	for _, c := range []struct {
 		line     string
 		response proto.Message
 		want     []string
 	}{
-		{"session show", &pb.ShowSessionsResponse{Rows: []*pb.SessionRow{session, session}, Summary: &pb.ShowSessionsSummary{}}, []string{"192.168.100.200", "production-device-user"}},
+		{
+			"session show", &pb.ShowSessionsResponse{Rows: []*pb.SessionRow{session, session}, Summary: &pb.ShowSessionsSummary{}},
+			[]string{"192.168.100.200", "production-device-user"},
+		},
 		{"audit show", &pb.ShowAuditResponse{Entries: []*pb.AuditEntry{entry, entry}}, []string{"(deploy)", "PermissionDenied"}},
 	} {
 		var out strings.Builder

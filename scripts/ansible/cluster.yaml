@@ -1,3 +1,4 @@
+# The playbook deletes the users and rules that this file does not list. The secrets are in files on the hosts.
 users:
 - {name: alice, password_hash: {file: /etc/mqadmin/alice.hash}}
 rules:

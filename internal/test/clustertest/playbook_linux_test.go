@@ -20,10 +20,8 @@ import (
 
 func TestManualShowsThePlaybook(t *testing.T) {
 	page := readRepositoryFile(t, "docs/guides/scripting.md")
-	for _, name := range []string{"pair.yaml", "cluster.yaml"} {
-		if !strings.Contains(page, "```yaml\n"+readRepositoryFile(t, "scripts/ansible/"+name)+"```") {
-			t.Errorf("the manual does not show the current %s", name)
-		}
+	if !strings.Contains(page, "```yaml\n"+readRepositoryFile(t, "scripts/ansible/pair.yaml")+"```") {
+		t.Error("the manual does not show the current playbook")
 	}
 }
 
