@@ -34,6 +34,9 @@ func (c *Cluster) ExpireSession(id message.SessionID, epoch message.Epoch) (subs
 	if s.Owner != c.cfg.Self || !s.HasEpoch(epoch) && isStillValid {
 		return nil, false
 	}
+	if c.receiver.ExpectsMessages(s) { // in the middle of a move, both nodes would end the same jobs
+		return nil, false
+	}
 	subs = c.cfg.Meta.Subscriptions(id)
 	err := c.cfg.Meta.ExpireSession(c.ctx, id, s.Epoch)
 	if err != nil && !isSessionGone(err) && c.ctx.Err() == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -71,6 +72,15 @@ func (r *Receiver) pullCopy(ctx context.Context, s *state.Session, node, holder 
 		return fmt.Errorf("could not record in the metadata that a queue was fetched from its second copy: %w", err)
 	}
 	return nil
+}
+
+// ExpectsMessages reports whether a session has a source whose queue can be fetched now, from that node or from its replica.
+func (r *Receiver) ExpectsMessages(s *state.Session) bool {
+	return slices.ContainsFunc(listSources(s, r.cfg.Self), func(node message.NodeID) bool {
+		replica, ok := FindReplica(r.cfg.Metadata, node)
+		canReadCopy := ok && s.NeedsReplica(replica) && r.cfg.isReachable(replica.Holder)
+		return canReadCopy || r.cfg.isReachable(node)
+	})
 }
 
 func (r *Receiver) hasReplica(node message.NodeID) bool {

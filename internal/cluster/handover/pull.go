@@ -146,6 +146,9 @@ func (p *pull) mergeNext(ctx context.Context) (isLast bool, err error) {
 	p.countPage(&page)
 	p.request.After = uint64(page.Span.Until)
 	p.request.Limit = min(pageGrowth*p.request.GetLimit(), uint32(p.r.cfg.PageEntries))
+	if page.IsLast && p.isFromReplica() && ctx.Err() == nil {
+		ctx = p.r.ctx // if the session ends during the write, pullCopy still has to record which jobs have ended with it
+	}
 	return page.IsLast, p.r.mergePage(ctx, p.session, p.source, page)
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -98,6 +99,32 @@ func TestExpiryOnASurvivorRepeatsNoJob(t *testing.T) {
 		q.endOutage(false, groupFigures{completed: 5})
 		expectSessionCount(q.Cluster, a, 1)
 	})
+}
+
+// The session has expired by the time that the survivor adopts it.
+func TestAdoptedSessionEndsItsJobsOnce(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(8) {
+		o := pairWith("message_store.reassign_after", "10s")
+		o.Seed, o.SyncTime = seed, 5*time.Millisecond
+		bubble(t, o, func(c *simulation.Cluster) {
+			q, a, b := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}, c.Nodes[0], c.Nodes[1]
+			awaitCopies(c)
+			q.declare(groupRules{})
+			worker := q.newWorker("w", true, -1)
+			worker.Expiry = 5
+			q.join(worker, a)
+			q.produce(b, 2, "job")
+			time.Sleep(time.Second)
+			worker.Disconnect()
+			time.Sleep(time.Second)
+			killFirst(c)
+			q.join(q.newWorker("other", true, 0), b)
+			time.Sleep(10 * time.Second)
+			q.expectFigures(groupFigures{dead: 1, letters: 1})
+			q.endOutage(false, groupFigures{dead: 1, letters: 1})
+		})
+	}
 }
 
 // The restart stands for the upgrade of a node on which no session has expired.
