@@ -14,7 +14,8 @@ import (
 
 func TestLimitsOfAnUndeclaredGroupAreThoseOfItsMembers(t *testing.T) {
 	limited := queue.Options{MaxOnline: 1, MaxOffline: 10, MaxOnlineBytes: 100, MaxOfflineBytes: 1000}
-	onlyOnline, onlyOffline := queue.Options{MaxOnline: 1, MaxOffline: -1, MaxOnlineBytes: 100}, queue.Options{MaxOnline: -1, MaxOffline: 10, MaxOfflineBytes: 1000}
+	onlyOnline := queue.Options{MaxOnline: 1, MaxOffline: -1, MaxOnlineBytes: 100}
+	onlyOffline := queue.Options{MaxOnline: -1, MaxOffline: 10, MaxOfflineBytes: 1000}
 	for _, tc := range []struct {
 		members      string
 		options      queue.Options
@@ -214,4 +215,17 @@ func TestDeletedGroupIsForgottenAtOnceWithACurrentView(t *testing.T) {
 			expectEqual(c.t, "dead letters", len(a.listDead("")), want.dead)
 		})
 	}
+}
+
+func TestOneYoungStoredJobDoesNotSendLaterOnesToTheDisk(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		a.join("w", profile{qos: 1, receiveMax: 1})
+		c.undeclare()
+		a.publish("in flight")
+		a.publishWith(func(a *Arrival) { a.MustStore = true }, "stored")
+		a.publish("in memory")
+		stored, _, err := a.CountInReplica(a.store)
+		a.must(err)
+		expectEqual(c.t, "stored jobs", stored, 1)
+	})
 }

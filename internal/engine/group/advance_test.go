@@ -119,10 +119,9 @@ func TestUnsentJobsLeaveAStalledMember(t *testing.T) {
 		stalled.expect("long")
 		awaitTicks(3)
 		expectEqual(c.t, "jobs returned without another member", a.returned.Value(), 0)
-		other := b.join("other", clean2)
+		other := b.join("other", profile{qos: 2, receiveMax: 1})
 		awaitTicks(1)
-		other.complete("job")
-		other.disconnect()
+		other.expect("job")
 		stalled.acknowledge("long")
 		a.publish("next")
 		awaitTicks(1)
@@ -273,5 +272,19 @@ func TestBuiltInMemberChoosesItsWindow(t *testing.T) {
 		w.EndJobs([]uint16{w.held["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table")
 		w.expect("job5")
 		expectEqual(c.t, "the error", a.listDead("")[0].Error, "no such table")
+	})
+}
+
+func TestIdleGroupSendsNoNotes(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		b.join("offline", durable2).disconnect()
+		w := b.join("w", durable2)
+		a.publish("job")
+		w.complete("job")
+		findLastFrame := func() *link { return c.links[[2]message.NodeID{a.id, b.id}] }
+		before := locked(c, findLastFrame)
+		if awaitTicks(3); locked(c, findLastFrame) != before {
+			c.t.Error("the dispatcher keeps asking for credit")
+		}
 	})
 }

@@ -18,23 +18,23 @@ func TestJobLeavesItsMember(t *testing.T) {
 	type rules = groupinfo.Declaration
 	type step = func(*client)
 	var (
-		acknowledge step = func(w *client) { w.acknowledge("job") }
-		reject      step = func(w *client) { w.reject("job") }
-		pubrec      step = func(w *client) { w.n.must(w.Pubrec(w.held["job"].PacketID, packet.Success)); w.read() }
-		resume      step = func(w *client) {
+		acknowledge = func(w *client) { w.acknowledge("job") }
+		reject      = func(w *client) { w.reject("job") }
+		pubrec      = func(w *client) { w.n.must(w.Pubrec(w.held["job"].PacketID, packet.Success)); w.read() }
+		resume      = func(w *client) {
 			next := w.n.join("w", durable2)
 			w.n.must(next.Pubcomp(w.held["job"].PacketID))
 			next.read()
 		}
-		release step = func(w *client) {
+		release = func(w *client) {
 			_, _, err := w.n.ReleaseJobs(w.n.t.Context(), workKey, "w", false)
 			w.n.must(err)
 		}
-		undeclare  step = func(w *client) { w.n.join("other", durable1); w.n.c.undeclare() }
-		hang       step = func(*client) { awaitTicks(5) }
-		tooLarge   step = func(w *client) { w.Discard(new(w.held["job"])); w.read() }
-		disconnect step = (*client).disconnect
-		endSession step = (*client).endSession
+		undeclare  = func(w *client) { w.n.join("other", durable1); w.n.c.undeclare() }
+		hang       = func(*client) { awaitTicks(5) }
+		tooLarge   = func(w *client) { w.Discard(new(w.held["job"])); w.read() }
+		disconnect = (*client).disconnect
+		endSession = (*client).endSession
 	)
 	request := func(r queue.JobRequest) step {
 		return func(w *client) { w.n.must(w.RecordRequest(w.held["job"].PacketID, r)) }

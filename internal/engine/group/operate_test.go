@@ -167,7 +167,8 @@ func TestReportDescribesJobsAndMembers(t *testing.T) {
 		w.acknowledge("1")
 
 		r := a.report()
-		expectEqual(c.t, "groups, members and limits", []int64{int64(len(a.Reports())), int64(len(r.Members)), r.MaxMessages, r.MaxBytes, r.Held}, []int64{1, 0, 9, 0, 0})
+		expectEqual(c.t, "groups and members", []int{len(a.Reports()), len(r.Members)}, []int{1, 0})
+		expectEqual(c.t, "limits and held jobs", []int64{r.MaxMessages, r.MaxBytes, r.Held}, []int64{9, 0, 0})
 		expectEqual(c.t, "Oldest and NextRetry", []time.Time{r.Oldest, r.NextRetry}, []time.Time{accepted, due})
 		members := b.report().Members
 		if lag := members[0].OldestDispatch.Sub(acknowledged); lag < 0 || members[0].OldestDispatch.After(time.Now()) {

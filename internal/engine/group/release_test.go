@@ -187,3 +187,11 @@ func TestRetainedMessageIsNotDeletedDuringItsRelease(t *testing.T) {
 		deleteAll(1)
 	})
 }
+
+func TestOverdueSpanIsSplitCompletelyBeforeItsMessagesLeave(t *testing.T) {
+	withNode(t, func(_ *testCluster, a *node) {
+		a.delay(0, slices.Repeat([]time.Duration{20 * time.Second}, maxMoves+1)...)
+		awaitTicks(30)
+		a.expectReleased(time.Second, numbered("", maxMoves+1)...)
+	})
+}

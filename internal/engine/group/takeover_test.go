@@ -1,10 +1,12 @@
 package group
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -164,5 +166,21 @@ func TestCommandStopsWhenANodeTakesItsJobsBack(t *testing.T) {
 		if b.EachJob(workKey, func(groupinfo.Job) bool { b.DropReplica(a.id); return true }) == nil {
 			c.t.Error("the listing has continued")
 		}
+	})
+}
+
+// The returning node deletes the reported jobs, so the holder's versions have to be durable by then.
+func TestTakenJobsAreReportedOnlyWhenTheyAreDurable(t *testing.T) {
+	withPair(t, func(c *testCluster, a, b *node) {
+		a.publish("job")
+		segments, _, _ := a.ListSegments()
+		a.crash()
+		b.join("w", durable2)
+		defer b.replica.Stall()()
+		b.adopt(a)
+		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
+		defer cancel()
+		_, err := b.ReportTaken(ctx, a.id, segments)
+		expectEqual(c.t, "the error", err, context.DeadlineExceeded)
 	})
 }
