@@ -215,7 +215,7 @@ func (m *model) openStandIn(t protocol.Takeover) {
 	if p.run != down && !p.isOutlived { // a process admits no client before it has caught up, so these writes are its own
 		w.repeated &^= w.findAfter(p.firstPosition)
 	}
-	if m.nodes == 2 && (w.inStep != w.used.log || t.Basis == protocol.BasisStale) {
+	if w.record.mayGoAlone && (w.inStep != w.used.log || t.Basis == protocol.BasisStale) {
 		w.mayDiverge = true
 	}
 }

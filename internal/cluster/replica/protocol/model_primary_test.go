@@ -236,7 +236,7 @@ func (m *model) readPrimaryView() protocol.PrimaryView {
 	w, p := &m.w, &m.w.primary
 	v := protocol.PrimaryView{
 		Record: m.expand(w.record), HasRecord: true, IsCurrent: m.hasMajority(), HasPeers: true, CanAskHolder: true, WantsReplica: true,
-		MayGoAlone: m.nodes == 2, Store: m.lineage(), IsSealed: p.isSealed, Appended: msgstore.Position(m.head().position),
+		MayGoAlone: w.isPair, Store: m.lineage(), IsSealed: p.isSealed, Appended: msgstore.Position(m.head().position),
 		Accepted: msgstore.Position(p.accepted), IsLate: p.isLate, Stream: p.stream.toProtocol(), Reported: p.reported.expand(),
 		UnusedLog: uint64(w.lastLog + 1), Stalls: uint64(p.stalls),
 	}
@@ -356,6 +356,9 @@ func (m *model) finishCall() bool {
 	switch a := m.actions.values[p.pending].(type) {
 	case protocol.Compare:
 		if !m.isLinked() {
+			// A takeover from the time as a pair is not in the metadata, so this is like a LeaveLog that fails.
+			isHidden := m.mayGrow && w.isUnannounced && w.record.fenced == 0 && !w.record.mayGoAlone
+			w.mayDiverge = w.mayDiverge || isHidden
 			return m.stepPrimary(protocol.Compared{Holder: a.Holder})
 		}
 		return m.isHolderFree() && m.stepPrimary(protocol.Compared{Holder: a.Holder, IsAnswered: true, Required: m.callHold(0).Required})

@@ -22,7 +22,7 @@ const (
 
 // bounds limits a search.
 type bounds struct {
-	nodes int
+	nodes int // at first
 	// writes is the number of messages, at most maxWrites.
 	writes, takeovers, faults uint8
 	kinds                     faultKind
@@ -65,7 +65,7 @@ func (s messageSet) has(other messageSet) bool { return other&^s == 0 }
 // record is a state.Replica in a few bytes.
 type record struct {
 	store, log, copied, fenced uint8
-	isBehind                   bool
+	isBehind, mayGoAlone       bool
 }
 
 // takeover is a protocol.Takeover in a few bytes.
@@ -105,6 +105,8 @@ type world struct {
 	// late is a proposal that has timed out, and may still be applied.
 	late record
 	cut  cutState
+	// isPair: the cluster has two members, so the primary may go alone. The record follows later.
+	isPair bool
 	// clock is the last position, and lastLog and lastStore are the last ids.
 	clock, lastLog, lastStore uint8
 
@@ -184,6 +186,8 @@ func (t *table[T]) add(v T) uint32 {
 // model implements search.Model. Its methods change the world w.
 type model struct {
 	bounds
+	// mayGrow lets a third node join a pair.
+	mayGrow bool
 	// removed is the protection that the model does without, if any.
 	removed protection
 	// sought is the only fault that is reported, if it is set.
@@ -225,7 +229,7 @@ func newModel(b bounds, removed protection) *model {
 	first := content{store: 1, position: 5, copied: 4, formerCopied: 3}
 	m.w = world{
 		primaryDisk: primaryDisk{store: first, inStep: 1}, holderDisk: holderDisk{replica: first, replicaLog: 1, replicaCopied: 3},
-		record: record{store: 1, log: 1}, clock: 5, lastLog: 1, lastStore: 1,
+		record: record{store: 1, log: 1, mayGoAlone: b.nodes == 2}, isPair: b.nodes == 2, clock: 5, lastLog: 1, lastStore: 1,
 	}
 	m.startHolder()
 	m.startPrimary()
@@ -244,7 +248,7 @@ const oldImageLog = 2
 func networkSteps() []step {
 	cutTo := func(c cutState) func(*model) bool {
 		return func(m *model) bool {
-			if m.w.cut != notCut || c == primaryCut && m.nodes == 2 {
+			if m.w.cut != notCut || c == primaryCut && m.w.isPair {
 				return false
 			}
 			m.w.cut = c
@@ -254,12 +258,18 @@ func networkSteps() []step {
 	return []step{
 		{"cut the link", chance, cuts, cutTo(linkCut)},
 		{"cut the primary off", chance, cuts, cutTo(primaryCut)},
+		{"add the third node", chance, 0, func(m *model) bool {
+			if m.mayGrow && m.isLinked() {
+				m.w.isPair = false
+			}
+			return true
+		}},
 		{"heal", recovery, 0, func(m *model) bool {
 			m.w.cut = notCut
 			return true
 		}},
 		{"apply the late proposal", chance, 0, func(m *model) bool {
-			hasMajority := m.nodes == 3 || m.isLinked()
+			hasMajority := !m.w.isPair || m.isLinked()
 			if m.w.late == (record{}) || !hasMajority {
 				return false
 			}
@@ -275,7 +285,7 @@ func (m *model) isLinked() bool {
 
 // hasMajority is for the primary.
 func (m *model) hasMajority() bool {
-	if m.nodes == 2 {
+	if m.w.isPair {
 		return m.isLinked()
 	}
 	return m.w.cut != primaryCut
@@ -284,12 +294,12 @@ func (m *model) hasMajority() bool {
 func (m *model) expand(r record) state.Replica {
 	return state.Replica{
 		Node: primaryNode, Holder: holderNode, Store: uint64(r.store), Log: uint64(r.log), Copied: uint64(r.copied), Fenced: uint64(r.fenced),
-		Behind: r.isBehind, MayGoAlone: m.nodes == 2,
+		Behind: r.isBehind, MayGoAlone: r.mayGoAlone,
 	}
 }
 
 func compact(r state.Replica) record {
-	return record{uint8(r.Store), uint8(r.Log), uint8(r.Copied), uint8(r.Fenced), r.Behind}
+	return record{uint8(r.Store), uint8(r.Log), uint8(r.Copied), uint8(r.Fenced), r.Behind, r.MayGoAlone}
 }
 
 func (m *model) commitRecord(proposed record) bool {
@@ -373,7 +383,7 @@ func (m *model) IsSettled(w world) bool {
 	}
 	isIdle := m.isLinked() && p.pending == 0 && p.group.position == 0
 	isInStep := !p.isOpen && p.stream == working && w.inStep == p.log && w.replica == w.store
-	return isIdle && isInStep && m.holderState() == protocol.StateCurrent
+	return isIdle && isInStep && w.record.mayGoAlone == w.isPair && m.holderState() == protocol.StateCurrent
 }
 
 func (m *model) report(f fault) {

@@ -30,6 +30,9 @@ type Primary struct {
 	reported, checked Takeover
 
 	round round
+	// inexactLog is the log during which this process has cleared Record.MayGoAlone. The holder may have taken it over just before,
+	// and the metadata would not show that.
+	inexactLog uint64
 }
 
 // Phase says how far a process trusts its store.
@@ -235,7 +238,7 @@ func (s *primaryStep) advance() {
 	case s.v.IsSealed:
 		s.phase = PhaseSealed
 	case s.round.task == taskOpenGate:
-		s.goAlone()
+		s.openAfterBehind()
 	case s.checkStore():
 		s.maintainReplica()
 	}

@@ -128,6 +128,9 @@ func (s *primaryStep) putRecord(record state.Replica, reason Reason) {
 	}
 	record.Behind = reason != ReasonCaughtUp && reason != ReasonSettings
 	record.Store, record.Copied = uint64(s.v.Store.Store), uint64(s.v.Store.Copied)
+	if s.v.Record.MayGoAlone && !s.v.MayGoAlone {
+		s.inexactLog, s.round.hasLeft = s.inStep.log, false
+	}
 	record.MayGoAlone = s.v.MayGoAlone
 	s.proposal = proposedOther
 	s.ask(PutRecord{record, reason})
@@ -152,7 +155,8 @@ func (s *primaryStep) onBehindRecorded(put PutRecord) {
 // leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
 // case the metadata has any takeover, and refuses Behind until this node has seen it.
 func (s *primaryStep) leaveLog() bool {
-	mustTellHolder := s.inStep.log != 0 && (s.v.MayGoAlone || s.v.Record.MayGoAlone)
+	isInexact := s.v.MayGoAlone || s.v.Record.MayGoAlone || s.inStep.log == s.inexactLog
+	mustTellHolder := s.inStep.log != 0 && isInexact
 	hasStalled := s.v.Stalls != s.round.stalls || s.v.IsIsolated
 	switch {
 	case mustTellHolder && !s.round.hasLeft:
@@ -164,6 +168,19 @@ func (s *primaryStep) leaveLog() bool {
 		s.goAlone()
 	}
 	return !s.isWaiting
+}
+
+// openAfterBehind opens the gate once Behind is recorded. If that proposal has also cleared MayGoAlone, the metadata could not
+// refuse it because of a takeover, so the holder is asked again.
+func (s *primaryStep) openAfterBehind() {
+	isInexact := s.inStep.log != 0 && s.inStep.log == s.inexactLog
+	switch hasAnswer := s.round.hasLeft && s.round.stalls == s.v.Stalls; {
+	case isInexact && !hasAnswer:
+		s.round.hasLeft, s.round.stalls = true, s.v.Stalls
+		s.ask(LeaveLog{s.v.Record.Holder, s.inStep.log})
+	case !isInexact || s.checkStore():
+		s.goAlone()
+	}
 }
 
 // goAlone opens the gate although the store has a replica.

@@ -23,7 +23,12 @@ func runSearch(m *model) search.Result {
 
 func checkAllStates(t *testing.T, b bounds) {
 	t.Helper()
-	result := runSearch(newModel(b, ""))
+	checkModel(t, newModel(b, ""))
+}
+
+func checkModel(t *testing.T, m *model) {
+	t.Helper()
+	result := runSearch(m)
 	t.Log(result.States, "states")
 	if result.Fault != "" {
 		t.Errorf("%s after: %s", result.Fault, result.Trace)
@@ -49,4 +54,15 @@ func TestAllStates(t *testing.T) {
 			t.Run(b.String(), func(t *testing.T) { checkAllStates(t, b) })
 		}
 	}
+}
+
+// The primary learns that MayGoAlone has changed before the record and the holder do.
+func TestAllStatesOfAGrowingPair(t *testing.T) {
+	b := bounds{nodes: 2, writes: 1, takeovers: 1, faults: 2, kinds: primaryStalls | timeouts | plannedStops}
+	if *isDeep {
+		b.kinds = allFaults
+	}
+	m := newModel(b, "")
+	m.mayGrow = true
+	checkModel(t, m)
 }
