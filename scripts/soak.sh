@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases replicas topics delayed rates steady)
+fixed=(growth damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -42,6 +42,10 @@ run_step() {
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;
 	viewers) run_tests ./internal/test/clustertest -run ViewerCost -viewer-cost ;;
 	phases) run_tests ./internal/cluster/failover/phase -run AllHistories -faults 3 ;;
+	joins)
+		run_tests ./internal/cluster/membership/stage -run AllHistories -deep &&
+			run_tests ./internal/test/simulation -run JoinsInRandomOrder -join-seeds 200
+		;;
 	replicas) run_tests ./internal/cluster/replica/protocol -run AllStates -deep ;;
 	topics) run_tests ./internal/engine/group/order -run NoFault -deep ;;
 	delayed) run_tests ./internal/test/chaos -run 'DelayedMessagesWait|DelayedLateness' -delayed 1000000 -delayed-timed 20000 ;;

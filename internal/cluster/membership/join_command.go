@@ -54,7 +54,7 @@ func (j *Joiner) JoinCluster(ctx context.Context, req *pb.JoinClusterRequest, pr
 		if result != nil || !isTemporary(err) || j.isOwnLoopback(a.discovery) {
 			return result, err
 		}
-		if !time.Now().Before(end) { // an earlier error says more than "timed out"
+		if ctx.Err() != nil || !time.Now().Before(end) { // an earlier error says more than "timed out"
 			return nil, cmp.Or(obstacle, err)
 		}
 		obstacle = err

@@ -69,6 +69,7 @@ func New(config Config) *Membership {
 func (m *Membership) Start() {
 	m.cfg.Node.Go(m.Links.watchFailures)
 	m.cfg.Node.Go(m.separation.watchNodes)
+	m.cfg.Node.Go(m.admission.watchNewcomers)
 	m.cfg.Node.Go(m.Seeker.locateMembers)
 }
 

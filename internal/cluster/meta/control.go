@@ -170,6 +170,11 @@ func (l *leadership) addMember(ctx context.Context, m *state.Member) (*metapb.Co
 		return nil, err
 	}
 	defer l.adding.Release(1)
+	l.mu.Lock()
+	if pr := l.progress[m.ID]; pr != nil { // the silence since an earlier, failed join must not end this one
+		pr.reportedAt = time.Now()
+	}
+	l.mu.Unlock()
 	if sv, known := l.node.server(m.ID); !known || sv.Address != raft.ServerAddress(m.Address) {
 		if err := l.node.setServer(raft.ServerID(m.ID.String()), raft.ServerAddress(m.Address), known && sv.Suffrage == raft.Voter); err != nil {
 			return nil, fmt.Errorf("adding member %s: %w", m.ID, err)

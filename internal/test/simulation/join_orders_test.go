@@ -120,7 +120,7 @@ func repeatJoins(c *simulation.Cluster, joins []joinCommand) (refusals int) {
 		case apierror.ReasonOf(errs[i]) == pb.ErrorReason_ERROR_REASON_HAS_MEMBERS && !isTogether && areEstablished:
 			refusals++
 		default:
-			c.T.Fatalf("the repeated join of %s to %s: %v; in one cluster: %v", j.from.Name, j.to.Name, errs[i], isTogether)
+			c.T.Fatalf("the repeated join of %s to %s: %v; in one cluster: %v\n%s", j.from.Name, j.to.Name, errs[i], isTogether, c.History.About(300))
 		}
 	}
 	return refusals
@@ -224,6 +224,51 @@ func TestJoinWaitsForItsPartner(t *testing.T) {
 		j.to.Stop()
 		if err := j.run(c.T.Context(), func(pb.JoinPhase) {}); err != nil {
 			c.T.Errorf("a repeated join while the partner is down: %v", err)
+		}
+	})
+}
+
+// The crash leaves the other node with a member that never comes, which must not keep it from joining in the other direction.
+func TestJoinAfterTheCrashOfANewcomer(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Apart: true, Settings: pairSettings}, func(c *simulation.Cluster) {
+		a, b := c.Nodes[0], c.Nodes[1]
+		_ = joinCommand{a, b}.run(c.T.Context(), func(step pb.JoinPhase) {
+			if step == pb.JoinPhase_JOIN_PHASE_CATCH_UP {
+				a.Kill()
+			}
+		})
+		mustStart(c, a)
+		ctx, cancel := context.WithTimeout(c.T.Context(), 5*time.Second)
+		defer cancel()
+		if err := (joinCommand{b, a}).run(ctx, func(pb.JoinPhase) {}); err != nil {
+			c.T.Fatal(err)
+		}
+	})
+}
+
+func TestNodeThatIsGivenUpBeforeItsMergeJoinsAgain(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Apart: true, Settings: pairSettings}, func(c *simulation.Cluster) {
+		live, other := c.Nodes[0], c.Nodes[1]
+		storeObjects(c, live)
+		publish(c, connect(c, "pub", 5, false, live), "jobs", "kept", 2, true)
+		_ = joinCommand{live, other}.run(c.T.Context(), func(step pb.JoinPhase) {
+			if step == pb.JoinPhase_JOIN_PHASE_MERGE {
+				time.Sleep(2 * time.Second) // the node becomes a voter
+				live.Kill()
+			}
+		})
+		c.Await("the forced recovery", func() error { return other.GiveUp(live.FullName()) })
+		mustStart(c, live)
+		if err := (joinCommand{live, other}).run(c.T.Context(), func(pb.JoinPhase) {}); err != nil {
+			c.T.Fatalf("%v\n%s", err, c.History.About(100))
+		}
+		c.AwaitSettled()
+		for i, filter := range []string{"jobs", "$share/g/jobs"} {
+			client := connect(c, strconv.Itoa(i), 5, true, other)
+			subscribe(c, client, filter, 2)
+			expect(c, client, "kept")
 		}
 	})
 }
