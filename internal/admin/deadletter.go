@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -18,7 +19,7 @@ import (
 func (v groupService) readSelection(selector groupspec.Selector) (groupinfo.Selection, error) {
 	s, err := selector.ToSelection()
 	if err == nil && s.HasFilters() {
-		err = v.checkUpgraded("selecting dead letters by reason, topic or time")
+		err = v.s.cfg.Declarations.Require(feature.DeadLetterSelectors)
 	}
 	return s, explainFieldError(err)
 }

@@ -6,12 +6,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
 // mixedCluster has a node of an older version. Its other methods must not be called.
 type mixedCluster struct{ Declarations }
 
-func (mixedCluster) SupportsRetries() bool { return false }
+func (mixedCluster) Require(f feature.Feature) error { return state.New(nil).Require(f) }
 
 func TestAnOlderNodeRulesOutSelectorsAndMoves(t *testing.T) {
 	v, ctx := groupService{s: &Server{cfg: Config{Declarations: mixedCluster{}}}}, t.Context()

@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -51,7 +52,7 @@ func (v delayedService) readSelection(filter, id *string, mountpoint string) (s 
 			return s, invalidArgument("id", fmt.Sprintf(`%.80q is not the id of a delayed message; "mqadmin delayed show" lists them`, s.ID))
 		}
 	}
-	return s, groupService{s: v.s}.checkUpgraded("delayed messages")
+	return s, v.s.cfg.Declarations.Require(feature.Delays)
 }
 
 // askForDelayed sends a request with local_only to all nodes. They may have to read all their messages, so the deadline is the caller's.

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -27,8 +28,8 @@ type Declarations interface {
 	// Put returns state.ErrGroupChanged if former, which is nil for a new group, is not the present declaration.
 	Put(ctx context.Context, former, d *groupinfo.Declaration, dryRun bool) error
 	Delete(ctx context.Context, k groupinfo.Key, dryRun bool) error
-	// SupportsRetries reports whether all nodes can move jobs and select dead letters.
-	SupportsRetries() bool
+	// Require fails unless all nodes support a feature.
+	Require(f feature.Feature) error
 }
 
 // findDeclaration returns the one declared group that a request selects.

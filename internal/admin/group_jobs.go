@@ -12,7 +12,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
@@ -107,15 +106,6 @@ func (v groupService) describeOwnFailure(err error) []*pb.NodeFailure {
 		text = "the time limit of the command was reached"
 	}
 	return []*pb.NodeFailure{{Node: v.s.cfg.Name, Message: text}}
-}
-
-// checkUpgraded fails while a node of the cluster has no support for retries, and so lacks a feature that came with them.
-func (v groupService) checkUpgraded(feature string) error {
-	if v.s.cfg.Declarations.SupportsRetries() {
-		return nil
-	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"a node of the cluster runs an older version that does not support "+feature+"; upgrade all nodes first")
 }
 
 // readOwnFigures returns nil if this node does not have the group.

@@ -17,6 +17,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
@@ -91,8 +92,9 @@ func (w workService) findGroup(ctx context.Context, req *pb.TakeJobsRequest) (*g
 		return nil, err
 	case d.IsSink():
 		return nil, invalidArgument("name", fmt.Sprintf("the group %.200q belongs to a sink, which must get all of its jobs; declare another group for the topic", d.Name))
-	case !w.s.cfg.Declarations.SupportsRetries():
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, "a node runs a version without built-in workers; upgrade all nodes first")
+	}
+	if err := w.s.cfg.Declarations.Require(feature.BuiltInWorkers); err != nil {
+		return nil, err
 	}
 	return d, nil
 }

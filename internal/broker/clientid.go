@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -40,7 +41,7 @@ func (k *clientIDCheck) CheckClientID(c *hook.Client) hook.Result {
 // checkMembersMatchIDs returns an error if the version of a member lacks client_id_pattern.
 func (b *Broker) checkMembersMatchIDs() error {
 	for _, m := range b.meta.Members() {
-		if m.Level < state.LevelFineLimits {
+		if m.Level < state.LevelOfFeature(feature.FineLimits) {
 			return fmt.Errorf("%s runs version %s, which lets users choose any client id; upgrade all nodes first", m.Name, m.Version)
 		}
 	}

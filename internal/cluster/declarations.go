@@ -76,5 +76,5 @@ func (g *Declarations) Delete(ctx context.Context, k groupinfo.Key, dryRun bool)
 	return g.Meta.DropGroup(ctx, k)
 }
 
-// SupportsRetries reports whether all members know the settings for retries and the selectors of dead letters, and can move jobs.
-func (g *Declarations) SupportsRetries() bool { return g.Meta.SupportsRetries() }
+// Require fails unless all members support a feature.
+func (g *Declarations) Require(f feature.Feature) error { return g.Meta.Require(f) }

@@ -1,11 +1,11 @@
 package backup
 
 import (
+	"fmt"
 	"slices"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
-	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -38,18 +38,17 @@ func hasSinks(v *state.View) bool {
 
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
-	if file.GetFormat() >= backupfile.FormatWithSinks && target.Level() < state.LevelSinks {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-			"the backup has sinks, which a node of this cluster does not support; upgrade all nodes first")
+	var err error
+	switch format := file.GetFormat(); {
+	case format >= backupfile.FormatWithSinks:
+		err = target.Require(feature.Sinks)
+	case format >= backupfile.FormatWithFineLimits:
+		err = target.Require(feature.FineLimits)
+	case format >= backupfile.FormatWithRetries:
+		err = target.Require(feature.Retries)
 	}
-	if file.GetFormat() >= backupfile.FormatWithFineLimits && target.Level() < state.LevelFineLimits {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-			"the backup has client_id_pattern, or rules with deny-read or deny-write, which a node of this cluster would ignore; upgrade all nodes first")
-	}
-	if file.GetFormat() >= backupfile.FormatWithRetries && target.Level() < state.LevelRetries {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-			"the backup has delayed messages, or groups with retry_delay, max_retry_delay, on_reject=retry or unconfirmed=dead, "+
-				"which a node of this cluster would ignore; upgrade all nodes first")
+	if err != nil {
+		return fmt.Errorf("the backup has a newer format: %w", err)
 	}
 	return nil
 }

@@ -35,10 +35,3 @@ func (s *Store) Accounts() (t *account.Table, isCurrent bool) {
 
 // IsIsolated reports whether this node has found no leader within Config.NetsplitGrace.
 func (s *Store) IsIsolated() bool { return s.isNetsplit() }
-
-// SupportsRetries reports whether all nodes can read the records and notes of state.LevelRetries.
-func (s *Store) SupportsRetries() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.activeState().Level() >= state.LevelRetries
-}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
@@ -16,7 +17,7 @@ import (
 // claimTopic records a job that has entered the outbox for a member, unless the member's node could not report on it.
 func (p *partition) claimTopic(w *dispatch.Worker, job *msgstore.Stored) {
 	e := &job.Entry
-	if p.isByTopic(&e.Job) && (w.Node == p.m.cfg.Self || p.m.areAllUpgraded()) {
+	if p.isByTopic(&e.Job) && (w.Node == p.m.cfg.Self || p.m.supports(feature.Retries)) {
 		d := order.Dispatch{ID: e.Job.DispatchID, From: p.m.cfg.Self, To: w.Node, Member: w.Hash(), Worker: w, Ticket: e.Ticket.ID}
 		p.topics.RecordDispatch(dispatch.HashTopic(job.Message.Topic), identify(job.Message, &e.Job), d)
 	}
@@ -81,7 +82,7 @@ func (p *partition) sendTopicNotes(tx *txn.Tx) {
 	for note := range p.topics.TakeNotes {
 		if note.Peer == p.m.cfg.Self {
 			p.topics.Receive(note)
-		} else if p.m.areAllUpgraded() {
+		} else if p.m.supports(feature.Retries) {
 			n := p.m.notesFor(tx, note.Peer)
 			n.hints = appendTopicNote(n.hints, p.key, note)
 		}

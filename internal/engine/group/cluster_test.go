@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
@@ -269,7 +270,7 @@ func (s surroundings) own() conditions {
 func (s surroundings) GroupSettings() Settings        { return s.own().Settings }
 func (s surroundings) QueueOptions() queue.Options    { return s.own().queues }
 func (s surroundings) IsOnlineOnly(topic string) bool { return topic == s.own().onlineOnlyTopic }
-func (s surroundings) SupportsRetries() bool          { return !s.own().hasOldPeers }
+func (s surroundings) Supports(feature.Feature) bool  { return !s.own().hasOldPeers }
 func (s surroundings) KnowsAllMembers() bool          { return !s.own().mayLackMembers }
 func (s surroundings) HasCurrentView() bool           { return !s.own().hasStaleView }
 func (surroundings) ClusterID() message.ClusterID     { return 1 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
@@ -48,8 +49,8 @@ type LiveSettings interface {
 
 // Versions knows the releases that the nodes run. Implemented by meta.Store.
 type Versions interface {
-	// SupportsRetries reports whether every node can read the notes and fields that release 0.4.0 lacks.
-	SupportsRetries() bool
+	// Supports reports whether every node can read the notes and fields of a feature.
+	Supports(feature.Feature) bool
 }
 
 // Tracer lets tests record the path of each job. It is called inside a transaction.
@@ -82,13 +83,13 @@ func (m *Manager) SetFailover(f Failover) { m.failover = f }
 // SetStandIns has to precede Run, unless the node holds no replicas.
 func (m *Manager) SetStandIns(s StandIns) { m.standIns = s }
 
-func (m *Manager) areAllUpgraded() bool { return m.cfg.Versions.SupportsRetries() }
+func (m *Manager) supports(f feature.Feature) bool { return m.cfg.Versions.Supports(f) }
 
 // standalone answers for the dependencies that a Manager has not been given.
 type standalone struct{ queue.Standalone }
 
 func (standalone) GroupSettings() Settings          { return Settings{} }
-func (standalone) SupportsRetries() bool            { return true }
+func (standalone) Supports(feature.Feature) bool    { return true }
 func (standalone) ListNodes() []message.NodeID      { return nil }
 func (standalone) Settle(message.NodeID, ticket.ID) {}
 func (standalone) IsLastNode() bool                 { return false }

@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
@@ -88,7 +89,7 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 func (p *partition) countUnconfirmed(tx *txn.Tx) {
 	p.m.unconfirmed.Inc()
 	p.unloggedUnconfirmed++
-	if p.m.areAllUpgraded() {
+	if p.m.supports(feature.Retries) {
 		p.count(tx).Unconfirmed++
 	}
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
@@ -70,7 +71,7 @@ func (m *Manager) sendCredit(tx *txn.Tx, to message.NodeID, a *account, credit d
 	}
 	n := m.notesFor(tx, to)
 	kind := uint64(noteCredit)
-	if credit.Slow > 0 && m.areAllUpgraded() {
+	if credit.Slow > 0 && m.supports(feature.Retries) {
 		kind = noteSlowCredit
 	}
 	n.hints = appendMember(n.hints, kind, a.key, a.id.ClientID)

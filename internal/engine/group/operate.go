@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -90,7 +91,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 	switch {
 	case from == to || from.Mountpoint != to.Mountpoint:
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
-	case !m.areAllUpgraded():
+	case !m.supports(feature.Retries):
 		return n, groupinfo.ErrOldNode
 	}
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -117,7 +118,7 @@ func TestJobThatIsTooLargeGoesToAnotherMember(t *testing.T) {
 
 type oldNodes struct{}
 
-func (oldNodes) SupportsRetries() bool { return false }
+func (oldNodes) Supports(feature.Feature) bool { return false }
 
 // A node with release 0.4.0 reads the replica of this one.
 func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -77,7 +78,7 @@ func (m *Manager) readDelay(name string) (topic string, due ticket.Time, err err
 		return name, 0, fmt.Errorf("%w: it would wait for longer than max_publish_delay, which is %.0f seconds", ErrDelayInvalid, limit.Seconds())
 	case wait < -firstUnixTime*time.Second:
 		return name, 0, fmt.Errorf("%w: a number from %d on is a Unix time in seconds, and %d is too far in the past", ErrDelayInvalid, firstUnixTime, d.seconds)
-	case m.cfg.SupportsDelays != nil && !m.cfg.SupportsDelays():
+	case m.cfg.Supports != nil && !m.cfg.Supports(feature.Delays):
 		return name, 0, ErrDelayOldNode
 	}
 	return d.topic, m.clampDue(at), nil

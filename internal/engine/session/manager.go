@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -99,8 +100,8 @@ type Config struct {
 	Budget *budget.Budget
 	// NeedsWorkers reports whether jobs of shared groups wait on this node. It must not block, and may be nil.
 	NeedsWorkers func() bool
-	// SupportsDelays reports whether all nodes can store delayed messages. It is nil if they can.
-	SupportsDelays func() bool
+	// Supports reports whether all nodes support a feature. It is nil if they support all.
+	Supports func(feature.Feature) bool
 	// AcceptDelay is the time for which the operating system withholds a TCP connection without
 	// data from the listener; 0 if it does not.
 	AcceptDelay time.Duration
