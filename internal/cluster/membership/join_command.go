@@ -105,8 +105,8 @@ func (j *Joiner) invite(ctx context.Context, client clusterpb.ClusterServiceClie
 	a.progress(pb.JoinPhase_JOIN_PHASE_CHECK, name+" is alone, so it is the node that joins")
 	resp, err := client.Invite(ctx, &clusterpb.InviteRequest{ValidateOnly: a.isDryRun})
 	if isUnknownCall(err) {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_HAS_MEMBERS, fmt.Sprintf(
-			"node %s is already in a cluster with other members, and %s runs an older version; upgrade that node, or run the join on it",
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf(
+			"node %s is already in a cluster with other members, and %s runs an older version; upgrade that node first",
 			j.node.Name, name))
 	}
 	if err != nil {

@@ -59,7 +59,12 @@ func (v *View) OfferTo(cluster *View) *metapb.Provision {
 // other accepts only the groups that it lacks, so that their jobs survive and the node brings in no access.
 func (v *View) PlanImport(offer *View) *metapb.Provision {
 	isEmpty := v.CountObjects() == 0
-	p := offer.selectObjects(v, func(k Kind, _ Object, own proto.Message) bool { return own == nil && (isEmpty || k.HoldsJobs) })
+	p := offer.selectObjects(v, func(k Kind, o Object, own proto.Message) bool {
+		if own != nil {
+			return revivesGroup(o.Value, own)
+		}
+		return isEmpty || k.HoldsJobs
+	})
 	own := v.Declarations()
 	for _, g := range p.GetPutGroups() {
 		hasSameName := func(d *groupinfo.Declaration) bool {
@@ -70,6 +75,12 @@ func (v *View) PlanImport(offer *View) *metapb.Provision {
 		}
 	}
 	return p
+}
+
+// revivesGroup reports whether a node still uses a group that the cluster has pruned, and which would take no further jobs.
+func revivesGroup(offered, own proto.Message) bool {
+	pruned, _ := own.(*metapb.Group)
+	return pruned.GetRetired() && pruned.GetNewFilter() == "" && !offered.(*metapb.Group).GetRetired()
 }
 
 // FindMissingIn returns a view with the objects of v that other lacks, or has with other values.

@@ -67,6 +67,7 @@ func TestPlanImport(t *testing.T) {
 		"only a logout":    {&metapb.Provision{PutKeys: []*metapb.Key{{Scope: "logout"}}}, all},
 		"another group":    {groups(&metapb.Group{Name: "h", Filter: "t"}), groups(all.GetPutGroups()...)},
 		"the same group":   {groups(&metapb.Group{Name: "g", Filter: "t"}), groups()},
+		"a pruned group":   {groups(&metapb.Group{Name: "g", Filter: "t", Retired: true}), groups(all.GetPutGroups()...)},
 		"a sink of that name": {
 			groups(&metapb.Group{Name: "g", Filter: "u", Sink: &metapb.Sink{Type: "http"}}), groups(&metapb.Group{Name: "g", Filter: "t"}),
 		},
