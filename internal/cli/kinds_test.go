@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -55,7 +56,8 @@ func TestEveryKindSurvives(t *testing.T) {
 			run(t, source, strings.Fields(expand.Replace(line))...)
 		}
 	}
-	export := func(n *realNode) string { return run(t, n, "export", "--jq", ".manifest") }
+	notes := regexp.MustCompile(`(?m)^warning: .*\n`) // run returns stderr too
+	export := func(n *realNode) string { return notes.ReplaceAllString(run(t, n, "export"), "") }
 	want := export(source)
 	expectAll := func(after string, n *realNode) {
 		t.Helper()
@@ -85,7 +87,7 @@ func TestEveryKindSurvives(t *testing.T) {
 	if !strings.Contains(preview, "would be replaced by the cluster's values: setting max_client_id_size, user ann") || export(used) != before {
 		t.Errorf("the dry run has changed the cluster, or does not name what it would replace: %s", preview)
 	}
-	saved := strings.TrimSpace(join(restored, used, "--jq", ".result.saved_file // empty"))
+	saved := strings.Trim(regexp.MustCompile(`\S+\.yaml`).FindString(join(restored, used)), "'")
 	if got := export(used); strings.Contains(got, "sha256") || strings.Contains(got, "password_hash") || !strings.Contains(got, "archive") {
 		t.Errorf("a cluster in use must take the sink, and no key or user:\n%s", got)
 	}
