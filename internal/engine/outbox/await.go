@@ -12,8 +12,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// awaitPoll is the time between two looks at the outboxes that somebody waits for.
-const awaitPoll = 2 * time.Millisecond
+// The time between two looks at the outboxes that somebody waits for. It grows with the wait, because a failing disk can make that long.
+const (
+	awaitPoll    = 2 * time.Millisecond
+	maxAwaitPoll = 100 * time.Millisecond
+)
 
 // Flush waits until the owner of a session has the entries that are in its outbox now, or is unreachable.
 func (m *Manager) Flush(ctx context.Context, id message.SessionID) error {
@@ -49,17 +52,17 @@ func (m *Manager) await(ctx context.Context, lastPause time.Duration, boxes iter
 		b.resumption.Stop()
 		b.schedule(tx)
 	})
-	if len(goals) == 0 || cadence.Await(ctx, awaitPoll, func() bool {
-		m.cfg.Txns.Do(func(*txn.Tx) {
-			maps.DeleteFunc(goals, func(b *box, seq uint64) bool {
-				return b.list.Len() == 0 || b.answered >= seq || !b.locate() || b.isStuck()
-			})
-		})
-		return len(goals) == 0
-	}) {
-		return nil
+	isOver := func(b *box, seq uint64) bool {
+		return b.list.Len() == 0 || b.answered >= seq || !b.locate() || b.isStuck()
 	}
-	return ctx.Err()
+	for began := time.Now(); len(goals) > 0; {
+		m.cfg.Txns.Do(func(*txn.Tx) { maps.DeleteFunc(goals, isOver) })
+		pause := min(max(time.Since(began)/10, awaitPoll), maxAwaitPoll)
+		if len(goals) > 0 && !cadence.Pause(ctx, pause) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // HasBacklog reports whether entries for the sessions of a node were acknowledged to their publishers without its answer.
