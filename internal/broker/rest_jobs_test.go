@@ -63,6 +63,7 @@ func TestJobsOverREST(t *testing.T) {
 		{"viewer", "GET /whoami", "", `(the-viewer)","caller_role":"viewer"`},
 		{"viewer", "GET /cluster/wait?members=2&max_wait=0.01s", "", `"healthy":false,"problem":"the cluster has only 1 of 2 nodes"`},
 		{"viewer", "GET /node/safe-to-stop", "", `"safe_to_stop":false,"problem":"only 0 of 1 voters`},
+		{"operator", "POST /node/reserve-stop", "{}", `"safe_to_stop":false,"problem":"only 0 of 1 voters`},
 		{"viewer", "GET /metrics/sum?names=api_key_full", "", `"nodes":["` + b.name + `"],"failures":[]`},
 		{"operator", "POST /cluster/check", "", `"paths_tested":1`},
 		{"operator", "POST /cluster/rebalance", `{"dry_run":true}`, `"balanced":true`},
