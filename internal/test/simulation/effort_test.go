@@ -26,12 +26,18 @@ var tariffs = []tariff{
 	{"stored bytes", func(e simulation.Effort) int64 { return e.StoredBytes }, 1000, 5, 5000, 200},
 }
 
-// effortSeconds is the time over which work is compared. A quiet minute thus does not pay for a later storm.
-const effortSeconds = 30
+const (
+	// effortSeconds is the time over which work is compared. A quiet minute thus does not pay for a later storm.
+	effortSeconds = 30
+	// causeSeconds is the time for which a request can explain work, because a fault may hold its message back.
+	causeSeconds = 90
+)
 
-// checkEffort returns an error if the brokers have done more than a multiple of the tariffs within effortSeconds.
-func checkEffort(from, to simulation.Effort, multiple int) error {
-	requests, bytes, starts := to.Requests-from.Requests, to.ClientBytes-from.ClientBytes, to.Starts-from.Starts
+// checkEffort returns an error if the brokers have done more than a multiple of the tariffs. There is a sample for each second.
+func checkEffort(samples []simulation.Effort, multiple int) error {
+	ago := func(seconds int) simulation.Effort { return samples[max(len(samples)-1-seconds, 0)] }
+	cause, from, to := ago(causeSeconds), ago(effortSeconds), ago(0)
+	requests, bytes, starts := to.Requests-cause.Requests, to.ClientBytes-cause.ClientBytes, to.Starts-from.Starts
 	for _, t := range tariffs {
 		limit := int64(multiple) * (t.perRequest*requests + t.perByte*bytes + t.perStart*starts + t.perSecond*effortSeconds)
 		if done := t.read(to) - t.read(from); done > limit {
@@ -50,8 +56,8 @@ func (w *workload) watchEffort(ctx context.Context) {
 		multiple *= 10
 	}
 	for cadence.Pause(ctx, time.Second) {
-		now := w.c.Effort()
-		if err := checkEffort(samples[max(len(samples)-effortSeconds, 0)], now, multiple); err != nil {
+		samples = append(samples, w.c.Effort())
+		if err := checkEffort(samples, multiple); err != nil {
 			w.fail(record.KindCost, "at %.0f: %v", w.c.History.Now().Seconds(), err)
 			for _, n := range w.nodes() {
 				if w.tryReserve(n) {
@@ -61,6 +67,5 @@ func (w *workload) watchEffort(ctx context.Context) {
 			}
 			return
 		}
-		samples = append(samples, now)
 	}
 }
