@@ -230,6 +230,9 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	if !reg.Present && o.Durable && mayLackTombstone {
 		o.Done = r.cfg.Groups.FormerTickets(o.ID) // without a tombstone, dispatchers take the session for its predecessor
 	}
+	hasTombstone := reg.CleanStartStamp != 0 && reg.CleanStartStamp < reg.Stamp.Time
+	isKnownClient := reg.Previous != 0 || hasTombstone || len(o.Done) > 0
+	o.HasPredecessor = !reg.Present && o.Durable && isKnownClient
 	q, err := r.cfg.Queues.Open(o)
 	if o.MayHaveSources != r.cfg.Failover.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)

@@ -27,7 +27,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
 	q.absence.hasDefaultExpiry, q.eviction = false, nil
-	if r.SourcesUntil != 0 {
+	if r.SourcesUntil != 0 || r.HasPredecessor {
 		q.inflight.idOffset = firstIDOffset(r.Epoch)
 	}
 }

@@ -166,6 +166,9 @@ type OpenRequest struct {
 	MayHaveSources bool
 	// Done has tickets that a new queue treats as finished.
 	Done ticket.Set
+	// HasPredecessor: the session is new, and replaces another one. A client that misses this CONNACK is told next time that its session
+	// is present [MQTT-3.2.2-3], and keeps the packet identifiers of the old one. The new session therefore begins with others.
+	HasPredecessor bool
 	// Stamp orders the registrations of the session on all nodes.
 	Stamp   uint64
 	Options Options

@@ -81,3 +81,21 @@ func TestClientThatReturnsAtItsExpiryGetsAllOrNothing(t *testing.T) {
 		}
 	})
 }
+
+// The worker misses the CONNACK that reports the end of its session, and so keeps the identifier of its last job.
+func TestWorkerThatMissesItsExpiryGetsTheNextJob(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{})
+		worker := q.newWorker("w", true, -1)
+		worker.Expiry = 5
+		q.join(worker, a)
+		q.produce(b, 2, "first")
+		expect(q.Cluster, worker, "first")
+		worker.Drop()
+		time.Sleep(time.Minute)
+		connect(q.Cluster, worker.ID, 5, true, a).Drop()
+		q.join(worker, a)
+		q.produce(b, 2, "second")
+		expect(q.Cluster, worker, "first", "second")
+	})
+}
