@@ -48,7 +48,8 @@ func (k *checker) checkWill(d *record.Device) {
 		}
 	}
 	isRetained := k.Retained[d.Topic] == d.Will
-	switch isPublished := isRetained || len(k.arrivals[d.Will]) > 0; {
+	hasMetLimit := slices.ContainsFunc(k.listWatchers(), func(s *record.Subscriber) bool { return k.hasDrop(d.Will, s.ID, "queue_full") })
+	switch isPublished := isRetained || len(k.arrivals[d.Will]) > 0 || hasMetLimit; {
 	case isPublished && d.Refused:
 		report(record.KindWillUnwanted, "was refused, but its will was published")
 	case !d.Accepted: // without a CONNACK the device does not know whether it was accepted
