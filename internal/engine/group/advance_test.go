@@ -196,7 +196,7 @@ func TestOldNodesGetOnlyNotesThatTheyKnow(t *testing.T) {
 func TestMalformedNotesAreRefused(t *testing.T) {
 	withPair(t, func(c *testCluster, a, b *node) {
 		for _, notes := range [][]byte{{99}, {noteSettled}, appendMember(nil, noteTopicReport, workKey, ""), appendMember(nil, noteCredit, workKey, "w")} {
-			expectEqual(c.t, fmt.Sprint("the error for ", notes), a.ReceiveNotes(b.id, notes, wake.Waker{}), fields.ErrMalformed)
+			expectEqual(c.t, fmt.Sprintf("the error for %x", notes), a.ReceiveNotes(b.id, notes, wake.Waker{}), fields.ErrMalformed)
 		}
 	})
 }

@@ -92,12 +92,12 @@ func (m *team) checkReasons(letters []*pb.GroupJob) {
 	done, refused := m.listRecordsByJob(eventDone), m.listRecordsByJob(eventRefused)
 	reasons, doneAndDead := map[string]int{}, 0
 	for _, letter := range letters {
-		job, reason := string(letter.GetPayload()), letter.GetReason()
+		job, reason := letter.GetPayload(), letter.GetReason()
 		reasons[reason]++
-		doneAndDead += len(done[job])
-		hasFailed := reason == "delivery_limit" && len(refused[job]) >= steadyDeliveryLimit-1 // a stop also uses an attempt
+		doneAndDead += len(done[string(job)])
+		hasFailed := reason == "delivery_limit" && len(refused[string(job)]) >= steadyDeliveryLimit-1 // a stop also uses an attempt
 		if !hasFailed && reason != "unconfirmed" {
-			m.t.Errorf("unexpected dead letter after %d refusals: %v", len(refused[job]), letter)
+			m.t.Errorf("unexpected dead letter after %d refusals: %v", len(refused[string(job)]), letter)
 		}
 	}
 	const maxPerStop = 10 // on average; a worker that keeps up holds far less than its window

@@ -241,6 +241,15 @@ func (s *State) applyOp(c *metapb.Command) (Result, error) {
 		s.reserveStop(c)
 	case *metapb.Command_SetRestore:
 		return s.setRestore(op.SetRestore), nil
+	default:
+		return s.applyReplicaOp(c)
+	}
+	return Result{}, nil
+}
+
+// applyReplicaOp is applyOp for the records of second copies.
+func (s *State) applyReplicaOp(c *metapb.Command) (Result, error) {
+	switch op := c.GetOp().(type) {
 	case *metapb.Command_PutReplica:
 		return s.putReplica(c, op.PutReplica.GetReplica()), nil
 	case *metapb.Command_FenceReplica:
