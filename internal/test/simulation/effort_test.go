@@ -52,7 +52,8 @@ func checkEffort(samples []simulation.Effort, multiple int) error {
 func (w *workload) watchEffort(ctx context.Context) {
 	samples := []simulation.Effort{{}}
 	multiple := len(w.c.Nodes)
-	if w.plan.isHasty() { // its nodes keep failing over, without any fault
+	// These settings ask for the work: a failover after each late packet, or a whole new copy after each interruption.
+	if w.plan.isHasty() || w.plan.isSet("message_store.max_copy_log", "0", "4KB") {
 		multiple *= 10
 	}
 	for cadence.Pause(ctx, time.Second) {
