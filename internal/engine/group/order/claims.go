@@ -43,7 +43,7 @@ type Dispatch struct {
 	From, To message.NodeID
 	// Member is the hash of the client id.
 	Member uint64
-	// Only the dispatcher knows Worker and Ticket. Ticket identifies the job's entry in an outbox.
+	// Only the dispatcher knows Worker and Ticket. Ticket identifies the job's entry in an outbox. A Handover has neither.
 	Worker *dispatch.Worker
 	Ticket ticket.ID
 }
@@ -106,6 +106,14 @@ func (c *claim) findClaimant(node message.NodeID) int {
 	return slices.IndexFunc(c.claimants, func(d Dispatch) bool { return d.From == node })
 }
 
+func (c *claim) setClaimant(d Dispatch) {
+	if at := c.findClaimant(d.From); at >= 0 {
+		c.claimants[at] = d
+	} else {
+		c.claimants = append(c.claimants, d)
+	}
+}
+
 // RecordArrival records that this node has taken a job for one of its members. If the job has gone to the partition instead,
 // RecordDeparture has to follow.
 func (x *Index[S]) RecordArrival(topic uint64, job Job, d Dispatch) {
@@ -113,11 +121,7 @@ func (x *Index[S]) RecordArrival(topic uint64, job Job, d Dispatch) {
 		x.divert(topic, d)
 	}
 	c := x.openClaim(topic, job)
-	if at := c.findClaimant(d.From); at >= 0 {
-		c.claimants[at] = d
-	} else {
-		c.claimants = append(c.claimants, d)
-	}
+	c.setClaimant(d)
 	c.latest = d
 	x.enter(topic, c, inFlight)
 }
@@ -135,12 +139,18 @@ func (x *Index[S]) divert(topic uint64, d Dispatch) {
 
 // RecordDeparture records that a job has left the queue of a member on this node, whether it is finished or not.
 func (x *Index[S]) RecordDeparture(topic uint64, dispatchID ticket.ID) {
+	if c := x.findInFlight(topic, dispatchID); c != nil {
+		x.enter(topic, c, released)
+	}
+}
+
+func (x *Index[S]) findInFlight(topic uint64, dispatchID ticket.ID) *claim {
 	for _, c := range x.listClaims(topic) {
 		if c.state == inFlight && c.latest.ID == dispatchID {
-			x.enter(topic, c, released)
-			return
+			return c
 		}
 	}
+	return nil
 }
 
 func (x *Index[S]) endFinishedClaims(f *flow[S]) {

@@ -33,16 +33,29 @@ const (
 	endless   = "a job is dispatched without end"
 )
 
-// list has the numbers of some jobs, one in each byte.
+// entry is one dispatch of a job. The low bits have the number of the job, and the others that of the attempt, which starts at 1.
+type entry byte
+
+const jobBits = 2
+
+func (e entry) job() int { return int(e % (1 << jobBits)) }
+func (e entry) id() ticket.ID {
+	return ticket.ID{Run: ticket.Run(e.job()), Time: ticket.Time(e >> jobBits)}
+}
+
+// list has one entry in each byte.
 type list string
 
-func (l list) with(job int) list { return l + list(rune(job)) }
+func (l list) with(e entry) list { return l + list([]byte{byte(e)}) }
+func (l list) at(i int) entry    { return entry(l[i]) }
 
-// savedClaim is a claim. A dispatch is saved as the number of the job's attempt, which starts at 1.
+// savedDispatch is a Dispatch without its sender. It is zero for none.
+type savedDispatch struct{ run, attempt, member, to uint8 }
+
 type savedClaim struct {
-	state           state
-	attempt, member uint8
-	claimants       [maxNodes]uint8
+	state     state
+	latest    savedDispatch
+	claimants [maxNodes]savedDispatch
 }
 
 type savedNode struct {
@@ -50,7 +63,8 @@ type savedNode struct {
 	waiting  [maxJobs]testSegment
 	claims   [maxJobs]savedClaim
 	queue    list
-	outboxes [maxNodes]list
+	session  version
+	outboxes [maxMembers]list
 }
 
 // budget has the remaining events of each kind: moves of the topic, members that return all their jobs, members that return only
@@ -62,6 +76,8 @@ type world struct {
 	nodes    [maxNodes]savedNode
 	owner    uint8
 	accepted uint8
+	stay     uint8 // the place in model.route
+	tickets  list  // all entries that the moving member has been given
 	attempts [maxJobs]uint8
 	isDone   [maxJobs]bool
 	notes    string // by link, and then by age; see noteSize
@@ -78,15 +94,28 @@ type model struct {
 	hasRetries bool
 	without    string // the rule that is switched off
 
-	pools [maxNodes]*dispatch.Pool // for each owner
+	// route has the nodes of the moving member, if there is one.
+	route []int
+	// servesEarly: its client need not wait for the handover, as after remote_enqueue_timeout. It may then get a job twice.
+	servesEarly bool
+	// mayLoseOrder: only progress is checked, and an offer may follow the session, as it does when it is in doubt.
+	mayLoseOrder bool
+
+	pools [maxMembers]*dispatch.Pool // for each owner
 	visit func(search.Step, world)
 }
 
 func (m model) run() search.Result {
-	for i := range m.pools {
+	for i := range maxNodes {
 		m.pools[i] = newPool(dispatch.Member{ClientID: strconv.Itoa(i), Node: message.NodeID(i)})
 	}
 	w := world{budget: m.budget, owner: 1}
+	for i, node := range m.route {
+		m.pools[firstStay+i] = newPool(dispatch.Member{ClientID: "moving", Node: message.NodeID(node)})
+	}
+	if m.route != nil {
+		w.owner, w.nodes[m.route[0]].session.phase = firstStay, serving
+	}
 	for i := range w.nodes {
 		w.nodes[i].owner = w.owner
 	}
@@ -104,9 +133,21 @@ func (m *model) findMember(hash uint64) (member uint8) {
 	return member
 }
 
-func (m *model) describeDispatch(job int, attempt uint8, from, to int) Dispatch {
-	w := m.findWorker(to)
-	return Dispatch{ID: ticket.ID{Run: ticket.Run(job), Time: ticket.Time(attempt)}, From: message.NodeID(from), To: w.Node, Member: w.Hash(), Worker: w}
+func (m *model) describeDispatch(e entry, from, member, to int) Dispatch {
+	return m.loadDispatch(savedDispatch{uint8(e.job()), uint8(e >> jobBits), uint8(member), uint8(to)}, from)
+}
+
+func (m *model) loadDispatch(d savedDispatch, from int) Dispatch {
+	w, id := m.findWorker(int(d.member)), ticket.ID{Run: ticket.Run(d.run), Time: ticket.Time(d.attempt)}
+	return Dispatch{ID: id, From: message.NodeID(from), To: message.NodeID(d.to), Member: w.Hash(), Worker: w}
+}
+
+func (m *model) saveDispatch(d Dispatch) savedDispatch {
+	member := m.findMember(d.Member)
+	for d.Worker != nil && d.Worker != m.findWorker(int(member)) {
+		member++
+	}
+	return savedDispatch{uint8(d.ID.Run), uint8(d.ID.Time), member, uint8(d.To)}
 }
 
 // transaction is one step of a node.
@@ -131,17 +172,17 @@ func (m *model) transact(w world, self int, fn func(*transaction)) world {
 func (tx *transaction) load() {
 	for job, id := range tx.m.jobs {
 		if s := tx.waiting[job]; s != noSegment {
-			tx.add(job, s)
+			tx.index.Add(testTopic, tx.locate(job))
 		}
 		saved := tx.claims[job]
-		if saved.attempt == 0 {
+		if saved.latest.attempt == 0 {
 			continue
 		}
 		c := tx.index.openClaim(testTopic, id)
-		c.state, c.latest = saved.state, tx.m.describeDispatch(job, saved.attempt, tx.self, int(saved.member))
-		for from, attempt := range saved.claimants {
-			if attempt > 0 {
-				c.claimants = append(c.claimants, tx.m.describeDispatch(job, attempt, from, tx.self))
+		c.state, c.latest = saved.state, tx.m.loadDispatch(saved.latest, tx.self)
+		for from, d := range saved.claimants {
+			if d.attempt > 0 {
+				c.claimants = append(c.claimants, tx.m.loadDispatch(d, from))
 			}
 		}
 	}
@@ -151,11 +192,11 @@ func (tx *transaction) load() {
 func (tx *transaction) save() {
 	tx.claims = [maxJobs]savedClaim{}
 	for _, c := range tx.index.listClaims(testTopic) {
-		saved := savedClaim{state: c.state, attempt: uint8(c.latest.ID.Time), member: tx.m.findMember(c.latest.Member)}
+		saved := savedClaim{state: c.state, latest: tx.m.saveDispatch(c.latest)}
 		for _, d := range c.claimants {
-			saved.claimants[d.From] = uint8(d.ID.Time)
+			saved.claimants[d.From] = tx.m.saveDispatch(d)
 		}
-		tx.claims[c.latest.ID.Run] = saved
+		tx.claims[slices.Index(tx.m.jobs, c.job)] = saved
 	}
 }
 
@@ -168,6 +209,9 @@ func (tx *transaction) locate(job int) Ref[testSegment] {
 }
 
 func (tx *transaction) add(job int, s testSegment) {
+	if tx.waiting[job] != noSegment { // two versions of a queue have returned it
+		return
+	}
 	tx.waiting[job] = s
 	tx.index.Add(testTopic, tx.locate(job))
 }
@@ -186,38 +230,59 @@ func (tx *transaction) advance() {
 			return
 		}
 		if turn, ok := tx.index.TakeTurn(tx.describeGroup()); ok {
-			tx.dispatch(int(turn.Ref.Seq), int(turn.Worker.Node))
+			tx.dispatch(int(turn.Ref.Seq), int(tx.owner))
 		}
 	}
 	tx.w.fault = endless
 }
 
 // dispatch treats the member on node 0 as durable, so that it gets the jobs of its own node without an outbox.
-func (tx *transaction) dispatch(job, to int) {
+func (tx *transaction) dispatch(job, member int) {
 	tx.remove(job)
-	if tx.w.attempts[job]++; tx.self == 0 && to == 0 {
-		tx.receive(job, 0)
+	tx.w.attempts[job]++
+	e := entry(job) | entry(tx.w.attempts[job])<<jobBits
+	if tx.self == 0 && member == 0 {
+		tx.receive(e, 0, 0)
 		return
 	}
-	tx.outboxes[to] = tx.outboxes[to].with(job)
+	tx.outboxes[member] = tx.outboxes[member].with(e)
 	if tx.m.without != "claims" {
-		tx.index.RecordDispatch(testTopic, tx.m.jobs[job], tx.m.describeDispatch(job, tx.w.attempts[job], tx.self, to))
+		tx.index.RecordDispatch(testTopic, tx.m.jobs[job], tx.m.describeDispatch(e, tx.self, member, int(tx.m.findWorker(member).Node)))
 	}
 }
 
-func (tx *transaction) receive(job, from int) {
-	d := tx.m.describeDispatch(job, tx.w.attempts[job], from, tx.self)
-	mustReturn := tx.index.WouldOvertake(testTopic, tx.m.jobs[job], d) && tx.m.without != "checking arrivals"
-	tx.index.RecordArrival(testTopic, tx.m.jobs[job], d)
-	if tx.queue = tx.queue.with(job); mustReturn {
-		tx.add(tx.takeFromMember(len(tx.queue)-1), returnedSegment)
+func (tx *transaction) receive(e entry, from, member int) {
+	job, d := tx.m.jobs[e.job()], tx.m.describeDispatch(e, from, min(member, firstStay), tx.self)
+	mustReturn := tx.index.WouldOvertake(testTopic, job, d) && tx.m.without != "checking arrivals"
+	tx.index.RecordArrival(testTopic, job, d)
+	switch {
+	case mustReturn:
+		tx.index.RecordDeparture(testTopic, d.ID)
+		tx.add(e.job(), returnedSegment)
+	case member >= firstStay:
+		tx.addToSession(e)
+	default:
+		tx.queue = tx.queue.with(e)
 	}
 }
 
 func (tx *transaction) takeFromMember(at int) (job int) {
-	job, tx.queue = int(tx.queue[at]), tx.queue[:at]+tx.queue[at+1:]
-	tx.index.RecordDeparture(testTopic, tx.m.describeDispatch(job, tx.w.attempts[job], 0, 0).ID)
-	return job
+	e := tx.queue.at(at)
+	tx.queue = tx.queue[:at] + tx.queue[at+1:]
+	tx.index.RecordDeparture(testTopic, e.id())
+	return e.job()
+}
+
+func (tx *transaction) emptyOutbox(member int) {
+	for _, e := range []entry(tx.outboxes[member]) {
+		tx.add(e.job(), returnedSegment)
+	}
+	tx.outboxes[member] = ""
+}
+
+func (tx *transaction) updateMembers() {
+	tx.owner = tx.w.owner
+	tx.index.Reassign()
 }
 
 func (tx *transaction) sendNotes() {
@@ -240,7 +305,8 @@ func (tx *transaction) sendNotes() {
 
 func (tx *transaction) checkClaims() {
 	tx.index.CheckClaims(1, func(d Dispatch) Progress {
-		if slices.Contains([]byte(tx.outboxes[d.Worker.Node]), byte(d.ID.Run)) && tx.m.without != "waiting for the outbox" {
+		outbox := []entry(tx.outboxes[tx.m.saveDispatch(d).member])
+		if slices.ContainsFunc(outbox, func(e entry) bool { return e.id() == d.ID }) && tx.m.without != "waiting for the outbox" {
 			return Underway
 		}
 		return Sent
@@ -256,7 +322,11 @@ func (m *model) chance(name string, w world, node int, fn func(*transaction)) {
 }
 
 func (m *model) Next(w world, visit func(search.Step, world)) {
-	m.visit = visit
+	isIdle := true
+	m.visit = func(s search.Step, next world) {
+		isIdle = isIdle && s.IsChance
+		visit(s, next)
+	}
 	if job := int(w.accepted); job < len(m.jobs) {
 		m.step("accept on", w, int(m.jobs[job].Origin), func(tx *transaction) {
 			tx.w.accepted++
@@ -265,25 +335,33 @@ func (m *model) Next(w world, visit func(search.Step, world)) {
 	}
 	for node := range m.nodes {
 		m.moveTopic(w, node)
-		m.work(w, node)
+		m.work(w, node, len(w.nodes[node].queue), (*transaction).takeFromMember)
 		m.tick(w, node)
 		for to := range m.nodes {
 			m.offerJob(w, node, to)
 		}
+		for stay := range m.route {
+			m.offerToSession(w, node, firstStay+stay)
+		}
+	}
+	if m.route != nil {
+		m.moveSession(w)
 	}
 	for at := 0; at < len(w.notes); at += noteSize {
 		if isFirstOnLink := at == 0 || w.notes[at:][:2] != w.notes[at-noteSize:][:2]; isFirstOnLink {
 			m.deliverNote(w, at)
 		}
 	}
+	if isIdle && w.stay > 0 { // a report may have reached the source before the end of the handover
+		for node := range m.nodes {
+			m.step("ask on", w, node, (*transaction).checkClaims)
+		}
+	}
 }
 
 func (m *model) moveTopic(w world, node int) {
 	if w.nodes[node].owner != w.owner {
-		m.step("update the members on", w, node, func(tx *transaction) {
-			tx.owner = w.owner
-			tx.index.Reassign()
-		})
+		m.step("update the members on", w, node, (*transaction).updateMembers)
 	}
 	if w.moves > 0 && int(w.owner) != node {
 		w.moves, w.owner = w.moves-1, uint8(node)
@@ -291,27 +369,29 @@ func (m *model) moveTopic(w world, node int) {
 	}
 }
 
-func (m *model) work(w world, node int) {
-	if w.nodes[node].queue == "" {
+// work has the steps of a member that holds some jobs. take removes one from its queue.
+func (m *model) work(w world, node, held int, take func(tx *transaction, at int) (job int)) {
+	if held == 0 {
 		return
 	}
-	m.step("complete on", w, node, func(tx *transaction) { tx.w.isDone[tx.takeFromMember(0)] = true })
+	m.step("complete on", w, node, func(tx *transaction) { tx.w.isDone[take(tx, 0)] = true })
 	if w.failures > 0 {
 		m.chance("fail on", w, node, func(tx *transaction) {
 			tx.w.failures--
-			tx.add(tx.takeFromMember(0), retrySegment)
+			tx.add(take(tx, 0), retrySegment)
 		})
 	}
 	if w.stalls > 0 {
 		m.chance("return the last job on", w, node, func(tx *transaction) {
 			tx.w.stalls--
-			tx.add(tx.takeFromMember(len(tx.queue)-1), returnedSegment)
+			tx.add(take(tx, held-1), returnedSegment)
 		})
 	}
 	if w.disconnects > 0 {
 		m.chance("disconnect on", w, node, func(tx *transaction) {
-			for tx.w.disconnects--; tx.queue != ""; {
-				tx.add(tx.takeFromMember(0), returnedSegment)
+			tx.w.disconnects--
+			for range held {
+				tx.add(take(tx, 0), returnedSegment)
 			}
 		})
 	}
@@ -339,26 +419,28 @@ func (m *model) tick(w world, node int) {
 }
 
 func (m *model) offerJob(w world, from, to int) {
-	jobs := w.nodes[from].outboxes[to]
-	if jobs == "" {
+	if w.nodes[from].outboxes[to] == "" {
 		return
 	}
 	if w.recalls > 0 {
 		m.chance("empty an outbox on", w, from, func(tx *transaction) {
-			tx.w.recalls, tx.outboxes[to] = w.recalls-1, ""
-			for _, job := range jobs {
-				tx.add(int(job), returnedSegment)
-			}
+			tx.w.recalls--
+			tx.emptyOutbox(to)
 		})
 	}
-	w.nodes[from].outboxes[to] = jobs[1:]
-	m.step("receive a job on", w, to, func(tx *transaction) { tx.receive(int(jobs[0]), from) })
+	m.deliverJob(w, from, to, to)
+}
+
+func (m *model) deliverJob(w world, from, member, to int) {
+	jobs := w.nodes[from].outboxes[member]
+	w.nodes[from].outboxes[member] = jobs[1:]
+	m.step("receive a job on", w, to, func(tx *transaction) { tx.receive(jobs.at(0), from, member) })
 }
 
 func (m *model) deliverNote(w world, at int) {
 	b := w.notes[at : at+noteSize]
 	w.notes = w.notes[:at] + w.notes[at+noteSize:]
-	d := m.describeDispatch(int(b[4]), b[5], int(b[0]), int(b[3]))
+	d := m.loadDispatch(savedDispatch{run: b[4], attempt: b[5], member: b[3]}, int(b[0]))
 	m.step("receive a note on", w, int(b[1]), func(tx *transaction) {
 		tx.index.Receive(Note{Peer: d.From, IsQuestion: b[2] == 1, Topic: testTopic, Member: d.Member, DispatchID: d.ID, Time: ticket.Time(b[6])})
 	})
@@ -371,7 +453,7 @@ func (m *model) deliverNote(w world, at int) {
 func (m *model) FindFault(w world) string {
 	for later := range m.jobs {
 		for earlier := range later {
-			if w.isDone[later] && !w.isDone[earlier] && m.jobs[earlier].Origin == m.jobs[later].Origin {
+			if !m.mayLoseOrder && w.isDone[later] && !w.isDone[earlier] && m.jobs[earlier].Origin == m.jobs[later].Origin {
 				return overtaken
 			}
 		}
@@ -430,8 +512,16 @@ func TestSearchNeedsEachRule(t *testing.T) {
 		{model{without: "one job at a time", hasRetries: true, budget: budget{failures: 1}}, overtaken},
 		{model{without: "waiting for the outbox", budget: budget{moves: 1, questions: 1}}, overtaken},
 		{model{without: "questions", budget: budget{losses: 1}}, search.NoProgress},
+		{model{without: "claims for merged jobs", route: []int{1, 0}, budget: budget{moves: 1, questions: 1}}, overtaken},
+		{model{without: "handing claims over", route: []int{0, 1}, budget: budget{moves: 1}}, overtaken},
+		{model{without: "recalling misdirected jobs", route: []int{0, 1}, budget: budget{moves: 1, questions: 1}}, overtaken},
+		{model{without: "forgetting outdated versions", route: []int{1, 0, 1}, servesEarly: true, mayLoseOrder: true}, search.NoProgress},
+		{model{without: "tokens", route: []int{1, 0, 1, 0}, servesEarly: true, mayLoseOrder: true}, search.NoProgress},
 	} {
 		c.nodes, c.jobs = 2, twoJobs
+		if c.mayLoseOrder { // one job is enough to leave a claim behind
+			c.jobs = twoJobs[:1]
+		}
 		r := c.run()
 		if t.Logf("without %s: %+v", c.without, r); r.Fault != c.want {
 			t.Errorf("without %s: got %q, want %q", c.without, r.Fault, c.want)
