@@ -25,4 +25,5 @@ const (
 	RetiredGroups      Feature = "retired groups, and a new topic for a group"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
+	MovingClaims       Feature = "the order of topics when a worker changes nodes"
 )

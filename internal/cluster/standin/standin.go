@@ -135,6 +135,9 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stor
 	}
 }
 
+// IsMisdirected implements outbox.Groups. The claims of the node have ended with it.
+func (*standIn) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
+
 // dispatchJobs adds the jobs of the node to the partitions of this one, once.
 func (in *standIn) dispatchJobs() error {
 	if in.isDispatching.Load() {

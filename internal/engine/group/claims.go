@@ -69,8 +69,10 @@ func (p *partition) checkClaims(tx *txn.Tx) {
 	cfg := &p.m.cfg
 	p.topics.CheckClaims(maxClaimChecks, func(d order.Dispatch) order.Progress {
 		switch w := d.Worker; {
-		case w.Node != cfg.Self && !cfg.Cluster.CanDispatchTo(w.Node):
+		case d.To != cfg.Self && !cfg.Cluster.CanDispatchTo(d.To):
 			return order.Unreachable
+		case w == nil: // a handover passes no outbox
+			return order.Sent
 		case cfg.Outboxes.IsUnderway(tx, p.targetOf(w, true), d.Ticket), cfg.Outboxes.IsUnderway(tx, p.targetOf(w, false), d.Ticket):
 			return order.Underway
 		}

@@ -193,10 +193,18 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 		b.giveUp(tx, it)
 	case !isReachable || b.isWindowFull():
 		return false
+	case b.isMisdirected(it):
+		b.giveUp(tx, it)
 	default:
 		b.offer(it)
 	}
 	return true
+}
+
+// isMisdirected is false for a job that may have arrived, because only the session's queue can recognize it.
+func (b *box) isMisdirected(it *disklist.Item) bool {
+	isJobForSession := b.target.Kind == ToSession && it.Entry.Job.Since != 0
+	return isJobForSession && it.Seq > b.doubtSeq && b.m.groups.IsMisdirected(&it.Stored, b.node)
 }
 
 // isWindowFull reports whether the next offer has to wait for an answer. After a failure, only one offer is open at a time.

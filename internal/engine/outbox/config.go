@@ -49,8 +49,10 @@ type LiveSettings interface {
 
 // Groups owns the jobs of shared groups. Implemented by group.Manager.
 type Groups interface {
-	// OnUndelivered takes back a job whose member no longer exists.
+	// OnUndelivered takes back a job whose member no longer exists, or that is misdirected.
 	OnUndelivered(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
+	// IsMisdirected reports whether a job should return to its group instead of following its member to a node.
+	IsMisdirected(job *msgstore.Stored, to message.NodeID) bool
 }
 
 // Failover knows the replicas that this node holds. It is called inside a transaction.

@@ -67,6 +67,8 @@ func (r *rig) restart() {
 func (r *rig) Locate(Target) (message.NodeID, bool) { return r.owner, !r.isDown }
 func (r *rig) DropsWhenSpoolIsFull() bool           { return r.drops }
 
+func (*rig) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
+
 func (r *rig) OnUndelivered(_ *txn.Tx, _ Kind, job *msgstore.Stored, mayHaveArrived bool) {
 	r.events = append(r.events, fmt.Sprintf("back %d, may have arrived: %v", job.Message.ID.Sequence, mayHaveArrived))
 }

@@ -21,6 +21,13 @@ type Groups interface {
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, end JobEnd)
 	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
+	// OnJobMerged is called for each job of a Page with a Source that is in the queue after the merge. Like the next two methods, it
+	// must not call the queues.
+	OnJobMerged(tx *txn.Tx, member message.SessionID, job *Stored, source message.NodeID, token uint64)
+	// OnJobOutdated is called for a job that a merge removes, because it has left the member's queue on another node.
+	OnJobOutdated(tx *txn.Tx, member message.SessionID, job *Stored)
+	// OnHandedOver is called before the deletion of a queue, of which the owner has merged all pages with a token.
+	OnHandedOver(tx *txn.Tx, member message.SessionID, owner message.NodeID, token uint64)
 	// WantsBack reports whether a job that a member cannot receive now should go to another one. It must not call the queues.
 	WantsBack(tx *txn.Tx, member message.SessionID, group, filter string, isOffline bool) bool
 	// OnCapacityChanged reports that Manager.Capacity may have another result. It is called outside of a transaction.

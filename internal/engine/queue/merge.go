@@ -108,9 +108,9 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	e := g.window[ours.Seq]
 	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
 	isHigher := pair.Theirs > pair.Ours || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
-	loser := theirs
+	winner, loser := &ours, theirs
 	if isHigher && !isOpen {
-		loser = ours
+		winner, loser = &theirs, ours
 		if pair.OurIndex >= 0 {
 			g.q.removeStored(ours.Seq, g.window)
 		}
@@ -118,9 +118,22 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 			g.q.insertEntry(theirs)
 		}
 	}
+	g.reportJob(&ours, &theirs, winner)
 	hasOwnID := loser.Entry.QoS == 2 && loser.Entry.PacketID != 0 && ours.Entry.PacketID != theirs.Entry.PacketID
 	if hasOwnID && g.mayBeOpen(loser.Message) {
 		g.losers = append(g.losers, loser)
+	}
+}
+
+// reportJob tells the groups the result for a job. A version is zero if its store lacks the entry.
+func (g *merger) reportJob(ours, theirs, winner *Stored) {
+	isJob := func(s *Stored) bool { return s.Entry.Job.Since != 0 }
+	switch groups := g.q.m.groups; {
+	case groups == nil:
+	case isJob(ours) && !isJob(winner):
+		groups.OnJobOutdated(g.tx, g.q.sessionID(), new(*ours))
+	case isJob(theirs) && isJob(winner) && g.page.Source != 0:
+		groups.OnJobMerged(g.tx, g.q.sessionID(), new(*winner), g.page.Source, g.page.Token)
 	}
 }
 

@@ -77,8 +77,8 @@ func TestLookAheadIsALimit(t *testing.T) {
 	}, "shared_subscription_look_ahead", "20")
 }
 
-// Workers come, go and fail on two or three nodes, each of which has jobs of the same topics. A job may be done again, but never
-// before an earlier one of its topic and node.
+// Workers come, go, fail and move between two or three nodes, each of which has jobs of the same topics. A job may be done again, but
+// never before an earlier one of its topic and node.
 func TestTopicsKeepTheirOrder(t *testing.T) {
 	runSeeds(t, 2**turnoverSeeds, *budget/10, func(t *testing.T, seed uint64) {
 		o := pairWith()
@@ -90,7 +90,10 @@ func TestTopicsKeepTheirOrder(t *testing.T) {
 			awaitCopies(c)
 			q, rng := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs/#"}}, rand.New(rand.NewPCG(seed, 0))
 			hasRetries := seed%2 == 0
-			q.declare(groupRules{Policy: "by_topic", Window: rng.IntN(2) * 6, RetriesRejected: hasRetries, RetryDelay: time.Duration(1-seed%2) * time.Second})
+			q.declare(groupRules{
+				Policy: "by_topic", Window: rng.IntN(2) * 6, RetriesRejected: hasRetries, RetryDelay: time.Duration(1-seed%2) * time.Second,
+				MaxRetryDelay: 16 * time.Second, // each reconnection may double a pause, and expectFigures waits for a minute
+			})
 			const topics, rounds = 8, 12
 			for _, n := range c.Nodes {
 				cl := connect(c, "producer-"+n.Name, 5, false, n)
@@ -123,8 +126,23 @@ func (q *workQueue) replaceWorkers(rng *rand.Rand, mayFail bool) (all []*simulat
 		all, online = append(all, w), append(online, w)
 		q.join(w, q.Nodes[rng.IntN(len(q.Nodes))])
 		time.Sleep(time.Duration(rng.IntN(600)) * time.Millisecond)
+		q.moveWorker(rng, online[rng.IntN(len(online))])
 	}
 	return all
+}
+
+// moveWorker reconnects a worker up to twice. An open connection keeps its jobs from returning, so that they move with a durable session.
+func (q *workQueue) moveWorker(rng *rand.Rand, w *simulation.Client) {
+	for range rng.IntN(3) {
+		if rng.IntN(3) == 0 {
+			w.Forget()
+		}
+		isPresent, err := w.TakeOver(q.Nodes[rng.IntN(len(q.Nodes))])
+		q.must(err)
+		if !isPresent {
+			subscribe(q.Cluster, w, q.key.Subscription(), 2)
+		}
+	}
 }
 
 func expectTopicOrder(t *testing.T, workers []*simulation.Client) {

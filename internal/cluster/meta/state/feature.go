@@ -21,7 +21,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelFineLimits
 	case feature.Sinks:
 		return LevelSinks
-	case feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups:
+	case feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
 		return LevelV06
 	}
 	return Level

@@ -79,21 +79,32 @@ func (a *Account) RecordQuestion(node message.NodeID) { a.findDispatcher(node).h
 
 // Open records a job that has arrived. It returns false if the member holds it already.
 func (a *Account) Open(id ticket.ID, job Job) bool {
-	if _, ok := a.jobs[id]; ok {
+	if a.Has(id) {
 		return false
 	}
-	if a.jobs == nil {
-		a.jobs = map[ticket.ID]Job{}
-	}
 	d := a.findDispatcher(job.Dispatcher)
-	d.inFlight++
 	d.credit = d.credit.takeOne()
 	d.last, d.lastAt = id, job.Since
 	d.supply.recordArrival(job)
 	a.window.recordArrival(job, len(a.jobs))
+	a.add(id, job, d)
+	return true
+}
+
+// Adopt records a job that has come with the member's session. It takes a place in the window, but has used no credit.
+func (a *Account) Adopt(id ticket.ID, job Job) {
+	if !a.Has(id) {
+		a.add(id, job, a.findDispatcher(job.Dispatcher))
+	}
+}
+
+func (a *Account) add(id ticket.ID, job Job, d *dispatcher) {
+	if a.jobs == nil {
+		a.jobs = map[ticket.ID]Job{}
+	}
+	d.inFlight++
 	a.jobs[id] = job
 	a.bytes += int64(job.Bytes)
-	return true
 }
 
 // Close records that the member no longer holds a job. It returns false if the account does not have the job.
