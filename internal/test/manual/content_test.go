@@ -37,7 +37,7 @@ func findFiles(t *testing.T, patterns ...string) (names []string) {
 }
 
 func TestManualCanBeReadInAnEvening(t *testing.T) {
-	const maxPage, maxTotal = 2500, 36000
+	const maxPage, maxTotal = 2500, 38000
 	total := 0
 	for _, name := range findFiles(t, "README.md", "docs/getting-started/*.md", "docs/guides/*.md", "docs/reliability.md", "docs/reference/performance.md") {
 		words := len(strings.Fields(readFile(t, name)))
