@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -50,8 +51,8 @@ func chooseMethod(method string, req any) string {
 	if !ok {
 		return method
 	}
-	if needsRevision(m.ProtoReflect()) {
-		return "/" + RevisionPrefix + method[1:]
+	if revision := findRevision(m.ProtoReflect()); revision > 0 {
+		return fmt.Sprintf("/r%d.%s", revision, method[1:])
 	}
 	field := m.ProtoReflect().Descriptor().Fields().ByName("dry_run")
 	if field == nil || !m.ProtoReflect().Has(field) || !proto.HasExtension(field.Options(), pb.E_Guarded) {

@@ -7,17 +7,23 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
 
-// RevisionPrefix precedes the name under which a service accepts the fields with the option revision, as in
-// r2.mqadmin.v1.GroupService. Older brokers do not serve that name.
-const RevisionPrefix = "r2."
+// These prefixes precede the names under which a service accepts the fields with the option revision, as in
+// r2.mqadmin.v1.GroupService. Older brokers do not serve those names.
+const (
+	// RevisionPrefix is for revision 2, which came with release 0.5.
+	RevisionPrefix = "r2."
+	// Revision3Prefix is for revision 3, which came with release 0.6.
+	Revision3Prefix = "r3."
+)
 
-// needsRevision reports whether a request, or a message in it, sets a field with the option revision.
-func needsRevision(m protoreflect.Message) bool {
+// findRevision returns the highest revision of the fields that a request, or a message in it, sets. It is 0 if none has the option.
+func findRevision(m protoreflect.Message) (highest uint32) {
 	for field, value := range m.Range {
-		isNested := field.Message() != nil && field.Cardinality() != protoreflect.Repeated
-		if proto.HasExtension(field.Options(), pb.E_Revision) || isNested && needsRevision(value.Message()) {
-			return true
+		revision, _ := proto.GetExtension(field.Options(), pb.E_Revision).(uint32)
+		highest = max(highest, revision)
+		if field.Message() != nil && field.Cardinality() != protoreflect.Repeated {
+			highest = max(highest, findRevision(value.Message()))
 		}
 	}
-	return false
+	return highest
 }
