@@ -26,11 +26,17 @@ type adminMessages struct{ b *Broker }
 
 // Publish implements admin.Messages.
 func (a adminMessages) Publish(ctx context.Context, mountpoint string, p *packet.Publish, dryRun bool) error {
+	if a.b.cfg.IsWitness() {
+		return newWitnessError(a.b.name)
+	}
 	return a.b.sessions.PublishAs(ctx, message.SessionID{Mountpoint: mountpoint, ClientID: adminClientID}, p, dryRun)
 }
 
 // Watch implements admin.Messages. It connects an MQTT client within the process, so its messages take the same path as any other.
 func (a adminMessages) Watch(ctx context.Context, mountpoint, filter string, fn func(*packet.Publish, uint64) error) (uint64, error) {
+	if a.b.cfg.IsWitness() {
+		return 0, newWitnessError(a.b.name)
+	}
 	near := a.b.dialInternal(&session.Listener{
 		Name: "sub", Type: admin.WatchListener, Mountpoint: mountpoint, AllowedVersions: []byte{packet.V5},
 		Internal: &session.Internal{IsObserver: true, IsProbe: strings.HasPrefix(filter, admin.ProbePrefix)},

@@ -104,6 +104,9 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.losePeer().write(&packet.Publish{QoS: 1, PacketID: 1, Topic: "jobs"})
 			l.awaitMetric("mqtt_publish_error")
 		}},
+		{name: "witness down", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady WitnessUnreachable", cause: func(l *alertLab) {
+			l.stopPeer(l.addPeer("cluster.role = witness"))
+		}},
 		{name: "spool", alerts: "BrokerWithoutMajority MessagesWaitForNode", continues: true, settings: []string{
 			"allow_publish_during_netsplit = on", "allow_register_during_netsplit = on", "message_store.copies = 1",
 		}, cause: func(l *alertLab) {
@@ -312,13 +315,21 @@ func (l *alertLab) loseJob() {
 
 // losePeer adds a second node with an offline session, and stops it. It returns a client of the first node.
 func (l *alertLab) losePeer() *client {
-	other := serveBroker(l.t, append(l.settings, "nodename = other@127.0.0.1")...)
+	other := l.addPeer()
+	defer l.stopPeer(other)
+	return l.queueMessages(other, 0)
+}
+
+func (l *alertLab) addPeer(settings ...string) *Broker {
+	other := serveBroker(l.t, slices.Concat(l.settings, settings, []string{"nodename = other@127.0.0.1"})...)
 	name, _, _ := strings.Cut(l.name, "@")
 	_, err := other.members.Joiner.Join(l.t.Context(), name+"@"+l.address, func(pb.JoinPhase, string) {})
 	l.check(err)
 	await(l.t, "the second node", func() bool { return metric(other, "node_ready") == 1 })
-	publisher := l.queueMessages(other, 0)
+	return other
+}
+
+func (l *alertLab) stopPeer(other *Broker) {
 	l.stopAndWait(other)
 	await(l.t, "the netsplit", func() bool { return metric(l.Broker, "netsplit_detected") > metric(l.Broker, "netsplit_resolved") })
-	return publisher
 }

@@ -96,6 +96,9 @@ func (b *Broker) configureListener(kind, address string, options map[string]stri
 	if err != nil {
 		return listener.Config{}, err
 	}
+	if l.MQTT() && b.cfg.IsWitness() {
+		return listener.Config{}, newWitnessError(b.name)
+	}
 	c := listenerConfig(b.live.Config(), l)
 	_, err = b.hooks.Chain(c.AuthPlugins, c.AuthzPlugins)
 	return c, err

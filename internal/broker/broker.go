@@ -202,13 +202,14 @@ func openBroker(o Options) (_ *Broker, err error) {
 	b.metrics.Gauge("log_syslog_dropped", "Log records dropped since startup because syslog did not accept them in time.", b.log.SyslogDropped)
 	for _, step := range []func() error{
 		b.wrapDisk, b.openData, b.openClusterPort, b.openStates, b.repairWithoutCopy, b.checkNotCopy, b.openReplicas, b.openAccess,
-		b.openEngine, b.openBackups, b.openPlugins, b.openChains, cordon{b}.restore,
+		b.openEngine, b.checkWitnessIsEmpty, b.openBackups, b.openPlugins, b.openChains, cordon{b}.restore,
 	} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
 	b.readinessChecks().RegisterMetrics(b.metrics)
+	b.measureWitnesses()
 	return b, nil
 }
 
@@ -346,7 +347,7 @@ func (b *Broker) openEngine() (err error) {
 	cfg := b.cfg
 	b.routing.Store(routerSettings(cfg))
 	b.router = router.New(router.Config{
-		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: b.port,
+		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: dataLinks{b.port, b.meta},
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
 		HasReceived: func(m message.ID, id message.SessionID, g group.Key) bool { return b.remnants.HasReceived(m, id, g) },
 		Settings:    b.routing.Load, SeparateOverlapping: cfg.Enum("overlapping_subscriptions") == "separate",
@@ -360,7 +361,7 @@ func (b *Broker) openEngine() (err error) {
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.presence = newAnnouncer(b)
 	b.sessions = session.New(session.Config{
-		Settings: b.settings.load, Queues: b.queues, Router: b.router, Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
+		Settings: b.settings.load, Queues: b.queues, Router: b.chooseSessionRouter(), Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Supports: b.meta.Supports, Announcer: b.presence, Clock: b.clock,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Withdraw(id, w) },
@@ -396,7 +397,7 @@ func (b *Broker) openEngine() (err error) {
 	b.metaEvents.router.Store(b.router)
 	b.users = newClusterUsers(b)
 	// The router sends a session's messages here once the cluster expects them.
-	observers := []meta.Observer{b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence, sinkObserver{b.sinks}}
+	observers := []meta.Observer{witnessObserver{b}, b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence, sinkObserver{b.sinks}}
 	b.metaEvents.attach(append(observers, b.sys.Observers...)...)
 	return nil
 }

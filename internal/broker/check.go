@@ -33,6 +33,7 @@ func checkSettings(cfg *config.Config, pathErr error) error {
 	}
 	for _, l := range cfg.Listeners() {
 		switch {
+		case l.MQTT() && cfg.IsWitness(): // it is not opened
 		case !l.Cluster():
 			c := listenerConfig(cfg, l)
 			errs = append(errs, c.Check(os.ReadFile), checkChains(c))
@@ -68,7 +69,9 @@ func checkClusterPorts(cfg *config.Config) error {
 
 // enabledKinds returns the plugins that a broker with these settings opens.
 func enabledKinds(cfg *config.Config) []plugin.Kind {
-	return slices.DeleteFunc(pluginKinds(nil, nil), func(k plugin.Kind) bool { return cfg.LocalOnly() || !cfg.Flag("plugins."+k.Name) })
+	return slices.DeleteFunc(pluginKinds(nil, nil), func(k plugin.Kind) bool {
+		return cfg.LocalOnly() || !cfg.Flag("plugins."+k.Name) || !canRunPlugin(cfg, k.Name)
+	})
 }
 
 // checkPluginSettings returns the errors with which plugins cannot be opened.

@@ -45,7 +45,7 @@ func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
 	report("a plugin would not work after the start", slices.DeleteFunc(CheckPlugins(next), isMissing)...)
 	if others := b.listOtherMembers(); len(others) > 0 {
 		report("it would not rejoin the cluster",
-			b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextName(next, others), b.checkNextPort(ctx, next, others))
+			b.checkNextCookie(next), b.checkNextDirectory(next), b.checkNextRole(next), b.checkNextName(next, others), b.checkNextPort(ctx, next, others))
 	}
 	return problems
 }
@@ -74,6 +74,13 @@ func (b *Broker) checkNextDirectory(next *config.Config) error {
 		return nil
 	}
 	return fmt.Errorf("data_dir = %s does not have the data of this node; to move the data, change the setting after the stop", dir)
+}
+
+func (b *Broker) checkNextRole(next *config.Config) error {
+	if next.IsWitness() == b.cfg.IsWitness() {
+		return nil
+	}
+	return fmt.Errorf("a member cannot change its role; restore cluster.role = %s", b.cfg.Enum("cluster.role"))
 }
 
 func (b *Broker) checkNextName(next *config.Config, others []peer.Member) error {

@@ -52,7 +52,7 @@ func wasRemoved(disk vfs.FS, data string) bool {
 // restore applies a stored cordon at the start, before any listener is opened.
 func (c cordon) restore() error {
 	cause, err := c.readCause()
-	if cause == "" {
+	if cause == "" || cause == causeRemoval && c.b.cfg.IsWitness() { // a witness has no clients that it could serve on its own
 		return err
 	}
 	return c.b.members.Status.Cordon(func() error { return nil })

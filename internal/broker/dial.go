@@ -20,6 +20,9 @@ func (b *Broker) dialInternal(l *session.Listener, onClosed func()) net.Conn {
 
 // checkReadyForWorkers implements worker.Host.CheckReady. A node that leaves its cluster waits for the end of all connections.
 func (b *Broker) checkReadyForWorkers() error {
+	if b.cfg.IsWitness() {
+		return newWitnessError(b.name)
+	}
 	if (bridgeHost{b}).IsCatchingUp() {
 		return errors.New("the node is catching up with its cluster")
 	}

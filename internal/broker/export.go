@@ -69,7 +69,7 @@ func (b *Broker) keepHistory(ctx context.Context) {
 func (b *Broker) systreeSettings() systree.Settings {
 	c := b.live.Config()
 	return systree.Settings{
-		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0, Interval: c.Duration("systree_interval"),
+		Enabled: c.Flag("systree_enabled") && c.Duration("systree_interval") > 0 && !c.IsWitness(), Interval: c.Duration("systree_interval"),
 		Mountpoint: c.String("systree_mountpoint"),
 		QoS:        byte(c.Int("systree_qos")), Retain: c.Flag("systree_retain"),
 	}

@@ -61,7 +61,7 @@ func listen(network, address string) (net.Listener, error) {
 // startListeners opens the listeners of the settings that take clients, or those for machines.
 func (b *Broker) startListeners(mqtt bool) error {
 	for _, l := range b.cfg.Listeners() {
-		if l.Cluster() || l.MQTT() != mqtt {
+		if l.Cluster() || l.MQTT() != mqtt || mqtt && b.cfg.IsWitness() {
 			continue
 		}
 		c := listenerConfig(b.cfg, l)

@@ -76,7 +76,7 @@ func (b *Broker) openPlugins() error {
 		return cmp.Compare(pluginPriority(b.cfg, x.Name), pluginPriority(b.cfg, y.Name))
 	})
 	for _, k := range all {
-		if !b.cfg.Flag("plugins." + k.Name) {
+		if !b.cfg.Flag("plugins."+k.Name) || !canRunPlugin(b.cfg, k.Name) {
 			continue
 		}
 		if err := b.enablePlugin(k); err != nil {
@@ -169,6 +169,9 @@ func (b *Broker) switchPlugin(name string, on, dryRun bool) (bool, error) {
 	k, found := findKind(b.kinds, name)
 	if !found {
 		return false, apierror.New(pb.ErrorReason_ERROR_REASON_PLUGIN_UNKNOWN, "there is no plugin "+name, "plugin", name)
+	}
+	if on && !canRunPlugin(b.cfg, name) {
+		return false, newWitnessError(b.name)
 	}
 	if on && k.NeedsValidFiles {
 		if err := k.CheckFiles(b.live.Config()); err != nil {

@@ -132,7 +132,7 @@ func (b *Broker) openMetadata() error {
 	b.onClose(func() { _ = transport.Close() })
 	store, err := meta.Open(meta.Config{
 		Dir: b.id.dir, Disk: b.sys.Disk, NodeID: b.id.node, Name: b.name, Address: b.address, Version: version.String(),
-		Incarnation: b.id.incarnation, MaySwapAddresses: len(seeds(b.cfg)) > 0,
+		Incarnation: b.id.incarnation, MaySwapAddresses: len(seeds(b.cfg)) > 0, IsWitness: b.cfg.IsWitness(), Zone: b.cfg.String("cluster.zone"),
 		OnIncarnation: func(n uint32) {
 			if err := b.id.setIncarnation(n); err != nil {
 				b.fail(err)
@@ -176,6 +176,10 @@ func (b *Broker) openMetadata() error {
 	if err := store.CheckUniqueName(); err != nil {
 		return err
 	}
+	if err := store.CheckRole(); err != nil {
+		return err
+	}
+	b.settings.setWitness(store.HasWitness())
 	return checkMemberVersions(b)
 }
 

@@ -120,11 +120,13 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 func startConfigured(ctx context.Context, b *Broker, group *errgroup.Group) {
 	b.settingsSync.applySettings()
 	b.followExpiration()
-	followPresence(b.live, b.presence)
 	group.Go(func() error { b.settingsSync.run(ctx); return nil })
 	group.Go(func() error { b.bridgeSessions.run(ctx); return nil })
-	group.Go(func() error { b.presence.Run(ctx); return nil })
-	group.Go(func() error { b.sinks.Run(ctx); return nil })
+	if !b.cfg.IsWitness() {
+		followPresence(b.live, b.presence)
+		group.Go(func() error { b.presence.Run(ctx); return nil })
+		group.Go(func() error { b.sinks.Run(ctx); return nil })
+	}
 	group.Go(func() error { b.admin.TendRetiredGroups(ctx); return nil })
 	group.Go(func() error { sweepExpired(ctx, b); return nil })
 }
@@ -182,6 +184,9 @@ func (b *Broker) awaitQuorum(ctx context.Context, waited time.Duration) {
 }
 
 func (b *Broker) servingText() string {
+	if b.cfg.IsWitness() {
+		return fmt.Sprintf("broker serves: node %s is a witness, and accepts no clients", b.name)
+	}
 	text := fmt.Sprintf("broker serves: node %s, MQTT on %s", b.name, b.mqttAddresses())
 	if b.meta.Stage().IsGivenUp() {
 		return text + "; this node was removed from the cluster by a forced recovery and refuses clients until it joins again (see mqadmin cluster show)"

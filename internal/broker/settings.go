@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,10 +21,28 @@ import (
 // settingsBox holds the settings that new connections copy.
 type settingsBox struct {
 	p atomic.Pointer[session.Settings]
+
+	mu         sync.Mutex // guards the fields below, from which p is derived
+	configured *session.Settings
+	hasWitness bool
 }
 
 func (s *settingsBox) load() *session.Settings   { return s.p.Load() }
-func (s *settingsBox) store(v *session.Settings) { s.p.Store(v) }
+func (s *settingsBox) store(v *session.Settings) { s.update(func() { s.configured = v }) }
+
+// setWitness records whether the cluster has a witness, which overrides the netsplit settings.
+func (s *settingsBox) setWitness(has bool) { s.update(func() { s.hasWitness = has }) }
+
+func (s *settingsBox) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	if s.hasWitness {
+		s.p.Store(s.configured.RequireMajority())
+	} else {
+		s.p.Store(s.configured)
+	}
+}
 
 // sessionSettings returns the settings that a session copies at CONNECT.
 func sessionSettings(c *config.Config) *session.Settings {

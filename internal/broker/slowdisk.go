@@ -71,7 +71,7 @@ func (b *Broker) watchDisk(ctx context.Context, stalled chan<- struct{}) {
 			continue
 		}
 		b.disk.isSlow.Store(true)
-		if len(b.port.Linked()) > 0 { // the clients of the only running node have nowhere else to go
+		if len(b.meta.OmitWitnesses(b.port.Linked())) > 0 { // the clients of the only running node have nowhere else to go
 			b.stepAside(ctx)
 		}
 		select {

@@ -124,7 +124,7 @@ func (m *mover) ListUnowned(gone ...message.NodeID) []*state.Session {
 // findNewOwners returns the members that can take over sessions now.
 func (m *mover) findNewOwners() []message.NodeID {
 	var out []message.NodeID
-	for _, member := range m.node.Meta.Members() {
+	for _, member := range m.node.Meta.DataNodes() {
 		isCordoned := member.ID == m.node.Self && m.status.IsCordoned()
 		if m.node.IsRunning(member.ID) && !isCordoned {
 			out = append(out, member.ID)

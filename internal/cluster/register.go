@@ -20,7 +20,7 @@ import (
 // closed the connection of the former owner, and this node has the queue, as far as the former
 // owners could hand it over within EnqueueTimeout.
 func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (session.Registration, error) {
-	if c.cfg.Meta.Stage().IsGivenUp() {
+	if c.cfg.Meta.Stage().IsGivenUp() || c.node.IsWitness() {
 		return session.Registration{}, session.ErrNotReady
 	}
 	if err := c.Failover.AwaitSessionKnown(ctx, r.ID); err != nil {

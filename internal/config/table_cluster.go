@@ -54,6 +54,12 @@ func clusterSettings() []Setting {
 				"Raise this timeout if your machines sometimes freeze for a long time. Use the same value on all nodes.",
 		},
 		{
+			Key: "cluster.role", Type: TypeEnum, Words: []string{"data", "witness"}, Default: "data",
+			Doc: "A `data` node serves clients. A `witness` only votes and stores the metadata, so that one of two data nodes can have a majority. " +
+				"It opens no MQTT listener, and runs no bridge or sink. While a witness is a member, the allow_*_during_netsplit settings " +
+				"have no effect. A node can change its role only while it is not in a cluster with other nodes.",
+		},
+		{
 			Key: "cluster.zone",
 			Doc: "The name of the rack, room or availability zone of this node. The second copy of the node's messages is kept on a node " +
 				"in a different zone, if there is one.",

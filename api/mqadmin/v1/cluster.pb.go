@@ -793,9 +793,16 @@ type Member struct {
 	// holder, for example while both were restarting. Only the holder reports this.
 	CopyStale bool `protobuf:"varint,22,opt,name=copy_stale,json=copyStale,proto3" json:"copy_stale,omitempty"`
 	// When the holder begins to use a stale copy. The field is absent if it waits for the node's return or removal.
-	CopyUsableAt  *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=copy_usable_at,json=copyUsableAt,proto3" json:"copy_usable_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CopyUsableAt *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=copy_usable_at,json=copyUsableAt,proto3" json:"copy_usable_at,omitempty"`
+	// Whether the node is a witness, which votes but has no clients and no queued messages. A witness is
+	// ready when it can vote.
+	Witness bool `protobuf:"varint,24,opt,name=witness,proto3" json:"witness,omitempty"`
+	// The node's cluster.zone. The field is empty if the node has none, and until all nodes run release 0.6.
+	Zone string `protobuf:"bytes,25,opt,name=zone,proto3" json:"zone,omitempty"`
+	// Names of the running witnesses to which this data node has no link.
+	UnreachableWitnesses []string `protobuf:"bytes,26,rep,name=unreachable_witnesses,json=unreachableWitnesses,proto3" json:"unreachable_witnesses,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -985,6 +992,27 @@ func (x *Member) GetCopyStale() bool {
 func (x *Member) GetCopyUsableAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CopyUsableAt
+	}
+	return nil
+}
+
+func (x *Member) GetWitness() bool {
+	if x != nil {
+		return x.Witness
+	}
+	return false
+}
+
+func (x *Member) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *Member) GetUnreachableWitnesses() []string {
+	if x != nil {
+		return x.UnreachableWitnesses
 	}
 	return nil
 }
@@ -1278,7 +1306,10 @@ type JoinResult struct {
 	// ApplyManifest. The field is empty in a dry run, and if nothing was replaced.
 	SavedFile string `protobuf:"bytes,5,opt,name=saved_file,json=savedFile,proto3" json:"saved_file,omitempty"`
 	// Name of the node that joined.
-	JoinedNode    string `protobuf:"bytes,6,opt,name=joined_node,json=joinedNode,proto3" json:"joined_node,omitempty"`
+	JoinedNode string `protobuf:"bytes,6,opt,name=joined_node,json=joinedNode,proto3" json:"joined_node,omitempty"`
+	// Whether the cluster has a witness after the join. A node then serves clients only as part of a
+	// majority, whatever the netsplit settings say.
+	HasWitness    bool `protobuf:"varint,7,opt,name=has_witness,json=hasWitness,proto3" json:"has_witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1353,6 +1384,13 @@ func (x *JoinResult) GetJoinedNode() string {
 		return x.JoinedNode
 	}
 	return ""
+}
+
+func (x *JoinResult) GetHasWitness() bool {
+	if x != nil {
+		return x.HasWitness
+	}
+	return false
 }
 
 // LeaveClusterRequest identifies the node to take out of service.
@@ -1919,7 +1957,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\x94\a\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xf7\a\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -1947,7 +1985,10 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\flink_problem\x18\x15 \x01(\v2\x17.mqadmin.v1.LinkProblemR\vlinkProblem\x12\x1d\n" +
 	"\n" +
 	"copy_stale\x18\x16 \x01(\bR\tcopyStale\x12@\n" +
-	"\x0ecopy_usable_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\fcopyUsableAtB\n" +
+	"\x0ecopy_usable_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\fcopyUsableAt\x12\x18\n" +
+	"\awitness\x18\x18 \x01(\bR\awitness\x12\x12\n" +
+	"\x04zone\x18\x19 \x01(\tR\x04zone\x123\n" +
+	"\x15unreachable_witnesses\x18\x1a \x03(\tR\x14unreachableWitnessesB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -1968,7 +2009,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x05phase\x18\x01 \x01(\x0e2\x15.mqadmin.v1.JoinPhaseR\x05phase\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\x04R\x05total\"\xc2\x01\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"\xe3\x01\n" +
 	"\n" +
 	"JoinResult\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
@@ -1978,7 +2019,9 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"saved_file\x18\x05 \x01(\tR\tsavedFile\x12\x1f\n" +
 	"\vjoined_node\x18\x06 \x01(\tR\n" +
-	"joinedNode\"\xb5\x02\n" +
+	"joinedNode\x12\x1f\n" +
+	"\vhas_witness\x18\a \x01(\bR\n" +
+	"hasWitness\"\xb5\x02\n" +
 	"\x13LeaveClusterRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12#\n" +
 	"\rkill_sessions\x18\x02 \x01(\bR\fkillSessions\x12D\n" +

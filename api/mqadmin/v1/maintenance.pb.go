@@ -738,7 +738,9 @@ type RemoveResult struct {
 	// Names of the remaining nodes.
 	Members []string `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	// The call was a dry run.
-	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Whether the node is a witness, which has no sessions and no messages.
+	Witness       bool `protobuf:"varint,9,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -825,6 +827,13 @@ func (x *RemoveResult) GetMembers() []string {
 func (x *RemoveResult) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *RemoveResult) GetWitness() bool {
+	if x != nil {
+		return x.Witness
 	}
 	return false
 }
@@ -989,7 +998,9 @@ type ReplaceResult struct {
 	// The part of the second copy that other nodes had not taken over yet. The field is absent if it could not be counted.
 	Recovered *CopyContents `protobuf:"bytes,7,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	// True if the holder is still passing on messages from the copy. It continues in the background.
-	Recovering    bool `protobuf:"varint,8,opt,name=recovering,proto3" json:"recovering,omitempty"`
+	Recovering bool `protobuf:"varint,8,opt,name=recovering,proto3" json:"recovering,omitempty"`
+	// Whether the node is a witness, which has no sessions and no messages.
+	Witness       bool `protobuf:"varint,9,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1076,6 +1087,13 @@ func (x *ReplaceResult) GetRecovered() *CopyContents {
 func (x *ReplaceResult) GetRecovering() bool {
 	if x != nil {
 		return x.Recovering
+	}
+	return false
+}
+
+func (x *ReplaceResult) GetWitness() bool {
+	if x != nil {
+		return x.Witness
 	}
 	return false
 }
@@ -1632,7 +1650,7 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x12RemoveNodeResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.mqadmin.v1.LeaveProgressH\x00R\bprogress\x122\n" +
 	"\x06result\x18\x02 \x01(\v2\x18.mqadmin.v1.RemoveResultH\x00R\x06resultB\a\n" +
-	"\x05event\"\x90\x02\n" +
+	"\x05event\"\xaa\x02\n" +
 	"\fRemoveResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x18\n" +
@@ -1641,7 +1659,8 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x10durable_sessions\x18\x05 \x01(\x04R\x0fdurableSessions\x12,\n" +
 	"\x0fqueued_messages\x18\x06 \x01(\x04H\x00R\x0equeuedMessages\x88\x01\x01\x12\x18\n" +
 	"\amembers\x18\a \x03(\tR\amembers\x12\x17\n" +
-	"\adry_run\x18\b \x01(\bR\x06dryRunB\x12\n" +
+	"\adry_run\x18\b \x01(\bR\x06dryRun\x12\x18\n" +
+	"\awitness\x18\t \x01(\bR\awitnessB\x12\n" +
 	"\x10_queued_messages\"A\n" +
 	"\x12ReplaceNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +
@@ -1649,7 +1668,7 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x13ReplaceNodeResponse\x12\x14\n" +
 	"\x04step\x18\x01 \x01(\tH\x00R\x04step\x123\n" +
 	"\x06result\x18\x02 \x01(\v2\x19.mqadmin.v1.ReplaceResultH\x00R\x06resultB\a\n" +
-	"\x05event\"\xa7\x02\n" +
+	"\x05event\"\xc1\x02\n" +
 	"\rReplaceResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x17\n" +
@@ -1661,7 +1680,8 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\trecovered\x18\a \x01(\v2\x18.mqadmin.v1.CopyContentsR\trecovered\x12\x1e\n" +
 	"\n" +
 	"recovering\x18\b \x01(\bR\n" +
-	"recovering\"a\n" +
+	"recovering\x12\x18\n" +
+	"\awitness\x18\t \x01(\bR\awitness\"a\n" +
 	"\fCopyContents\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12!\n" +

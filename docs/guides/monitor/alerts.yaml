@@ -11,7 +11,7 @@ groups:
           remedy: "Run mqadmin cluster show on another node, and journalctl -u mqadmin on this one"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
       - alert: NoNodeAcceptsClients
-        expr: max by (job) (vernemq_node_ready) == 0
+        expr: max by (job) (vernemq_node_ready unless vernemq_node_witness == 1) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -35,13 +35,21 @@ groups:
           remedy: "If its maintenance is finished, run mqadmin node uncordon --node {{ $labels.node }}"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/operate.md#stop-new-connections-to-a-node
       - alert: BrokerWithoutMajority
-        expr: vernemq_netsplit_detected - vernemq_netsplit_resolved > 0
+        expr: vernemq_netsplit_detected - vernemq_netsplit_resolved > 0 unless vernemq_node_witness == 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }} cannot reach a majority of the cluster"
           remedy: "Start the missing nodes"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/recovery.md#a-node-is-down
+      - alert: WitnessUnreachable
+        expr: vernemq_cluster_witnesses_unreachable > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} cannot reach the witness, so the failure of another node can stop the service"
+          remedy: "Run mqadmin cluster show, and start the witness or repair its network"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#failures
       - alert: BrokerCannotWrite
         expr: vernemq_message_store_unavailable == 1
         labels: {severity: critical}

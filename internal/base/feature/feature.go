@@ -23,6 +23,7 @@ const (
 // The features of release 0.6.
 const (
 	RetiredGroups      Feature = "retired groups, and a new topic for a group"
+	Witnesses          Feature = "witnesses"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
 	MovingClaims       Feature = "the order of topics when a worker changes nodes"

@@ -120,9 +120,9 @@ func (s *Service) takeCut(ctx context.Context, partial bool) (*cut, error) {
 	}
 }
 
-// prepareCut starts a Snapshot call on each member. No store is paused before all have answered.
+// prepareCut starts a Snapshot call on each data node. No store is paused before all have answered.
 func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetry bool, err error) {
-	members := s.cfg.Meta.Members()
+	members := s.cfg.Meta.DataNodes()
 	slices.SortFunc(members, func(a, b *state.Member) int { return strings.Compare(a.Name, b.Name) })
 	clients, isCurrent, errs := make([]*snapshotClient, len(members)), make([]bool, len(members)), make([]error, len(members))
 	var wg sync.WaitGroup
@@ -210,9 +210,9 @@ func (s *Service) pauseStores(ctx context.Context, c *cut) (mayRetry bool, err e
 	return false, nil
 }
 
-// hasAllMembers reports whether each member in the view has a snapshot or is known to be missing.
+// hasAllMembers reports whether each data node in the view has a snapshot or is known to be missing.
 func (c *cut) hasAllMembers() bool {
-	return !slices.ContainsFunc(c.view.Members(), func(m *state.Member) bool {
+	return !slices.ContainsFunc(c.view.DataNodes(), func(m *state.Member) bool {
 		return !slices.Contains(c.missing, m.Name) && !slices.ContainsFunc(c.nodes, func(n *snapshotClient) bool { return n.id == m.ID })
 	})
 }

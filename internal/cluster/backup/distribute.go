@@ -97,7 +97,7 @@ func (s *Service) distributeUpload(ctx context.Context, first *clusterpb.LoadReq
 	defer cancel()
 	view := s.cfg.Meta.View()
 	d := &distributor{
-		s: s, restore: first.GetRestore(), view: view, members: view.Members(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed(),
+		s: s, restore: first.GetRestore(), view: view, members: view.DataNodes(), clients: map[message.NodeID]*loadClient{}, seed: maphash.MakeSeed(),
 		groups: map[group.Key]bool{},
 	}
 	first.Index = view.Index()

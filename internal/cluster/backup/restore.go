@@ -116,7 +116,10 @@ func (s *Service) checkTarget(ctx context.Context) (*state.View, error) {
 		return nil, err
 	}
 	view := s.cfg.Meta.View()
-	for _, m := range view.Members() {
+	if len(view.DataNodes()) == 0 {
+		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NOT_READY, "a witness cannot store the sessions of a backup; join a data node first")
+	}
+	for _, m := range view.DataNodes() {
 		if m.ID != s.cfg.Self && !s.cfg.Port.IsUp(m.ID) {
 			return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN,
 				fmt.Sprintf("%s is unreachable, but a restore needs every node; start that node or remove it from the cluster", m.Name), "node", m.Name)

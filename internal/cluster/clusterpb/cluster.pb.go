@@ -460,7 +460,9 @@ type Member struct {
 	// In a DescribeResponse: the called node has a link to the member.
 	Running bool `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
 	// In a DescribeResponse: the member was admitted, and may still undo its join.
-	Newcomer      bool `protobuf:"varint,7,opt,name=newcomer,proto3" json:"newcomer,omitempty"`
+	Newcomer bool `protobuf:"varint,7,opt,name=newcomer,proto3" json:"newcomer,omitempty"`
+	// The node has cluster.role = witness.
+	Witness       bool `protobuf:"varint,8,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,6 +542,13 @@ func (x *Member) GetRunning() bool {
 func (x *Member) GetNewcomer() bool {
 	if x != nil {
 		return x.Newcomer
+	}
+	return false
+}
+
+func (x *Member) GetWitness() bool {
+	if x != nil {
+		return x.Witness
 	}
 	return false
 }
@@ -1512,7 +1521,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x03(\v2\x1a.mqadmin.cluster.v1.MemberR\amembers\x120\n" +
 	"\x04last\x18\x05 \x01(\v2\x1c.mqadmin.cluster.v1.PositionR\x04last\"\x0f\n" +
 	"\rResumeRequest\"\x10\n" +
-	"\x0eResumeResponse\"\xac\x01\n" +
+	"\x0eResumeResponse\"\xc6\x01\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1520,7 +1529,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x05 \x01(\rR\x05level\x12\x18\n" +
 	"\arunning\x18\x06 \x01(\bR\arunning\x12\x1a\n" +
-	"\bnewcomer\x18\a \x01(\bR\bnewcomer\"\x11\n" +
+	"\bnewcomer\x18\a \x01(\bR\bnewcomer\x12\x18\n" +
+	"\awitness\x18\b \x01(\bR\awitness\"\x11\n" +
 	"\x0fDescribeRequest\"\xbe\x02\n" +
 	"\x10DescribeResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +

@@ -77,7 +77,7 @@ func (f *Failover) CanDispatchTo(node message.NodeID) bool {
 
 // ListNodes implements group.Failover.
 func (f *Failover) ListNodes() (nodes []message.NodeID) {
-	for _, m := range f.cfg.Meta.Members() {
+	for _, m := range f.cfg.Meta.DataNodes() {
 		nodes = append(nodes, m.ID)
 	}
 	for _, r := range f.cfg.Meta.Replicas() {

@@ -51,10 +51,10 @@ func (f *Failover) HasEnded(node message.NodeID) bool {
 	return f.IsStopping(node) || f.cfg.Port.IsRefusing(node)
 }
 
-// callLinked calls all reachable members at the same time. It returns them, and the first error.
+// callLinked calls all reachable data nodes at the same time. It returns them, and the first error.
 func (f *Failover) callLinked(ctx context.Context, call func(context.Context, message.NodeID) error) ([]message.NodeID, error) {
 	var calls errgroup.Group
-	linked := f.cfg.Port.Linked()
+	linked := f.cfg.ListLinkedDataNodes()
 	for _, node := range linked {
 		calls.Go(func() error {
 			ctx, cancel := f.cfg.Port.WhileUp(ctx, node)

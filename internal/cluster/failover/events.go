@@ -73,7 +73,7 @@ func (f *Failover) OnMemberChanged(e state.MemberChanged) {
 // endsCleanSessions reports whether a member that was serving is down, was removed or has restarted.
 func (f *Failover) endsCleanSessions(e state.MemberChanged) bool {
 	switch {
-	case e.Old == nil || e.Old.Joining || !e.Old.Up:
+	case e.Old == nil || e.Old.Joining || e.Old.Witness || !e.Old.Up:
 		return false
 	case e.New == nil || !e.New.Up:
 		return true

@@ -23,7 +23,7 @@ const (
 // findHeir returns a member that can take this node's jobs, or 0. It prefers a member whose replica this node holds.
 // If that member fails, this node can look up in the replica which jobs have arrived.
 func (f *Failover) findHeir() (heir message.NodeID) {
-	for _, node := range f.cfg.Port.Linked() {
+	for _, node := range f.cfg.ListLinkedDataNodes() {
 		r, _ := f.cfg.Meta.Replica(node)
 		if f.CanDispatchTo(node) && (heir == 0 || r.Holder == f.cfg.Self) {
 			heir = node
@@ -60,7 +60,7 @@ func (f *Failover) PassOnEverything(ctx context.Context) error {
 	var awaited message.NodeID
 	isEmpty := cadence.Await(ctx, passOnPause, func() bool {
 		heir := f.findHeir()
-		isPassedOn := heir != 0 && f.cfg.Groups.PassOn(ctx, heir, false) == nil
+		isPassedOn := f.cfg.IsWitness() || heir != 0 && f.cfg.Groups.PassOn(ctx, heir, false) == nil
 		awaited = f.cfg.Outboxes.FindWaiting()
 		return isPassedOn && awaited == 0
 	})

@@ -105,9 +105,9 @@ func differs(resp, previous *clusterpb.DescribeJournalResponse) bool {
 		resp.GetServedAlone() != previous.GetServedAlone()
 }
 
-// mayBeRunning reports whether another member has a link, or at least has not been declared down.
+// mayBeRunning reports whether another data node has a link, or at least has not been declared down.
 func (f *Failover) mayBeRunning(m *state.Member) bool {
-	return m.ID != f.cfg.Self && (m.Up || f.cfg.Port.IsUp(m.ID))
+	return m.ID != f.cfg.Self && !m.Witness && (m.Up || f.cfg.Port.IsUp(m.ID))
 }
 
 // surveyMembers returns the inputs of phase.State.Judge, apart from the time.

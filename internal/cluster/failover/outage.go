@@ -128,7 +128,7 @@ func (f *Failover) findRole() phase.Role {
 // IsSurvivor reports whether this node is one of two members, and has given up the search for a leader.
 func (f *Failover) IsSurvivor() bool {
 	m := f.cfg.Meta
-	isInNetsplit := len(m.Members()) == 2 && !m.Status().NetsplitSince.IsZero()
+	isInNetsplit := len(m.Members()) == 2 && !m.HasWitness() && !m.Status().NetsplitSince.IsZero()
 	return isInNetsplit && !m.HasLegacyLevel() && !m.Stage().IsGivenUp() && f.Phase() != phase.Aside
 }
 

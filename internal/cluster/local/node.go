@@ -75,6 +75,12 @@ func (n *Node) NameOf(node message.NodeID) string { return n.Meta.NameOf(node) }
 // IsRunning reports whether a node is this one, or has a link to it.
 func (n *Node) IsRunning(node message.NodeID) bool { return node == n.Self || n.Port.IsUp(node) }
 
+// IsWitness reports whether this node is a witness.
+func (n *Node) IsWitness() bool { return n.Meta.IsWitness(n.Self) }
+
+// ListLinkedDataNodes returns the other members that have a link to this node, except for witnesses.
+func (n *Node) ListLinkedDataNodes() []message.NodeID { return n.Meta.OmitWitnesses(n.Port.Linked()) }
+
 // ReachesMajority reports whether a majority of the voters is running.
 func (n *Node) ReachesMajority() bool { return n.HasMajority(n.Meta.Status().Voters, n.Port.IsUp) }
 

@@ -52,7 +52,7 @@ func (a *admission) admit(ctx context.Context, req *clusterpb.AdmitRequest, inca
 		// The stage must last until the outcome is known, even if the caller is gone.
 		info, err = a.node.Meta.AddMember(a.node.Context(), state.Member{
 			ID: message.NodeID(m.GetId()), Name: m.GetName(), Address: m.GetAddress(), Version: m.GetVersion(), Incarnation: incarnation,
-			Level: m.GetLevel(),
+			Level: m.GetLevel(), Witness: m.GetWitness(),
 		})
 		return err
 	})
@@ -86,6 +86,9 @@ func (a *admission) checkAdmission(ctx context.Context, m *clusterpb.Member) err
 	if level := a.node.Meta.View().Level(); m.GetLevel() < level {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf("node %s runs version %s, which is too old for "+
 			"this cluster's metadata; upgrade that node first", m.GetName(), m.GetVersion()))
+	}
+	if err := a.checkRole(m); err != nil {
+		return err
 	}
 	if old, ok := a.node.Meta.Member(message.NodeID(m.GetId())); ok && old.Name != m.GetName() && !old.Joining {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf(

@@ -52,7 +52,7 @@ func dialCause(err error) error {
 
 // describeSelf describes this node to others.
 func describeSelf(n *local.Node) *clusterpb.Member {
-	return &clusterpb.Member{Id: uint64(n.Self), Name: n.Name, Address: n.Address, Version: n.Version, Level: state.Level}
+	return &clusterpb.Member{Id: uint64(n.Self), Name: n.Name, Address: n.Address, Version: n.Version, Level: state.Level, Witness: n.IsWitness()}
 }
 
 // describeMembers describes all members to another node.
@@ -60,6 +60,7 @@ func describeMembers(n *local.Node) (list []*clusterpb.Member) {
 	for _, m := range n.Meta.Members() {
 		list = append(list, &clusterpb.Member{
 			Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Running: n.IsRunning(m.ID), Newcomer: m.Joining,
+			Witness: m.Witness,
 		})
 	}
 	return list

@@ -49,7 +49,7 @@ func (d *Directory) Show() *pb.ShowClusterResponse {
 
 // showMember describes a member without its role. A member that has diverged is of another generation.
 func (d *Directory) showMember(m *state.Member, hasDiverged bool) *pb.Member {
-	shown := &pb.Member{Node: m.Name, NodeId: m.ID.String(), Address: m.Address, Version: m.Version, Diverged: hasDiverged}
+	shown := &pb.Member{Node: m.Name, NodeId: m.ID.String(), Address: m.Address, Version: m.Version, Diverged: hasDiverged, Witness: m.Witness, Zone: m.Zone}
 	link := d.links.StateOf(m.ID)
 	if m.ID == d.node.Self { // without a quorum the metadata may have a former name and address
 		shown.Node, shown.Address = d.node.Name, d.node.Address

@@ -135,8 +135,13 @@ func (j *Joiner) changeCluster(ctx context.Context, client clusterpb.ClusterServ
 	err = j.finishJoin(ctx, before, result)
 	if err != nil {
 		j.node.Go(func() { j.retryFinish(before) })
+		return result, err
 	}
-	return result, err
+	result.HasWitness = j.node.Meta.HasWitness()
+	if j.node.IsWitness() {
+		j.awaitMajorityRule(ctx, result)
+	}
+	return result, nil
 }
 
 // voteTimeout limits awaitFullMember.

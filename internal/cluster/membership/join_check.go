@@ -124,6 +124,9 @@ func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceC
 	if move != stage.Join {
 		return other, move, err
 	}
+	if err := j.checkKnowsRole(other.GetSelf()); err != nil {
+		return nil, move, err
+	}
 	j.newDisk.noteClaim(other)
 	err = j.checkMembers(ctx, other)
 	if j.status.IsSeeking() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {

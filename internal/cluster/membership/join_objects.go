@@ -42,6 +42,7 @@ func (j *Joiner) previewJoin(ctx context.Context, client clusterpb.ClusterServic
 	for _, m := range other.GetMembers() {
 		result.Members = append(result.Members, m.GetName())
 	}
+	result.HasWitness = j.node.IsWitness() || slices.ContainsFunc(other.GetMembers(), (*clusterpb.Member).GetWitness)
 	result.Members = slices.Compact(slices.Sorted(slices.Values(result.GetMembers())))
 	return result, nil
 }

@@ -95,10 +95,10 @@ func discoveryName(name, address string) string {
 	return short + "@" + strings.TrimSuffix(address, ":"+DefaultPort)
 }
 
-// serverReference returns the hosts of the other members, for MQTT 5 clients (MQTT 5.0 §4.11).
+// serverReference returns the hosts of the other data nodes, for MQTT 5 clients (MQTT 5.0 §4.11).
 func serverReference(n *local.Node) string {
 	var hosts []string
-	for _, m := range n.Meta.Members() {
+	for _, m := range n.Meta.DataNodes() {
 		if host, _, err := net.SplitHostPort(m.Address); err == nil && m.ID != n.Self {
 			hosts = append(hosts, host)
 		}

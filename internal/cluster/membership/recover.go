@@ -218,6 +218,9 @@ func (r *Recovery) recoverHere(ctx context.Context, name string, interval time.D
 	if err != nil {
 		return err
 	}
+	if len(r.node.Meta.DataNodes()) == 0 { // Remover.ReassignUnowned moves the sessions when a data node has joined
+		return nil
+	}
 	// A recovery has to finish even if the caller disconnects.
 	return r.cfg.Mover.Reassign(context.WithoutCancel(ctx), r.cfg.Mover.ListUnowned(ids...), interval, progress)
 }

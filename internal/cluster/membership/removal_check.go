@@ -31,6 +31,9 @@ func (l *Leaver) CheckRemoval(ctx context.Context, node string, acceptsLoss bool
 }
 
 func checkRemoval(ctx context.Context, n *local.Node, node message.NodeID, acceptsLoss bool) error {
+	if err := checkRemainingDataNodes(n, node); err != nil {
+		return err
+	}
 	if err := checkRemainingVoters(n, node); err != nil || acceptsLoss {
 		return err
 	}

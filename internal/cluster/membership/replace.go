@@ -156,6 +156,9 @@ func (r *Replacer) planReplacement(ctx context.Context, former *state.Member, re
 	result.DurableSessions = uint64(r.node.CountDurableOn(former.ID))
 	record, hasCopy := r.node.Meta.Replica(former.ID)
 	switch {
+	case former.Witness:
+		result.Witness, result.Loss = true, pb.ReplaceLoss_REPLACE_LOSS_NONE
+		return risks, nil
 	case !hasCopy:
 		result.Loss = pb.ReplaceLoss_REPLACE_LOSS_ALL
 		return risks, nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -49,6 +50,9 @@ func (s *Store) applyEntry(n *node, l *raft.Log) error {
 	}
 	if len(events) > 0 {
 		s.cfg.Observer.Apply(l.Index, events)
+	}
+	if slices.ContainsFunc(events, isLevelChange) {
+		s.updateOwnMember(s.committed())
 	}
 	s.publishIndex(n, awaited || !s.HasLease())
 	for _, d := range done {
@@ -117,6 +121,7 @@ func (s *Store) onSnapshotRestored(n *node, st *state.State) {
 	s.mu.Unlock()
 	if v != nil {
 		s.cfg.Observer.Reset(v.Index(), v)
+		s.updateOwnMember(v)
 	}
 	s.publishIndex(n, true)
 	for _, o := range ops {
@@ -174,7 +179,7 @@ func (s *Store) readCommittedIfCurrent() {
 }
 
 // updateOwnMember corrects the record of this member. Its configuration may have changed before the start. It runs
-// after a start, a netsplit or a join, not when the level rises.
+// after a start, a netsplit or a join, and when the level may have risen.
 func (s *Store) updateOwnMember(v *state.View) {
 	m, ok := v.Member(s.self())
 	if err := s.checkUniqueName(v); err != nil {
@@ -184,15 +189,25 @@ func (s *Store) updateOwnMember(v *state.View) {
 	if !ok {
 		return
 	}
-	if m.Name == s.cfg.Name && m.Address == s.cfg.Address && m.Version == s.cfg.Version && m.Level == s.cfg.level {
-		return
-	}
 	n := *m
 	n.Name = s.cfg.Name
 	n.Address = s.cfg.Address
 	n.Version = s.cfg.Version
 	n.Level = s.cfg.level
-	s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
+	if v.Supports(feature.Witnesses) {
+		n.Zone = s.cfg.Zone
+		if len(v.Members()) == 1 { // see CheckRole
+			n.Witness = s.cfg.IsWitness
+		}
+	}
+	if n != *m {
+		s.enqueue(&metapb.PutMember{Member: state.MemberToPB(&n)}, Options{})
+	}
+}
+
+func isLevelChange(e state.Event) bool {
+	_, ok := e.(state.LevelChanged)
+	return ok
 }
 
 // answerOp delivers the result of an op.

@@ -48,6 +48,8 @@ type memberProgress struct {
 	retainedStored bool
 	// inherited: the member may still hold a lease from a former leader.
 	inherited bool
+	// isWitness: no change waits for the member, so its lease only shows that it follows the log.
+	isWitness bool
 }
 
 // leadership is the work of this node while it leads.
@@ -80,6 +82,9 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 	if err := n.awaitFutureWithin(ctx, n.raft.Barrier(barrierLimit)); err != nil {
 		return err
 	}
+	if s.cfg.IsWitness && s.passLeadership(ctx, n) {
+		return nil
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	l := &leadership{store: s, node: n, ctx: ctx, progress: map[message.NodeID]*memberProgress{}, formerContacts: map[message.NodeID]time.Time{}}
 	l.batcher, l.adding = newBatcher(n), semaphore.NewWeighted(1)
@@ -98,6 +103,9 @@ func (s *Store) runLeader(ctx context.Context, n *node) error {
 	}
 	wg.Go(func() { l.batcher.run(ctx) })
 	wg.Go(func() { l.run(ctx) })
+	if s.cfg.IsWitness {
+		wg.Go(func() { cadence.Await(ctx, updateEvery, func() bool { return s.passLeadership(ctx, n) }) })
+	}
 	for {
 		limit := maxInFlight
 		if n.log.IsAlone() { // a second batch would only wait for the first, with fewer commands than afterwards
@@ -138,7 +146,7 @@ func (l *leadership) run(ctx context.Context) {
 // could have reported. A member that has caught up becomes a voter, and a changed address is
 // corrected.
 func (l *leadership) updateMembers() {
-	servers := l.node.servers()
+	servers, witnesses := l.node.servers(), l.store.listWitnesses()
 	l.mu.Lock()
 	known := l.progress
 	l.progress = map[message.NodeID]*memberProgress{}
@@ -148,6 +156,9 @@ func (l *leadership) updateMembers() {
 		} else if sv.node != l.store.self() {
 			l.progress[sv.node] = &memberProgress{validUntil: time.Now().Add(memberLease), reportedAt: time.Now()}
 		}
+	}
+	for id, pr := range l.progress {
+		pr.isWitness = slices.Contains(witnesses, id)
 	}
 	l.mu.Unlock()
 	if l.adding.TryAcquire(1) {
@@ -200,7 +211,8 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 
 // isCaughtUp reports whether a member may become a voter. pr is nil for this node. The caller holds mu.
 func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
-	return pr != nil && pr.requested && pr.applied >= l.caughtUpIndex && pr.validUntil.After(now)
+	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
+	return pr != nil && pr.requested && (pr.applied >= l.caughtUpIndex || pr.isWitness) && pr.validUntil.After(now)
 }
 
 // updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
@@ -268,7 +280,7 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	pr.retainedStored = r.GetSettled()
 	pr.released = r.GetReleased()
 	hasValidLease := pr.reported && pr.validUntil.After(now)
-	holds := pr.requested && (pr.applied >= visible || hasValidLease)
+	holds := pr.requested && (pr.applied >= visible || hasValidLease || pr.isWitness)
 	pr.reported = true
 	switch {
 	case !holds:
@@ -283,7 +295,7 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	return holds
 }
 
-// raiseVisible raises the visible index to the lowest index that a member with a lease has applied.
+// raiseVisible raises the visible index to the lowest index that a data node with a lease has applied.
 func (l *leadership) raiseVisible() {
 	lowest := l.store.indexes.applied.load()
 	if lowest <= l.store.indexes.visible.load() {
@@ -293,7 +305,7 @@ func (l *leadership) raiseVisible() {
 	now := time.Now()
 	l.mu.Lock()
 	for _, pr := range l.progress {
-		if pr.validUntil.After(now) {
+		if pr.validUntil.After(now) && !pr.isWitness {
 			lowest, retainedStored = min(lowest, pr.applied), retainedStored && pr.retainedStored
 		}
 	}
@@ -304,7 +316,7 @@ func (l *leadership) raiseVisible() {
 	l.store.indexes.visible.raise(lowest)
 }
 
-// WaitVisible returns when every member with a lease has applied index and this node has a lease
+// WaitVisible returns when every data node with a lease has applied index and this node has a lease
 // itself; an isolated node must not answer with old data. A dead member delays it until its lease
 // ends, by one second at most. Without a quorum it returns at once.
 func (s *Store) WaitVisible(ctx context.Context, index uint64) error {

@@ -55,6 +55,9 @@ type Config struct {
 	// Name is the configured name of the node, Address the address of its cluster port, Version the
 	// version of the program.
 	Name, Address, Version string
+	// IsWitness and Zone go into the state.Member of this node. Both may be empty.
+	IsWitness bool
+	Zone      string
 	// MaySwapAddresses allows Address to be the one that another member had, because members can find each
 	// other at new addresses.
 	MaySwapAddresses bool

@@ -43,7 +43,7 @@ func (s *Store) Resign(ctx context.Context) error {
 	return nil
 }
 
-// TransferLeadership makes the first successor the leader. It does nothing if this node does not lead, or
+// TransferLeadership makes a successor the leader, if possible a data node. It does nothing if this node does not lead, or
 // if it has no successor.
 func (s *Store) TransferLeadership(ctx context.Context) error {
 	l := s.leading.Load()
@@ -54,9 +54,17 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 	if len(next) == 0 {
 		return nil
 	}
-	if err := l.node.awaitFutureWithin(ctx, l.node.raft.LeadershipTransferToServer(next[0].id, next[0].address)); err != nil {
-		l.node.dropSuccessor(next[0].id)
-		return fmt.Errorf("could not hand leadership over to node %s: %w", next[0].id, err)
+	if dataNodes := l.node.listDataSuccessors(); len(dataNodes) > 0 {
+		next = dataNodes
+	}
+	return l.node.transferTo(ctx, next[0])
+}
+
+// transferTo makes a successor the leader. Raft refuses all commands meanwhile.
+func (n *node) transferTo(ctx context.Context, next follower) error {
+	if err := n.awaitFutureWithin(ctx, n.raft.LeadershipTransferToServer(next.id, next.address)); err != nil {
+		n.dropSuccessor(next.id)
+		return fmt.Errorf("could not hand leadership over to node %s: %w", next.id, err)
 	}
 	return nil
 }

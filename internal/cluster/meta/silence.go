@@ -94,9 +94,10 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 	return leader
 }
 
-// electionRank returns how many voters, without the member except, come before this node.
+// electionRank returns how many voters, without the member except, come before this node. Witnesses come last.
 func (s *Store) electionRank(voters []message.NodeID, except message.NodeID) (rank int) {
-	for _, id := range voters {
+	witnesses := slices.DeleteFunc(slices.Clone(voters), func(id message.NodeID) bool { return !s.IsWitness(id) })
+	for _, id := range append(s.OmitWitnesses(voters), witnesses...) {
 		if id == s.self() {
 			break
 		}

@@ -75,6 +75,8 @@ type Store struct {
 	// formerContactAt is the last contact with the leader of a former term, on the clock of monotonic; 0
 	// if unknown.
 	formerContactAt atomic.Int64
+	// nextPassAt is the earliest time of the next attempt of passLeadership, on the same clock.
+	nextPassAt atomic.Int64
 
 	// Only the run loop uses these two, except for the fields whose comment says otherwise.
 	loop     runLoop
@@ -189,6 +191,7 @@ func (s *Store) proposeBootstrap() {
 		Cluster: rand.Uint64() | 1, Level: s.cfg.level,
 		Member: state.MemberToPB(&state.Member{
 			ID: s.cfg.NodeID, Name: s.cfg.Name, Address: s.cfg.Address, Version: s.cfg.Version, Level: s.cfg.level,
+			Witness: s.cfg.IsWitness, Zone: s.cfg.Zone,
 		}),
 	}, Options{})
 }

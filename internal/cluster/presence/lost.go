@@ -105,14 +105,14 @@ func (a *Announcer) canReach(node message.NodeID) bool {
 	return node == a.cfg.Self || a.cfg.IsLinked(node)
 }
 
-// isReporter reports whether this node announces a lost connection. That is the job of the first reachable member other
+// isReporter reports whether this node announces a lost connection. That is the job of the first reachable data node other
 // than the owner. A restarted owner does it if it is alone, or if the others may never have seen the registration.
 func (a *Announcer) isReporter(s *state.Session) bool {
 	if s.Owner == a.cfg.Self && s.Epoch.Index >= state.OverlayIndex(0) {
 		return true
 	}
 	for _, m := range a.cfg.Metadata.Members() {
-		if m.ID != s.Owner && a.canReach(m.ID) {
+		if m.ID != s.Owner && !m.Witness && a.canReach(m.ID) {
 			return m.ID == a.cfg.Self
 		}
 	}

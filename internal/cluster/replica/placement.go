@@ -76,7 +76,7 @@ func (p *placement) isAwaitingLinks() bool {
 	if p.firstAsked.IsZero() {
 		p.firstAsked = time.Now()
 	}
-	if time.Since(p.firstAsked) < linkTime && slices.ContainsFunc(p.cfg.Metadata.Members(), isUnlinked) {
+	if time.Since(p.firstAsked) < linkTime && slices.ContainsFunc(p.cfg.Metadata.DataNodes(), isUnlinked) {
 		return true
 	}
 	p.firstAsked = time.Time{}
@@ -95,13 +95,13 @@ func (p *placement) hasFailed(holder message.NodeID, s *stream) bool {
 	return time.Since(p.failingSince) >= p.cfg.Host.Settings().ReplaceAfter
 }
 
-// listCandidates returns the other members that can be reached.
+// listCandidates returns the other data nodes that can be reached.
 func (p *placement) listCandidates(ctx context.Context) (list []candidate) {
 	held := map[message.NodeID]int{}
 	for _, r := range p.cfg.Metadata.Replicas() {
 		held[r.Holder]++
 	}
-	for _, m := range p.cfg.Metadata.Members() {
+	for _, m := range p.cfg.Metadata.DataNodes() {
 		if m.ID == p.cfg.Self || !p.cfg.Port.IsUp(m.ID) {
 			continue
 		}
@@ -134,9 +134,9 @@ func (p *placement) findZone(ctx context.Context, m *state.Member) (string, erro
 	return resp.GetZone(), nil
 }
 
-// findAnyMember returns another member, so that the metadata shows that a copy is missing.
+// findAnyMember returns another data node, so that the metadata shows that a copy is missing.
 func (p *placement) findAnyMember() (found message.NodeID) {
-	for _, m := range p.cfg.Metadata.Members() {
+	for _, m := range p.cfg.Metadata.DataNodes() {
 		if m.ID != p.cfg.Self {
 			found = m.ID
 		}

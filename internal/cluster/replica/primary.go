@@ -195,7 +195,8 @@ func (p *Primary) isCopyWanted() bool {
 	_, hasRecord := m.Replica(p.cfg.Self)
 	canRecord := hasRecord || !m.HasLegacyLevel()
 	isConfigured := copies == 2 || copies == 0 && m.WasCreatedWithReplicas()
-	return canRecord && isConfigured && len(m.Members()) > 1 && p.cfg.Metadata.IsMember(p.cfg.Self) && !p.isLeaving.Load()
+	isDataNode := m.IsMember(p.cfg.Self) && !m.IsWitness(p.cfg.Self)
+	return canRecord && isConfigured && isDataNode && len(m.DataNodes()) > 1 && !p.isLeaving.Load()
 }
 
 // flushPosition writes one empty group when the store has become idle. Each group tells the holder what was on the disk

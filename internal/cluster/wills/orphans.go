@@ -65,7 +65,8 @@ func (p *Publisher) inheritsOrphans() bool {
 	if p.cfg.Failover.IsSurvivor() {
 		return true
 	}
-	return p.node.Meta.Status().Leads && p.cfg.Failover.KnowsAllRegistrations()
+	// A witness stores no message, so the wills wait until it has passed the leadership on.
+	return p.node.Meta.Status().Leads && !p.node.IsWitness() && p.cfg.Failover.KnowsAllRegistrations()
 }
 
 // publishDue is one round of PublishOrphans. It returns the orphans that the next round knows.

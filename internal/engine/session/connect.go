@@ -174,7 +174,7 @@ func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
 		return s
 	}
 	own := *s
-	setIfPresent(&own.AllowRegister, m.AllowRegister)
+	own.AllowRegister = s.allowsAlone(m.AllowRegister, s.AllowRegister)
 	own.ownRights = netsplitRights{publish: m.AllowPublish, subscribe: m.AllowSubscribe, unsubscribe: m.AllowUnsubscribe}
 	setIfPresent(&own.MaxMessageSize, m.MaxMessageSize)
 	setIfPresent(&own.MaxMessageRate, m.MaxMessageRate)

@@ -81,6 +81,8 @@ type Settings struct {
 	AllowRegister, AllowPublish, AllowSubscribe, AllowUnsubscribe bool
 	// ownRights override the last three for one client.
 	ownRights netsplitRights
+	// needsMajority is set by RequireMajority.
+	needsMajority bool
 
 	// Log.
 	LogConnections     bool // log.clients.connections

@@ -6,21 +6,33 @@ package session
 type netsplitRights struct{ publish, subscribe, unsubscribe *bool }
 
 func (m *Manager) mayPublishAlone(s *Settings) bool {
-	return chooseFlag(s.ownRights.publish, m.cfg.Settings().AllowPublish)
+	now := m.cfg.Settings()
+	return now.allowsAlone(s.ownRights.publish, now.AllowPublish)
 }
 
 func (c *conn) mayPublishAlone() bool { return c.m.mayPublishAlone(c.settings) }
 
 func (c *conn) maySubscribeAlone() bool {
-	return chooseFlag(c.settings.ownRights.subscribe, c.m.cfg.Settings().AllowSubscribe)
+	now := c.m.cfg.Settings()
+	return now.allowsAlone(c.settings.ownRights.subscribe, now.AllowSubscribe)
 }
 
 func (c *conn) mayUnsubscribeAlone() bool {
-	return chooseFlag(c.settings.ownRights.unsubscribe, c.m.cfg.Settings().AllowUnsubscribe)
+	now := c.m.cfg.Settings()
+	return now.allowsAlone(c.settings.ownRights.unsubscribe, now.AllowUnsubscribe)
 }
 
-func chooseFlag(own *bool, ofNode bool) bool {
-	if own != nil {
+// RequireMajority returns a copy of the settings that permits nothing without a majority, even if a plugin does.
+func (s *Settings) RequireMajority() *Settings {
+	strict := *s
+	strict.AllowRegister, strict.AllowPublish, strict.AllowSubscribe, strict.AllowUnsubscribe = false, false, false, false
+	strict.needsMajority = true
+	return &strict
+}
+
+// allowsAlone chooses between the right that a plugin has given to a client, which may be nil, and the setting of the node.
+func (s *Settings) allowsAlone(own *bool, ofNode bool) bool {
+	if own != nil && !s.needsMajority {
 		return *own
 	}
 	return ofNode

@@ -1166,7 +1166,10 @@ type Member struct {
 	// The highest level of commands that its version knows; 0 is the first.
 	Level uint32 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`
 	// It was added and has not proposed anything yet: it may never come.
-	Joining       bool `protobuf:"varint,9,opt,name=joining,proto3" json:"joining,omitempty"`
+	Joining bool `protobuf:"varint,9,opt,name=joining,proto3" json:"joining,omitempty"`
+	// It votes, but has no clients and no messages. This field and the next are empty below the level of release 0.6.
+	Witness       bool   `protobuf:"varint,10,opt,name=witness,proto3" json:"witness,omitempty"`
+	Zone          string `protobuf:"bytes,11,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1262,6 +1265,20 @@ func (x *Member) GetJoining() bool {
 		return x.Joining
 	}
 	return false
+}
+
+func (x *Member) GetWitness() bool {
+	if x != nil {
+		return x.Witness
+	}
+	return false
+}
+
+func (x *Member) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
 }
 
 // Bootstrap is the first command of a cluster.
@@ -5207,7 +5224,7 @@ const file_command_proto_rawDesc = "" +
 	"\x0fretain_handling\x18\x05 \x01(\rR\x0eretainHandling\x12\x1e\n" +
 	"\n" +
 	"identifier\x18\x06 \x01(\rR\n" +
-	"identifier\"\xdf\x01\n" +
+	"identifier\"\x8d\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5217,7 +5234,10 @@ const file_command_proto_rawDesc = "" +
 	"\x02up\x18\x06 \x01(\bR\x02up\x12\x1b\n" +
 	"\tjoined_at\x18\a \x01(\x03R\bjoinedAt\x12\x14\n" +
 	"\x05level\x18\b \x01(\rR\x05level\x12\x18\n" +
-	"\ajoining\x18\t \x01(\bR\ajoining\"i\n" +
+	"\ajoining\x18\t \x01(\bR\ajoining\x12\x18\n" +
+	"\awitness\x18\n" +
+	" \x01(\bR\awitness\x12\x12\n" +
+	"\x04zone\x18\v \x01(\tR\x04zone\"i\n" +
 	"\tBootstrap\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12,\n" +
 	"\x06member\x18\x02 \x01(\v2\x14.mqadmin.meta.MemberR\x06member\x12\x14\n" +

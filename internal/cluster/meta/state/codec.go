@@ -134,7 +134,7 @@ func subFromPB(p *metapb.Subscription) message.Subscription {
 func MemberToPB(m *Member) *metapb.Member {
 	return &metapb.Member{
 		Id: uint64(m.ID), Name: m.Name, Address: m.Address, Version: m.Version, Incarnation: m.Incarnation, Up: m.Up,
-		JoinedAt: m.JoinedAt, Level: m.Level, Joining: m.Joining,
+		JoinedAt: m.JoinedAt, Level: m.Level, Joining: m.Joining, Witness: m.Witness, Zone: m.Zone,
 	}
 }
 
@@ -143,7 +143,7 @@ func MemberFromPB(p *metapb.Member) *Member {
 	return &Member{
 		ID: message.NodeID(p.GetId()), Name: p.GetName(), Address: p.GetAddress(), Version: p.GetVersion(),
 		Incarnation: p.GetIncarnation(), Up: p.GetUp(), JoinedAt: p.GetJoinedAt(), Level: p.GetLevel(),
-		Joining: p.GetJoining(),
+		Joining: p.GetJoining(), Witness: p.GetWitness(), Zone: p.GetZone(),
 	}
 }
 

@@ -19,6 +19,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelRetries
 	case feature.FineLimits:
 		return LevelFineLimits
+	case feature.Witnesses:
+		return LevelV06
 	case feature.Sinks:
 		return LevelSinks
 	case feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:

@@ -24,6 +24,9 @@ func (s *State) bootstrap(c *metapb.Command, b *metapb.Bootstrap) Result {
 // version.
 func (s *State) putMember(c *metapb.Command, p *metapb.Member) Result {
 	n := MemberFromPB(p)
+	if s.level < LevelV06 { // some member would not store them
+		n.Witness, n.Zone = false, ""
+	}
 	old, ok := s.members.Get(n.ID)
 	if ok {
 		n.Incarnation = old.Incarnation

@@ -36,6 +36,10 @@ type Member struct {
 	Level uint32
 	// Joining: the member was added and has not proposed a command yet. Its join may have failed.
 	Joining bool
+	// Witness: the member votes, but has no clients and no messages. All other members are data nodes.
+	Witness bool
+	// Zone is the member's cluster.zone. It is empty below LevelV06.
+	Zone string
 }
 
 // Source is a former owner that may still hold messages of a session. Epoch is its registration.

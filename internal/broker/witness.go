@@ -1,0 +1,120 @@
+package broker
+
+import (
+	"fmt"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
+	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/session"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/users"
+)
+
+// A witness has the same parts as a data node, so that it answers every call. Its queues and groups stay empty.
+
+// newWitnessError refuses a command that needs clients or messages on this node.
+func newWitnessError(node string) error {
+	return apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, node+" is a witness, which has no clients and no messages; run the command on a data node")
+}
+
+// canRunPlugin reports whether the role of a node permits a plugin. The commands for users need theirs on every node.
+func canRunPlugin(cfg *config.Config, name string) bool {
+	return !cfg.IsWitness() || name == users.Name
+}
+
+// checkWitnessIsEmpty refuses to start a witness with sessions or messages, which it would never deliver.
+func (b *Broker) checkWitnessIsEmpty() error {
+	if !b.cfg.IsWitness() {
+		return nil
+	}
+	registered := 0
+	for s := range b.meta.Sessions {
+		if s.Durable && s.Owner == b.id.node {
+			registered++
+		}
+	}
+	sessions, jobs := max(registered, b.queues.Len()), b.groups.CountDelayed()
+	for _, r := range b.groups.Reports() {
+		jobs += r.Waiting + r.Retrying + r.InFlight + r.DeadLetters
+	}
+	var contents string
+	switch {
+	case sessions > 0:
+		contents = plural.Count(sessions, "durable session")
+	case jobs > 0:
+		contents = "jobs, dead letters or delayed messages"
+	case b.outboxes.FindWaiting() != 0 || b.outboxes.Size(0) > 0:
+		contents = "messages for other nodes"
+	default:
+		return nil
+	}
+	return fmt.Errorf("this node cannot become a witness, because it has %s. To keep that data, start the node with cluster.role = data, join it to "+
+		"the cluster, and move the data to the other nodes with \"mqadmin cluster remove node=%s\". Otherwise give the witness an empty data_dir", contents, b.name)
+}
+
+func (b *Broker) measureWitnesses() {
+	b.metrics.Gauge("node_witness", "The value is 1 if this node is a witness, which votes but accepts no clients.", func() int64 {
+		if b.cfg.IsWitness() {
+			return 1
+		}
+		return 0
+	})
+	b.metrics.Gauge("cluster_witnesses_unreachable", "Number of witnesses to which this node has no link.", func() (n int64) {
+		for _, m := range b.meta.Members() {
+			if m.Witness && m.ID != b.id.node && !b.port.IsUp(m.ID) {
+				n++
+			}
+		}
+		return n
+	})
+}
+
+// witnessObserver overrides the netsplit settings while a witness is a member.
+type witnessObserver struct{ b *Broker }
+
+// Apply implements meta.Observer.
+func (o witnessObserver) Apply(_ uint64, events []state.Event) {
+	for _, e := range events {
+		if _, ok := e.(state.MemberChanged); ok {
+			o.b.settings.setWitness(o.b.meta.HasWitness())
+		}
+	}
+}
+
+// Reset implements meta.Observer.
+func (o witnessObserver) Reset(_ uint64, v *state.View) { o.b.settings.setWitness(v.HasWitness()) }
+
+// Quorum implements meta.Observer.
+func (witnessObserver) Quorum(bool) {}
+
+// dataLinks hides the witnesses from the router, so that no subscriber waits for one.
+type dataLinks struct {
+	*peer.Port
+	meta *meta.Store
+}
+
+// Linked implements router.Links.
+func (l dataLinks) Linked() []message.NodeID { return l.meta.OmitWitnesses(l.Port.Linked()) }
+
+func (b *Broker) chooseSessionRouter() session.Router {
+	if b.cfg.IsWitness() {
+		return refusingRouter{b.router, newWitnessError(b.name)}
+	}
+	return b.router
+}
+
+// refusingRouter accepts no message from any source, because a witness would keep it without a second copy.
+type refusingRouter struct {
+	session.Router
+	refusal error
+}
+
+// Publish implements session.Router.
+func (r refusingRouter) Publish(_ *message.Message, _ session.PublishOptions, done func(session.PublishResult)) {
+	done(session.PublishResult{Err: r.refusal})
+}

@@ -1,0 +1,67 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// checkKnowsRole keeps a witness from joining through a node of an older release, which would admit it as a data node.
+func (j *Joiner) checkKnowsRole(discovery *clusterpb.Member) error {
+	if !j.node.IsWitness() || discovery.GetLevel() >= state.LevelOfFeature(feature.Witnesses) {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf(
+		"node %s runs version %s, which does not support witnesses; upgrade all nodes first", discovery.GetName(), discovery.GetVersion()))
+}
+
+// checkRole refuses a join with a witness on either side until the metadata can record the role.
+func (a *admission) checkRole(m *clusterpb.Member) error {
+	if !m.GetWitness() && !a.node.IsWitness() {
+		return nil
+	}
+	return a.node.Meta.Require(feature.Witnesses)
+}
+
+// majorityRuleWait limits awaitMajorityRule. A node whose second copy is current needs one command.
+const majorityRuleWait = 10 * time.Second
+
+// awaitMajorityRule waits until all data nodes have recorded that they no longer continue alone. Only then is a takeover exact.
+// The result names the nodes that have not done so in time.
+func (j *Joiner) awaitMajorityRule(ctx context.Context, result *pb.JoinResult) {
+	ctx, cancel := context.WithTimeout(ctx, majorityRuleWait)
+	defer cancel()
+	j.node.Meta.Changes().Await(ctx, func() bool { return j.listGoingAlone() == nil })
+	if names := j.listGoingAlone(); names != nil {
+		result.Effect = &pb.Effect{Warnings: []string{
+			"the witness does not protect " + strings.Join(names, ", ") + " until the second copies are current; see mqadmin cluster show",
+		}}
+	}
+}
+
+func (j *Joiner) listGoingAlone() (names []string) {
+	for _, m := range j.node.Meta.DataNodes() {
+		if r, _ := j.node.Meta.Replica(m.ID); r.MayGoAlone {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// checkRemainingDataNodes fails if only witnesses would be left, which can take neither sessions nor jobs.
+func checkRemainingDataNodes(n *local.Node, node message.NodeID) error {
+	if all := n.Meta.DataNodes(); !n.Meta.HasWitness() || len(all) != 1 || all[0].ID != node {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE,
+		n.NameOf(node)+" is the only data node, and a witness cannot take its sessions; join another data node first, or remove the witness instead")
+}

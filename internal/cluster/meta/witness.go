@@ -1,0 +1,90 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
+
+// DataNodes returns the members that can have clients and messages, ordered by id.
+func (s *Store) DataNodes() []*state.Member {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().DataNodes()
+}
+
+// HasWitness reports whether a witness has joined. No node serves without a majority then.
+func (s *Store) HasWitness() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().HasWitness()
+}
+
+// IsWitness reports whether a node, which may be this one, is a witness.
+func (s *Store) IsWitness(id message.NodeID) bool {
+	if id == s.self() {
+		return s.cfg.IsWitness
+	}
+	m, ok := s.Member(id)
+	return ok && m.Witness
+}
+
+// OmitWitnesses returns a copy of nodes without the witnesses.
+func (s *Store) OmitWitnesses(nodes []message.NodeID) []message.NodeID {
+	return slices.DeleteFunc(slices.Clone(nodes), s.IsWitness)
+}
+
+func (s *Store) listWitnesses() (ids []message.NodeID) {
+	for _, m := range s.Members() {
+		if m.Witness {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// CheckRole fails if other members know this node in another role. They would give sessions and replicas to a witness, or
+// acknowledge subscriptions without waiting for a node that has clients.
+func (s *Store) CheckRole() error {
+	own, ok := s.Member(s.self())
+	if !ok || own.Witness == s.cfg.IsWitness || len(s.Members()) == 1 {
+		return nil
+	}
+	role := "data"
+	if own.Witness {
+		role = "witness"
+	}
+	return fmt.Errorf("this node joined its cluster with cluster.role = %s, and a member cannot change its role. Start it with that value, and run "+
+		"\"mqadmin cluster remove node=%s\", which moves any sessions and jobs to the other nodes. Then change the role, and join the node again", role, own.Name)
+}
+
+// passLeadership makes a data node the leader in place of this witness, and reports whether this leadership has ended.
+//
+// A witness must be able to win an election, because it may be the only running voter with a committed entry. But it must not stay
+// the leader: clients would wait for it, and two data nodes without a link would both have a majority. Its first entry is committed
+// only when another voter has the whole log, so it usually finds a successor before it has accepted any command.
+func (s *Store) passLeadership(ctx context.Context, n *node) bool {
+	next := n.listDataSuccessors()
+	if len(next) == 0 || s.monotonic() < s.nextPassAt.Load() {
+		return false
+	}
+	// An attempt can block the log for one timeout, so commands get at least as long before the next one.
+	s.nextPassAt.Store(s.monotonic() + int64(2*s.cfg.LeaderTimeout))
+	err := n.transferTo(ctx, next[0])
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("this witness could not pass the leadership to a data node; retrying", "error", err)
+		n.raft.Barrier(barrierLimit) // the node is a successor again when it has accepted an entry
+	}
+	return err == nil || ctx.Err() != nil
+}
+
+// listDataSuccessors is listSuccessors without the witnesses.
+func (n *node) listDataSuccessors() []follower {
+	return slices.DeleteFunc(n.listSuccessors(), func(f follower) bool {
+		id, err := message.ParseNodeID(string(f.id))
+		return err != nil || n.store.IsWitness(id)
+	})
+}
