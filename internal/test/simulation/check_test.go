@@ -59,7 +59,8 @@ func (w *workload) recordRun() *record.Run {
 		}
 	}
 	r := &record.Run{
-		Plan: w.plan.summary(), Seed: w.plan.seed, Nodes: w.plan.nodes, Settings: w.plan.settings, Delay: w.plan.delay, End: w.c.History.Now(),
+		Plan: w.plan.summary(), Seed: w.plan.seed, Nodes: w.plan.countMembers(), Settings: w.plan.listEffectiveSettings(),
+		IsExact: w.plan.isExact && w.plan.hasWitness, Delay: w.plan.delay, End: w.c.History.Now(),
 		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: w.listFindings(),
 		Groups: map[string]*record.Group{},
 	}
@@ -156,7 +157,10 @@ func (in inspection) inspectLeftovers() {
 	for _, n := range in.w.nodes() {
 		in.inspectQueues(n)
 		in.addCounts(n)
-		if !in.w.plan.isSet("message_store.copies", "1") && !n.Parts().Replica.IsCurrent() {
+		if err := checkWitnessUnused(n); err != nil {
+			in.report(record.KindLeftover, "", "%v", err)
+		}
+		if !in.w.plan.isSet("message_store.copies", "1") && !n.IsWitness && !n.Parts().Replica.IsCurrent() {
 			in.report(record.KindLeftover, "", "%s has no current second copy", n.Name)
 		}
 	}

@@ -221,7 +221,7 @@ func (w *witness) sampleOutages() {
 	} else if !p.Meta.HasLease() {
 		w.recordOutage(record.NoLease, "")
 	}
-	if w.n.c.o.Settings["message_store.copies"] != "1" && !p.Replica.IsCurrent() {
+	if w.n.c.o.Settings["message_store.copies"] != "1" && !w.n.IsWitness && !p.Replica.IsCurrent() {
 		w.recordOutage(record.NoCopy, "")
 	}
 	if p.Port.IsIsolated() {

@@ -28,6 +28,10 @@ func (w *workload) disturb() {
 		})
 	}
 	for _, s := range w.plan.actions {
+		if w.plan.isSequential {
+			wg.Wait()
+			w.repeat("recovering from the last fault", w.checkSafeToStop)
+		}
 		time.Sleep(time.Until(begin.Add(s.at)))
 		if !w.hasFailed() {
 			w.runAction(s, rand.New(rand.NewPCG(s.seed, 0)))
@@ -41,10 +45,13 @@ func (w *workload) disturb() {
 // target returns the node of a step.
 func (w *workload) target(s step, rng *rand.Rand) *simulation.Node {
 	fallback := w.anyNode(rng)
+	if s.hitsWitness && w.plan.hasWitness {
+		return w.c.Nodes[w.plan.nodes]
+	}
 	if s.node != theLeader {
 		return w.c.Nodes[s.node]
 	}
-	if leader := w.c.Leader(); leader != nil {
+	if leader := w.c.Leader(); leader != nil && !leader.IsWitness {
 		return leader
 	}
 	return fallback

@@ -30,6 +30,10 @@ type Network struct {
 	roundTrip time.Duration     // added between nodes
 	lossy     int               // percentage of segments that are lost and sent again
 	port      int
+
+	// distantHost is distantTrip further away from all other hosts.
+	distantHost string
+	distantTrip time.Duration
 }
 
 // direction is the way from one host to another, by their names.
@@ -63,6 +67,9 @@ func (n *Network) latency(g *generator, from, to *endpoint) time.Duration {
 	if from.host != clientHost && to.host != clientHost {
 		d += n.roundTrip / 2
 	}
+	if from.host == n.distantHost || to.host == n.distantHost {
+		d += n.distantTrip / 2
+	}
 	if g.number(100) < n.lossy {
 		d += 200*time.Millisecond + n.slow
 	}
@@ -74,6 +81,13 @@ func (n *Network) SetDelay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.slow = max(d, time.Microsecond)
+}
+
+// MoveAway adds a time to each exchange with one host. It replaces the previous call.
+func (n *Network) MoveAway(host string, roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distantHost, n.distantTrip = host, roundTrip
 }
 
 // SetRoundTrip sets the time that the distance between two nodes adds to each exchange. Clients are near every node.

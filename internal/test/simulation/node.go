@@ -30,6 +30,8 @@ type Node struct {
 	Name string
 	// HasSeeds gives the node cluster.seeds with the addresses of all nodes at its next start.
 	HasSeeds bool
+	// IsWitness gives the node that role at its next start.
+	IsWitness bool
 	// Settings override those of the cluster from the next start on.
 	Settings map[string]string
 	// LoadTime is how long the node's next starts take to read the disk, in which it does not talk to other nodes.
@@ -110,6 +112,9 @@ func (n *Node) config() (*config.Config, error) {
 			seeds = append(seeds, o.port())
 		}
 		settings["cluster.seeds"] = strings.Join(seeds, ", ")
+	}
+	if n.IsWitness {
+		settings["cluster.role"] = "witness"
 	}
 	maps.Copy(settings, n.c.o.Settings)
 	maps.Copy(settings, n.Settings)

@@ -119,6 +119,8 @@ type step struct {
 	at, lasts time.Duration
 	node      int    // index of the node that it affects, or theLeader
 	seed      uint64 // for its other choices
+	// hitsWitness replaces node if the plan has a witness.
+	hitsWitness bool
 }
 
 // plan is everything that a seed decides in advance.
@@ -138,6 +140,10 @@ type plan struct {
 	basic bool
 	// isPair plans have two nodes with pairSettings, and a shared group of QoS 2.
 	isPair bool
+	// hasWitness plans have a witness in addition to nodes.
+	hasWitness bool
+	// isExact plans have only durable subscribers. With a witness, nothing excuses a lost or repeated message in them.
+	isExact bool
 	// isSequential plans begin a fault only when the cluster has recovered from the previous one.
 	isSequential bool
 	// lifetime is the expiry of messages and durable sessions in seconds, or 0 for none. clockErrors is as in simulation.Options.
@@ -366,5 +372,5 @@ func (p *plan) summary() string {
 	for _, key := range netsplitSettings {
 		bits += map[bool]string{false: "0", true: "1"}[p.isSet(key, "on")]
 	}
-	return fmt.Sprintf("%d nodes, netsplit %s, %s", p.nodes, bits, cmp.Or(strings.Join(kinds, " "), "no faults"))
+	return fmt.Sprintf("%s, netsplit %s, %s", p.describeNodes(), bits, cmp.Or(strings.Join(kinds, " "), "no faults"))
 }

@@ -11,7 +11,7 @@ import (
 
 // checkSafeToStop returns an error unless all nodes run, agree, and have current second copies.
 func (w *workload) checkSafeToStop() error {
-	for _, n := range w.nodes() {
+	for _, n := range w.dataNodes() {
 		if findCurrentHolder(n) == 0 {
 			return fmt.Errorf("%s has no current second copy", n.Name)
 		}

@@ -9,12 +9,13 @@ import (
 
 // This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
 
-// The names of plan.badStarts, plan.syncTime, plan.hardware and plan.jobs.
+// The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs and plan.hasWitness.
 const (
 	partBadStarts = "bad-starts"
 	partSlowSyncs = "slow-syncs"
 	partHardware  = "hardware"
 	partJobs      = "work-queue"
+	partWitness   = "witness"
 )
 
 // name identifies a step within its plan, for example kill@4.844s.
@@ -46,6 +47,9 @@ func (p *plan) listParts() [][]string {
 	if p.jobs != nil {
 		rest = append(rest, partJobs)
 	}
+	if p.hasWitness {
+		rest = append(rest, partWitness)
+	}
 	return [][]string{faults, actions, rest, settings}
 }
 
@@ -66,6 +70,7 @@ func (p *plan) without(names []string) *plan {
 	if isNamed(partJobs) {
 		rest.jobs = nil
 	}
+	rest.hasWitness = p.hasWitness && !isNamed(partWitness)
 	rest.settings = map[string]string{"shutdown_timeout": usualShutdownTimeout}
 	for key, value := range p.settings {
 		if !isNamed(key) {
@@ -79,8 +84,8 @@ func (p *plan) without(names []string) *plan {
 // describe prints the plan, with one line for each step.
 func (p *plan) describe() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d nodes, network delay up to %v, round trip %v, syncs up to %v, bad starts: %v\nsettings: %v\n",
-		p.nodes, p.delay, p.findHardware().roundTrip, p.findHardware().syncTime, p.badStarts, p.settings)
+	fmt.Fprintf(&b, "%s, network delay up to %v, round trip %v, syncs up to %v, bad starts: %v\nsettings: %v\n",
+		p.describeNodes(), p.delay, p.findHardware().roundTrip, p.findHardware().syncTime, p.badStarts, p.settings)
 	if p.jobs != nil {
 		fmt.Fprintf(&b, "work queue: %v\n", p.jobs)
 	}
@@ -88,6 +93,9 @@ func (p *plan) describe() string {
 		node := fmt.Sprint("n", s.node+1)
 		if s.node == theLeader {
 			node = "the leader"
+		}
+		if s.hitsWitness && p.hasWitness {
+			node = "the witness"
 		}
 		fmt.Fprintf(&b, "%s on %s for %v\n", s.name(), node, s.lasts)
 	}

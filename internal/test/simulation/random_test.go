@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -44,7 +43,7 @@ func TestRandomWorkload(t *testing.T) {
 	if *seeds == 0 && *budget == 0 {
 		t.Skip("runs in make soak, or with -seeds or -budget")
 	}
-	runWorkloads(t, "seeds", *seeds, withWholeProduct(newPlan))
+	runWorkloads(t, "seeds", *seeds, withSomeWitnesses(withWholeProduct(newPlan)))
 }
 
 // TestProductWorkload runs the hardware and the work queue of TestRandomWorkload during rolling restarts.
@@ -167,12 +166,12 @@ func runPlan(t *testing.T, p *plan) *record.Run {
 					virtualSeconds.Add(1)
 				}
 			}()
-			settings := maps.Clone(p.settings)
+			settings := p.listConfiguredSettings()
 			if p.jobs != nil {
 				settings["delayed_publish"] = "on"
 			}
 			w := newWorkload(simulation.New(t, simulation.Options{
-				Seed: p.seed, Nodes: p.nodes, Spare: p.count(actionJoin), Settings: settings,
+				Seed: p.seed, Nodes: p.countMembers(), HasWitness: p.hasWitness, Spare: p.count(actionJoin), Settings: settings,
 				Loss: usualLoss, Level: level, LeaveTimeout: 20 * time.Second, CollectsEvidence: true, ClockErrors: p.clockErrors,
 				PadsPayloads: p.seed%3 == 0, SyncTime: p.findHardware().syncTime, ShiftsTasks: true,
 			}), *p)

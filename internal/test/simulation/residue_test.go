@@ -55,7 +55,7 @@ func (w *workload) findResidueLimits(start simulation.Footprint, taken int) simu
 	limits[simulation.StoredRecords] += 4 + taken
 	limits[simulation.StoredBytes] += 500 + 100*taken
 	limits[simulation.MetadataBytes] += 300 * nodes
-	limits[simulation.Goroutines] = (start[simulation.Goroutines] + 10*nodes) * nodes * nodes / (w.plan.nodes * w.plan.nodes)
+	limits[simulation.Goroutines] = (start[simulation.Goroutines] + 10*nodes) * nodes * nodes / (w.plan.countMembers() * w.plan.countMembers())
 	return limits
 }
 

@@ -24,6 +24,8 @@ import (
 type Options struct {
 	Seed  uint64
 	Nodes int
+	// HasWitness makes the last of these nodes a witness.
+	HasWitness bool
 	// Settings of every node, by key.
 	Settings map[string]string
 	// Level of the nodes' log lines that become events; slog.LevelWarn if nil.
@@ -87,6 +89,9 @@ func New(t *testing.T, o Options) *Cluster {
 	t.Cleanup(c.end)
 	for i := range o.Nodes + o.Spare {
 		c.Nodes = append(c.Nodes, c.node(i+1))
+	}
+	if o.HasWitness {
+		c.Nodes[o.Nodes-1].IsWitness = true
 	}
 	for i, by := range o.ClockErrors {
 		c.Nodes[i].StepClock(by)

@@ -71,12 +71,12 @@ func (t *timeline) listSince(at record.Time) []record.Fault {
 	return slices.DeleteFunc(slices.Clone(t.faults), func(f record.Fault) bool { return f.To < at })
 }
 
-// troubledNodes returns the nodes that run but are separated from others now.
+// troubledNodes returns the data nodes that run but are separated from others now.
 func (w *workload) troubledNodes() (nodes []*simulation.Node) {
 	for _, f := range w.timeline.listSince(record.Never) {
 		separates := slices.Contains([]stepKind{faultIsolate, faultCutLink, faultSplit, faultPause, faultDiskFull}, stepKind(f.Kind))
 		for _, n := range w.c.Nodes {
-			if separates && slices.Contains(f.Nodes, n.Name) {
+			if separates && !n.IsWitness && slices.Contains(f.Nodes, n.Name) {
 				nodes = append(nodes, n)
 			}
 		}

@@ -42,11 +42,11 @@ type workload struct {
 func newWorkload(c *simulation.Cluster, p plan) *workload {
 	w := &workload{c: c, plan: p, began: time.Now(), reserved: map[*simulation.Node]chan struct{}{}, declared: map[string]groupinfo.Declaration{}}
 	w.timeline.history = c.History
-	w.size.Store(int32(p.nodes))
+	w.size.Store(int32(p.countMembers()))
 	for _, n := range c.Nodes {
 		w.reserved[n] = make(chan struct{}, 1)
 	}
-	w.reserve(c.Nodes[p.nodes:]...)
+	w.reserve(c.Nodes[p.countMembers():]...)
 	return w
 }
 
@@ -58,7 +58,7 @@ func (w *workload) source(part int) *rand.Rand {
 // nodes returns the nodes in use.
 func (w *workload) nodes() []*simulation.Node { return w.c.Nodes[:w.size.Load()] }
 
-func (w *workload) anyNode(rng *rand.Rand) *simulation.Node { return pick(rng, w.nodes()...) }
+func (w *workload) anyNode(rng *rand.Rand) *simulation.Node { return pick(rng, w.dataNodes()...) }
 
 func (w *workload) over() bool { return w.ended.Load() || w.hasFailed() }
 
@@ -139,7 +139,7 @@ func (w *workload) addClients() {
 	}
 	w.addSubscriber("mover1", pick(rng, "t/#", "t/+", "t/0"), true)
 	w.addSubscriber("sleeper", pick(rng, "t/#", "t/0"), true).sleeps = true
-	if rng.IntN(3) == 0 {
+	if rng.IntN(3) == 0 && !w.plan.isExact {
 		w.addSubscriber("clean", "t/#", false).stays = true
 	}
 	if w.plan.isPair || rng.IntN(3) > 0 {
@@ -157,7 +157,7 @@ func (w *workload) addGroup(rng *rand.Rand) {
 		qos = 2
 	}
 	for i := range 3 {
-		s := w.addSubscriber(fmt.Sprint("worker", i), "$share/g/t/+", i < durable)
+		s := w.addSubscriber(fmt.Sprint("worker", i), "$share/g/t/+", i < durable || w.plan.isExact)
 		s.group, s.qos, s.steady = "g", qos, rng.IntN(2) == 0
 		s.Work, s.Window = pick(rng, 0, 20*time.Millisecond, 200*time.Millisecond), pick[uint16](rng, 1, 20, 1000)
 		if n := w.plan.count(faultRestart); n > 0 && n == len(w.plan.faults) && !s.Durable {

@@ -32,6 +32,9 @@ func newChecker(r *record.Run) *checker {
 		Run: r, rules: newRules(), placements: indexPlacements(r), arrivals: indexArrivals(r), steps: indexSteps(r),
 		dispatches: indexDispatches(r), result: Result{Findings: slices.Clone(r.Findings)},
 	}
+	if r.IsExact {
+		k.rules.lost, k.rules.twice = nil, nil
+	}
 	k.troubles = k.listTroubles()
 	return k
 }

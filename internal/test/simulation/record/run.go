@@ -31,6 +31,8 @@ type Run struct {
 	Seed     uint64
 	Nodes    int
 	Settings map[string]string
+	// IsExact means that no rule excuses a lost or repeated message.
+	IsExact bool
 	// Delay is the longest time that a network segment ordinarily takes.
 	Delay time.Duration
 	// Latency is the time that distant nodes and slow disks add to a write with its second copy.
