@@ -73,7 +73,7 @@ func TestInitFilesAreValid(t *testing.T) {
 	hosts := []setup.Host{"192.168.100.123", "2001:db8::1", "mqtt.example.com"}
 	for size := 1; size <= len(hosts); size++ {
 		dir := setup.Dir(t.TempDir())
-		if _, err := dir.Create(hosts[:size], setup.Certificates{Lifetime: time.Hour}); err != nil {
+		if _, err := dir.Create(hosts[:size], setup.Certificates{Lifetime: time.Hour}, setup.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		cfg, err := config.Load(dir.Path(string(hosts[size-1]), setup.ConfFile), config.Options{Flags: map[string]string{"data_dir": t.TempDir()}})

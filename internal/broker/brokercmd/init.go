@@ -23,6 +23,7 @@ const (
 // initOptions has the flags of "init".
 type initOptions struct {
 	dir, cert, key  string
+	witness         string
 	names           []string
 	days            int
 	add, renew      bool
@@ -39,6 +40,8 @@ func (c *command) initCommand() *cobra.Command {
 			"and a certificate for MQTT clients, the admin API and the web console. A HOST is\n" +
 			"an IP address, or a name that all nodes and clients can resolve. With two hosts,\n" +
 			"each node may serve clients alone. \"broker deploy\" installs the folders.\n\n" +
+			"--witness names a further host that only votes. Two hosts and a witness survive\n" +
+			"any one failure or network cut without repeating a QoS 2 message.\n\n" +
 			"The certificates are signed by the CA in DIR/ca.crt and DIR/ca.key, which the\n" +
 			"command creates unless you have put your own there. To use existing certificates\n" +
 			"instead, give --cert and --key. In their paths, " + setup.HostPlaceholder + " stands for the host.\n\n" +
@@ -47,6 +50,7 @@ func (c *command) initCommand() *cobra.Command {
 			"HOST, it renews those of all hosts. --new-cookie takes no HOST, and keeps the\n" +
 			"former cookie in the same way. A repeated init or --add changes nothing.",
 		Example: "  " + c.name + " init 10.0.0.1 10.0.0.2 --dir cluster\n" +
+			"  " + c.name + " init 10.0.0.1 10.0.0.2 --witness 10.0.0.3 --dir cluster\n" +
 			"  " + c.name + " init mq1 mq2 --dir cluster --cert '{host}.crt' --key '{host}.key'\n" +
 			"  " + c.name + " init --add 10.0.0.3 --dir cluster\n" +
 			"  " + c.name + " init --renew --dir cluster",
@@ -64,6 +68,7 @@ func (c *command) initCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.dir, "dir", "", "`directory` for the files of the cluster")
 	f.BoolVar(&o.add, "add", false, "add hosts to the cluster in the directory")
+	f.StringVar(&o.witness, "witness", "", "a further `host` that votes, but has no clients")
 	f.BoolVar(&o.renew, "renew", false, "give the hosts new keys and certificates")
 	f.BoolVar(&o.newCookie, "new-cookie", false, "give all hosts a new cookie")
 	f.BoolVar(&o.health, "health", false, "serve /health to load balancers on port 8887")
@@ -75,8 +80,14 @@ func (c *command) initCommand() *cobra.Command {
 	return cmd
 }
 
+// parse returns the witness as the last of the hosts.
 func (o initOptions) parse(args []string, hasDays bool) (hosts []setup.Host, c setup.Certificates, err error) {
+	if o.witness != "" {
+		args = append(slices.Clone(args), o.witness)
+	}
 	switch {
+	case o.renew && o.witness != "":
+		return nil, c, errors.New("--witness does not apply to --renew; name the witness like any other host")
 	case o.add && o.renew:
 		return nil, c, errors.New("--add and --renew cannot be combined")
 	case o.renew && (o.health || o.metrics):
@@ -114,16 +125,20 @@ func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.C
 	dir := setup.Dir(o.dir)
 	var r setup.Result
 	var err error
+	options := setup.Options{Listeners: o.listListeners()}
+	if o.witness != "" {
+		options.Witnesses = hosts[len(hosts)-1:]
+	}
 	describe := describeCreation
 	switch {
 	case o.add:
 		describe = describeAddition
-		r, err = dir.Add(hosts, certificates, o.listListeners()...)
+		r, err = dir.Add(hosts, certificates, options)
 	case o.renew:
 		describe = describeRenewal
 		r, err = dir.Renew(hosts, certificates)
 	default:
-		r, err = dir.Create(hosts, certificates, o.listListeners()...)
+		r, err = dir.Create(hosts, certificates, options)
 	}
 	if err != nil {
 		return err
@@ -151,7 +166,7 @@ func (o initOptions) run(out io.Writer, hosts []setup.Host, certificates setup.C
 }
 
 func (o initOptions) changeCookie(cmd *cobra.Command, args []string) error {
-	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key", "health", "metrics"}, cmd.Flags().Changed)
+	hasOtherFlag := slices.ContainsFunc([]string{"add", "renew", "name", "days", "cert", "key", "health", "metrics", "witness"}, cmd.Flags().Changed)
 	if len(args) > 0 || hasOtherFlag || o.dir == "" {
 		return &usageError{errors.New("--new-cookie applies to all hosts, and takes only --dir: init --new-cookie --dir cluster")}
 	}
@@ -188,6 +203,8 @@ func describeAddition(dir setup.Dir, r setup.Result) string {
 	text := "If the cluster's cookie was changed without --new-cookie, copy the current one\ninto all folders first.\n" + describeStart(dir, r)
 	admin := formatAdmin(dir, r.Hosts[0])
 	switch formerSize := len(r.Cluster) - len(r.Hosts); {
+	case len(r.Witnesses) > 0:
+		text += "\nWhile the witness is a member, only a majority of the nodes serves clients.\nThe other hosts keep their files.\n"
 	case len(r.Cluster) == setup.PairSize:
 		text += formatStep("Then, on one host, let each node serve clients while the other is down:", formatNetsplitCommand(admin, "on"))
 	case formerSize == setup.PairSize:

@@ -18,7 +18,7 @@ import (
 //go:embed broker.conf.tmpl
 var confTemplate string
 
-// PairSize is the only size of a cluster in which the netsplit settings are on.
+// PairSize is the only number of data nodes for which the netsplit settings are on.
 const PairSize = 2
 
 // NetsplitSettings returns the settings that let a node serve clients without a majority.
@@ -48,10 +48,27 @@ func (d Dir) readListeners(h Host) (listeners []Listener, _ error) {
 	return listeners, err
 }
 
+var witnessRole = regexp.MustCompile(`(?m)^\s*cluster\.role\s*=\s*witness\b`)
+
+// selectWitnesses returns those hosts whose files give them that role.
+func (d Dir) selectWitnesses(hosts []Host) (witnesses []Host, _ error) {
+	for _, h := range hosts {
+		text, err := os.ReadFile(d.Path(string(h), ConfFile))
+		if err != nil {
+			return nil, err
+		}
+		if witnessRole.Match(textfile.Decode(text)) {
+			witnesses = append(witnesses, h)
+		}
+	}
+	return witnesses, nil
+}
+
 // conf has the data of the template.
 type conf struct {
 	Host             Host
 	Seeds            string
+	IsWitness        bool
 	IsPair           bool
 	NetsplitSettings []string
 	Folder           string
@@ -73,7 +90,7 @@ func (c conf) ListenLocally(port uint16) netip.AddrPort {
 }
 
 // renderConf returns the configuration file of one host of a cluster.
-func (d Dir) renderConf(h Host, cluster []Host, listeners []Listener) ([]byte, error) {
+func (d Dir) renderConf(h Host, r Result) ([]byte, error) {
 	folder, err := filepath.Abs(d.Folder(h))
 	if err != nil {
 		return nil, err
@@ -88,8 +105,8 @@ func (d Dir) renderConf(h Host, cluster []Host, listeners []Listener) ([]byte, e
 	}
 	var text bytes.Buffer
 	err = t.Execute(&text, conf{
-		Host: h, Seeds: JoinHosts(cluster, ", "), IsPair: len(cluster) == PairSize, NetsplitSettings: NetsplitSettings(), Folder: folder,
-		Listeners: listeners,
+		Host: h, Seeds: JoinHosts(r.Cluster, ", "), IsPair: r.IsPair(), NetsplitSettings: NetsplitSettings(), Folder: folder,
+		Listeners: r.Listeners, IsWitness: slices.Contains(r.Witnesses, h),
 	})
 	return text.Bytes(), err
 }

@@ -12,7 +12,11 @@ func containsAll[T comparable](list, wanted []T) bool {
 }
 
 // checkRepetition returns an error unless the existing folders of hosts are complete, and have everything that is requested.
-func (d Dir) checkRepetition(hosts []Host, certificates Certificates, listeners []Listener) error {
+func (d Dir) checkRepetition(hosts []Host, certificates Certificates, o Options) error {
+	witnesses, err := d.selectWitnesses(hosts)
+	if err != nil {
+		return err
+	}
 	for _, h := range hosts {
 		files, err := ReadBundle(d.Folder(h))
 		if err != nil {
@@ -25,7 +29,10 @@ func (d Dir) checkRepetition(hosts []Host, certificates Certificates, listeners 
 			return err
 		case !hasCertificate:
 			return fmt.Errorf("%s already has another certificate; use --renew to replace it", d.Folder(h))
-		case !containsAll(present, listeners):
+		case slices.Contains(witnesses, h) != slices.Contains(o.Witnesses, h):
+			return fmt.Errorf("%s already exists with another cluster.role; to change the role, remove the node from its cluster, "+
+				"delete its folder, and use --add", d.Path(string(h), ConfFile))
+		case !containsAll(present, o.Listeners):
 			return fmt.Errorf(`%s already exists without the requested listeners; add them as "mqadmin help monitor" shows, and use "broker deploy --update"`,
 				d.Path(string(h), ConfFile))
 		}

@@ -34,12 +34,24 @@ type Dir string
 type Result struct {
 	// Hosts have got new files. Cluster lists all hosts of the directory.
 	Hosts, Cluster []Host
+	// Witnesses are the hosts of Cluster that only vote.
+	Witnesses []Host
 	// Listeners are the optional listeners of new hosts.
 	Listeners []Listener
 	// Expires is the earliest end of the new certificates.
 	Expires time.Time
 	// Archive is the folder with the certificates or cookies that were replaced.
 	Archive string
+}
+
+// IsPair reports whether the cluster has two hosts besides its witnesses.
+func (r Result) IsPair() bool { return len(r.Cluster)-len(r.Witnesses) == PairSize }
+
+// Options describe new hosts. The zero value is valid.
+type Options struct {
+	// Witnesses are those of the new hosts that only vote.
+	Witnesses []Host
+	Listeners []Listener
 }
 
 // Path returns the path of a file in the directory.
@@ -90,13 +102,13 @@ func (d Dir) SelectHosts(wanted []Host) ([]Host, error) {
 
 // Create writes the folders of a new cluster. Unless certificates are supplied, it signs with the directory's CA, which it
 // creates if there is none. If the directory already has this cluster, the result has no hosts.
-func (d Dir) Create(hosts []Host, certificates Certificates, listeners ...Listener) (Result, error) {
+func (d Dir) Create(hosts []Host, certificates Certificates, o Options) (Result, error) {
 	former, err := d.listHosts()
 	if err != nil {
 		return Result{}, err
 	}
 	if len(former) == len(hosts) && containsAll(former, hosts) {
-		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, listeners)
+		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, o)
 	}
 	if len(former) > 0 {
 		return Result{}, fmt.Errorf("%s already has the files of %s; use --add for another host, --renew for new certificates, or another directory",
@@ -112,20 +124,20 @@ func (d Dir) Create(hosts []Host, certificates Certificates, listeners ...Listen
 	if err != nil {
 		return Result{}, err
 	}
-	r := Result{Hosts: hosts, Cluster: hosts, Listeners: listeners}
+	r := Result{Hosts: hosts, Cluster: hosts, Witnesses: o.Witnesses, Listeners: o.Listeners}
 	d.writeFolders(&c, &r, generateCookie(), func(h Host) (keyPair, error) { return certificates.obtain(ca, h, nil) })
 	return r, c.finish()
 }
 
 // Add writes the folders of further hosts. Their certificates also get the names that those of the other hosts share.
 // They get the optional listeners of the first host too. If the directory already has them all, the result has no hosts.
-func (d Dir) Add(hosts []Host, certificates Certificates, listeners ...Listener) (Result, error) {
+func (d Dir) Add(hosts []Host, certificates Certificates, o Options) (Result, error) {
 	former, err := d.SelectHosts(nil)
 	if err != nil {
 		return Result{}, err
 	}
 	if containsAll(former, hosts) {
-		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, listeners)
+		return Result{Cluster: former}, d.checkRepetition(hosts, certificates, o)
 	}
 	if i := slices.IndexFunc(hosts, func(h Host) bool { return slices.Contains(former, h) }); i >= 0 {
 		return Result{}, fmt.Errorf("%s already has a folder for %s", d, hosts[i])
@@ -142,12 +154,18 @@ func (d Dir) Add(hosts []Host, certificates Certificates, listeners ...Listener)
 	if err != nil {
 		return Result{}, err
 	}
+	witnesses, err := d.selectWitnesses(former)
+	if err != nil {
+		return Result{}, err
+	}
 	inherited, err := d.readListeners(former[0])
 	if err != nil {
 		return Result{}, err
 	}
 	var c change
-	r := Result{Hosts: hosts, Cluster: slices.Concat(former, hosts), Listeners: slices.Concat(inherited, listeners)}
+	r := Result{
+		Hosts: hosts, Cluster: slices.Concat(former, hosts), Witnesses: slices.Concat(witnesses, o.Witnesses), Listeners: slices.Concat(inherited, o.Listeners),
+	}
 	d.writeFolders(&c, &r, cookie, func(h Host) (keyPair, error) { return certificates.obtain(ca, h, shared) })
 	return r, c.finish()
 }
@@ -199,12 +217,15 @@ func generateCookie() []byte { return []byte(rand.Text() + rand.Text() + "\n") }
 
 func (d Dir) writeFolders(c *change, r *Result, cookie []byte, obtain func(Host) (keyPair, error)) {
 	c.fail(checkReachable(r.Cluster))
+	if len(r.Witnesses) > 0 && len(r.Cluster)-len(r.Witnesses) < PairSize {
+		c.fail(errors.New("a witness needs at least two other hosts, for example: init 10.0.0.1 10.0.0.2 --witness 10.0.0.3 --dir cluster"))
+	}
 	for _, h := range r.Hosts {
 		pair, err := obtain(h)
 		c.fail(err)
 		d.writeKeyPair(c, r, h, pair)
 		c.createFile(d.Path(string(h), CookieFile), cookie, secretMode)
-		text, err := d.renderConf(h, r.Cluster, r.Listeners)
+		text, err := d.renderConf(h, *r)
 		c.fail(err)
 		c.createFile(d.Path(string(h), ConfFile), text, secretMode) // operators may add passwords to it
 	}

@@ -19,7 +19,7 @@ const year = 365 * 24 * time.Hour
 func createPair(t *testing.T, names ...Host) Dir {
 	t.Helper()
 	d := Dir(filepath.Join(t.TempDir(), "cluster"))
-	if _, err := d.Create([]Host{"10.0.0.1", "mq2"}, Certificates{Names: names, Lifetime: year}); err != nil {
+	if _, err := d.Create([]Host{"10.0.0.1", "mq2"}, Certificates{Names: names, Lifetime: year}, Options{}); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -74,7 +74,7 @@ func TestOnlyTheOwnerReadsSecrets(t *testing.T) {
 
 func TestCertificatesKeepTheirNames(t *testing.T) {
 	d := createPair(t, "lb.example.com")
-	if _, err := d.Add([]Host{"2001:db8::3"}, Certificates{Lifetime: year}); err != nil {
+	if _, err := d.Add([]Host{"2001:db8::3"}, Certificates{Lifetime: year}, Options{}); err != nil {
 		t.Fatal(err)
 	}
 	before := readTree(t, d)
@@ -113,7 +113,7 @@ func TestFailureChangesNothing(t *testing.T) {
 	}
 	other := createPair(t)
 	before := readTree(t, d)
-	if _, err := d.Add([]Host{"mq3", "mq4"}, Certificates{Lifetime: year}); err == nil {
+	if _, err := d.Add([]Host{"mq3", "mq4"}, Certificates{Lifetime: year}, Options{}); err == nil {
 		t.Error("a file was overwritten")
 	}
 	onlyFirst := Certificates{CertFile: other.Path("10.0.0.1", CertFile), KeyFile: other.Path("10.0.0.1", KeyFile)}
@@ -146,7 +146,7 @@ func TestExistingCAIsUsed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := d.Create([]Host{"mq3"}, Certificates{Lifetime: year}); err != nil {
+	if _, err := d.Create([]Host{"mq3"}, Certificates{Lifetime: year}, Options{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := verify(t, d, "mq3", "mq3", x509.ExtKeyUsageServerAuth); err != nil {
