@@ -165,7 +165,7 @@ func (b bulkService) CloseSessions(req *pb.CloseSessionsRequest, stream grpc.Ser
 	}
 	names := []string{b.s.cfg.Name}
 	if b.s.cfg.Peers != nil && !req.GetLocalOnly() {
-		names = append(names, b.s.cfg.Peers.Names()...)
+		names = append(names, b.s.cfg.Peers.DataNames()...)
 	}
 	slices.Sort(names)
 	var undeclared []*pb.Group

@@ -50,6 +50,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 	ask := c.s.newStatusQuestion()
 	var wg sync.WaitGroup
 	spools := make([]map[string]int64, len(resp.GetMembers())) // of each member, by the name of the receiver
+	links := make([]map[string]bool, len(resp.GetMembers()))   // likewise
 	for i, m := range resp.GetMembers() {
 		self := m.GetNode() == resp.GetNode()
 		if !self && (!m.GetRunning() || m.GetDiverged() || c.s.cfg.Peers == nil) {
@@ -63,7 +64,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 				}
 				return
 			}
-			spools[i] = a.Value.GetSpooledBytes()
+			spools[i], links[i] = a.Value.GetSpooledBytes(), a.Value.GetMembers()
 			m.Sessions, m.Queued = new(a.Value.GetNumOnline()+a.Value.GetNumOffline()), new(a.Value.GetNumQueued())
 			m.Applied, m.Cordoned, m.Ready = new(a.Value.GetApplied()), a.Value.GetCordoned(), new(a.Value.GetReady())
 			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.Value.GetNotReadyReasons(), a.Value.GetAutonomy(), a.Value.GetCopyMissing()
@@ -77,7 +78,10 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 	for _, m := range resp.GetMembers() {
 		newest = max(newest, m.GetApplied())
 	}
-	for _, m := range resp.GetMembers() {
+	for i, m := range resp.GetMembers() {
+		if !m.GetWitness() {
+			m.UnreachableWitnesses = listUnreachableWitnesses(resp, links[i])
+		}
 		for _, spool := range spools {
 			m.SpooledBytes += spool[m.GetNode()]
 		}
@@ -85,6 +89,16 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			m.Lag = new(newest - m.GetApplied())
 		}
 	}
+}
+
+// listUnreachableWitnesses returns the running witnesses whose link a member has reported as down.
+func listUnreachableWitnesses(view *pb.ShowClusterResponse, links map[string]bool) (names []string) {
+	for _, m := range view.GetMembers() {
+		if isUp, isKnown := links[m.GetNode()]; m.GetWitness() && m.GetRunning() && isKnown && !isUp {
+			names = append(names, m.GetNode())
+		}
+	}
+	return names
 }
 
 func timestamp(t time.Time) *timestamppb.Timestamp {

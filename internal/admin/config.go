@@ -80,14 +80,19 @@ func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		list := values[key]
+		var list []string
+		var compared []*pb.NodeValue
+		for i, n := range nodes {
+			// A witness needs none of the settings for clients, and usually runs on a smaller machine.
+			if roles := values["cluster.role"]; roles == nil || roles[i] != "witness" || includeNodeSpecific || key == "metadata.leader_timeout" {
+				list, compared = append(list, values[key][i]), append(compared, &pb.NodeValue{Key: key, Node: n.GetNode(), Value: values[key][i]})
+			}
+		}
 		// Defaults differ only because they depend on the host or the version.
-		if slices.Min(list) == slices.Max(list) || !includeNodeSpecific && (!isGiven[key] || isNodeSpecific(key, list)) {
+		if list == nil || slices.Min(list) == slices.Max(list) || !includeNodeSpecific && (!isGiven[key] || isNodeSpecific(key, list)) {
 			continue
 		}
-		for i, n := range nodes {
-			out = append(out, &pb.NodeValue{Key: key, Node: n.GetNode(), Value: list[i]})
-		}
+		out = append(out, compared...)
 	}
 	return out
 }

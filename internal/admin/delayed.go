@@ -67,7 +67,7 @@ func askForDelayed[Req any, Resp interface{ GetFailures() []*pb.NodeFailure }](c
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
 			return remote(pb.NewDelayedServiceClient(conn), ctx, req)
 		},
-	}.ask(asking, target{all: true})
+	}.ask(asking, allDataNodes())
 	parts, failures = fanout.Split(answers)
 	for _, part := range parts {
 		failures = append(failures, part.GetFailures()...)

@@ -50,7 +50,7 @@ func askForGroups[Req, Resp any](ctx context.Context, s *Server, scope groupScop
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (Resp, error) {
 			return remote(pb.NewGroupServiceClient(conn), ctx, req)
 		},
-	}.ask(ctx, target{all: true})
+	}.ask(ctx, allDataNodes())
 	parts, failures = fanout.Split(answers)
 	return parts, failures, cmp.Or(err, ctx.Err())
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/search"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -103,21 +104,20 @@ func (m maintenanceService) checkOtherNodeIsOpen(ctx context.Context) error {
 		return err
 	}
 	others := slices.DeleteFunc(view.GetMembers(), func(node *pb.Member) bool { return node.GetNode() == m.s.cfg.Name })
-	if len(others) == 0 || slices.ContainsFunc(others, isOpen) {
+	if len(others) == 0 || slices.ContainsFunc(others, readiness.AcceptsClients) {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED, "no other node accepts clients: "+describeClosedNodes(others),
 		"command", "mqadmin node drain --yes --node "+m.s.cfg.Name)
 }
 
-// isOpen reports whether a node accepts clients.
-func isOpen(node *pb.Member) bool { return node.GetRunning() && node.GetReady() && !node.GetCordoned() }
-
 // describeClosedNodes says for each node why it accepts no clients.
 func describeClosedNodes(nodes []*pb.Member) string {
 	reasons := make([]string, len(nodes))
 	for i, node := range nodes {
 		switch {
+		case node.GetWitness():
+			reasons[i] = node.GetNode() + " is a witness"
 		case !node.GetRunning():
 			reasons[i] = node.GetNode() + " is down"
 		case node.GetCordoned():

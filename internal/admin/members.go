@@ -23,7 +23,12 @@ import (
 type target struct {
 	node string
 	all  bool
+	// skipsWitnesses limits all to this node and the data nodes.
+	skipsWitnesses bool
 }
+
+// allDataNodes is the target of a question about clients or messages, which has a complete answer while a witness is down.
+func allDataNodes() target { return target{all: true, skipsWitnesses: true} }
 
 // isUnreachable reports whether a member could not be asked.
 func isUnreachable(err error) bool {
@@ -53,7 +58,11 @@ func (m members[T]) ask(ctx context.Context, t target) ([]fanout.Answer[T], erro
 	}
 	var names []string
 	if m.s.cfg.Peers != nil {
-		names = slices.DeleteFunc(m.s.cfg.Peers.Names(), func(n string) bool { return n == m.s.cfg.Name })
+		list := m.s.cfg.Peers.Names
+		if t.skipsWitnesses {
+			list = m.s.cfg.Peers.DataNames
+		}
+		names = slices.DeleteFunc(list(), func(n string) bool { return n == m.s.cfg.Name })
 	}
 	if !t.all {
 		name := cmp.Or(t.node, m.s.cfg.Name)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
@@ -173,7 +174,7 @@ func (r *rebalance) findNodes(ctx context.Context) error {
 			"because they would be unable to reconnect")
 	}
 	for _, m := range view.GetMembers() {
-		if isOpen(m) {
+		if readiness.AcceptsClients(m) {
 			r.nodes = append(r.nodes, &pb.NodeBalance{Node: m.GetNode()})
 		}
 	}

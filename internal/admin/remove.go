@@ -52,6 +52,7 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	for _, member := range view.GetMembers() {
 		if member.GetNodeId() == id {
 			plan.Node, plan.Changed, plan.Running = member.GetNode(), true, member.GetRunning() && !member.GetDiverged()
+			plan.Witness = member.GetWitness()
 			continue
 		}
 		plan.Members = append(plan.Members, member.GetNode())
@@ -82,7 +83,7 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 // prepareRemoval makes a running node record that it must not serve clients after its next start.
 func (m maintenanceService) prepareRemoval(ctx context.Context, req *pb.RemoveNodeRequest, plan *pb.RemoveResult) error {
 	if !plan.GetRunning() {
-		if req.GetAcceptLoss() {
+		if req.GetAcceptLoss() || plan.GetWitness() {
 			return nil
 		}
 		return apierror.New(pb.ErrorReason_ERROR_REASON_RISK_NOT_ACCEPTED,

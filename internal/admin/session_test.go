@@ -230,6 +230,8 @@ func TestSlowRowsAreSkipped(t *testing.T) {
 // fakePeers are members that answer through conns.
 type fakePeers map[string]grpc.ClientConnInterface
 
+func (p fakePeers) DataNames() []string { return p.Names() }
+
 func (p fakePeers) Names() []string {
 	var names []string
 	for n := range p {

@@ -100,7 +100,7 @@ func (v settingService) SetSettings(ctx context.Context, req *pb.SetSettingsRequ
 			})
 			return firstChanges(resp.GetNodes()), err
 		},
-	}.ask(ctx, target{req.GetNode(), req.GetAll()})
+	}.ask(ctx, target{node: req.GetNode(), all: req.GetAll()})
 	if err == nil && req.GetAll() && !req.GetValidateOnly() {
 		err = toStatus(v.s.cfg.Settings.Share(ctx, r.Changes))
 	}
@@ -124,7 +124,7 @@ func (v settingService) ResetSettings(ctx context.Context, req *pb.ResetSettings
 			})
 			return firstChanges(resp.GetNodes()), err
 		},
-	}.ask(ctx, target{req.GetNode(), req.GetAll()})
+	}.ask(ctx, target{node: req.GetNode(), all: req.GetAll()})
 	if err == nil && req.GetAll() && !r.DryRun {
 		err = toStatus(v.s.cfg.Settings.Unshare(ctx, r))
 	}
@@ -171,7 +171,7 @@ func (v settingService) ShowSettings(ctx context.Context, req *pb.ShowSettingsRe
 			}
 			return resp.GetNodes()[0].GetSettings(), nil
 		},
-	}.ask(ctx, target{req.GetNode(), req.GetAll()})
+	}.ask(ctx, target{node: req.GetNode(), all: req.GetAll()})
 	resp := &pb.ShowSettingsResponse{Failures: fanout.ListFailures(answers)}
 	for _, a := range answers {
 		resp.Nodes = append(resp.Nodes, &pb.NodeSettings{Node: a.Node, Settings: a.Value, Error: a.ErrorText()})

@@ -81,7 +81,7 @@ func (v sinkService) ShowSinks(ctx context.Context, req *pb.ShowSinksRequest) (*
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowSinksResponse, error) {
 			return pb.NewSinkServiceClient(conn).ShowSinks(ctx, local)
 		},
-	}.ask(ctx, target{all: true})
+	}.ask(ctx, allDataNodes())
 	nodes, failures := fanout.Split(answers)
 	resp := &pb.ShowSinksResponse{Failures: failures}
 	var parts []*pb.Group
@@ -154,7 +154,7 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.TestSinkResponse, error) {
 			return pb.NewSinkServiceClient(conn).TestSink(ctx, &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, LocalOnly: true})
 		},
-	}.ask(asking, target{all: true})
+	}.ask(asking, allDataNodes())
 	nodes, failures := fanout.Split(answers)
 	resp := &pb.TestSinkResponse{Failures: failures}
 	for _, node := range nodes {

@@ -52,7 +52,7 @@ func (s *Server) traceCluster(ctx context.Context, o trace.Options, req *pb.Trac
 			return t.relayEvent(e)
 		}
 		t.nobody = e // no other goroutine uses it yet
-		for _, name := range s.cfg.Peers.Names() {
+		for _, name := range s.cfg.Peers.DataNames() {
 			t.opening[name] = true
 		}
 		t.wg.Go(func() { t.watch(ctx) })
@@ -69,7 +69,7 @@ func (t *clusterTrace) watch(ctx context.Context) {
 	tick := time.NewTicker(traceRetry)
 	defer tick.Stop()
 	for {
-		for _, name := range t.s.cfg.Peers.Names() {
+		for _, name := range t.s.cfg.Peers.DataNames() {
 			t.mu.Lock()
 			start := !t.running[name]
 			t.running[name] = true

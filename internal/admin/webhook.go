@@ -95,7 +95,7 @@ func (v webhookService) ClearWebhookCache(ctx context.Context, req *pb.ClearWebh
 			}
 			return n, err
 		},
-	}.ask(ctx, target{all: !req.GetLocalOnly()})
+	}.ask(ctx, target{all: !req.GetLocalOnly(), skipsWitnesses: true})
 	resp := &pb.ClearWebhookCacheResponse{Failures: fanout.ListFailures(answers)}
 	for _, a := range answers {
 		resp.Nodes = append(resp.Nodes, &pb.NodeWebhookCache{Node: a.Node, Cleared: uint64(a.Value), Error: a.ErrorText()})

@@ -152,6 +152,8 @@ func (b *broker) Show() *pb.ShowClusterResponse {
 // Names and Conn: the other member is away.
 func (b *broker) Names() []string { return []string{"VerneMQ@192.168.100.124"} }
 
+func (b *broker) DataNames() []string { return b.Names() }
+
 func (b *broker) Conn(context.Context, string) (grpc.ClientConnInterface, error) {
 	return nil, errors.New("no link to the node")
 }

@@ -42,7 +42,7 @@ func copyProblems(view *pb.ShowClusterResponse) (out []problem) {
 		case state == pb.CopyState_COPY_STATE_HOLDER_DOWN:
 			p.kind = finding.CopyHolderDown
 			p.Text += m.GetCopyHolder() + ", which holds the copy, is down"
-			p.Help = "Start that node. If another node is running, it gets a new copy after message_store.new_copy_after."
+			p.Help = "Start that node. If another data node is running, it gets a new copy after message_store.new_copy_after."
 		case state == pb.CopyState_COPY_STATE_CATCHING_UP && !isNew(view, m.GetNode()) && !isNew(view, m.GetCopyHolder()):
 			p.Text += "the copy on " + m.GetCopyHolder() + " is still catching up"
 			p.Help = "If this lasts, check the free disk space and the log of that node, and raise message_store.copy_rate."

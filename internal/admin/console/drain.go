@@ -5,6 +5,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 )
 
 // errNoNode refuses a form that would otherwise act on the node that serves the console.
@@ -41,8 +42,7 @@ func (s *Console) uncordonNode(r *request) error {
 // IsLastOpen reports whether a drain of a node would leave the cluster without a node that accepts clients.
 func (p nodePage) IsLastOpen(node string) bool {
 	for _, m := range p.Cluster.GetMembers() {
-		isOpen := m.GetRunning() && m.GetReady() && !m.GetCordoned()
-		if isOpen && m.GetNode() != node {
+		if readiness.AcceptsClients(m) && m.GetNode() != node {
 			return false
 		}
 	}

@@ -39,6 +39,7 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 	if a := readiness.AdviseNetsplit(view); a != nil {
 		out = append(out, problem{kind: a.Kind, Manual: remedy.TwoNodes, severity: upcoming, Text: a.Text, Help: a.Help, Command: a.Command})
 	}
+	out = append(out, witnessProblems(view)...)
 	for _, m := range view.GetMembers() {
 		switch {
 		case !m.GetRunning():
@@ -62,7 +63,9 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 
 func quorumProblem(view *pb.ShowClusterResponse) problem {
 	effect := "Clients are served only as far as the allow_*_during_netsplit settings permit."
-	if readiness.ServesAlone(view) {
+	if readiness.HasWitness(view) {
+		effect = "The cluster has a witness, so only a majority serves clients."
+	} else if readiness.ServesAlone(view) {
 		effect = view.GetNode() + " keeps serving clients, including those with durable sessions."
 	}
 	action := "Start the nodes that are down. To list them, run:"
@@ -84,6 +87,9 @@ func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	p := problem{
 		kind: finding.NodeDown, Manual: remedy.NodeDown,
 		severity: unavailable, Text: m.GetNode() + " " + absence(m), Help: describeLink(m) + describeQueues(m) + "Start the broker on that node, even if it has a new disk.",
+	}
+	if m.GetWitness() && view.GetHasQuorum() {
+		p.severity, p.Help = upcoming, "It is a witness, so clients notice nothing until another node fails. "+p.Help
 	}
 	switch {
 	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election
@@ -116,7 +122,7 @@ func cordonProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 		Text: m.GetNode() + " is cordoned and accepts no new connections", Help: "To end the cordon:",
 		Command: "mqadmin node uncordon --node " + shellWord(m.GetNode()),
 	}
-	if !slices.ContainsFunc(view.GetMembers(), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
+	if !slices.ContainsFunc(readiness.ListDataNodes(view), func(o *pb.Member) bool { return o.GetRunning() && !o.GetCordoned() }) {
 		p.severity, p.Text = outage, p.Text+", and neither does any other node"
 	}
 	if len(view.GetMembers()) == 1 { // a node that was removed from its cluster requires the flag

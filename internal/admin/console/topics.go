@@ -91,7 +91,7 @@ const parallelCounts = 4
 
 // countSubscribers counts the subscribers of as many routes as it can within countTimeout.
 func (p *topicPage) countSubscribers(r *request) error {
-	view, running, err := r.showCluster()
+	view, _, err := r.showCluster()
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (p *topicPage) countSubscribers(r *request) error {
 			if n, ok := r.countSessions(ctx, route.GetTopic(), []*pb.Filter{
 				{Field: "topic", Operator: pb.Filter_OPERATOR_EQUAL, Value: filter},
 				{Field: "mountpoint", Operator: pb.Filter_OPERATOR_EQUAL, Value: route.GetMountpoint()},
-			}, len(view.GetMembers())-len(running)); ok {
+			}, countDownDataNodes(view)); ok {
 				p.Routes[i].Subscribers = n
 			}
 			return nil

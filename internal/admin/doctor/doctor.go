@@ -39,6 +39,8 @@ type examination struct {
 	conn    grpc.ClientConnInterface
 	self    string
 	running []string
+	// dataNodes are the running nodes that have clients.
+	dataNodes []string
 
 	mu     sync.Mutex // guards result
 	result *pb.CheckClusterResponse
@@ -54,6 +56,9 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	for _, m := range view.GetMembers() {
 		if m.GetRunning() && !m.GetDiverged() {
 			e.running = append(e.running, m.GetNode())
+			if !m.GetWitness() {
+				e.dataNodes = append(e.dataNodes, m.GetNode())
+			}
 		}
 	}
 	e.result.Running = uint32(len(e.running))
@@ -62,7 +67,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	wg.Go(func() { majors, minors = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.checkRules(ctx) })
-	wg.Go(func() { e.onEachNode(ctx, e.checkClock) })
+	wg.Go(func() { onEachNode(ctx, e.running, e.checkClock) })
 	if view.GetHasQuorum() || readiness.ServesAlone(view) && len(e.running) == 1 { // otherwise the missing majority is the problem to report
 		wg.Go(func() { e.checkMessages(ctx) })
 	}
@@ -108,11 +113,11 @@ func (e *examination) addFailure(kind finding.Kind, check, text string, err erro
 	})
 }
 
-// onEachNode calls fn for all running nodes at the same time, with a context that addresses the node.
-func (e *examination) onEachNode(ctx context.Context, fn func(ctx context.Context, node string)) {
+// onEachNode calls fn for all nodes at the same time, with a context that addresses the node.
+func onEachNode(ctx context.Context, nodes []string, fn func(ctx context.Context, node string)) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	fanout.Ask(e.running, func(node string) (struct{}, error) {
+	fanout.Ask(nodes, func(node string) (struct{}, error) {
 		fn(client.OnNode(ctx, node), node)
 		return struct{}{}, nil // fn reports its failures as problems
 	})
@@ -159,7 +164,7 @@ func measureSkew(sent, received, reading time.Time) time.Duration {
 	return min(reading.Sub(sent), 0) + max(reading.Sub(received), 0)
 }
 
-// checkMessages subscribes on every node, publishes the node's name on every node, and reports the names that do not arrive.
+// checkMessages subscribes on every data node, publishes the node's name on each, and reports the names that do not arrive.
 func (e *examination) checkMessages(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
 	defer cancel()
@@ -167,7 +172,7 @@ func (e *examination) checkMessages(ctx context.Context) {
 	var mu sync.Mutex // guards streams and senders
 	streams := map[string]grpc.ServerStreamingClient[pb.WatchMessagesResponse]{}
 	var senders []string
-	e.onEachNode(ctx, func(step context.Context, node string) {
+	onEachNode(ctx, e.dataNodes, func(step context.Context, node string) {
 		watching, abort := context.WithCancel(client.OnNode(ctx, node))
 		stop := context.AfterFunc(step, abort) // the stream outlives this step only if it is confirmed in time
 		stream, err := messages.WatchMessages(watching, &pb.WatchMessagesRequest{Topic: topic})
@@ -182,7 +187,7 @@ func (e *examination) checkMessages(ctx context.Context) {
 		defer mu.Unlock()
 		streams[node] = stream
 	})
-	e.onEachNode(ctx, func(ctx context.Context, node string) {
+	onEachNode(ctx, e.dataNodes, func(ctx context.Context, node string) {
 		if _, err := messages.PublishMessage(ctx, &pb.PublishMessageRequest{Topic: topic, Payload: []byte(node), Qos: 1}); err != nil {
 			e.addFailure(finding.PublishFailed, "messages", "A test message could not be published on "+node, err)
 			return
@@ -191,14 +196,14 @@ func (e *examination) checkMessages(ctx context.Context) {
 		defer mu.Unlock()
 		senders = append(senders, node)
 	})
-	e.onEachNode(ctx, func(_ context.Context, node string) {
+	onEachNode(ctx, e.dataNodes, func(_ context.Context, node string) {
 		if stream, ok := streams[node]; ok {
 			e.awaitMessages(node, stream, slices.Clone(senders))
 		}
 	})
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.result.PathsTested = uint32(len(e.running) * len(e.running))
+	e.result.PathsTested = uint32(len(e.dataNodes) * len(e.dataNodes))
 }
 
 // awaitMessages reads the stream of a node until it has the messages of all senders, or ends.

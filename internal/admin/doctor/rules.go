@@ -20,7 +20,7 @@ const maxRuleProblems = 5
 func (e *examination) checkRules(ctx context.Context) {
 	var mu sync.Mutex // guards nodesByWarning
 	nodesByWarning := map[string][]string{}
-	e.onEachNode(ctx, func(ctx context.Context, node string) {
+	onEachNode(ctx, e.dataNodes, func(ctx context.Context, node string) {
 		// The other checks report a node that does not answer.
 		status, _ := pb.NewNodeServiceClient(e.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{RuleWarnings: true})
 		mu.Lock()
@@ -32,7 +32,7 @@ func (e *examination) checkRules(ctx context.Context) {
 	warnings := slices.Sorted(maps.Keys(nodesByWarning))
 	for _, text := range warnings[:min(len(warnings), maxRuleProblems)] {
 		subject := "A permission"
-		if nodes := nodesByWarning[text]; len(nodes) < len(e.running) {
+		if nodes := nodesByWarning[text]; len(nodes) < len(e.dataNodes) {
 			subject += " on " + strings.Join(slices.Sorted(slices.Values(nodes)), ", ")
 		}
 		e.addRuleProblem(subject + " may not work as intended: " + text)

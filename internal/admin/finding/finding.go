@@ -27,6 +27,13 @@ const (
 	NetsplitSettingsOn  Kind = "netsplit_settings_on"
 )
 
+// Findings about a witness that does not protect the cluster.
+const (
+	WitnessUnreachable Kind = "witness_unreachable"
+	WitnessSharesZone  Kind = "witness_shares_zone"
+	WitnessWithoutPair Kind = "witness_without_pair"
+)
+
 // Findings about members that are running, and whose link is down.
 const (
 	CookieMismatch  Kind = "cookie_mismatch"

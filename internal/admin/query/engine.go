@@ -80,6 +80,8 @@ type Routes interface {
 type Peers interface {
 	// Names returns the names of all other nodes, including unreachable ones.
 	Names() []string
+	// DataNames is Names without the witnesses, which have no sessions and no messages.
+	DataNames() []string
 	// Conn returns a connection to the admin API of a node.
 	Conn(ctx context.Context, name string) (grpc.ClientConnInterface, error)
 }

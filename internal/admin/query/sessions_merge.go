@@ -99,7 +99,7 @@ func (e *Engine) peersToAsk(q *sessionQuery) []string {
 	if e.Peers == nil || q.localOnly {
 		return nil
 	}
-	names := e.Peers.Names()
+	names := e.Peers.DataNames()
 	if q.scope.ClientID == nil {
 		return names
 	}

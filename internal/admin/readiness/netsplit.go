@@ -24,12 +24,12 @@ type NetsplitAdvice struct {
 func AdviseNetsplit(view *pb.ShowClusterResponse) *NetsplitAdvice {
 	allOn, notAllOn := SortByNetsplitSettings(view)
 	switch size := len(view.GetMembers()); {
-	case !view.GetHasQuorum():
+	case !view.GetHasQuorum() || HasWitness(view):
 	case size == 2 && notAllOn != nil:
 		return &NetsplitAdvice{
 			Kind: finding.PairWithoutFailover, Command: formatNetsplitCommand("on"),
 			Text: "This cluster of two cannot survive the failure of a node, because netsplit settings are off on " + strings.Join(notAllOn, " and "),
-			Help: "Add a third node, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on, run:",
+			Help: "Add a third node or a witness, or let each node serve clients alone. A network cut can then repeat messages. To turn the settings on, run:",
 		}
 	case size > 2 && allOn != nil:
 		return &NetsplitAdvice{

@@ -40,7 +40,8 @@ func (cs Checks) FindReasons() (reasons []*pb.NotReadyReason) {
 
 // RegisterMetrics adds a gauge for the node, and one for each check.
 func (cs Checks) RegisterMetrics(r *metrics.Registry) {
-	r.Gauge("node_ready", "The value is 1 while clients can connect, publish and receive on this node, which is when /health passes.",
+	r.Gauge("node_ready", "The value is 1 while clients can connect, publish and receive on this node, which is when /health passes. "+
+		"On a witness it is 1 while the node can vote.",
 		oneWhile(func() bool { return len(cs.FindReasons()) == 0 }))
 	for _, c := range cs {
 		r.Gauge("node_not_ready", "The value is 1 while this node is not ready for the given reason.",

@@ -82,14 +82,23 @@ func FindProblems(resp *pb.ShowClusterResponse) string {
 		case !m.GetRunning():
 			away = append(away, m.GetNode()+" is down")
 		case m.Ready != nil && !m.GetReady():
-			away = append(away, m.GetNode()+" is not ready for clients")
+			away = append(away, m.GetNode()+" "+describeUnready(m))
 		case m.GetCordoned():
 			away = append(away, m.GetNode()+" is cordoned and accepts no new clients")
 		case m.GetDiverged():
 			away = append(away, m.GetNode()+" has diverged")
 		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
 			away = append(away, m.GetNode()+" is not a voter yet")
+		case len(m.GetUnreachableWitnesses()) > 0:
+			away = append(away, DescribeWitnessLinks(m))
 		}
 	}
 	return strings.Join(away, ", ")
+}
+
+func describeUnready(m *pb.Member) string {
+	if m.GetWitness() {
+		return "is not ready to vote"
+	}
+	return "is not ready for clients"
 }

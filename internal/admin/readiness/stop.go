@@ -63,7 +63,7 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 		return holder + " has reserved the stop, and is not back with a current copy yet"
 	case !resp.GetHasQuorum():
 		return "the node cannot reach a majority of the cluster"
-	case len(resp.GetMembers()) == 2 && remaining == 1:
+	case len(resp.GetMembers()) == 2 && remaining == 1 && !HasWitness(resp):
 		behind = append(findPairProblems(resp), behind...)
 	case remaining <= voters/2:
 		problem := fmt.Sprintf("only %d of %d voters would be running, which is not a majority", remaining, voters)
@@ -71,6 +71,8 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 			problem += " (unavailable: " + strings.Join(down, ", ") + ")"
 		}
 		return problem
+	case HasWitness(resp):
+		behind = append(findWitnessProblems(resp), behind...)
 	}
 	return strings.Join(append(behind, findCopyProblems(resp)...), ", ")
 }
@@ -120,7 +122,7 @@ func findCopyProblems(resp *pb.ShowClusterResponse) (problems []string) {
 func describeCatchUp(m *pb.Member, required uint64, voters int) string {
 	switch {
 	case m.Ready != nil && !m.GetReady() && !m.GetCordoned():
-		return "is not ready for clients"
+		return describeUnready(m)
 	case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
 		return "is not a voter yet"
 	case m.Applied == nil:

@@ -12,6 +12,7 @@ const (
 	OldRelease       = "docs/guides/upgrade.md#from-an-older-release"
 	CopyMissing      = "docs/guides/recovery.md#a-second-copy-is-not-current"
 	TwoNodes         = "docs/guides/two-nodes.md#set-up"
+	Witness          = "docs/guides/witness.md#set-up"
 	NotReady         = "docs/guides/load-balancers.md#why-a-node-is-not-ready"
 	Cordoned         = "docs/guides/operate.md#stop-new-connections-to-a-node"
 	DiskFull         = "docs/guides/disks.md#a-full-disk"

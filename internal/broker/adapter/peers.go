@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -20,9 +21,14 @@ type Peers struct {
 }
 
 // Names implements admin.Peers.
-func (p Peers) Names() []string {
+func (p Peers) Names() []string { return p.nameOthers(p.Meta.Members()) }
+
+// DataNames implements admin.Peers.
+func (p Peers) DataNames() []string { return p.nameOthers(p.Meta.DataNodes()) }
+
+func (p Peers) nameOthers(members []*state.Member) []string {
 	var out []string
-	for _, m := range p.Meta.Members() {
+	for _, m := range members {
 		if m.ID != p.Self {
 			out = append(out, m.Name)
 		}

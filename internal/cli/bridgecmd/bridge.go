@@ -56,7 +56,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Args:    kv.NoWords,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return show(cmd.Context(), f) },
 	}
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "buffer max", "error at", "since", "dropped by reason", "missing subscriptions", "buffer dropped msgs", "node", "endpoint")
 	command.MarkHTTP(cmd)
@@ -123,7 +123,7 @@ func newStart(f *command.Factory) *cobra.Command {
 		},
 	}
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge (default: all bridges)", Bare: true, Complete: names(f)})
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "name")
 	return cmd
@@ -143,7 +143,7 @@ func newStop(f *command.Factory) *cobra.Command {
 		},
 	}
 	kv.Bind(cmd, kv.Arg{Key: "name", Value: &name, Usage: "name of the bridge", Required: true, Complete: names(f)})
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "name")
 	return cmd

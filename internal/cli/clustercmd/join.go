@@ -81,6 +81,9 @@ func join(ctx context.Context, f *command.Factory, o joinOptions) error {
 		if r := resp.GetResult(); r != nil {
 			report.Close()
 			noteEntries(f, r)
+			if r.GetHasWitness() {
+				f.Note("while a witness is a member, only a majority serves clients, and the allow_*_during_netsplit settings have no effect")
+			}
 			return f.PrintEffect("Done", r.GetEffect(), nil)
 		}
 	}

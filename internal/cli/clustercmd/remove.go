@@ -84,6 +84,9 @@ func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
 	switch {
 	case !r.GetChanged():
 		return fmt.Sprintf("Nothing changed: %s is not in the cluster, whose nodes are %s", r.GetNode(), strings.Join(r.GetMembers(), ", "))
+	case r.GetWitness():
+		return command.Tense(r.GetDryRun(), "Removed", "Would remove") + " the witness " + r.GetNode() +
+			". Without a witness, the allow_*_during_netsplit settings apply again"
 	case r.GetRunning():
 		return fmt.Sprintf(command.Tense(r.GetDryRun(), "Removed %s: disconnected %s, and moved %s with %s", "Would remove %s, disconnect %s, and move %s with %s"),
 			r.GetNode(), plural.Count(r.GetClients(), "client"), sessions, plural.Count(r.GetQueuedMessages(), "queued message"))

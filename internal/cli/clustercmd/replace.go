@@ -79,6 +79,8 @@ func describeReplacement(r *pb.ReplaceResult) string {
 		return "Nothing changed: " + r.GetNode() + " is a running member"
 	case r.GetLoss() == pb.ReplaceLoss_REPLACE_LOSS_UNSPECIFIED:
 		return command.Tense(isPlan, "Joined ", "Would join ") + r.GetNode() + ", whose previous disk was already given up"
+	case r.GetWitness():
+		return command.Tense(isPlan, "Replaced", "Would replace") + " the witness " + r.GetNode() + ". It had no sessions or messages, so nothing is lost"
 	}
 	text := fmt.Sprintf(command.Tense(isPlan, "Replaced %s, and recovered %s", "Would replace %s, and recover %s"),
 		r.GetNode(), plural.Count(r.GetDurableSessions(), "durable session"))

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,12 +34,15 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  Queued    number of messages in the node's queues (--wide)\n" +
 			"  Spooled   bytes of messages that other nodes have stored on disk for the node (--wide)\n" +
 			"  Holder    node that holds the second copy of the node's queued messages (--wide)\n" +
-			"  Copy      state of that copy: current, behind or holder down (--wide)\n\n" +
+			"  Copy      state of that copy: current, behind or holder down (--wide)\n" +
+			"  Witness   whether the node only votes (--wide, or if the cluster has a witness)\n" +
+			"  Zone      the node's cluster.zone (--wide, or if any node has one)\n\n" +
 			"The command prints a warning for each second copy that is not current. For a node that is down, it\n" +
 			"reports why the link is down, and whether the node's queues are available from the copy.\n\n" +
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
+			"    A witness accepts no clients, but every other node must reach it.\n" +
 			"  - All nodes can vote. If the cluster has more than five nodes, five voting nodes are enough.\n\n" +
 			"With --check, the command exits with code 8 if the cluster is not healthy. With --wait-ready, the\n" +
 			"command waits until the cluster is healthy, and exits with code 8 if --timeout expires first. The\n" +
@@ -66,11 +70,13 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled", "Holder", "Copy")
+	t := f.Table("Node", "Running", "Role", "Applied", "Lag", "Version", "Address", "State", "Sessions", "Queued", "Since", "Spooled", "Holder", "Copy",
+		"Witness", "Zone")
+	f.HideColumns(t, listUnusedColumns(resp)...)
 	for _, m := range resp.GetMembers() {
 		err := t.Row(m.GetNode(), m.GetRunning(), roleName(m.GetRole()), output.Value(m.Applied), output.Value(m.Lag),
 			m.GetVersion(), m.GetAddress(), state(m, f.IsForTerminal()), output.Value(m.Sessions), output.Value(m.Queued), output.Time(m.GetSince()), m.GetSpooledBytes(),
-			holderName(m), copyStateName(m.GetCopyState()))
+			holderName(m), copyStateName(m.GetCopyState()), m.GetWitness(), zoneName(m))
 		if err != nil {
 			return err
 		}
@@ -88,6 +94,9 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		for _, reason := range m.GetNotReadyReasons() {
 			f.Note("warning: %s is not ready: %s", m.GetNode(), reason.GetText())
 		}
+		if line := readiness.DescribeWitnessLinks(m); line != "" {
+			f.Note("warning: %s", line)
+		}
 		if line := copyLine(m); line != "" {
 			f.Note("%s", line)
 		}
@@ -97,7 +106,11 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		f.Note("%s", partedLine(p))
 		givenUp = givenUp || p.GetNode() == resp.GetNode()
 	}
-	if !resp.GetHasQuorum() && !givenUp {
+	switch {
+	case resp.GetHasQuorum() || givenUp:
+	case readiness.HasWitness(resp):
+		f.Note("warning: %s cannot reach a majority of the nodes; the cluster has a witness, so only a majority serves clients", resp.GetNode())
+	default:
 		f.Note("warning: %s cannot reach a majority of the nodes; it serves clients only as far as the allow_*_during_netsplit settings permit", resp.GetNode())
 	}
 	if why := readiness.FindProblems(resp); why != "" && (o.check || o.wait) {
@@ -143,6 +156,23 @@ func fetchMembers(ctx context.Context, f *command.Factory, o showOptions) (*pb.S
 		return fetch(ctx)
 	}
 	return command.Poll(ctx, fetch, func(resp *pb.ShowClusterResponse) bool { return readiness.FindProblems(resp) == "" })
+}
+
+func listUnusedColumns(view *pb.ShowClusterResponse) (columns []string) {
+	if !readiness.HasWitness(view) {
+		columns = append(columns, "Witness")
+	}
+	if !slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool { return m.GetZone() != "" }) {
+		columns = append(columns, "Zone")
+	}
+	return columns
+}
+
+func zoneName(m *pb.Member) any {
+	if m.GetZone() == "" {
+		return nil
+	}
+	return m.GetZone()
 }
 
 func roleName(r pb.MemberRole) any {

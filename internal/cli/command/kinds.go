@@ -47,6 +47,12 @@ func MarkDestructive(cmds ...*cobra.Command) {
 // all nodes. A command that defines --all itself must also merge the results itself.
 func MarkPerNode(cmds ...*cobra.Command) { mark(perNode, "true", cmds) }
 
+// dataNodesOnly is the value of the mark perNode for MarkPerDataNode.
+const dataNodesOnly = "data"
+
+// MarkPerDataNode is MarkPerNode for commands about clients or plugins. With --all-nodes they skip the witnesses.
+func MarkPerDataNode(cmds ...*cobra.Command) { mark(perNode, dataNodesOnly, cmds) }
+
 // MarkOneNode marks commands that act on the connected node. With several addresses they require --node, so that
 // they never fail over to a different node. Commands marked by MarkPerNode and not by MarkReading do the same.
 func MarkOneNode(cmds ...*cobra.Command) { mark(oneNode, "true", cmds) }

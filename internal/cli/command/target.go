@@ -53,7 +53,9 @@ func (t target) NewStream(ctx context.Context, desc *grpc.StreamDesc, method str
 }
 
 // Members returns the names of all nodes, according to the connected broker.
-func (f *Factory) Members(ctx context.Context) ([]string, error) {
+func (f *Factory) Members(ctx context.Context) ([]string, error) { return f.listMembers(ctx, false) }
+
+func (f *Factory) listMembers(ctx context.Context, skipsWitnesses bool) ([]string, error) {
 	ctx, cancel := f.Context(ctx)
 	defer cancel()
 	conn, err := f.Dial(ctx)
@@ -66,7 +68,9 @@ func (f *Factory) Members(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	for _, m := range resp.GetMembers() {
-		names = append(names, m.GetNode())
+		if !skipsWitnesses || !m.GetWitness() {
+			names = append(names, m.GetNode())
+		}
 	}
 	return names, nil
 }
@@ -163,7 +167,7 @@ func (f *Factory) wrapRun(cmd *cobra.Command) {
 		case f.Watch < 0:
 			return Usage("--watch must be a positive duration, such as 2s")
 		case f.All:
-			once = func() error { return f.runOnAllNodes(cmd.Context(), func() error { return run(cmd, words) }) }
+			once = func() error { return f.runOnAllNodes(cmd, func() error { return run(cmd, words) }) }
 		}
 		if plain := once; f.IsAPIFormat() {
 			once = func() error { return f.runWithAPIFormat(cmd.Context(), plain) }
@@ -264,8 +268,9 @@ func (m *merged) heading(w io.Writer) {
 
 // runOnAllNodes runs a command on each node in turn and merges the output. Its error names the nodes that failed. If
 // all of them failed, it returns the error of the first node that could be reached.
-func (f *Factory) runOnAllNodes(ctx context.Context, run func() error) error {
-	names, err := f.Members(ctx)
+func (f *Factory) runOnAllNodes(cmd *cobra.Command, run func() error) error {
+	ctx := cmd.Context()
+	names, err := f.listMembers(ctx, cmd.Annotations[perNode] == dataNodesOnly)
 	if err != nil {
 		return err
 	}

@@ -114,7 +114,7 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 		cmd.Flags().BoolVarP(&o.kill, "kill_sessions", "k", false, "also disconnect the listener's clients")
 		command.MarkHTTP(cmd, "kill_sessions")
 	}
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	if c.question != "" {
 		command.MarkDestructive(cmd)
 	}

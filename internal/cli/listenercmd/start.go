@@ -103,7 +103,7 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 		}
 		command.MarkHTTP(cmd, s.name) // each is only sent to the admin API
 	}
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "address", "port", "mountpoint", "ssl", "websocket", "http", "keypasswd")
 	return cmd

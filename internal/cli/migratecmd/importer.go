@@ -79,7 +79,7 @@ func newImporter(ctx context.Context, f *command.Factory) (*importer, error) {
 	}
 	in.clusterID = resp.GetClusterId()
 	for _, m := range resp.GetMembers() {
-		if m.GetRunning() && f.Node == "" {
+		if m.GetRunning() && !m.GetWitness() && f.Node == "" {
 			in.members = append(in.members, m.GetNode())
 		}
 	}

@@ -72,7 +72,7 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 	kv.CompleteFlag(cmd, "plugin", names(f))
 	kv.CompleteFlag(cmd, "hook", hooks(f))
 	kv.BindName(cmd, "plugin")
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd, "hook", "internal", "plugin")
 	return cmd
@@ -175,7 +175,7 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	fs.StringVar(&o.hook, "hook", "", "rejected, because only built-in plugins are supported")
 	kv.BindName(cmd, "name")
 	kv.CompleteFlag(cmd, "name", names(f))
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	if !on {
 		command.MarkDestructive(cmd)
 	}

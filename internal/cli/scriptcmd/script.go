@@ -37,7 +37,7 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 		path.Usage, path.Complete = "path of the script, as listed by \"script show\"", paths(f)
 	}
 	kv.Bind(cmd, path)
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "path")
 	return cmd

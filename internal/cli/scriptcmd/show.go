@@ -27,7 +27,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 			return show(cmd.Context(), f)
 		},
 	}
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd)
 	return cmd

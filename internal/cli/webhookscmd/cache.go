@@ -35,7 +35,7 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 		},
 	}
 	cmd.Flags().BoolVar(&reset, "reset", false, "reset hits and misses to 0 instead of printing them")
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "reset")

@@ -54,7 +54,7 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 			return show(cmd.Context(), f)
 		},
 	}
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkReading(cmd)
 	command.MarkMinor(cmd, "base64payload", "response_timeout")
 	command.MarkHTTP(cmd)
@@ -115,7 +115,7 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 	fs.BoolVar(&o.base64, "base64payload", true, "encode payloads in base64")
 	fs.BoolVar(&o.noPayload, "no_payload", false, "leave the payload out of auth_on_publish")
 	fs.Uint32Var(&o.timeout, "response_timeout", 5000, "timeout for the endpoint's response, in milliseconds")
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "base64payload", "endpoint", "hook", "no_payload", "response_timeout")
 	return cmd
@@ -146,7 +146,7 @@ func newDeregister(f *command.Factory, runF func(context.Context, deregisterOpti
 		},
 	}
 	kv.Bind(cmd, place(f, &o.hook, &o.endpoint, true)...)
-	command.MarkPerNode(cmd)
+	command.MarkPerDataNode(cmd)
 	command.MarkDestructive(cmd)
 	command.MarkHTTP(cmd, "endpoint", "hook")
 	return cmd
