@@ -1,8 +1,6 @@
 package failover
 
 import (
-	"time"
-
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -38,9 +36,4 @@ func (f *Failover) findLostPartner() (message.NodeID, bool) {
 func (f *Failover) hasSeenEnd(node message.NodeID) bool {
 	_, hadLink := f.contacts.linked.Load(node)
 	return f.HasEnded(node) && (hadLink || f.isOverdue(node))
-}
-
-func (f *Failover) isOverdue(node message.NodeID) bool {
-	isSilent := !f.cfg.Port.IsUp(node) && !f.cfg.Port.IsHeard(node)
-	return isSilent && time.Since(f.contacts.findWaitStart(node)) >= f.cfg.Settings.ReassignAfter()
 }

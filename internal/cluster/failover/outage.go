@@ -92,22 +92,29 @@ func (o *outage) act(m *state.Member) {
 }
 
 func (o *outage) describe(m *state.Member, r state.Replica) phase.Outage {
-	waited := time.Since(o.contacts.findWaitStart(o.node))
+	return phase.Outage{
+		Role:             o.findRole(),
+		IsDeclared:       !m.Up,
+		HasEnded:         o.HasEnded(o.node),
+		HasAnnouncedStop: o.IsStopping(o.node),
+		HasGracePassed:   o.hasWaited(o.node, o.cfg.Grace),
+		IsOverdue:        o.isOverdue(o.node),
+		MayGoAlone:       r.MayGoAlone,
+		HasWorkers:       !m.Up && o.hasWorkers(),
+	}
+}
+
+// hasWaited reports whether a member has had no link for some time.
+func (f *Failover) hasWaited(node message.NodeID, limit time.Duration) bool {
 	// During a stall of this process, the member could not have connected.
-	hasListened := time.Since(o.tracker.current().stalledAt) >= o.cfg.Grace
-	facts := phase.Outage{
-		Role:           o.findRole(),
-		IsDeclared:     !m.Up,
-		HasEnded:       o.HasEnded(o.node),
-		HasGracePassed: hasListened && waited >= o.cfg.Grace,
-		IsOverdue:      hasListened && waited >= o.cfg.Settings.ReassignAfter(),
-		MayGoAlone:     r.MayGoAlone,
-		HasWorkers:     !m.Up && o.hasWorkers(),
-	}
-	if facts.Role == phase.Survivor && o.cfg.Port.IsHeard(o.node) { // it is returning
-		facts.IsOverdue = false
-	}
-	return facts
+	hasListened := time.Since(f.tracker.current().stalledAt) >= f.cfg.Grace
+	return hasListened && !f.cfg.Port.IsUp(node) && time.Since(f.contacts.findWaitStart(node)) >= limit
+}
+
+// isOverdue is phase.Outage.IsOverdue.
+func (f *Failover) isOverdue(node message.NodeID) bool {
+	isReturning := f.cfg.Port.IsHeard(node) && f.IsSurvivor()
+	return !isReturning && f.hasWaited(node, f.cfg.Settings.ReassignAfter())
 }
 
 func (f *Failover) findRole() phase.Role {
@@ -116,7 +123,7 @@ func (f *Failover) findRole() phase.Role {
 	case isSurvivor && f.cfg.Settings.RegistersAlone():
 		return phase.Survivor
 	case isSurvivor:
-		return phase.Witness
+		return phase.Remainder
 	case st.Leads:
 		return phase.Leader
 	case st.Quorum:

@@ -5,8 +5,10 @@ type Outage struct {
 	Role Role
 	// IsDeclared: the metadata says that the member is down. Sessions, groups and bridges all follow that one change.
 	IsDeclared bool
-	// HasEnded: the member has announced its stop, or its host refuses connections. Otherwise it may be cut off and serving.
+	// HasEnded: the member has announced its stop, or has closed its link and refuses new ones. Otherwise it may be cut off and serving.
 	HasEnded bool
+	// HasAnnouncedStop: the end was planned.
+	HasAnnouncedStop bool
 	// HasGracePassed and IsOverdue: netsplit_grace and message_store.reassign_after have passed without a link.
 	HasGracePassed, IsOverdue bool
 	// MayGoAlone: the member acknowledges messages even without its holder and without a majority.
@@ -25,8 +27,8 @@ const (
 	Follower
 	// Leader is the node that leads a majority.
 	Leader
-	// Witness is one of two nodes without a leader, which may not register clients alone.
-	Witness
+	// Remainder is one of two nodes without a leader, which may not register clients alone.
+	Remainder
 	// Survivor is one of two nodes without a leader, which may register clients alone.
 	Survivor
 )
@@ -38,11 +40,11 @@ func (o Outage) MustDeclare() bool {
 	case o.IsDeclared:
 		return false
 	case o.Role == Leader:
-		return o.HasGracePassed
+		return o.HasGracePassed || o.HasEnded && o.HasAnnouncedStop
 	case o.Role == Survivor:
 		return o.HasEnded || o.IsOverdue
 	}
-	return o.Role == Witness && o.HasEnded
+	return o.Role == Remainder && o.HasEnded
 }
 
 // Takeover says whether the holder uses the replica of a member.
@@ -72,6 +74,13 @@ func (o Outage) ChooseTakeover() Takeover {
 		return TakeRecent
 	}
 	return NoTakeover
+}
+
+// FollowsWorker reports whether the holder dispatches the jobs of a member as soon as one of its workers has reconnected to another
+// node. That is a sign that the member is dead, but no proof, so message_store.reassign_on_reconnect decides. A member that needs a
+// majority is taken over within seconds anyway.
+func FollowsWorker(mayGoAlone, reassignsOnReconnect bool) bool {
+	return mayGoAlone && reassignsOnReconnect
 }
 
 // Move selects the durable sessions of the member that go to other nodes although their clients have not reconnected.

@@ -250,7 +250,7 @@ func (s *stepper) offerWorkOfA() {
 		switch {
 		case w.areLinked() || !s.mayGoAlone(): // otherwise it has recorded that the replica is behind
 			w.inCopy = false
-		case w.nodes[b].process == running:
+		case w.nodes[b].process == running || w.takeover != noTakeover: // a takeover outlasts a stall or a restart
 			w.solo = besideB
 		default:
 			w.solo = withoutB
@@ -267,6 +267,9 @@ func (s *stepper) describeOutage(isOverdue bool) phase.Outage {
 	w, self := &s.from, &s.from.nodes[b]
 	o := phase.Outage{
 		IsDeclared: w.isDeclared, HasEnded: w.hasEnded(a), HasGracePassed: true, IsOverdue: isOverdue, MayGoAlone: s.mayGoAlone(), HasWorkers: true,
+	}
+	if s.flaw.trustsRefusals && w.isCutOff != [3]bool{} { // any cut may be a firewall that rejects packets
+		o.HasEnded = true
 	}
 	if self.contact == phase.Current {
 		o.Role = phase.Leader
@@ -303,6 +306,10 @@ func (s *stepper) offerWorkOfB() {
 			w.isOverdue = w.isOverdue || isOverdue
 		})
 	}
+	isUsable := w.inCopy && w.isRecent && self.state.Phase.ServesClients()
+	s.may(b, "accepts a worker of A", isUsable && phase.FollowsWorker(s.mayGoAlone(), s.flaw.reassignsOnReconnect), func(w *world) {
+		w.takeover, w.isDispatching = max(w.takeover, unknownToA), true
+	})
 	s.do(b, "dispatches the job", w.isDispatching && !w.wasTaken, func(w *world) {
 		w.dispatch(w.hasLostRecord || w.solo != notSolo && w.isOverdue || w.solo == besideB && w.hasCrashed)
 		w.wasTaken = true
