@@ -36,6 +36,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/presence"
+	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
@@ -120,6 +121,7 @@ type Broker struct {
 	holder    *replica.Holder
 	presence  *presence.Announcer
 	standIns  *standin.Service
+	reach     reach.Monitor
 	listeners *listener.Manager
 	// sessionListeners are those of MQTT that have had connections.
 	sessionListeners sessionListeners
@@ -358,6 +360,7 @@ func (b *Broker) openEngine() (err error) {
 		return err
 	}
 	b.openStandIns()
+	b.configureReach()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.presence = newAnnouncer(b)
 	b.sessions = session.New(session.Config{

@@ -115,6 +115,7 @@ func probes(dir string) map[string]probe {
 		"message_store.copy_rate":               exported("1MB", "Rate", (*Broker).replicaSettings),
 		"message_store.max_copy_log":            exported("64MB", "MaxLogBytes", (*Broker).replicaSettings),
 		"message_store.reassign_after":          {"1h", func(b *Broker) any { return b.reassignAfter() }},
+		"message_store.reassign_on_reconnect":   {"off", func(b *Broker) any { return b.reassignsOnReconnect() }},
 		"default_message_expiry":                {"1h", func(b *Broker) any { return b.routing.Load().MessageExpiry }},
 		"default_retained_expiry":               {"1h", func(b *Broker) any { return b.routing.Load().RetainedExpiry }},
 		"presence_events":                       {"on", func(b *Broker) any { followPresence(b.live, b.presence); return b.presence.IsEnabled() }},

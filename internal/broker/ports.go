@@ -66,7 +66,7 @@ func (b *Broker) openClusterPort() error {
 				b.sys.OnLink(node, up)
 			}
 		},
-		OnRefused: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		OnEnded: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
 		ReadMessage: func(id message.ID) *message.Message {
 			m, _ := b.store.ReadMessage(id) // after an error, the other node sends the payload again
 			return m
@@ -144,11 +144,10 @@ func (b *Broker) openMetadata() error {
 		Transport: transport,
 		Clock:     b.clock,
 		Offset:    b.sys.Offset,
-		Dial: func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error) {
-			return b.port.Conn(ctx, node)
-		},
-		Observer: &b.metaEvents, HasCommittedRetained: b.metaEvents.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
+		Dial:      b.dialForMetadata,
+		Observer:  &b.metaEvents, HasCommittedRetained: b.metaEvents.hasCommittedRetained, Logger: b.log.With("part", "meta"), Metrics: b.metrics,
 		NetsplitGrace: b.cfg.Duration("netsplit_grace"), LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"), MayContinueAlone: b.servesAlone,
+		IsCutOff:    b.isCutOff,
 		IsHeard:     func(node message.NodeID) bool { return b.port.IsHeard(node) },
 		IsLoading:   func() bool { return !b.isLoaded.Load() },
 		JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
@@ -211,6 +210,7 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 		grpc.ChainUnaryInterceptor(b.recoverUnary), grpc.ChainStreamInterceptor(b.recoverStream))...)
 	b.meta.RegisterGRPC(g)
 	b.cluster.RegisterGRPC(g)
+	b.reach.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
 	b.newRotator().RegisterGRPC(g)
 	b.holder.RegisterGRPC(g)
@@ -291,6 +291,9 @@ type registrar struct{ b *Broker }
 func (r registrar) Register(ctx context.Context, req session.RegisterRequest) (session.Registration, error) {
 	if r.b.disk.isAside.Load() {
 		return session.Registration{}, errAside
+	}
+	if r.b.reach.GivesWay() && !req.ID.IsBridge() { // a bridge moves only when its node is down
+		return session.Registration{}, errCutOff
 	}
 	return r.b.cluster.Register(ctx, req)
 }

@@ -64,6 +64,10 @@ func (b *Broker) metadataChecks() readiness.Checks {
 			},
 		},
 		{
+			Code: "cut_off", Text: "The node cannot reach another running node", Help: "Check the network between all nodes, in both directions.",
+			Fails: b.reach.GivesWay,
+		},
+		{
 			Code: readiness.MetadataBehind, Text: "Metadata is not up to date", Help: "Wait until the node has caught up with the other nodes.",
 			Fails: func() bool {
 				st := b.meta.Status()

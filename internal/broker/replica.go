@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -41,6 +42,7 @@ func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: newConverter(b), Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
+		ReassignsOnReconnect: b.reassignsOnReconnect,
 	})
 }
 
@@ -65,6 +67,9 @@ func (b *Broker) replicaSettings() replica.Settings {
 		Timeout: cfg.Duration("message_store.copy_timeout"), ReplaceAfter: cfg.Duration("message_store.new_copy_after"),
 		Rate: cfg.Bytes("message_store.copy_rate"), MaxLogBytes: cfg.Bytes("message_store.max_copy_log"),
 	}
+	if b.reach.Service() == reach.CutOff { // the clients that were sent away need a copy that every node can reach
+		s.ReplaceAfter = min(s.ReplaceAfter, b.cfg.Duration("netsplit_disconnect_after"))
+	}
 	switch copies := cfg.Enum("message_store.copies"); {
 	case copies == "1" || b.cfg.Enum("message_store.sync") != "always": // after a power failure the store would be older than its copy
 		s.Copies = 1
@@ -76,6 +81,10 @@ func (b *Broker) replicaSettings() replica.Settings {
 
 func (b *Broker) reassignAfter() time.Duration {
 	return b.live.Config().Duration("message_store.reassign_after")
+}
+
+func (b *Broker) reassignsOnReconnect() bool {
+	return b.live.Config().Flag("message_store.reassign_on_reconnect")
 }
 
 func (b *Broker) divergedStoreError(holder string) error {

@@ -34,6 +34,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	clockWait := b.clockKeeper.confirm(ctx)
 	group.Go(func() error { b.clockKeeper.watch(serve); return nil })
 	group.Go(func() error { b.clockKeeper.compare(serve); return nil })
+	group.Go(func() error { b.reach.Run(serve); return nil })
 	group.Go(func() error { b.standIns.Run(serve); return nil })
 	group.Go(func() error { b.runDelivery(serve); return nil })
 	group.Go(func() error { b.refreshRevoked(serve); return nil })

@@ -102,7 +102,7 @@ func (p *publishPauser) updateStale(already bool) bool {
 	}
 	isReached := func(id message.NodeID) bool { return !p.node.Port.IsSilent(id) }
 	mayLeadUnseen := func(id message.NodeID) bool {
-		return id != p.node.Self && !isReached(id) && !p.node.Port.IsRefusing(id)
+		return id != p.node.Self && !isReached(id) && !p.node.Port.HasEnded(id)
 	}
 	return already || p.isBehind.Load() || !p.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

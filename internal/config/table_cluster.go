@@ -47,6 +47,12 @@ func clusterSettings() []Setting {
 				"After this time, the allow_*_during_netsplit settings apply. During this time, client operations wait instead of failing.",
 		},
 		{
+			Key: "netsplit_disconnect_after", Type: TypeDuration, Default: "4s",
+			Doc: "How long a node keeps its clients while a network cut prevents it from serving them, and other nodes may be able to. " +
+				"This applies to a node without a majority whose allow_*_during_netsplit settings are all off, and to one of two nodes " +
+				"that reach the leader but not each other. The node waits at least a second longer than netsplit_grace. 0s means that it keeps its clients.",
+		},
+		{
 			Key: "metadata.leader_timeout", Type: TypeDuration, Min: 200, Max: 60_000, Default: "1500",
 			Doc: "How long the nodes wait to hear from the Raft leader before they elect a new leader. " +
 				"The leader also steps down if it does not hear from a majority of the nodes for this long. " +
@@ -214,6 +220,12 @@ func storeSettings() []Setting {
 				"messages on two disks again. A client that reconnects gets its messages immediately. " +
 				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too. " +
 				"So do the old jobs and QoS 2 messages of a node that starts after a planned stop and finds no majority.",
+		},
+		{
+			Key: "message_store.reassign_on_reconnect", Type: TypeFlag, Default: on, Runtime: true,
+			Doc: "Whether the jobs of a silent node are taken over as soon as one of its durable workers reconnects to another node. " +
+				"With on, they continue within seconds after a power failure, but a network cut can repeat all of them. " +
+				"With off, they wait for message_store.reassign_after. The setting has no effect where a majority decides, as with a witness.",
 		},
 		{
 			Key: "message_store.copy_rate", Type: TypeBytes, Default: "50MB", Runtime: true,

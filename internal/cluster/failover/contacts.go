@@ -48,7 +48,7 @@ func (f *Failover) HasEnded(node message.NodeID) bool {
 	if f.cfg.Port.IsUp(node) || f.cfg.Port.IsHeard(node) {
 		return false
 	}
-	return f.IsStopping(node) || f.cfg.Port.IsRefusing(node)
+	return f.IsStopping(node) || f.cfg.Port.HasEnded(node)
 }
 
 // callLinked calls all reachable data nodes at the same time. It returns them, and the first error.

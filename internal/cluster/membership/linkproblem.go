@@ -8,6 +8,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -25,8 +26,10 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 	}
 	_, isTooOld := peer.FindOldNode(err)
 	switch other, isWrongNode := peer.FindWrongNode(err); {
-	case l.node.Port.IsRefusing(m.ID):
+	case l.node.Port.HasEnded(m.ID):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s", address)
+	case errors.Is(err, neterr.Refused):
+		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s, or a firewall rejects the connection", address)
 	case isWrongNode && other.Name == m.Name:
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK, "its broker is running with a new data directory")
 	case isWrongNode:
@@ -38,7 +41,7 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 	case errors.Is(err, peer.ErrCertificate):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE, "%v", err)
 	case errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCluster), errors.Is(err, peer.ErrGeneration),
-		errors.Is(err, peer.ErrNotMember), errors.Is(err, peer.ErrDuplicate):
+		errors.Is(err, peer.ErrNotMember), errors.Is(err, peer.ErrDuplicate), errors.Is(err, peer.ErrWithdrawn):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_REFUSED, "%v", err)
 	}
 	return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NO_ANSWER, "%v", err)

@@ -31,7 +31,7 @@ type stallWatch struct {
 // StallError returns an error if only a restart can make this node commit again. It returns nil while
 // the node commits, and while a restart would not help:
 //
-//   - no member has contact with a majority;
+//   - no member has contact with a majority, or the network keeps this node from it;
 //   - the node is joining a cluster, or is being stopped;
 //   - the disk is full or fails: the log opens itself again, and a new process would need the disk as well.
 //
@@ -74,7 +74,9 @@ func (s *Store) noteHealth() {
 	} else {
 		otherLeaderAt := s.stall.otherLeaderAt.Load()
 		othersLackLeader := otherLeaderAt == 0 || now-otherLeaderAt > int64(5*checkEvery)
-		healthy = healthy || !s.node.isSoleVoter() && othersLackLeader
+		isCutOff := s.cfg.IsCutOff != nil && s.cfg.IsCutOff()
+		hasOutsideCause := isCutOff || othersLackLeader
+		healthy = healthy || !s.node.isSoleVoter() && hasOutsideCause
 	}
 	s.stall.oldest, s.stall.raftApplied = oldest, applied
 	if healthy {

@@ -86,6 +86,8 @@ type Config struct {
 	// MayContinueAlone reports whether this node may continue without a quorum, and without NetsplitGrace,
 	// when so many voters have ended that no leader can be elected. Nil stands for false.
 	MayContinueAlone func() bool
+	// IsCutOff reports whether the network keeps this node from a part of the cluster. It may be nil.
+	IsCutOff func() bool
 	// IsHeard reports whether data of a member arrives although the link to it is down. It may be nil.
 	IsHeard func(message.NodeID) bool
 	// IsLoading reports whether the node still reads its disk, and so cannot reach other members. That time does not

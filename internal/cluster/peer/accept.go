@@ -97,6 +97,12 @@ func (p *Port) acceptHandshake(raw net.Conn) *conn {
 	own, l := p.Identity(), p.link(h.id.Node)
 	mayBeNewLeader := l == nil && Kind(h.kind) == KindRaft && p.cfg.MayLackMembers != nil && p.cfg.MayLackMembers()
 	st := checkDialer(own, p.versions, h, l != nil || mayBeNewLeader)
+	if st == statusOK && p.withholds(Kind(h.kind), h.id.Node) {
+		st = statusWithdrawn
+		if l != nil { // the old address may be the reason
+			l.updateAddress(h.id.Address)
+		}
+	}
 	var cause error
 	if st == statusOK {
 		if address, found := p.findOriginal(h); found {

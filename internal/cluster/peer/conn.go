@@ -59,7 +59,7 @@ func (p *Port) isStale(c *conn) bool {
 	if isIsolated := p.isIsolated.Load(); isIsolated || c.kind == KindGRPC {
 		return isIsolated
 	}
-	if c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation {
+	if p.withholds(c.kind, c.peer.Node) || c.own.Cluster != p.id.Cluster || c.own.Generation != p.id.Generation {
 		return true
 	}
 	return c.kind == KindLink && (c.own.Incarnation != p.id.Incarnation || p.link(c.peer.Node) == nil)

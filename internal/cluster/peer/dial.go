@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/neterr"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -70,12 +69,18 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 	if p.isIsolated.Load() {
 		return nil, errIsolated
 	}
+	if p.isWithdrawn.Load() && Kind(own.kind) != KindGRPC {
+		return nil, errWithdrawn
+	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	raw, err := p.cfg.Dial(ctx, address)
 	if err != nil {
 		return nil, err
+	}
+	if l := p.link(own.target); l != nil {
+		l.dialState.Store(dialWorks)
 	}
 	cut := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
 	below := &netio.BelowTLS{Conn: raw}
@@ -95,11 +100,6 @@ func (p *Port) dialAs(ctx context.Context, with proofs, own hello, address strin
 		return nil, ErrClosed
 	}
 	return nil, errors.New("during the handshake, this node joined another cluster or was declared down")
-}
-
-// isRefused reports whether the host answered that no process listens at the address.
-func isRefused(err error) bool {
-	return errors.Is(err, neterr.Refused)
 }
 
 // dialHandshake is the dialer's side of the handshake. It returns the record of the acceptor.

@@ -29,6 +29,8 @@ var (
 	ErrSelf = errors.New("the address belongs to this node")
 	// ErrDuplicate: another running process has the id of this node, because a data directory was copied.
 	ErrDuplicate = errors.New("another running node has the same id as this node")
+	// ErrWithdrawn: the other node accepts only calls; see Port.SetWithdrawn.
+	ErrWithdrawn = errors.New("the node has closed its links")
 	// ErrNotPeer: the service at the address is not a cluster port.
 	ErrNotPeer = errors.New("not a cluster port")
 	// ErrProtocol: the other node violated the protocol.

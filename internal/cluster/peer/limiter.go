@@ -95,7 +95,8 @@ func (d *handshakeLimiter) reportRefusal(reason string, remote net.Addr, err err
 		args = append(args, slog.Int("suppressed", suppressed))
 	}
 	level := slog.LevelWarn
-	if reason == refusalLabels[statusMember] { // normal during a join; otherwise the refused node logs a warning itself
+	// The first is normal during a join. Otherwise the refused node logs a warning itself.
+	if reason == refusalLabels[statusMember] || reason == refusalLabels[statusWithdrawn] {
 		level = slog.LevelInfo
 	}
 	d.log.Log(context.Background(), level, "cluster port refused a connection", args...)

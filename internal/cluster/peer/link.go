@@ -44,7 +44,8 @@ type link struct {
 	label           metrics.Label         // of the member in metrics
 	otherGeneration atomic.Bool           // in the last handshake; see Port.OtherGeneration
 	protocol        atomic.Uint32         // of the last connection
-	isRefused       atomic.Bool           // see Port.IsRefusing
+	hasEnded        atomic.Bool           // see Port.HasEnded
+	dialState       atomic.Uint32         // see Port.IsOneWay
 	lastFailure     atomic.Pointer[error] // see Port.ExplainLink
 	isConnected     atomic.Bool           // changed with mu held; routing reads it for each message
 
@@ -177,17 +178,15 @@ func (l *link) hasRoom(e *queuedFrame) bool {
 func (l *link) run() {
 	defer l.failAll()
 	pause, lastError, lost, created := minBackoff, "", false, time.Now()
+	wasSilent := false // at the last failure that was not a refusal
 	for l.ctx.Err() == nil {
 		began := time.Now()
+		l.dialState.CompareAndSwap(dialWorks, dialPending)
 		c, answers, err := l.connect()
-		l.isRefused.Store(isRefused(err))
-		l.p.changes.Wake()
+		l.recordEnd(isRefused(err) && !wasSilent)
 		if err != nil && lost {
 			// Calls fail at once, and not at the timeout of TCP.
 			l.p.closeConns(func(c *conn) bool { return c.kind == KindGRPC && c.peer.Node == l.node })
-			if l.p.cfg.OnRefused != nil && isRefused(err) {
-				l.p.callbacks.Add(func() { l.p.cfg.OnRefused(l.node) })
-			}
 			lost = false
 		}
 		if err == nil {
@@ -201,6 +200,9 @@ func (l *link) run() {
 		}
 		if l.ctx.Err() != nil {
 			return
+		}
+		if !isRefused(err) {
+			wasSilent = isSilence(err)
 		}
 		l.lastFailure.Store(&err)
 		if text := err.Error(); text != lastError && time.Since(created) >= quietStart { // once per cause, not per attempt

@@ -53,9 +53,8 @@ type Config struct {
 	// OnLink is called when a link goes up or down, also because the member was removed, in order and
 	// from one goroutine.
 	OnLink func(node message.NodeID, up bool)
-	// OnRefused is called from the same goroutine when the host of a node refuses the reconnect
-	// after a lost link: the process of that node has ended. It may be nil.
-	OnRefused func(node message.NodeID)
+	// OnEnded is called from the same goroutine when Port.HasEnded becomes true for a node that had a link. It may be nil.
+	OnEnded func(node message.NodeID)
 	// ReadMessage returns a message that this node has stored, or nil. It may be nil.
 	ReadMessage func(message.ID) *message.Message
 	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such

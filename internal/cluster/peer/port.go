@@ -37,9 +37,10 @@ type Port struct {
 	// restarted.
 	start        uint64
 	isIsolated   atomic.Bool // see SetIsolated
+	isWithdrawn  atomic.Bool // see SetWithdrawn
 	sendsNothing atomic.Bool // see StopSending
 
-	callbacks     serial.Tasks // calls of Config.OnLink and OnRefused, which may be slow
+	callbacks     serial.Tasks // calls of Config.OnLink and OnEnded, which may be slow
 	changes       latch.Changes
 	receiver      Receiver
 	payloads      knownPayloads

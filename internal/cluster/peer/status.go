@@ -21,12 +21,13 @@ const (
 	statusSelf       status = 6
 	statusKind       status = 7
 	statusDuplicate  status = 8
+	statusWithdrawn  status = 9
 )
 
 // refusalLabels are the labels of the refusals in metrics.
 var refusalLabels = map[status]string{
 	statusVersion: "version", statusCluster: "cluster", statusGeneration: "generation", statusMember: "member",
-	statusNode: "node", statusSelf: "self", statusKind: "kind", statusDuplicate: "duplicate",
+	statusNode: "node", statusSelf: "self", statusKind: "kind", statusDuplicate: "duplicate", statusWithdrawn: "withdrawn",
 }
 
 // checkDialer decides on a dialer that has proven the cookie. Raft and links require membership,
@@ -89,6 +90,9 @@ func describeRefusal(s status, own, peer hello) error {
 	case statusDuplicate:
 		return newRefusal(ErrDuplicate, "node %s is connected to another running node that has the same id as this node (%s): %s",
 			name, own.id.Node, duplicateAdvice)
+	case statusWithdrawn:
+		return newRefusal(ErrWithdrawn, "node %s is running, but refuses this link until it can connect to all members: "+
+			"check the network between all nodes, in both directions", name)
 	case statusOK: // is no refusal
 	case statusKind:
 		return newRefusal(ErrProtocol, "node %s does not support connections of type %d: upgrade that node first", name, own.kind)

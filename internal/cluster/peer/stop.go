@@ -42,9 +42,3 @@ func (l *link) awaitsAnswers() bool {
 	defer l.mu.Unlock()
 	return l.isUp() && (l.buffer.Len() > 0 || l.ackedSeq < l.sentSeq)
 }
-
-// IsRefusing reports whether the last attempt to connect to a member was refused, which means that its process is not running.
-func (p *Port) IsRefusing(node message.NodeID) bool {
-	l := p.link(node)
-	return l != nil && l.isRefused.Load()
-}

@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -44,6 +45,8 @@ type Config struct {
 	Network outbox.Network
 	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
 	Upgrade func(*msgstore.Store, message.NodeID) error
+	// ReassignsOnReconnect returns message_store.reassign_on_reconnect.
+	ReassignsOnReconnect func() bool
 	// Txns, Outboxes and Groups are this node's own.
 	Txns     *txn.Manager
 	Outboxes *outbox.Manager
@@ -103,7 +106,10 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 		return nil, err
 	}
 	defer in.release()
-	if record.MayGoAlone && slices.ContainsFunc(s.cfg.Meta.Subscriptions(handover.SessionOf(req.GetClaim())), isShared) {
+	isWorker := func() bool {
+		return slices.ContainsFunc(s.cfg.Meta.Subscriptions(handover.SessionOf(req.GetClaim())), isShared)
+	}
+	if phase.FollowsWorker(record.MayGoAlone, s.cfg.ReassignsOnReconnect()) && isWorker() {
 		_ = in.dispatchJobs() // a worker has lost the node too; the takeover tries again after an error
 	}
 	resp, err := in.readQueue(ctx, owner, req)

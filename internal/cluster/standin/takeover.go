@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -125,6 +126,9 @@ func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
 	defer cancel()
 	port := s.cfg.Port
+	if errors.Is(port.ExplainLink(node), peer.ErrWithdrawn) {
+		return false
+	}
 	if !port.IsUp(node) {
 		return s.acceptsConnection(ctx, node) && port.Changes().Await(ctx, func() bool { return port.IsUp(node) })
 	}

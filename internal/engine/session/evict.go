@@ -7,11 +7,21 @@ import (
 )
 
 // EvictClients tells all clients to use another server. Their sockets are closed even if the end of their sessions waits for the disk.
-func (m *Manager) EvictClients(cause string) {
+func (m *Manager) EvictClients(cause string) { m.evict(cause, func(*conn) bool { return true }) }
+
+// EvictMovableClients is EvictClients for network clients and built-in members of groups. It spares bridges and the
+// other connections of the broker itself, which cannot choose another server.
+func (m *Manager) EvictMovableClients(cause string) {
+	m.evict(cause, func(c *conn) bool { return c.listener.Internal == nil || c.listener.Internal.Worker != nil })
+}
+
+func (m *Manager) evict(cause string, matches func(*conn) bool) {
 	m.mu.Lock()
 	conns := make([]*conn, 0, len(m.conns))
 	for c := range m.conns {
-		conns = append(conns, c)
+		if matches(c) {
+			conns = append(conns, c)
+		}
 	}
 	m.mu.Unlock()
 	for _, c := range conns {
