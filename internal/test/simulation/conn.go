@@ -26,6 +26,7 @@ const window = 4 << 20
 type pipe struct {
 	net      *Network
 	from, to *endpoint
+	isBack   bool // it leads to the host that has opened the connection
 	delays   *generator
 	mu       sync.Mutex
 	changed  chan struct{} // closed and replaced on each change
@@ -157,12 +158,12 @@ func (p *pipe) take(b []byte) (n int, err error, changed <-chan struct{}, arrive
 		return 0, p.err, nil, 0
 	}
 	if len(p.segments) == 0 {
-		if p.eof && !p.net.blocked(p.from, p.to) { // the end of a connection does not pass a partition either
+		if p.eof && !p.net.blocked(p) { // the end of a connection does not pass a partition either
 			return 0, io.EOF, nil, 0
 		}
 		return 0, nil, p.changed, 0
 	}
-	if len(b) == 0 || p.net.blocked(p.from, p.to) {
+	if len(b) == 0 || p.net.blocked(p) {
 		return 0, nil, p.changed, 0
 	}
 	now := time.Now()
@@ -213,6 +214,7 @@ type Conn struct {
 // pair makes the two ends of a connection.
 func (n *Network) pair(name string, from, to *endpoint, local, remote net.Addr) (*Conn, *Conn) {
 	there, back := newPipe(n, name+" there", from, to), newPipe(n, name+" back", to, from)
+	back.isBack = true
 	a := &Conn{in: back, out: there, local: local, remote: remote, closed: make(chan struct{})}
 	b := &Conn{in: there, out: back, local: remote, remote: local, closed: make(chan struct{})}
 	a.rd.init()

@@ -244,23 +244,40 @@ func hostNames(nodes []*simulation.Node) (names []string) {
 
 // cutLinks blocks the traffic between some nodes and other hosts for the time of a step.
 func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, hosts []string) {
-	defer w.timeline.beginCut(s.kind, fmt.Sprintf("no data %s %v", way, hosts), nodes, hosts)()
-	each := func(change func(from, to string)) {
-		for _, n := range nodes {
-			for _, host := range hosts {
-				if way != inwards {
-					change(n.Name, host)
-				}
-				if way != outwards {
-					change(host, n.Name)
-				}
+	detail, block := "no data", func(from, to string) (restore func()) {
+		w.c.Net.Partition(from, to)
+		return func() { w.c.Net.Restore(from, to) }
+	}
+	// A generator of its own leaves the other choices of the step as they are.
+	verdict := pick(rand.New(rand.NewPCG(s.seed, 1)), 0, 0, 0, simulation.Drop, simulation.Reject, simulation.Reject)
+	isFirewall := verdict != 0 && w.plan.hasFirewalls && s.kind != faultPause
+	if isFirewall {
+		detail = fmt.Sprintf("a firewall %v connections", verdict)
+		block = func(from, to string) func() { return w.c.Net.AddFirewall(from, to, verdict) }
+	}
+	detail = fmt.Sprintf("%s %s %v", detail, way, hosts)
+	defer w.timeline.beginCut(s.kind, detail, nodes, hosts)()
+	w.timeline.amend(s.kind, nodes[0], func(f *record.Fault) {
+		if isFirewall && verdict == simulation.Reject && f.Detail == detail {
+			f.Effects = []record.Effect{record.Cut, record.Rejected}
+		}
+	})
+	var restores []func()
+	for _, n := range nodes {
+		for _, host := range hosts {
+			if way != inwards {
+				restores = append(restores, block(n.Name, host))
+			}
+			if way != outwards {
+				restores = append(restores, block(host, n.Name))
 			}
 		}
 	}
-	each(w.c.Net.Partition)
 	time.Sleep(s.lasts)
 	w.stir()
-	each(w.c.Net.Restore)
+	for _, restore := range restores {
+		restore()
+	}
 }
 
 func (w *workload) slowDown(s step, rng *rand.Rand) {

@@ -37,7 +37,11 @@ type Network struct {
 }
 
 // direction is the way from one host to another, by their names.
-type direction struct{ from, to string }
+type direction struct {
+	from, to string
+	// firewall is 0 for all data that flows this way. Otherwise the direction is that in which connections are opened.
+	firewall Verdict
+}
 
 // endpoint is a host from its start to its end.
 type endpoint struct {
@@ -104,22 +108,26 @@ func (n *Network) SetLoss(percent int) {
 	n.lossy = percent
 }
 
-func (n *Network) blocked(from, to *endpoint) bool {
+func (n *Network) blocked(p *pipe) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.cut[direction{from.host, to.host}] > 0
+	barriers := p.listBarriers()
+	return slices.ContainsFunc(barriers[:], func(d direction) bool { return n.cut[d] > 0 })
 }
 
 // Partition blocks all data from one host to another, until Restore or Heal.
-func (n *Network) Partition(from, to string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.cut[direction{from, to}]++
-}
+func (n *Network) Partition(from, to string) { n.block(direction{from: from, to: to}) }
 
 // Restore undoes one call of Partition. Delayed data arrives when no other call blocks the direction.
-func (n *Network) Restore(from, to string) {
-	d := direction{from, to}
+func (n *Network) Restore(from, to string) { n.unblock(direction{from: from, to: to}) }
+
+func (n *Network) block(d direction) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cut[d]++
+}
+
+func (n *Network) unblock(d direction) {
 	n.mu.Lock()
 	n.cut[d]--
 	last := n.cut[d] <= 0
@@ -136,13 +144,16 @@ func (n *Network) Heal() { n.reopen(func(direction) bool { return true }) }
 func (n *Network) reopen(selected func(direction) bool) {
 	n.mu.Lock()
 	var pipes []*pipe
-	collect := func(p *pipe) bool {
-		d := direction{p.from.host, p.to.host}
-		_, held := n.cut[d]
-		if held && selected(d) {
-			pipes = append(pipes, p)
+	collect := func(p *pipe) (isFree bool) {
+		isFree = true
+		for _, d := range p.listBarriers() {
+			if _, isHeld := n.cut[d]; isHeld && selected(d) {
+				pipes = append(pipes, p)
+			} else if isHeld {
+				isFree = false
+			}
 		}
-		return selected(d)
+		return isFree
 	}
 	n.closed = slices.DeleteFunc(n.closed, collect)
 	for c := range n.conns {
@@ -329,9 +340,11 @@ func (n *Network) dial(ctx context.Context, e *endpoint, caller, address string)
 		}
 		n.mu.Lock()
 		l, changed := n.listeners[address], n.changed
-		blocked := n.cut[direction{e.host, n.hosts[address]}] > 0 || n.cut[direction{n.hosts[address], e.host}] > 0
+		from, to := e.host, n.hosts[address]
+		blocked := n.cut[direction{from: from, to: to}]+n.cut[direction{from: to, to: from}]+n.cut[direction{from, to, Drop}] > 0
+		isRefused := l == nil || n.cut[direction{from, to, Reject}] > 0
 		n.mu.Unlock()
-		if l == nil && !blocked { // a refusal does not pass a partition either
+		if isRefused && !blocked { // a refusal does not pass a partition either
 			return refuse(ErrRefused)
 		}
 		if !blocked {

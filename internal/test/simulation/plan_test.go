@@ -136,6 +136,8 @@ type plan struct {
 	jobs     *jobPlan
 	// badStarts: some starts of brokers meet a disk with I/O errors.
 	badStarts bool
+	// hasFirewalls: some cuts block connections by the host that opens them, and some of those reject packets.
+	hasFirewalls bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
 	basic bool
 	// isPair plans have two nodes with pairSettings, and a shared group of QoS 2.
@@ -203,13 +205,14 @@ const usualShutdownTimeout = "30s"
 func drawCluster(rng *rand.Rand, seed uint64, isPair bool) plan {
 	p := plan{
 		seed: seed, nodes: 3, isPair: isPair, settings: map[string]string{"shutdown_timeout": usualShutdownTimeout},
-		delay: pick(rng, time.Millisecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond),
+		delay: pick(rng, time.Millisecond, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond), hasFirewalls: true,
 	}
 	// A generator of its own leaves the other choices of the seed as they are.
 	p.syncTime = pick(rand.New(rand.NewPCG(seed, 94)), 200*time.Microsecond, time.Millisecond, time.Millisecond, 5*time.Millisecond)
 	if isPair {
 		p.nodes = 2
 		maps.Copy(p.settings, pairSettings)
+		p.drawSettings(rand.New(rand.NewPCG(seed, 80)), []boundary{{"message_store.reassign_on_reconnect", 3, []string{"off"}}})
 	}
 	return p
 }

@@ -12,6 +12,7 @@ import (
 // The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs and plan.hasWitness.
 const (
 	partBadStarts = "bad-starts"
+	partFirewalls = "firewalls"
 	partSlowSyncs = "slow-syncs"
 	partHardware  = "hardware"
 	partJobs      = "work-queue"
@@ -38,6 +39,9 @@ func (p *plan) listParts() [][]string {
 	if p.badStarts {
 		rest = append(rest, partBadStarts)
 	}
+	if p.hasFirewalls && p.count(faultIsolate, faultCutLink, faultSplit) > 0 {
+		rest = append(rest, partFirewalls)
+	}
 	if p.syncTime > 0 {
 		rest = append(rest, partSlowSyncs)
 	}
@@ -61,6 +65,7 @@ func (p *plan) without(names []string) *plan {
 	rest.faults = slices.DeleteFunc(slices.Clone(p.faults), isRemoved)
 	rest.actions = slices.DeleteFunc(slices.Clone(p.actions), isRemoved)
 	rest.badStarts = p.badStarts && !isNamed(partBadStarts) && !isNamed(string(faultBadDisk))
+	rest.hasFirewalls = p.hasFirewalls && !isNamed(partFirewalls)
 	if isNamed(partSlowSyncs) {
 		rest.syncTime = 0
 	}

@@ -69,6 +69,7 @@ func Run(r *record.Run) Result {
 	for _, d := range r.Devices {
 		k.checkWill(d)
 	}
+	k.checkEvictions()
 	return k.result
 }
 

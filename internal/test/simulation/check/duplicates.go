@@ -91,7 +91,7 @@ func (k *checker) wasProgressDestroyed(d duplicate) bool {
 
 // wasHandledOnBothSides reports whether nodes that may work without a majority have both handled the message, without contact.
 func (k *checker) wasHandledOnBothSides(d duplicate) bool {
-	return d.QoS == 2 && k.maySplit() && (k.hasRepeatedStep(d, k.isHidden) || k.hasRepeatedStep(d, k.isBeyondCut))
+	return d.QoS == 2 && k.maySplit() && k.wasTakeoverDue(d) && (k.hasRepeatedStep(d, k.isHidden) || k.hasRepeatedStep(d, k.isBeyondCut))
 }
 
 // wasAcceptedAgain reports whether a node has accepted a resent PUBLISH, although it could not learn the outcome of the earlier

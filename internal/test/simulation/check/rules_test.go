@@ -116,6 +116,20 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Faults = nil; s.disturb("n2", record.Down) },
 		},
 		{
+			"twice/split-brain", // no client has moved, and reassign_after has not passed
+			func(s story) { s.redispatch().Settings["message_store.reassign_after"] = "2s" },
+			func(s story) { clear(s.Settings) },
+		},
+		{
+			"twice/split-brain", // the move of another worker is no reason
+			func(s story) {
+				other := &record.Subscriber{Client: newClient("other", "n1"), Group: "g"}
+				other.Connections = append(other.Connections, record.Connection{Interval: record.Interval{From: 102 * sec}, Node: "n2"})
+				s.redispatch().Subscribers = append(s.Subscribers, other)
+			},
+			func(s story) { s.Settings["message_store.reassign_on_reconnect"] = "off" },
+		},
+		{
 			"twice/split-brain", // only the majority of three serves
 			func(s story) { s.disturb("n1", record.Cut).move().repeat("m9") },
 			func(s story) { s.Nodes = 3 },

@@ -7,6 +7,11 @@ func (k *checker) servesAlone() bool {
 	return k.IsSet("allow_register_during_netsplit", "on") || k.IsSet("allow_publish_during_netsplit", "on")
 }
 
+// hasNetsplitSetting reports whether a node without a majority does anything for its clients.
+func (k *checker) hasNetsplitSetting() bool {
+	return k.servesAlone() || k.IsSet("allow_subscribe_during_netsplit", "on") || k.IsSet("allow_unsubscribe_during_netsplit", "on")
+}
+
 // maySplit reports whether two nodes can both work without contact. Each node of a pair delivers its queues without the other.
 func (k *checker) maySplit() bool { return k.servesAlone() || k.Nodes == 2 }
 

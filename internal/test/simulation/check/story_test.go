@@ -109,6 +109,13 @@ func (s story) dispatch() story {
 	return s
 }
 
+// redispatch cuts the pair, and lets n2 dispatch m9 again from the copy of n1.
+func (s story) redispatch() story {
+	s.dispatch().disturb("n1", record.Cut).enqueue("m9", "n2", 103*sec).receive("m9", 103*sec)
+	s.Dispatches = append(s.Dispatches, record.Dispatch{At: 103 * sec, Dispatcher: "n2", Node: "n2", Client: "sub", Payload: "m9"})
+	return s
+}
+
 // delayJob dispatches m9 to a second worker on n3 instead, so that it reaches the idle subscriber only after 21 s.
 func (s story) delayJob() story {
 	s.dispatch().lose("m9").receive("m9", 121*sec)

@@ -9,6 +9,7 @@ type Effect string
 const (
 	Down         Effect = "down"          // the nodes end without handing their work over
 	Cut          Effect = "cut"           // data between the nodes and their peers is blocked, delayed or torn
+	Rejected     Effect = "rejected"      // during a cut, new connections are refused
 	BadDisk      Effect = "bad disk"      // reads or writes may fail
 	ClockStep    Effect = "clock step"    // the wall clock jumps
 	Removed      Effect = "removed"       // the nodes cease to be members without handing their sessions over

@@ -75,6 +75,7 @@ const (
 	KindTwice        Kind = "twice"
 	KindOrder        Kind = "order"
 	KindLate         Kind = "late"
+	KindIdle         Kind = "idle"
 	KindEarly        Kind = "early"
 	KindUnreleased   Kind = "unreleased"
 	KindSession      Kind = "session"

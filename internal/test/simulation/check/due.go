@@ -1,0 +1,70 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// wasTakeoverDue reports whether a node had a reason to continue the work of one that it could not reach. A cut alone is none.
+func (k *checker) wasTakeoverDue(d duplicate) bool {
+	apart := k.findSeparation(d.First().At, d.second.At)
+	return k.hasNodeEnded(apart) || apart.To-apart.From >= k.findTakeoverTime() || k.hasClientChangedSides(d, apart)
+}
+
+// findSeparation extends an interval to the beginning of the troubles that it overlaps, because a takeover can precede the message.
+func (k *checker) findSeparation(from, to record.Time) record.Interval {
+	for _, t := range k.troubles {
+		if t.From < from && t.To >= from {
+			return k.findSeparation(t.From, to)
+		}
+	}
+	return record.Interval{From: from, To: to}
+}
+
+// findTakeoverTime returns the time after which sessions or jobs of a silent node move without their clients.
+func (k *checker) findTakeoverTime() time.Duration {
+	if k.Nodes > 2 || slices.ContainsFunc(k.Faults, func(f record.Fault) bool { return f.Kind == "join" }) {
+		return 0 // a majority moves the offline workers as soon as it has declared the node down
+	}
+	limit, _ := time.ParseDuration(cmp.Or(k.Settings["message_store.reassign_after"], "10m"))
+	return limit
+}
+
+// hasNodeEnded reports whether a node has stopped, crashed or stepped aside. A firewall that rejects packets looks like a crash
+// if another fault has just closed the connections.
+func (k *checker) hasNodeEnded(in record.Interval) bool {
+	isStop := func(f record.Fault) bool { return len(f.Effects) == 0 && f.Overlaps(in.From, in.To) }
+	return slices.ContainsFunc(k.Faults, isStop) || k.hasTrouble(in.From, in.To, func(t trouble) bool {
+		isOther := func(o trouble) bool { return !o.Has(record.Rejected) }
+		return t.Has(record.Down, record.BadDisk) || t.Has(record.Rejected) && k.hasTrouble(t.From, t.From+transit, isOther)
+	})
+}
+
+// hasClientChangedSides reports whether the publisher has resent the message to another node, or a session with the message
+// has moved. With reassign_on_reconnect, the move of any worker counts for all jobs and delayed messages.
+func (k *checker) hasClientChangedSides(d duplicate, in record.Interval) bool {
+	if len(slices.Compact(listOrigins(d.Message))) > 1 {
+		return true
+	}
+	followsWorkers := d.to.isGroup() && !k.IsSet("message_store.reassign_on_reconnect", "off")
+	steps := k.listSteps(d.delivery, d.second.At)
+	return slices.ContainsFunc(k.Subscribers, func(s *record.Subscriber) bool {
+		hadMessage := slices.ContainsFunc(steps, func(x step) bool { return x.client == s.ID })
+		return (hadMessage || followsWorkers && s.Group != "") && k.hasMoved(&s.Client, in)
+	})
+}
+
+// hasMoved reports whether a durable client has sent CONNECT to a node while its session, or a part of it, was on another one.
+func (k *checker) hasMoved(client *record.Client, in record.Interval) bool {
+	for i, c := range client.Connections {
+		isElsewhere := func(p placement) bool { return p.Contains(c.From) && (p.Owner != c.Node || len(p.Sources) > 0) }
+		isMove := i > 0 && client.Connections[i-1].Node != c.Node || slices.ContainsFunc(k.placements[client.ID], isElsewhere)
+		if client.Durable && isMove && in.Overlaps(c.From, c.From+Patience) { // the queue takes a while to follow
+			return true
+		}
+	}
+	return false
+}
