@@ -18,6 +18,7 @@ func TestNewFieldsGoToTheRevisionName(t *testing.T) {
 		{&pb.DeleteDeadLettersRequest{Name: "g", Reason: new("")}, "/r2.m"},
 		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{AckTimeout: durationpb.New(1)}}, "/m"},
 		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{RetryDelay: durationpb.New(0)}}, "/r2.m"},
+		{&pb.SetGroupRequest{Settings: &pb.GroupSettings{OnReject: new("dead"), DeadOverflow: new("stop")}}, "/r3.m"},
 		{(*pb.SetGroupRequest)(nil), "/m"},
 	} {
 		if got := chooseMethod("/m", c.req); got != c.want {

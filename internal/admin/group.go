@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
@@ -172,6 +173,15 @@ func (v groupService) InspectGroup(ctx context.Context, req *pb.InspectGroupRequ
 		jobs, err := v.s.cfg.Groups.OldestJobs(groupspec.KeyOf(req), groupstats.OldestJobs)
 		for _, j := range jobs {
 			resp.OldestJobs = append(resp.OldestJobs, v.describeJob(j, jobPreviewBytes))
+		}
+		if err != nil {
+			return resp, err
+		}
+		jobs, err = v.s.cfg.Groups.NextRetries(groupspec.KeyOf(req), groupstats.OldestJobs)
+		for _, j := range jobs {
+			described := v.describeJob(j, jobPreviewBytes)
+			described.DueAt = timestamppb.New(j.Due)
+			resp.RetryingJobs = append(resp.RetryingJobs, described)
 		}
 		return resp, err
 	}

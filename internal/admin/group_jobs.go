@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,10 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // This file has PurgeGroup, and the parts that it shares with the other calls that change each node's partition.
@@ -115,21 +118,45 @@ func (v groupService) readOwnFigures(k groupinfo.Key) *pb.Group {
 
 func (v groupService) PurgeGroup(ctx context.Context, req *pb.PurgeGroupRequest) (*pb.PurgeGroupResponse, error) {
 	if req.GetLocalOnly() {
-		n, err := v.purgeOwnJobs(ctx, groupspec.KeyOf(req), req.GetDryRun())
+		n, err := v.purgeOwnJobs(ctx, groupspec.KeyOf(req), req.GetMessageTopic(), req.GetDryRun())
 		return &pb.PurgeGroupResponse{Effect: newEffect(req, counts{jobsDeleted: n}), Failures: v.describeOwnFailure(err)}, nil
+	}
+	if err := v.checkPurgeFilter(req); err != nil {
+		return nil, err
 	}
 	g, err := v.findGroup(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	sum, err := changePartitions(ctx, v, g, v.PurgeGroup, pb.GroupServiceClient.PurgeGroup,
-		&pb.PurgeGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, DryRun: req.GetDryRun(), LocalOnly: true})
+		&pb.PurgeGroupRequest{Name: g.Name, Topic: g.Filter, Mountpoint: g.Mountpoint, MessageTopic: req.MessageTopic, DryRun: req.GetDryRun(), LocalOnly: true})
 	return &pb.PurgeGroupResponse{Effect: sum.effect, Failures: sum.failures}, err
 }
 
-func (v groupService) purgeOwnJobs(ctx context.Context, k groupinfo.Key, isDryRun bool) (int, error) {
-	if isDryRun {
+// checkPurgeFilter refuses a filter that would select every job by mistake: an empty one, or one that an older node would ignore.
+func (v groupService) checkPurgeFilter(req *pb.PurgeGroupRequest) error {
+	if req.MessageTopic == nil {
+		return nil
+	}
+	if req.GetMessageTopic() == "" {
+		return invalidArgument("message_topic", "message_topic is empty; to delete all jobs, leave it out")
+	}
+	if err := (groupinfo.Selection{Topic: req.GetMessageTopic()}).Validate(); err != nil {
+		return explainFieldError(err)
+	}
+	return v.s.cfg.Declarations.Require(feature.UnwantedJobs)
+}
+
+func (v groupService) purgeOwnJobs(ctx context.Context, k groupinfo.Key, filter string, isDryRun bool) (n int, err error) {
+	switch {
+	case !isDryRun:
+		return v.s.cfg.Groups.Purge(ctx, k, filter)
+	case filter == "":
 		return int(groupstats.CountBacklog(v.readOwnFigures(k))), nil
 	}
-	return v.s.cfg.Groups.Purge(ctx, k)
+	err = v.s.cfg.Groups.EachJob(k, func(j groupinfo.Job) bool {
+		n += oneIf(topic.Match(filter, j.Message.Topic))
+		return ctx.Err() == nil
+	})
+	return n, cmp.Or(err, ctx.Err())
 }

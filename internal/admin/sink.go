@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -17,13 +19,16 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
 // Sinks are the sinks of this node. *sink.Set implements it.
 type Sinks interface {
 	// Check returns a *groupinfo.FieldError if the target refuses a definition.
 	Check(d *groupinfo.Declaration) error
-	Test(ctx context.Context, d *groupinfo.Declaration) (text string, hasPassed bool)
+	Test(ctx context.Context, d *groupinfo.Declaration, sample *sink.Job) sink.TestResult
 }
 
 type sinkService struct {
@@ -137,11 +142,18 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
+	sample, err := newSampleJob(d, req.GetSample())
+	if err != nil {
+		return nil, err
+	}
 	testHere := func(ctx context.Context) (*pb.TestSinkResponse, error) {
 		ctx, cancel := leaveTimeToAnswer(ctx) // a target that hangs fails its test, and not the call
 		defer cancel()
-		result := &pb.SinkTestResult{Node: v.s.cfg.Name}
-		result.Text, result.Passed = v.s.cfg.Sinks.Test(ctx, d)
+		r := v.s.cfg.Sinks.Test(ctx, d, sample)
+		result := &pb.SinkTestResult{Node: v.s.cfg.Name, Passed: r.HasPassed, Text: r.Text}
+		for _, value := range r.Values {
+			result.Values = append(result.Values, &pb.SinkValue{Placeholder: value.Placeholder, Type: value.Type, Value: value.Text})
+		}
 		return &pb.TestSinkResponse{Results: []*pb.SinkTestResult{result}}, nil
 	}
 	if req.GetLocalOnly() {
@@ -152,7 +164,8 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 	answers, err := members[*pb.TestSinkResponse]{
 		s: v.s, isLong: true, local: testHere,
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.TestSinkResponse, error) {
-			return pb.NewSinkServiceClient(conn).TestSink(ctx, &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, LocalOnly: true})
+			local := &pb.TestSinkRequest{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Sample: req.GetSample(), LocalOnly: true}
+			return pb.NewSinkServiceClient(conn).TestSink(ctx, local)
 		},
 	}.ask(asking, allDataNodes())
 	nodes, failures := fanout.Split(answers)
@@ -161,4 +174,23 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 		resp.Results = append(resp.Results, node.GetResults()...)
 	}
 	return resp, cmp.Or(err, ctx.Err())
+}
+
+// newSampleJob returns nil without a sample. It refuses a message that the sink would never get.
+func newSampleJob(d *groupinfo.Declaration, sample *pb.SinkSample) (*sink.Job, error) {
+	switch name := sample.GetTopic(); {
+	case sample == nil:
+		return nil, nil
+	case d.Sink.Type != sinkspec.Postgres:
+		return nil, invalidArgument("sample", "a sample needs type=postgres, because a request to a web service cannot be rolled back")
+	case topic.ValidateName(name, 0) != nil || !topic.Match(d.Filter, name):
+		return nil, invalidArgument("sample", fmt.Sprintf("the sample needs a topic without wildcards that matches %.200q", d.Filter))
+	case d.Skips(name):
+		return nil, invalidArgument("sample", fmt.Sprintf("the sink skips the topic %.200q", name))
+	}
+	now := time.Now().Truncate(time.Microsecond)
+	return &sink.Job{
+		ID: fmt.Sprintf("%016x%016x", now.UnixMicro(), 0), ReceivedAt: now, Attempt: 1, Topic: sample.GetTopic(), Payload: sample.GetPayload(), QoS: 1,
+		ClientID: "sample", Sender: message.Sender{Username: "sample", Address: netip.IPv6Loopback()},
+	}, nil
 }

@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
 // isRisingGauge reports whether a gauge keeps rising while its cause continues.
@@ -51,4 +53,15 @@ func (l *alertLab) interruptWorker() {
 	worker.read()
 	worker.write(&packet.Ack{Kind: packet.TypePubcomp, PacketID: id})
 	l.awaitMetric("group_jobs_unconfirmed")
+}
+
+// failWorker reports that all jobs of a built-in member fail.
+func (l *alertLab) failWorker() {
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "jobs"})
+	l.check(l.meta.PutGroup(l.t.Context(), nil, &d))
+	m, err := l.workers.Join(l.t.Context(), worker.Options{Group: d.Key, Name: "command", Window: 1})
+	l.check(err)
+	l.t.Cleanup(m.Leave)
+	l.workers.SetFailure(m.ClientID(), errors.New("exit status 2"))
+	l.awaitMetric("group_members_failing")
 }

@@ -66,6 +66,7 @@ func listAlertCases(t *testing.T) []alertCase {
 		}},
 		{name: "interrupted worker", alerts: "GroupJobsUnconfirmed", cause: (*alertLab).interruptWorker},
 		{name: "sink", alerts: "SinkUnavailable", cause: func(l *alertLab) { addBrokenSink(l.t, l.Broker) }},
+		{name: "failing worker", alerts: "GroupWorkerFailing", cause: (*alertLab).failWorker},
 		{name: "webhook", alerts: "LoginsFailBehindBroker", continues: true, settings: webhookLines(hangUp.URL), cause: logIn},
 		{name: "database", alerts: "LoginsFailBehindBroker", continues: true, cause: logIn, settings: []string{
 			"allow_anonymous = off", "plugins.vmq_diversity = on", "vmq_diversity.auth_redis.enabled = on", "vmq_diversity.database_timeout = 100",

@@ -376,8 +376,8 @@ func (b *Broker) openEngine() (err error) {
 	})
 	b.bans = &cluster.Bans{Meta: b.meta, Events: b.events, Max: func() int { return b.live.Config().Int("max_bans") }}
 	b.sinks = b.newSinks()
+	b.workers = &worker.Host{Dial: b.dialInternal, CheckReady: b.checkReadyForWorkers, OnTimeout: b.groups.CountTimeout}
 	b.groupMonitor = b.newGroupMonitor()
-	b.workers = &worker.Host{Dial: b.dialInternal, CheckReady: b.checkReadyForWorkers}
 	b.tracer = trace.New(b.sessions)
 	b.openListeners()
 	b.cluster = cluster.New(cluster.Config{

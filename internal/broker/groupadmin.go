@@ -10,6 +10,7 @@ import (
 func (b *Broker) newGroupMonitor() *groupstats.Monitor {
 	return groupstats.NewMonitor(groupstats.Config{
 		Node: b.name, Reports: b.groups.Reports, Declarations: b.meta.Declarations, Metrics: b.metrics, ReportSink: b.sinks.Report,
+		FindFailure:  b.workers.FindFailure,
 		MaxMonitored: func() int { return b.live.Config().Int("max_monitored_groups") },
 		DescribeHold: func() (string, time.Time) { return b.cluster.Failover.DescribeHold() }, // b.cluster is created later
 	})

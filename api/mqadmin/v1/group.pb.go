@@ -55,7 +55,10 @@ type GroupSettings struct {
 	OnReject *string `protobuf:"bytes,12,opt,name=on_reject,json=onReject,proto3,oneof" json:"on_reject,omitempty"`
 	// The end of a QoS 2 job whose exchange was interrupted, so that the work may not have
 	// been done: complete (the default) or dead.
-	Unconfirmed   *string `protobuf:"bytes,13,opt,name=unconfirmed,proto3,oneof" json:"unconfirmed,omitempty"`
+	Unconfirmed *string `protobuf:"bytes,13,opt,name=unconfirmed,proto3,oneof" json:"unconfirmed,omitempty"`
+	// The action when the dead letters reach their limit in a group with overflow refuse: stop (the
+	// default) sends no further jobs, and drop_old deletes the oldest dead letters.
+	DeadOverflow  *string `protobuf:"bytes,14,opt,name=dead_overflow,json=deadOverflow,proto3,oneof" json:"dead_overflow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +184,13 @@ func (x *GroupSettings) GetUnconfirmed() string {
 	return ""
 }
 
+func (x *GroupSettings) GetDeadOverflow() string {
+	if x != nil && x.DeadOverflow != nil {
+		return *x.DeadOverflow
+	}
+	return ""
+}
+
 // Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
 // in_flight + completed + dead + dropped + moved. Rates are jobs per second over the last 10
 // seconds.
@@ -271,9 +281,14 @@ type Group struct {
 	// dead letters and members.
 	Retired bool `protobuf:"varint,60,opt,name=retired,proto3" json:"retired,omitempty"`
 	// The new topic filter of a retired group. It is empty if the group was pruned.
-	NewTopic      string `protobuf:"bytes,61,opt,name=new_topic,json=newTopic,proto3" json:"new_topic,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NewTopic string `protobuf:"bytes,61,opt,name=new_topic,json=newTopic,proto3" json:"new_topic,omitempty"`
+	// Time since a job last became a dead letter. The field is absent if that has not happened since
+	// the nodes started.
+	LastDeadSeconds *float64 `protobuf:"fixed64,52,opt,name=last_dead_seconds,json=lastDeadSeconds,proto3,oneof" json:"last_dead_seconds,omitempty"`
+	// Up to five workers of `mqadmin group work` that have slowed down, because all their jobs fail.
+	FailingMembers []*GroupMember `protobuf:"bytes,53,rep,name=failing_members,json=failingMembers,proto3" json:"failing_members,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -586,6 +601,20 @@ func (x *Group) GetNewTopic() string {
 	return ""
 }
 
+func (x *Group) GetLastDeadSeconds() float64 {
+	if x != nil && x.LastDeadSeconds != nil {
+		return *x.LastDeadSeconds
+	}
+	return 0
+}
+
+func (x *Group) GetFailingMembers() []*GroupMember {
+	if x != nil {
+		return x.FailingMembers
+	}
+	return nil
+}
+
 // SinkRunner is the state of a sink on one node.
 type SinkRunner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -672,7 +701,7 @@ func (x *SinkRunner) GetErrorSeconds() float64 {
 // GroupFinding is one statement about a group.
 type GroupFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One of retired, paused, sink_unavailable, held, dead_letters_full, no_members, full, stalled, qos0,
+	// One of retired, paused, sink_unavailable, failing, held, dead_letters_full, no_members, full, stalled, qos0,
 	// publishing, look_ahead_full, growing, shrinking, steady, retrying, idle, unconfirmed and dead_letters.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Whether an operator should act.
@@ -963,7 +992,9 @@ type GroupMember struct {
 	// not send the field.
 	Qos *uint32 `protobuf:"varint,10,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
 	// Whether the member gets no jobs, because a message that it publishes waits for room.
-	IsPublishing  bool `protobuf:"varint,11,opt,name=is_publishing,json=isPublishing,proto3" json:"is_publishing,omitempty"`
+	IsPublishing bool `protobuf:"varint,11,opt,name=is_publishing,json=isPublishing,proto3" json:"is_publishing,omitempty"`
+	// The last error of a worker in failing_members.
+	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1075,6 +1106,13 @@ func (x *GroupMember) GetIsPublishing() bool {
 	return false
 }
 
+func (x *GroupMember) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // GroupJob is a waiting job or a dead letter.
 type GroupJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1115,7 +1153,9 @@ type GroupJob struct {
 	// Mountpoint of that group.
 	Mountpoint string `protobuf:"bytes,17,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// What a sink or `mqadmin group work` has reported about the last attempt at a dead letter.
-	Error         string `protobuf:"bytes,18,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,18,opt,name=error,proto3" json:"error,omitempty"`
+	// When a retrying job gets its next attempt.
+	DueAt         *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1274,6 +1314,13 @@ func (x *GroupJob) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *GroupJob) GetDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DueAt
+	}
+	return nil
 }
 
 // GroupSample has the figures of a group at a past time.
@@ -1624,8 +1671,10 @@ type InspectGroupResponse struct {
 	// Nodes that are down, and whose jobs another node delivers from their second copy. They are also
 	// in failures, but the figures include their jobs.
 	TakenOverNodes []string `protobuf:"bytes,6,rep,name=taken_over_nodes,json=takenOverNodes,proto3" json:"taken_over_nodes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Up to five retrying jobs, in the order of their next attempts.
+	RetryingJobs  []*GroupJob `protobuf:"bytes,7,rep,name=retrying_jobs,json=retryingJobs,proto3" json:"retrying_jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InspectGroupResponse) Reset() {
@@ -1696,6 +1745,13 @@ func (x *InspectGroupResponse) GetFailures() []*NodeFailure {
 func (x *InspectGroupResponse) GetTakenOverNodes() []string {
 	if x != nil {
 		return x.TakenOverNodes
+	}
+	return nil
+}
+
+func (x *InspectGroupResponse) GetRetryingJobs() []*GroupJob {
+	if x != nil {
+		return x.RetryingJobs
 	}
 	return nil
 }
@@ -2112,7 +2168,9 @@ type PurgeGroupRequest struct {
 	// If true, nothing is changed, and the response reports what would be done.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// If true, the call covers only this node. Nodes set this field when they call each other.
-	LocalOnly     bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,5,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// If present, only the jobs whose topic matches this filter are deleted.
+	MessageTopic  *string `protobuf:"bytes,6,opt,name=message_topic,json=messageTopic,proto3,oneof" json:"message_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2180,6 +2238,13 @@ func (x *PurgeGroupRequest) GetLocalOnly() bool {
 		return x.LocalOnly
 	}
 	return false
+}
+
+func (x *PurgeGroupRequest) GetMessageTopic() string {
+	if x != nil && x.MessageTopic != nil {
+		return *x.MessageTopic
+	}
+	return ""
 }
 
 // PurgeGroupResponse reports the change.
@@ -3333,7 +3398,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\xd9\x05\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\x9b\x06\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3350,7 +3415,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"retryDelay\x12G\n" +
 	"\x0fmax_retry_delay\x18\v \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\rmaxRetryDelay\x12&\n" +
 	"\ton_reject\x18\f \x01(\tB\x04\xe8\xc1\x18\x02H\aR\bonReject\x88\x01\x01\x12+\n" +
-	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01B\x0f\n" +
+	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01\x12.\n" +
+	"\rdead_overflow\x18\x0e \x01(\tB\x04\xe8\xc1\x18\x03H\tR\fdeadOverflow\x88\x01\x01B\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -3361,7 +3427,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\a_pausedB\f\n" +
 	"\n" +
 	"_on_rejectB\x0e\n" +
-	"\f_unconfirmed\"\xac\f\n" +
+	"\f_unconfirmedB\x10\n" +
+	"\x0e_dead_overflow\"\xb5\r\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3410,11 +3477,14 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"unfinished\x18$ \x01(\x03R\n" +
 	"unfinished\x12\x18\n" +
 	"\aretired\x18< \x01(\bR\aretired\x12\x1b\n" +
-	"\tnew_topic\x18= \x01(\tR\bnewTopicB\x13\n" +
+	"\tnew_topic\x18= \x01(\tR\bnewTopic\x12/\n" +
+	"\x11last_dead_seconds\x184 \x01(\x01H\x04R\x0flastDeadSeconds\x88\x01\x01\x12@\n" +
+	"\x0ffailing_members\x185 \x03(\v2\x17.mqadmin.v1.GroupMemberR\x0efailingMembersB\x13\n" +
 	"\x11_empty_in_secondsB\x12\n" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
-	"\x19_last_unconfirmed_seconds\"\x96\x01\n" +
+	"\x19_last_unconfirmed_secondsB\x14\n" +
+	"\x12_last_dead_seconds\"\x96\x01\n" +
 	"\n" +
 	"SinkRunner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
@@ -3448,7 +3518,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0flook_ahead_full\x18\x0f \x01(\bR\rlookAheadFull\x12&\n" +
 	"\fheld_seconds\x18\x10 \x01(\x01H\x01R\vheldSeconds\x88\x01\x01B\x12\n" +
 	"\x10_full_in_secondsB\x0f\n" +
-	"\r_held_seconds\"\xdb\x02\n" +
+	"\r_held_seconds\"\xf1\x02\n" +
 	"\vGroupMember\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1b\n" +
@@ -3461,8 +3531,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0esilent_seconds\x18\t \x01(\x01R\rsilentSeconds\x12\x15\n" +
 	"\x03qos\x18\n" +
 	" \x01(\rH\x00R\x03qos\x88\x01\x01\x12#\n" +
-	"\ris_publishing\x18\v \x01(\bR\fisPublishingB\x06\n" +
-	"\x04_qos\"\xe9\x04\n" +
+	"\ris_publishing\x18\v \x01(\bR\fisPublishing\x12\x14\n" +
+	"\x05error\x18\f \x01(\tR\x05errorB\x06\n" +
+	"\x04_qos\"\x9c\x05\n" +
 	"\bGroupJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -3489,7 +3560,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"mountpoint\x18\x11 \x01(\tR\n" +
 	"mountpoint\x12\x14\n" +
-	"\x05error\x18\x12 \x01(\tR\x05error\"\x92\x01\n" +
+	"\x05error\x18\x12 \x01(\tR\x05error\x121\n" +
+	"\x06due_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\x05dueAt\"\x92\x01\n" +
 	"\vGroupSample\x12\x1f\n" +
 	"\vage_seconds\x18\x01 \x01(\rR\n" +
 	"ageSeconds\x12\x17\n" +
@@ -3521,7 +3593,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x18\n" +
 	"\ahistory\x18\x04 \x01(\bR\ahistory\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\xbb\x02\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\"\xf6\x02\n" +
 	"\x14InspectGroupResponse\x12'\n" +
 	"\x05group\x18\x01 \x01(\v2\x11.mqadmin.v1.GroupR\x05group\x121\n" +
 	"\amembers\x18\x02 \x03(\v2\x17.mqadmin.v1.GroupMemberR\amembers\x125\n" +
@@ -3529,7 +3601,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"oldestJobs\x121\n" +
 	"\ahistory\x18\x04 \x03(\v2\x17.mqadmin.v1.GroupSampleR\ahistory\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\x12(\n" +
-	"\x10taken_over_nodes\x18\x06 \x03(\tR\x0etakenOverNodes\"\xab\x01\n" +
+	"\x10taken_over_nodes\x18\x06 \x03(\tR\x0etakenOverNodes\x129\n" +
+	"\rretrying_jobs\x18\a \x03(\v2\x14.mqadmin.v1.GroupJobR\fretryingJobs\"\xab\x01\n" +
 	"\x0fAddGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3561,7 +3634,7 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"A\n" +
 	"\x13DeleteGroupResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x95\x01\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xd7\x01\n" +
 	"\x11PurgeGroupRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3570,7 +3643,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"mountpoint\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x05 \x01(\bR\tlocalOnly\"u\n" +
+	"local_only\x18\x05 \x01(\bR\tlocalOnly\x12.\n" +
+	"\rmessage_topic\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x03H\x00R\fmessageTopic\x88\x01\x01B\x10\n" +
+	"\x0e_message_topic\"u\n" +
 	"\x12PurgeGroupResponse\x12*\n" +
 	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\xa6\x03\n" +
@@ -3768,73 +3843,76 @@ var file_mqadmin_v1_group_proto_depIdxs = []int32{
 	3,  // 7: mqadmin.v1.Group.verdict:type_name -> mqadmin.v1.GroupFinding
 	5,  // 8: mqadmin.v1.Group.qos0_members:type_name -> mqadmin.v1.GroupMember
 	2,  // 9: mqadmin.v1.Group.sink_runners:type_name -> mqadmin.v1.SinkRunner
-	33, // 10: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
-	33, // 11: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
-	33, // 12: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
-	34, // 13: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
-	1,  // 14: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
-	35, // 15: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	1,  // 16: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
-	5,  // 17: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
-	6,  // 18: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
-	7,  // 19: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
-	35, // 20: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	0,  // 21: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	36, // 22: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 23: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
-	36, // 24: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 25: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	36, // 26: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 27: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 28: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 29: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 30: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	35, // 31: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 32: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 33: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	36, // 34: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 35: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 36: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 37: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	36, // 38: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 39: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	33, // 40: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	33, // 41: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	6,  // 42: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
-	35, // 43: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 44: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 45: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	36, // 46: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
-	35, // 47: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	8,  // 48: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
-	10, // 49: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
-	12, // 50: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
-	14, // 51: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
-	16, // 52: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
-	18, // 53: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
-	28, // 54: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
-	30, // 55: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
-	26, // 56: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
-	20, // 57: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
-	22, // 58: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
-	24, // 59: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
-	9,  // 60: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
-	11, // 61: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
-	13, // 62: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
-	15, // 63: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
-	17, // 64: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
-	19, // 65: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
-	29, // 66: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
-	31, // 67: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
-	27, // 68: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
-	21, // 69: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
-	23, // 70: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
-	25, // 71: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
-	60, // [60:72] is the sub-list for method output_type
-	48, // [48:60] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	5,  // 10: mqadmin.v1.Group.failing_members:type_name -> mqadmin.v1.GroupMember
+	33, // 11: mqadmin.v1.GroupJob.accepted_at:type_name -> google.protobuf.Timestamp
+	33, // 12: mqadmin.v1.GroupJob.dead_at:type_name -> google.protobuf.Timestamp
+	33, // 13: mqadmin.v1.GroupJob.expires_at:type_name -> google.protobuf.Timestamp
+	34, // 14: mqadmin.v1.GroupJob.properties:type_name -> mqadmin.v1.MessageProperties
+	33, // 15: mqadmin.v1.GroupJob.due_at:type_name -> google.protobuf.Timestamp
+	1,  // 16: mqadmin.v1.ShowGroupsResponse.groups:type_name -> mqadmin.v1.Group
+	35, // 17: mqadmin.v1.ShowGroupsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	1,  // 18: mqadmin.v1.InspectGroupResponse.group:type_name -> mqadmin.v1.Group
+	5,  // 19: mqadmin.v1.InspectGroupResponse.members:type_name -> mqadmin.v1.GroupMember
+	6,  // 20: mqadmin.v1.InspectGroupResponse.oldest_jobs:type_name -> mqadmin.v1.GroupJob
+	7,  // 21: mqadmin.v1.InspectGroupResponse.history:type_name -> mqadmin.v1.GroupSample
+	35, // 22: mqadmin.v1.InspectGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	6,  // 23: mqadmin.v1.InspectGroupResponse.retrying_jobs:type_name -> mqadmin.v1.GroupJob
+	0,  // 24: mqadmin.v1.AddGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	36, // 25: mqadmin.v1.AddGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 26: mqadmin.v1.SetGroupRequest.settings:type_name -> mqadmin.v1.GroupSettings
+	36, // 27: mqadmin.v1.SetGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 28: mqadmin.v1.DeleteGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	36, // 29: mqadmin.v1.PurgeGroupResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 30: mqadmin.v1.PurgeGroupResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	33, // 31: mqadmin.v1.ShowDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	33, // 32: mqadmin.v1.ShowDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 33: mqadmin.v1.ShowDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	35, // 34: mqadmin.v1.ShowDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	33, // 35: mqadmin.v1.ReplayDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	33, // 36: mqadmin.v1.ReplayDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	36, // 37: mqadmin.v1.ReplayDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 38: mqadmin.v1.ReplayDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	33, // 39: mqadmin.v1.DeleteDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	33, // 40: mqadmin.v1.DeleteDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	36, // 41: mqadmin.v1.DeleteDeadLettersResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 42: mqadmin.v1.DeleteDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	33, // 43: mqadmin.v1.SearchDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	33, // 44: mqadmin.v1.SearchDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	6,  // 45: mqadmin.v1.SearchDeadLettersResponse.dead_letters:type_name -> mqadmin.v1.GroupJob
+	35, // 46: mqadmin.v1.SearchDeadLettersResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 47: mqadmin.v1.MoveJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 48: mqadmin.v1.MoveJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	36, // 49: mqadmin.v1.ReleaseJobsResponse.effect:type_name -> mqadmin.v1.Effect
+	35, // 50: mqadmin.v1.ReleaseJobsResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	8,  // 51: mqadmin.v1.GroupService.ShowGroups:input_type -> mqadmin.v1.ShowGroupsRequest
+	10, // 52: mqadmin.v1.GroupService.InspectGroup:input_type -> mqadmin.v1.InspectGroupRequest
+	12, // 53: mqadmin.v1.GroupService.AddGroup:input_type -> mqadmin.v1.AddGroupRequest
+	14, // 54: mqadmin.v1.GroupService.SetGroup:input_type -> mqadmin.v1.SetGroupRequest
+	16, // 55: mqadmin.v1.GroupService.DeleteGroup:input_type -> mqadmin.v1.DeleteGroupRequest
+	18, // 56: mqadmin.v1.GroupService.PurgeGroup:input_type -> mqadmin.v1.PurgeGroupRequest
+	28, // 57: mqadmin.v1.GroupService.MoveJobs:input_type -> mqadmin.v1.MoveJobsRequest
+	30, // 58: mqadmin.v1.GroupService.ReleaseJobs:input_type -> mqadmin.v1.ReleaseJobsRequest
+	26, // 59: mqadmin.v1.GroupService.SearchDeadLetters:input_type -> mqadmin.v1.SearchDeadLettersRequest
+	20, // 60: mqadmin.v1.GroupService.ShowDeadLetters:input_type -> mqadmin.v1.ShowDeadLettersRequest
+	22, // 61: mqadmin.v1.GroupService.ReplayDeadLetters:input_type -> mqadmin.v1.ReplayDeadLettersRequest
+	24, // 62: mqadmin.v1.GroupService.DeleteDeadLetters:input_type -> mqadmin.v1.DeleteDeadLettersRequest
+	9,  // 63: mqadmin.v1.GroupService.ShowGroups:output_type -> mqadmin.v1.ShowGroupsResponse
+	11, // 64: mqadmin.v1.GroupService.InspectGroup:output_type -> mqadmin.v1.InspectGroupResponse
+	13, // 65: mqadmin.v1.GroupService.AddGroup:output_type -> mqadmin.v1.AddGroupResponse
+	15, // 66: mqadmin.v1.GroupService.SetGroup:output_type -> mqadmin.v1.SetGroupResponse
+	17, // 67: mqadmin.v1.GroupService.DeleteGroup:output_type -> mqadmin.v1.DeleteGroupResponse
+	19, // 68: mqadmin.v1.GroupService.PurgeGroup:output_type -> mqadmin.v1.PurgeGroupResponse
+	29, // 69: mqadmin.v1.GroupService.MoveJobs:output_type -> mqadmin.v1.MoveJobsResponse
+	31, // 70: mqadmin.v1.GroupService.ReleaseJobs:output_type -> mqadmin.v1.ReleaseJobsResponse
+	27, // 71: mqadmin.v1.GroupService.SearchDeadLetters:output_type -> mqadmin.v1.SearchDeadLettersResponse
+	21, // 72: mqadmin.v1.GroupService.ShowDeadLetters:output_type -> mqadmin.v1.ShowDeadLettersResponse
+	23, // 73: mqadmin.v1.GroupService.ReplayDeadLetters:output_type -> mqadmin.v1.ReplayDeadLettersResponse
+	25, // 74: mqadmin.v1.GroupService.DeleteDeadLetters:output_type -> mqadmin.v1.DeleteDeadLettersResponse
+	63, // [63:75] is the sub-list for method output_type
+	51, // [51:63] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_group_proto_init() }
@@ -3850,6 +3928,7 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[4].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[5].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[18].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[20].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[22].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[24].OneofWrappers = []any{}

@@ -48,7 +48,9 @@ type SinkSettings struct {
 	// For http: further headers. Each line has the form "Name: value".
 	Headers *string `protobuf:"bytes,10,opt,name=headers,proto3,oneof" json:"headers,omitempty"`
 	// For http: the format of the requests, payload (the default) or json.
-	Body          *string `protobuf:"bytes,11,opt,name=body,proto3,oneof" json:"body,omitempty"`
+	Body *string `protobuf:"bytes,11,opt,name=body,proto3,oneof" json:"body,omitempty"`
+	// Topic filters, separated by commas. The sink does not collect messages that match one of them.
+	Skip          *string `protobuf:"bytes,12,opt,name=skip,proto3,oneof" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +158,13 @@ func (x *SinkSettings) GetHeaders() string {
 func (x *SinkSettings) GetBody() string {
 	if x != nil && x.Body != nil {
 		return *x.Body
+	}
+	return ""
+}
+
+func (x *SinkSettings) GetSkip() string {
+	if x != nil && x.Skip != nil {
+		return *x.Skip
 	}
 	return ""
 }
@@ -775,7 +784,9 @@ type TestSinkRequest struct {
 	// Mountpoint of the sink.
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// If true, only this node makes the test. Nodes use this field among themselves.
-	LocalOnly     bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	LocalOnly bool `protobuf:"varint,4,opt,name=local_only,json=localOnly,proto3" json:"local_only,omitempty"`
+	// For postgres: a message with which each node runs the statement, and then rolls it back.
+	Sample        *SinkSample `protobuf:"bytes,5,opt,name=sample,proto3" json:"sample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -838,6 +849,132 @@ func (x *TestSinkRequest) GetLocalOnly() bool {
 	return false
 }
 
+func (x *TestSinkRequest) GetSample() *SinkSample {
+	if x != nil {
+		return x.Sample
+	}
+	return nil
+}
+
+// SinkSample is a message for the test of a sink.
+type SinkSample struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic of the message.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Payload of the message.
+	Payload       []byte `protobuf:"bytes,2,opt,name=payload,proto3" json:"payload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SinkSample) Reset() {
+	*x = SinkSample{}
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SinkSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SinkSample) ProtoMessage() {}
+
+func (x *SinkSample) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SinkSample.ProtoReflect.Descriptor instead.
+func (*SinkSample) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SinkSample) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SinkSample) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+// SinkValue is the value that a placeholder has for a sample.
+type SinkValue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The placeholder, as the statement has it.
+	Placeholder string `protobuf:"bytes,1,opt,name=placeholder,proto3" json:"placeholder,omitempty"`
+	// The PostgreSQL type as which the value is sent.
+	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	// The first 200 characters of the value. The field is absent for NULL.
+	Value         *string `protobuf:"bytes,3,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SinkValue) Reset() {
+	*x = SinkValue{}
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SinkValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SinkValue) ProtoMessage() {}
+
+func (x *SinkValue) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SinkValue.ProtoReflect.Descriptor instead.
+func (*SinkValue) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SinkValue) GetPlaceholder() string {
+	if x != nil {
+		return x.Placeholder
+	}
+	return ""
+}
+
+func (x *SinkValue) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *SinkValue) GetValue() string {
+	if x != nil && x.Value != nil {
+		return *x.Value
+	}
+	return ""
+}
+
 // TestSinkResponse has the result of each node.
 type TestSinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -851,7 +988,7 @@ type TestSinkResponse struct {
 
 func (x *TestSinkResponse) Reset() {
 	*x = TestSinkResponse{}
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1000,7 @@ func (x *TestSinkResponse) String() string {
 func (*TestSinkResponse) ProtoMessage() {}
 
 func (x *TestSinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1013,7 @@ func (x *TestSinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestSinkResponse.ProtoReflect.Descriptor instead.
 func (*TestSinkResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TestSinkResponse) GetResults() []*SinkTestResult {
@@ -901,14 +1038,16 @@ type SinkTestResult struct {
 	// Whether the test has passed.
 	Passed bool `protobuf:"varint,2,opt,name=passed,proto3" json:"passed,omitempty"`
 	// What the test has verified, or why it has failed.
-	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// The values of the sample, in the order of the placeholders.
+	Values        []*SinkValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SinkTestResult) Reset() {
 	*x = SinkTestResult{}
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1059,7 @@ func (x *SinkTestResult) String() string {
 func (*SinkTestResult) ProtoMessage() {}
 
 func (x *SinkTestResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1072,7 @@ func (x *SinkTestResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkTestResult.ProtoReflect.Descriptor instead.
 func (*SinkTestResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SinkTestResult) GetNode() string {
@@ -955,6 +1094,13 @@ func (x *SinkTestResult) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *SinkTestResult) GetValues() []*SinkValue {
+	if x != nil {
+		return x.Values
+	}
+	return nil
 }
 
 // DeleteSinkRequest names a sink, and says what becomes of its jobs.
@@ -979,7 +1125,7 @@ type DeleteSinkRequest struct {
 
 func (x *DeleteSinkRequest) Reset() {
 	*x = DeleteSinkRequest{}
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1137,7 @@ func (x *DeleteSinkRequest) String() string {
 func (*DeleteSinkRequest) ProtoMessage() {}
 
 func (x *DeleteSinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1150,7 @@ func (x *DeleteSinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSinkRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSinkRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteSinkRequest) GetName() string {
@@ -1060,7 +1206,7 @@ type DeleteSinkResponse struct {
 
 func (x *DeleteSinkResponse) Reset() {
 	*x = DeleteSinkResponse{}
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1218,7 @@ func (x *DeleteSinkResponse) String() string {
 func (*DeleteSinkResponse) ProtoMessage() {}
 
 func (x *DeleteSinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_sink_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_sink_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1231,7 @@ func (x *DeleteSinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSinkResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSinkResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_sink_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteSinkResponse) GetEffect() *Effect {
@@ -1100,7 +1246,7 @@ var File_mqadmin_v1_sink_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/sink.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xc9\x03\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x16mqadmin/v1/group.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\xf1\x03\n" +
 	"\fSinkSettings\x12\x17\n" +
 	"\x04type\x18\x01 \x01(\tH\x00R\x04type\x88\x01\x01\x12\x1a\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01H\x01R\x03url\x88\x01\x01\x12\x1c\n" +
@@ -1113,7 +1259,9 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x06secret\x18\t \x01(\tB\x03\x80\x01\x01H\aR\x06secret\x88\x01\x01\x12\"\n" +
 	"\aheaders\x18\n" +
 	" \x01(\tB\x03\x80\x01\x01H\bR\aheaders\x88\x01\x01\x12\x17\n" +
-	"\x04body\x18\v \x01(\tH\tR\x04body\x88\x01\x01B\a\n" +
+	"\x04body\x18\v \x01(\tH\tR\x04body\x88\x01\x01\x12\x1d\n" +
+	"\x04skip\x18\f \x01(\tB\x04\xe8\xc1\x18\x03H\n" +
+	"R\x04skip\x88\x01\x01B\a\n" +
 	"\x05_typeB\x06\n" +
 	"\x04_urlB\n" +
 	"\n" +
@@ -1125,7 +1273,8 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\a_secretB\n" +
 	"\n" +
 	"\b_headersB\a\n" +
-	"\x05_body\"\xdb\x01\n" +
+	"\x05_bodyB\a\n" +
+	"\x05_skip\"\xdb\x01\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1173,7 +1322,7 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"\x05group\x18\x05 \x01(\v2\x19.mqadmin.v1.GroupSettingsR\x05group\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\"=\n" +
 	"\x0fSetSinkResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"z\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xb0\x01\n" +
 	"\x0fTestSinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1181,14 +1330,25 @@ const file_mqadmin_v1_sink_proto_rawDesc = "" +
 	"mountpoint\x18\x03 \x01(\tR\n" +
 	"mountpoint\x12\x1d\n" +
 	"\n" +
-	"local_only\x18\x04 \x01(\bR\tlocalOnly\"}\n" +
+	"local_only\x18\x04 \x01(\bR\tlocalOnly\x124\n" +
+	"\x06sample\x18\x05 \x01(\v2\x16.mqadmin.v1.SinkSampleB\x04\xe8\xc1\x18\x03R\x06sample\"A\n" +
+	"\n" +
+	"SinkSample\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1d\n" +
+	"\apayload\x18\x02 \x01(\fB\x03\x80\x01\x01R\apayload\"f\n" +
+	"\tSinkValue\x12 \n" +
+	"\vplaceholder\x18\x01 \x01(\tR\vplaceholder\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12\x19\n" +
+	"\x05value\x18\x03 \x01(\tH\x00R\x05value\x88\x01\x01B\b\n" +
+	"\x06_value\"}\n" +
 	"\x10TestSinkResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.mqadmin.v1.SinkTestResultR\aresults\x123\n" +
-	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"P\n" +
+	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.NodeFailureR\bfailures\"\x7f\n" +
 	"\x0eSinkTestResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06passed\x18\x02 \x01(\bR\x06passed\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"\xb6\x01\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12-\n" +
+	"\x06values\x18\x04 \x03(\v2\x15.mqadmin.v1.SinkValueR\x06values\"\xb6\x01\n" +
 	"\x11DeleteSinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -1222,7 +1382,7 @@ func file_mqadmin_v1_sink_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_sink_proto_rawDescData
 }
 
-var file_mqadmin_v1_sink_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_mqadmin_v1_sink_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_mqadmin_v1_sink_proto_goTypes = []any{
 	(*SinkSettings)(nil),        // 0: mqadmin.v1.SinkSettings
 	(*Sink)(nil),                // 1: mqadmin.v1.Sink
@@ -1235,50 +1395,54 @@ var file_mqadmin_v1_sink_proto_goTypes = []any{
 	(*SetSinkRequest)(nil),      // 8: mqadmin.v1.SetSinkRequest
 	(*SetSinkResponse)(nil),     // 9: mqadmin.v1.SetSinkResponse
 	(*TestSinkRequest)(nil),     // 10: mqadmin.v1.TestSinkRequest
-	(*TestSinkResponse)(nil),    // 11: mqadmin.v1.TestSinkResponse
-	(*SinkTestResult)(nil),      // 12: mqadmin.v1.SinkTestResult
-	(*DeleteSinkRequest)(nil),   // 13: mqadmin.v1.DeleteSinkRequest
-	(*DeleteSinkResponse)(nil),  // 14: mqadmin.v1.DeleteSinkResponse
-	(*durationpb.Duration)(nil), // 15: google.protobuf.Duration
-	(*Group)(nil),               // 16: mqadmin.v1.Group
-	(*NodeFailure)(nil),         // 17: mqadmin.v1.NodeFailure
-	(*GroupSettings)(nil),       // 18: mqadmin.v1.GroupSettings
-	(*Effect)(nil),              // 19: mqadmin.v1.Effect
+	(*SinkSample)(nil),          // 11: mqadmin.v1.SinkSample
+	(*SinkValue)(nil),           // 12: mqadmin.v1.SinkValue
+	(*TestSinkResponse)(nil),    // 13: mqadmin.v1.TestSinkResponse
+	(*SinkTestResult)(nil),      // 14: mqadmin.v1.SinkTestResult
+	(*DeleteSinkRequest)(nil),   // 15: mqadmin.v1.DeleteSinkRequest
+	(*DeleteSinkResponse)(nil),  // 16: mqadmin.v1.DeleteSinkResponse
+	(*durationpb.Duration)(nil), // 17: google.protobuf.Duration
+	(*Group)(nil),               // 18: mqadmin.v1.Group
+	(*NodeFailure)(nil),         // 19: mqadmin.v1.NodeFailure
+	(*GroupSettings)(nil),       // 20: mqadmin.v1.GroupSettings
+	(*Effect)(nil),              // 21: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_sink_proto_depIdxs = []int32{
-	15, // 0: mqadmin.v1.SinkSettings.timeout:type_name -> google.protobuf.Duration
+	17, // 0: mqadmin.v1.SinkSettings.timeout:type_name -> google.protobuf.Duration
 	0,  // 1: mqadmin.v1.Sink.settings:type_name -> mqadmin.v1.SinkSettings
-	16, // 2: mqadmin.v1.Sink.group:type_name -> mqadmin.v1.Group
+	18, // 2: mqadmin.v1.Sink.group:type_name -> mqadmin.v1.Group
 	1,  // 3: mqadmin.v1.ShowSinksResponse.sinks:type_name -> mqadmin.v1.Sink
-	17, // 4: mqadmin.v1.ShowSinksResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	19, // 4: mqadmin.v1.ShowSinksResponse.failures:type_name -> mqadmin.v1.NodeFailure
 	1,  // 5: mqadmin.v1.InspectSinkResponse.sink:type_name -> mqadmin.v1.Sink
-	17, // 6: mqadmin.v1.InspectSinkResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	19, // 6: mqadmin.v1.InspectSinkResponse.failures:type_name -> mqadmin.v1.NodeFailure
 	0,  // 7: mqadmin.v1.AddSinkRequest.settings:type_name -> mqadmin.v1.SinkSettings
-	18, // 8: mqadmin.v1.AddSinkRequest.group:type_name -> mqadmin.v1.GroupSettings
-	19, // 9: mqadmin.v1.AddSinkResponse.effect:type_name -> mqadmin.v1.Effect
+	20, // 8: mqadmin.v1.AddSinkRequest.group:type_name -> mqadmin.v1.GroupSettings
+	21, // 9: mqadmin.v1.AddSinkResponse.effect:type_name -> mqadmin.v1.Effect
 	0,  // 10: mqadmin.v1.SetSinkRequest.settings:type_name -> mqadmin.v1.SinkSettings
-	18, // 11: mqadmin.v1.SetSinkRequest.group:type_name -> mqadmin.v1.GroupSettings
-	19, // 12: mqadmin.v1.SetSinkResponse.effect:type_name -> mqadmin.v1.Effect
-	12, // 13: mqadmin.v1.TestSinkResponse.results:type_name -> mqadmin.v1.SinkTestResult
-	17, // 14: mqadmin.v1.TestSinkResponse.failures:type_name -> mqadmin.v1.NodeFailure
-	19, // 15: mqadmin.v1.DeleteSinkResponse.effect:type_name -> mqadmin.v1.Effect
-	2,  // 16: mqadmin.v1.SinkService.ShowSinks:input_type -> mqadmin.v1.ShowSinksRequest
-	4,  // 17: mqadmin.v1.SinkService.InspectSink:input_type -> mqadmin.v1.InspectSinkRequest
-	6,  // 18: mqadmin.v1.SinkService.AddSink:input_type -> mqadmin.v1.AddSinkRequest
-	8,  // 19: mqadmin.v1.SinkService.SetSink:input_type -> mqadmin.v1.SetSinkRequest
-	10, // 20: mqadmin.v1.SinkService.TestSink:input_type -> mqadmin.v1.TestSinkRequest
-	13, // 21: mqadmin.v1.SinkService.DeleteSink:input_type -> mqadmin.v1.DeleteSinkRequest
-	3,  // 22: mqadmin.v1.SinkService.ShowSinks:output_type -> mqadmin.v1.ShowSinksResponse
-	5,  // 23: mqadmin.v1.SinkService.InspectSink:output_type -> mqadmin.v1.InspectSinkResponse
-	7,  // 24: mqadmin.v1.SinkService.AddSink:output_type -> mqadmin.v1.AddSinkResponse
-	9,  // 25: mqadmin.v1.SinkService.SetSink:output_type -> mqadmin.v1.SetSinkResponse
-	11, // 26: mqadmin.v1.SinkService.TestSink:output_type -> mqadmin.v1.TestSinkResponse
-	14, // 27: mqadmin.v1.SinkService.DeleteSink:output_type -> mqadmin.v1.DeleteSinkResponse
-	22, // [22:28] is the sub-list for method output_type
-	16, // [16:22] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	20, // 11: mqadmin.v1.SetSinkRequest.group:type_name -> mqadmin.v1.GroupSettings
+	21, // 12: mqadmin.v1.SetSinkResponse.effect:type_name -> mqadmin.v1.Effect
+	11, // 13: mqadmin.v1.TestSinkRequest.sample:type_name -> mqadmin.v1.SinkSample
+	14, // 14: mqadmin.v1.TestSinkResponse.results:type_name -> mqadmin.v1.SinkTestResult
+	19, // 15: mqadmin.v1.TestSinkResponse.failures:type_name -> mqadmin.v1.NodeFailure
+	12, // 16: mqadmin.v1.SinkTestResult.values:type_name -> mqadmin.v1.SinkValue
+	21, // 17: mqadmin.v1.DeleteSinkResponse.effect:type_name -> mqadmin.v1.Effect
+	2,  // 18: mqadmin.v1.SinkService.ShowSinks:input_type -> mqadmin.v1.ShowSinksRequest
+	4,  // 19: mqadmin.v1.SinkService.InspectSink:input_type -> mqadmin.v1.InspectSinkRequest
+	6,  // 20: mqadmin.v1.SinkService.AddSink:input_type -> mqadmin.v1.AddSinkRequest
+	8,  // 21: mqadmin.v1.SinkService.SetSink:input_type -> mqadmin.v1.SetSinkRequest
+	10, // 22: mqadmin.v1.SinkService.TestSink:input_type -> mqadmin.v1.TestSinkRequest
+	15, // 23: mqadmin.v1.SinkService.DeleteSink:input_type -> mqadmin.v1.DeleteSinkRequest
+	3,  // 24: mqadmin.v1.SinkService.ShowSinks:output_type -> mqadmin.v1.ShowSinksResponse
+	5,  // 25: mqadmin.v1.SinkService.InspectSink:output_type -> mqadmin.v1.InspectSinkResponse
+	7,  // 26: mqadmin.v1.SinkService.AddSink:output_type -> mqadmin.v1.AddSinkResponse
+	9,  // 27: mqadmin.v1.SinkService.SetSink:output_type -> mqadmin.v1.SetSinkResponse
+	13, // 28: mqadmin.v1.SinkService.TestSink:output_type -> mqadmin.v1.TestSinkResponse
+	16, // 29: mqadmin.v1.SinkService.DeleteSink:output_type -> mqadmin.v1.DeleteSinkResponse
+	24, // [24:30] is the sub-list for method output_type
+	18, // [18:24] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_sink_proto_init() }
@@ -1291,13 +1455,14 @@ func file_mqadmin_v1_sink_proto_init() {
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
 	file_mqadmin_v1_sink_proto_msgTypes[0].OneofWrappers = []any{}
+	file_mqadmin_v1_sink_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_sink_proto_rawDesc), len(file_mqadmin_v1_sink_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

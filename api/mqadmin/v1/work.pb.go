@@ -37,9 +37,12 @@ type TakeJobsRequest struct {
 	// The result of a job, in a later request.
 	Result *WorkResult `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
 	// If true in a later request, the caller gets no further jobs, except for those on their way.
-	Drain         bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Drain bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
+	// If true in the first request, a job that exceeds the ack timeout is named in overdue_number,
+	// and the call continues.
+	StopsOverdueJobs bool `protobuf:"varint,7,opt,name=stops_overdue_jobs,json=stopsOverdueJobs,proto3" json:"stops_overdue_jobs,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TakeJobsRequest) Reset() {
@@ -114,6 +117,13 @@ func (x *TakeJobsRequest) GetDrain() bool {
 	return false
 }
 
+func (x *TakeJobsRequest) GetStopsOverdueJobs() bool {
+	if x != nil {
+		return x.StopsOverdueJobs
+	}
+	return false
+}
+
 // WorkResult reports the end of an attempt.
 type WorkResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -177,7 +187,10 @@ type TakeJobsResponse struct {
 	// The next job.
 	Job *WorkJob `protobuf:"bytes,2,opt,name=job,proto3" json:"job,omitempty"`
 	// The next part of the payload of the last job.
-	PayloadPart   []byte `protobuf:"bytes,3,opt,name=payload_part,json=payloadPart,proto3" json:"payload_part,omitempty"`
+	PayloadPart []byte `protobuf:"bytes,3,opt,name=payload_part,json=payloadPart,proto3" json:"payload_part,omitempty"`
+	// The number of a job that has exceeded the ack timeout. The caller has 15 seconds to stop the
+	// work and report a result. After that time the call ends with ABORTED.
+	OverdueNumber uint64 `protobuf:"varint,4,opt,name=overdue_number,json=overdueNumber,proto3" json:"overdue_number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +244,13 @@ func (x *TakeJobsResponse) GetPayloadPart() []byte {
 		return x.PayloadPart
 	}
 	return nil
+}
+
+func (x *TakeJobsResponse) GetOverdueNumber() uint64 {
+	if x != nil {
+		return x.OverdueNumber
+	}
+	return 0
 }
 
 // WorkJob is one attempt at a job.
@@ -357,7 +377,7 @@ var File_mqadmin_v1_work_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"\n" +
 	"\x15mqadmin/v1/work.proto\x12\n" +
-	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xb9\x01\n" +
+	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"\xe7\x01\n" +
 	"\x0fTakeJobsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -366,15 +386,17 @@ const file_mqadmin_v1_work_proto_rawDesc = "" +
 	"mountpoint\x12\x16\n" +
 	"\x06window\x18\x04 \x01(\rR\x06window\x12.\n" +
 	"\x06result\x18\x05 \x01(\v2\x16.mqadmin.v1.WorkResultR\x06result\x12\x14\n" +
-	"\x05drain\x18\x06 \x01(\bR\x05drain\":\n" +
+	"\x05drain\x18\x06 \x01(\bR\x05drain\x12,\n" +
+	"\x12stops_overdue_jobs\x18\a \x01(\bR\x10stopsOverdueJobs\":\n" +
 	"\n" +
 	"WorkResult\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"y\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xa0\x01\n" +
 	"\x10TakeJobsResponse\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12%\n" +
 	"\x03job\x18\x02 \x01(\v2\x13.mqadmin.v1.WorkJobR\x03job\x12!\n" +
-	"\fpayload_part\x18\x03 \x01(\fR\vpayloadPart\"\x8a\x02\n" +
+	"\fpayload_part\x18\x03 \x01(\fR\vpayloadPart\x12%\n" +
+	"\x0eoverdue_number\x18\x04 \x01(\x04R\roverdueNumber\"\x8a\x02\n" +
 	"\aWorkJob\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12;\n" +

@@ -30,7 +30,8 @@ const (
 type WorkServiceClient interface {
 	// TakeJobs makes the caller a member of a declared group for as long as the call lasts. The first
 	// request names the group, and the first response confirms the membership. The further responses
-	// bring jobs, and the further requests report their results, in any order.
+	// bring jobs, and the further requests report their results, in any order. While all
+	// jobs fail, the caller gets one at a time with growing pauses, and they use up no attempts.
 	//
 	// If the caller closes its side of the stream, its unfinished jobs return to the group without a
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged
@@ -76,7 +77,8 @@ type WorkService_TakeJobsClient = grpc.BidiStreamingClient[TakeJobsRequest, Take
 type WorkServiceServer interface {
 	// TakeJobs makes the caller a member of a declared group for as long as the call lasts. The first
 	// request names the group, and the first response confirms the membership. The further responses
-	// bring jobs, and the further requests report their results, in any order.
+	// bring jobs, and the further requests report their results, in any order. While all
+	// jobs fail, the caller gets one at a time with growing pauses, and they use up no attempts.
 	//
 	// If the caller closes its side of the stream, its unfinished jobs return to the group without a
 	// failed attempt. If it cancels the call or loses its connection, the oldest of them is charged

@@ -219,6 +219,14 @@ groups:
             {{ range query (printf "vernemq_sink_error{group=%q,node=%q}" $labels.group $labels.node) }}{{ .Labels.error }}{{ end }}
           remedy: "Repair the target, or correct the sink with mqadmin sink set. The jobs wait meanwhile"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sinks.md#outages
+      - alert: GroupWorkerFailing
+        expr: vernemq_group_members_failing > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "all jobs of a worker of the group {{ $labels.group }} on {{ $labels.node }} fail"
+          remedy: "Run mqadmin group inspect to see the error, and repair the worker's program. The jobs wait meanwhile"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/sinks.md#outages
       - alert: GroupJobsUnconfirmed
         expr: increase(vernemq_job_unconfirmed[15m]) > 0
         labels: {severity: warning}

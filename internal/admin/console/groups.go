@@ -219,7 +219,7 @@ func (r *request) findGroupProblems() (problems []problem) {
 			switch f.GetKind() {
 			case groupstats.KindFull:
 				p.severity = losing
-			case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable:
+			case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable, groupstats.KindFailing:
 				p.severity = faulty
 			}
 			problems = append(problems, p)
@@ -232,11 +232,11 @@ func findGroupRemedy(f *pb.GroupFinding) string {
 	switch f.GetKind() {
 	case groupstats.KindFull:
 		return remedy.GroupFull
-	case groupstats.KindStalled, groupstats.KindDeadLettersFull:
+	case groupstats.KindStalled, groupstats.KindDeadLettersFull, groupstats.KindDeadLetters:
 		return remedy.HungWorker
 	case groupstats.KindQoS0, groupstats.KindUnconfirmed:
 		return remedy.JobDone
-	case groupstats.KindSinkUnavailable:
+	case groupstats.KindSinkUnavailable, groupstats.KindFailing:
 		return remedy.SinkOutage
 	case groupstats.KindRetired:
 		return remedy.RetiredGroup

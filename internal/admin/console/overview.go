@@ -75,7 +75,6 @@ func (s *Console) overview(r *request) error {
 	s.Recorder.record(now, histories)
 	p := overviewPage{Cluster: view, Range: chooseRange(r.URL.Query().Get("range"), s.Recorder.countSteps(view.GetNode(), now))}
 	w := s.Recorder.read(view, p.Range, now)
-	p.Charts, p.Missing = w.drawCharts(), w.missing
 	p.Start, p.Step = w.first*chartStep.Milliseconds(), int64(w.perPoint)*chartStep.Milliseconds()
 	for _, m := range view.GetMembers() {
 		p.Sessions += m.GetSessions()
@@ -85,6 +84,7 @@ func (s *Console) overview(r *request) error {
 		}
 		p.Nodes = append(p.Nodes, nodeLines{m.GetNode(), w.drawSparks(m.GetNode()), troubles[m.GetNode()]})
 	}
+	p.Charts, p.Missing = w.drawCharts(p.Queued), w.missing
 	p.Problems = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued), <-ofGroups...)
 	s.render(r, http.StatusOK, "overview", "Overview", p)
 	return nil
@@ -103,14 +103,16 @@ const (
 	unhandledMetric = "queue_message_unhandled"
 )
 
-// drawCharts returns the charts of the whole cluster.
-func (w *window) drawCharts() []chart {
+// drawCharts returns the charts of the whole cluster. queued is the number in the heading, which is newer than the last sample.
+func (w *window) drawCharts(queued int64) []chart {
+	waiting := w.sum("in sessions and groups", "", peak, waitingMetric)
+	waiting.Now = float64(queued)
 	rate := func(label string, metrics ...string) line { return w.sum(label, "", mean, metrics...) }
 	charts := []chart{
 		{ID: "messages", Title: "Messages", Unit: "/s", IsWide: true, Lines: []line{rate("in", receivedMetric), rate("out", sentMetric)}},
 		{ID: "online", Title: "Clients", Lines: []line{w.sum("connected", "", peak, clientsMetric)}},
 		{ID: "connects", Title: "Connection attempts", Unit: "/s", Lines: []line{rate("attempts", connectsMetric), rate("refused", refusedMetric)}},
-		{ID: "waiting", Title: "Waiting messages", Lines: []line{w.sum("in sessions and groups", "", peak, waitingMetric)}},
+		{ID: "waiting", Title: "Waiting messages", Lines: []line{waiting}},
 		{
 			ID: "dropped", Title: "Dropped messages", Unit: "/s",
 			Lines: []line{rate("queue full", droppedMetric), rate("expired or client offline", expiredMetric, unhandledMetric)},

@@ -104,6 +104,7 @@ const (
 	GroupRetired         Kind = "group.retired"
 	GroupPaused          Kind = "group.paused"
 	GroupSinkUnavailable Kind = "group.sink_unavailable"
+	GroupFailing         Kind = "group.failing"
 	GroupHeld            Kind = "group.held"
 	GroupDeadLettersFull Kind = "group.dead_letters_full"
 	GroupNoMembers       Kind = "group.no_members"

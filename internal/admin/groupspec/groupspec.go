@@ -26,10 +26,16 @@ const (
 	endComplete = "complete"
 )
 
+// The values of dead_overflow.
+const (
+	deadStop    = "stop"
+	deadDropOld = "drop_old"
+)
+
 // Text has settings as an operator writes them. An empty value was not given.
 type Text struct {
 	MaxMessages, MaxBytes, Overflow, DeliveryLimit, AckTimeout, MessageExpiry, Window, Policy string
-	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed                                          string
+	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed, DeadOverflow                            string
 }
 
 // Field describes one setting of a Text.
@@ -55,6 +61,7 @@ func (t *Text) Fields() []Field {
 		{"max_retry_delay", "longest pause between two attempts; 0 is 10m", &t.MaxRetryDelay, nil},
 		{"on_reject", "what becomes of a job that a member answers with an error code", &t.OnReject, []string{endDead, endRetry}},
 		{"unconfirmed", "what becomes of a QoS 2 job that may not have been done", &t.Unconfirmed, []string{endComplete, endDead}},
+		{"dead_overflow", "action at the limit of dead letters, if overflow is refuse", &t.DeadOverflow, []string{deadStop, deadDropOld}},
 	}
 }
 
@@ -100,6 +107,9 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 	if t.Unconfirmed != "" {
 		s.Unconfirmed = new(t.Unconfirmed)
 	}
+	if t.DeadOverflow != "" {
+		s.DeadOverflow = new(t.DeadOverflow)
+	}
 	if t.Overflow != "" {
 		s.Overflow = new(t.Overflow)
 	}
@@ -139,6 +149,7 @@ func Format(s *pb.GroupSettings) *Text {
 		RetryDelay: duration(s.GetRetryDelay()), MaxRetryDelay: duration(s.GetMaxRetryDelay()),
 		// Older versions can read a manifest without these keys.
 		OnReject: strings.TrimPrefix(s.GetOnReject(), endDead), Unconfirmed: strings.TrimPrefix(s.GetUnconfirmed(), endComplete),
+		DeadOverflow: strings.TrimPrefix(s.GetDeadOverflow(), deadStop),
 	}
 }
 
@@ -146,6 +157,7 @@ func Format(s *pb.GroupSettings) *Text {
 func FormatAll(s *pb.GroupSettings) *Text {
 	t := Format(s)
 	t.Policy, t.OnReject, t.Unconfirmed = cmp.Or(t.Policy, defaultPolicy), cmp.Or(t.OnReject, endDead), cmp.Or(t.Unconfirmed, endComplete)
+	t.DeadOverflow = cmp.Or(t.DeadOverflow, deadStop)
 	for _, f := range t.Fields() {
 		if f.Words == nil {
 			*f.Value = cmp.Or(*f.Value, "0")
@@ -156,7 +168,10 @@ func FormatAll(s *pb.GroupSettings) *Text {
 
 // ToProto returns all settings of a declaration.
 func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
-	onReject, unconfirmed := endDead, endComplete
+	onReject, unconfirmed, deadOverflow := endDead, endComplete, deadStop
+	if d.DropsOldDead {
+		deadOverflow = deadDropOld
+	}
 	if d.RetriesRejected {
 		onReject = endRetry
 	}
@@ -168,6 +183,7 @@ func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
 		AckTimeout: durationpb.New(d.AckTimeout), MessageExpiry: durationpb.New(d.MessageExpiry), Window: new(int64(d.Window)),
 		Policy: new(d.Policy), Paused: new(d.Paused),
 		RetryDelay: durationpb.New(d.RetryDelay), MaxRetryDelay: durationpb.New(d.MaxRetryDelay), OnReject: &onReject, Unconfirmed: &unconfirmed,
+		DeadOverflow: &deadOverflow,
 	}
 }
 
@@ -179,7 +195,7 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 		Key: d.Key, Sink: d.Sink, Retirement: d.Retirement,
 		MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
 		DeliveryLimit: int(s.GetDeliveryLimit()), Window: int(s.GetWindow()), Policy: s.GetPolicy(), Paused: s.GetPaused(),
-		RetriesRejected: s.GetOnReject() == endRetry, BuriesUnconfirmed: BuriesUnconfirmed(s),
+		RetriesRejected: s.GetOnReject() == endRetry, BuriesUnconfirmed: BuriesUnconfirmed(s), DropsOldDead: s.GetDeadOverflow() == deadDropOld,
 		// Merge combines the seconds and nanoseconds of two durations, and ignores 0.
 		AckTimeout:    cmp.Or(changes.GetAckTimeout(), s.GetAckTimeout()).AsDuration(),
 		MessageExpiry: cmp.Or(changes.GetMessageExpiry(), s.GetMessageExpiry()).AsDuration(),
@@ -191,6 +207,8 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 		return d, &groupinfo.FieldError{Field: "on_reject", Rule: "must be dead or retry"}
 	case !d.BuriesUnconfirmed && s.GetUnconfirmed() != endComplete:
 		return d, &groupinfo.FieldError{Field: "unconfirmed", Rule: "must be complete or dead"}
+	case !d.DropsOldDead && s.GetDeadOverflow() != deadStop:
+		return d, &groupinfo.FieldError{Field: "dead_overflow", Rule: "must be stop or drop_old"}
 	}
 	return d, d.Validate()
 }

@@ -77,6 +77,10 @@ func (m *Monitor) describeGroup(g *group, now time.Time) *pb.Group {
 	if at := m.findLastUnconfirmed(g, now); !at.IsZero() {
 		out.LastUnconfirmedSeconds = new(secondsSince(at, now))
 	}
+	if at := m.findLastDead(g, now); !at.IsZero() {
+		out.LastDeadSeconds = new(secondsSince(at, now))
+	}
+	out.FailingMembers = rankMembers(m.listFailing(g), maxNamed)
 	if g.Held > 0 && m.cfg.DescribeHold != nil {
 		m.describeHold(out.GetPartitions()[0], now)
 	}

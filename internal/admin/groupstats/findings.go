@@ -15,8 +15,8 @@ import (
 // This file has the findings about single members, and about jobs that wait for something other than a free member.
 
 const (
-	// unconfirmedSeconds is the time for which an unconfirmed job is a problem. The count itself never falls.
-	unconfirmedSeconds = 15 * 60
+	// recentSeconds is the time for which an unconfirmed job or a new dead letter is a problem.
+	recentSeconds = 15 * 60
 	// maxCommandBytes limits a command line in a finding, because clients choose the names in it.
 	maxCommandBytes = 1000
 )
@@ -53,7 +53,7 @@ func countHeld(g *pb.Group) (n int64) {
 
 // isBlocked reports whether jobs wait for a reason that more workers would not remove.
 func isBlocked(g *pb.Group) bool {
-	return g.GetPublishingMembers() > 0 || judgeSink(g) != nil || slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {
+	return g.GetPublishingMembers() > 0 || isTargetAtFault(g) || slices.ContainsFunc(g.GetPartitions(), func(p *pb.GroupPartition) bool {
 		return p.GetHeld() > 0 || p.GetDeadLettersFull() || p.GetLookAheadFull()
 	})
 }
@@ -97,9 +97,29 @@ func judgeDeadLetters(g *pb.Group) *pb.GroupFinding {
 	if g.GetDeadLetters() == 0 {
 		return nil
 	}
-	return &pb.GroupFinding{
-		Kind: "dead_letters", Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
+	f := &pb.GroupFinding{
+		Kind: KindDeadLetters, Text: "The group has " + plural.Count(g.GetDeadLetters(), "dead letter") + ".", Command: formatCommand("dead-letter replay group", g),
 		Help: `List them with "mqadmin dead-letter show". Delete those whose work was done, and replay the others.`,
+	}
+	if g.LastDeadSeconds != nil && g.GetLastDeadSeconds() < recentSeconds {
+		f.IsProblem = true
+		f.Text += " A job was last given up " + FormatSeconds(g.GetLastDeadSeconds()) + " ago."
+	}
+	return f
+}
+
+// isTargetAtFault reports whether a sink or a worker has slowed down as a whole.
+func isTargetAtFault(g *pb.Group) bool { return judgeSink(g) != nil || judgeFailing(g) != nil }
+
+func judgeFailing(g *pb.Group) *pb.GroupFinding {
+	if len(g.GetFailingMembers()) == 0 {
+		return nil
+	}
+	m := g.GetFailingMembers()[0]
+	return &pb.GroupFinding{
+		Kind: KindFailing, IsProblem: true,
+		Text: fmt.Sprintf("All jobs of the worker %q on %s fail, so it has slowed down: %s.", m.GetClientId(), m.GetNode(), strings.TrimSuffix(m.GetError(), ".")),
+		Help: "The jobs wait and use up no attempts. Repair the worker's program. The worker then continues by itself.",
 	}
 }
 
@@ -193,7 +213,7 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 	if !g.GetDeclared() {
 		verb = "add"
 	}
-	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < unconfirmedSeconds
+	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < recentSeconds
 	f.Help, f.Command = "Such jobs count as completed. With unconfirmed=dead, they become dead letters.", formatCommand("group "+verb+" name", g, "unconfirmed=dead")
 	return f
 }

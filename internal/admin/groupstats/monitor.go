@@ -36,6 +36,8 @@ type Config struct {
 	DescribeHold func() (holder string, until time.Time)
 	// ReportSink returns the state of a sink on this node. It is needed only if a declaration has a sink.
 	ReportSink func(groupinfo.Key) groupinfo.SinkReport
+	// FindFailure returns the error with which all jobs of a built-in member fail, or "". It may be nil.
+	FindFailure func(clientID string) string
 }
 
 // Monitor follows the groups of one node.
@@ -57,8 +59,8 @@ type sample struct {
 	at time.Time
 	groupinfo.Counters
 	waiting, backlog, backlogBytes int64
-	// unconfirmedAt is the time at which Unconfirmed last grew, or zero.
-	unconfirmedAt time.Time
+	// unconfirmedAt and deadAt are the times at which Unconfirmed and Dead last grew, or zero.
+	unconfirmedAt, deadAt time.Time
 	// completedBy omits the members that have completed nothing.
 	completedBy map[string]uint64
 }
@@ -117,7 +119,7 @@ func (m *Monitor) takeSample() {
 	recent := make(map[groupinfo.Key][]sample, len(groups))
 	for _, g := range groups {
 		kept, s := m.recent[g.Key], g.toSample(now)
-		s.unconfirmedAt = m.findLastUnconfirmed(g, now)
+		s.unconfirmedAt, s.deadAt = m.findLastUnconfirmed(g, now), m.findLastDead(g, now)
 		recent[g.Key] = append(slices.Delete(kept, 0, max(len(kept)+1-rateSamples, 0)), s)
 	}
 	m.recent = recent
@@ -157,6 +159,32 @@ func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
 		return last.unconfirmedAt
 	}
 	return now
+}
+
+// findLastDead returns the time at which this process last saw a job become a dead letter, or zero. Those in the first sample
+// after the start were loaded from disk. m.mu is held.
+func (m *Monitor) findLastDead(g *group, now time.Time) time.Time {
+	var last sample
+	if kept := m.recent[g.Key]; len(kept) > 0 {
+		last = kept[len(kept)-1]
+	}
+	if g.Own.Dead > last.Dead && m.samples > 0 {
+		return now
+	}
+	return last.deadAt
+}
+
+// listFailing returns the members on this node that have slowed down, because all their jobs fail.
+func (m *Monitor) listFailing(g *group) (failing []*pb.GroupMember) {
+	if m.cfg.FindFailure == nil {
+		return nil
+	}
+	for _, member := range g.Members {
+		if text := m.cfg.FindFailure(member.ClientID); text != "" {
+			failing = append(failing, &pb.GroupMember{ClientId: member.ClientID, Node: m.cfg.Node, IsOnline: member.Online, Error: text})
+		}
+	}
+	return failing
 }
 
 // List returns this node's figures of the first selected groups, ordered by key.

@@ -17,7 +17,7 @@ type series struct {
 
 type gauges struct {
 	waiting, waitingBytes, retrying, retryingBytes, held, inFlight, deadLetters, deadLetterBytes int64
-	online, stalled, qos0, silent, oldest, fill                                                  int64
+	online, stalled, failing, qos0, silent, oldest, fill                                         int64
 	paused, deadLettersFull, lookAheadFull                                                       int64
 }
 
@@ -56,6 +56,7 @@ func (s *series) listMetrics() []metric {
 		{"group_dead_letters", "Stored dead letters of a shared group.", nil, &g.deadLetters},
 		{"group_members_online", "Connected members of a shared group.", nil, &g.online},
 		{"group_members_stalled", "Members that hold jobs and have acknowledged none for 30 seconds, or for ack-timeout if that is longer.", nil, &g.stalled},
+		{"group_members_failing", "Workers of `mqadmin group work` that have slowed down, because all their jobs fail.", nil, &g.failing},
 		{"group_member_silent_seconds", "The longest time for which a member has held jobs without acknowledging one.", nil, &g.silent},
 		{"group_oldest_job_seconds", "Age of the oldest waiting job of a shared group.", nil, &g.oldest},
 		{"group_fill_percent", "The used share of a shared group's limit on this node, or 0 without a limit.", nil, &g.fill},
@@ -127,7 +128,7 @@ func (m *Monitor) updateSeries(groups []*group, now time.Time) {
 			continue
 		}
 		s.counters, s.gauges = g.Own, gauges{}
-		s.gauges.add(g, now)
+		s.gauges.add(g, len(m.listFailing(g)), now)
 		if m.samples%rateSamples == 0 {
 			figures := m.describeGroup(g, now)
 			s.history = append(s.history[max(len(s.history)+1-historyLength, 0):], point{figures.GetInRate(), figures.GetOutRate(), g.Waiting})
@@ -149,10 +150,11 @@ func (m *Monitor) addUnmonitored(g *group, now time.Time) {
 	c.Refused += increase(last.Refused, g.Own.Refused)
 	c.Moved += increase(last.Moved, g.Own.Moved)
 	c.Unconfirmed += increase(last.Unconfirmed, g.Own.Unconfirmed)
-	m.others.gauges.add(g, now)
+	m.others.gauges.add(g, len(m.listFailing(g)), now)
 }
 
-func (s *gauges) add(g *group, now time.Time) {
+func (s *gauges) add(g *group, failing int, now time.Time) {
+	s.failing += int64(failing)
 	s.waiting += g.Waiting
 	s.waitingBytes += g.WaitingBytes
 	s.retrying += g.Retrying

@@ -58,6 +58,8 @@ func addFigures(g, part *pb.Group) {
 	g.Partitions = append(g.Partitions, part.GetPartitions()...)
 	g.StalledMembers = rankMembers(append(g.StalledMembers, part.GetStalledMembers()...), maxNamed)
 	g.Qos0Members = rankMembers(append(g.Qos0Members, part.GetQos0Members()...), maxNamed)
+	g.FailingMembers = rankMembers(append(g.FailingMembers, part.GetFailingMembers()...), maxNamed)
+	g.LastDeadSeconds = earlier(g.LastDeadSeconds, part.LastDeadSeconds)
 	g.Qos0MemberCount += part.GetQos0MemberCount()
 	g.PublishingMembers += part.GetPublishingMembers()
 	g.NextRetrySeconds = earlier(g.NextRetrySeconds, part.NextRetrySeconds)
@@ -78,6 +80,7 @@ func SumDetails(parts []*pb.InspectGroupResponse, failures []*pb.NodeFailure) *p
 		sum.Members = append(sum.Members, part.GetMembers()...)
 		sum.TakenOverNodes = append(sum.TakenOverNodes, part.GetTakenOverNodes()...)
 		sum.OldestJobs = append(sum.OldestJobs, part.GetOldestJobs()...)
+		sum.RetryingJobs = append(sum.RetryingJobs, part.GetRetryingJobs()...)
 		for i, s := range part.GetHistory() {
 			if i == len(sum.GetHistory()) {
 				sum.History = append(sum.History, &pb.GroupSample{AgeSeconds: s.GetAgeSeconds()})
@@ -92,6 +95,8 @@ func SumDetails(parts []*pb.InspectGroupResponse, failures []*pb.NodeFailure) *p
 		sum.Group = Sum(figures, len(failures) > 0)[0]
 	}
 	sum.Members, sum.OldestJobs = rankMembers(sum.GetMembers(), maxMembers), FirstJobs(sum.GetOldestJobs(), OldestJobs)
+	slices.SortStableFunc(sum.RetryingJobs, func(a, b *pb.GroupJob) int { return a.GetDueAt().AsTime().Compare(b.GetDueAt().AsTime()) })
+	sum.RetryingJobs = sum.RetryingJobs[:min(len(sum.RetryingJobs), OldestJobs)]
 	return sum
 }
 

@@ -25,6 +25,10 @@ const (
 	KindFull = "full"
 	// KindStalled: a member holds jobs and acknowledges none.
 	KindStalled = "stalled"
+	// KindFailing: all jobs of a worker fail.
+	KindFailing = "failing"
+	// KindDeadLetters: the group has dead letters.
+	KindDeadLetters = "dead_letters"
 	// KindHeld: a node holds jobs back until another node answers.
 	KindHeld = "held"
 	// KindDeadLettersFull: the dead letters have reached their limit, which stops the group.
@@ -79,7 +83,7 @@ func addForecast(g *pb.Group) {
 
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
-	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g)}
+	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g)}
 	for _, p := range g.GetPartitions() {
 		findings = append(findings, judgeHeld(p))
 	}
@@ -125,11 +129,16 @@ func judgeMembers(g *pb.Group, isPartial bool) *pb.GroupFinding {
 	if isPartial {
 		where = " to the nodes that answered"
 	}
-	return &pb.GroupFinding{
+	f := &pb.GroupFinding{
 		Kind: "no_members", IsProblem: CountBacklog(g) > 0 && !g.GetSettings().GetPaused(),
 		Text: fmt.Sprintf("No member is connected%s, with %s waiting.", where, plural.Count(CountBacklog(g), "job")),
 		Help: fmt.Sprintf("Start a worker that subscribes to %.200q.", groupspec.KeyOf(g).Subscription()),
 	}
+	if !g.GetDeclared() && g.GetMembers() == 0 && !isPartial { // as after the loss of the metadata
+		f.Text += " The group is not declared, so it does not keep new messages."
+		f.Help = `If it was a sink or a declared group, add it again with "mqadmin sink add" or "mqadmin group add". ` + strings.Replace(f.GetHelp(), "Start", "Otherwise start", 1)
+	}
+	return f
 }
 
 func judgeLimit(g *pb.Group) *pb.GroupFinding {
@@ -164,7 +173,7 @@ func judgeTrend(g *pb.Group) *pb.GroupFinding {
 			formatRate(g.GetOutRate()-g.GetInRate()), FormatSeconds(g.GetEmptyInSeconds()))}
 	case g.GetWaiting() > 0 && isBlocked(g) && g.GetOutRate() == 0, g.GetWaiting() > 0 && g.GetWaiting() <= countHeld(g):
 		return nil
-	case judgeSink(g) != nil && g.GetOutRate() == 0:
+	case isTargetAtFault(g) && g.GetOutRate() == 0:
 		return nil
 	case g.GetWaiting() > 0:
 		return &pb.GroupFinding{Kind: "steady", Text: fmt.Sprintf("The backlog is steady at %s, and the oldest has waited for %s.",

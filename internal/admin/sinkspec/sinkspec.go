@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // The types of sinks.
@@ -28,7 +29,7 @@ const (
 
 // Text has settings as an operator writes them. An empty value was not given.
 type Text struct {
-	Type, URL, Table, SQL, Secret, Headers, Body, CAFile, Timeout, Batch, Parallel string
+	Type, URL, Table, SQL, Secret, Headers, Body, CAFile, Timeout, Batch, Parallel, Skip string
 }
 
 // Field describes one setting of a Text.
@@ -55,6 +56,7 @@ func (t *Text) Fields() []Field {
 		plain("timeout", "time limit of one write; the default is 30s", &t.Timeout),
 		plain("batch", "postgres: most jobs in one write; the default is 500", &t.Batch),
 		plain("parallel", "concurrent writes on each node; the default is 1, or 16 for http", &t.Parallel),
+		plain("skip", "topic filters to leave out, separated by commas", &t.Skip),
 	}
 }
 
@@ -89,7 +91,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 	}
 	s = &pb.SinkSettings{
 		Type: given(t.Type), Url: given(t.URL), Table: given(t.Table), Sql: given(t.SQL), Secret: given(t.Secret), Headers: given(t.Headers),
-		Body: given(t.Body), CaFile: given(t.CAFile), Batch: count("batch", t.Batch), Parallel: count("parallel", t.Parallel),
+		Body: given(t.Body), CaFile: given(t.CAFile), Batch: count("batch", t.Batch), Parallel: count("parallel", t.Parallel), Skip: given(t.Skip),
 	}
 	if t.Timeout == "" {
 		return s, err
@@ -109,7 +111,7 @@ func (t *Text) Parse() (s *pb.SinkSettings, err error) {
 func Format(s *pb.SinkSettings) *Text {
 	return &Text{
 		Type: s.GetType(), URL: s.GetUrl(), Table: s.GetTable(), SQL: s.GetSql(), Secret: s.GetSecret(), Headers: s.GetHeaders(), Body: s.GetBody(),
-		CAFile: s.GetCaFile(), Timeout: s.GetTimeout().AsDuration().String(),
+		CAFile: s.GetCaFile(), Timeout: s.GetTimeout().AsDuration().String(), Skip: s.GetSkip(),
 		Batch: strconv.FormatInt(s.GetBatch(), 10), Parallel: strconv.FormatInt(s.GetParallel(), 10),
 	}
 }
@@ -119,6 +121,7 @@ func Reveal(s groupinfo.Sink) *pb.SinkSettings {
 	return &pb.SinkSettings{
 		Type: &s.Type, Url: new(s.URL.Reveal()), Table: &s.Table, Sql: &s.SQL, Secret: new(s.Secret.Reveal()), Headers: new(s.Headers.Reveal()),
 		Body: &s.Body, CaFile: &s.CAFile, Timeout: durationpb.New(s.Timeout), Batch: new(int64(s.Batch)), Parallel: new(int64(s.Parallel)),
+		Skip: &s.Skip,
 	}
 }
 
@@ -194,6 +197,7 @@ func mergeChanges(s groupinfo.Sink, changes *pb.SinkSettings) groupinfo.Sink {
 	replaceText(&s.URL, changes.Url)
 	replaceText(&s.Secret, changes.Secret)
 	replaceText(&s.Headers, changes.Headers)
+	replaceText(&s.Skip, changes.Skip)
 	replaceText(&s.Body, changes.Body)
 	replaceText(&s.CAFile, changes.CaFile)
 	s.Batch = int(min(*cmp.Or(changes.Batch, new(int64(s.Batch))), math.MaxInt32))
@@ -209,6 +213,15 @@ func replaceText[T ~string](value *T, change *string) {
 
 // maxHeld is the largest product of batch and parallel. A member holds twice as many jobs, and each needs a packet identifier.
 const maxHeld = math.MaxUint16 / 2
+
+func isFilterList(list string) bool {
+	for filter := range strings.SplitSeq(list, ",") {
+		if filter = strings.TrimSpace(filter); topic.ValidateFilter(filter, 0) != nil || topic.IsShared(filter) {
+			return false
+		}
+	}
+	return true
+}
 
 func validate(s groupinfo.Sink) error {
 	isPostgres, isHTTP := s.Type == Postgres, s.Type == HTTP
@@ -226,6 +239,7 @@ func validate(s groupinfo.Sink) error {
 		{isHTTP || s.Secret == "", "secret", onlyHTTP},
 		{isHTTP || s.Headers == "", "headers", onlyHTTP},
 		{isHTTP || s.Body == "", "body", onlyHTTP},
+		{s.Skip == "" || isFilterList(s.Skip), "skip", "must be topic filters that are separated by commas, such as tele/+/LWT,tele/+/INFO1"},
 		{s.Timeout > 0 && s.Timeout%time.Millisecond == 0, "timeout", "must be a whole number of milliseconds, and not 0"},
 		{s.Batch >= 1 && s.Batch <= maxHeld, "batch", fmt.Sprintf("must be between 1 and %d", maxHeld)},
 		{s.Parallel >= 1 && s.Parallel <= maxHeld/max(s.Batch, 1), "parallel", fmt.Sprintf("must be at least 1, and at most %d divided by batch", maxHeld)},

@@ -24,6 +24,8 @@ const (
 const (
 	RetiredGroups      Feature = "retired groups, and a new topic for a group"
 	Witnesses          Feature = "witnesses"
+	MessageOrigins     Feature = "the placeholders ${username}, ${peerhost} and ${flags.retain}"
+	UnwantedJobs       Feature = "skip, dead_overflow=drop_old, and purging jobs by topic"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
 	MovingClaims       Feature = "the order of topics when a worker changes nodes"

@@ -52,6 +52,12 @@ func (w *Writer) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// IsClosed reports whether w is a *Writer whose reader has exited.
+func IsClosed(w io.Writer) bool {
+	p, ok := w.(*Writer)
+	return ok && (p.isBroken.Load() || hasNoReader(p.file))
+}
+
 // UntilClosed returns a context that is canceled when the reader of w has exited. w may be nil.
 func UntilClosed(ctx context.Context, w *Writer) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -60,7 +66,7 @@ func UntilClosed(ctx context.Context, w *Writer) (context.Context, context.Cance
 		watching.Go(func() {
 			defer cancel()
 			for cadence.Pause(ctx, pollInterval) {
-				if w.isBroken.Load() || hasNoReader(w.file) {
+				if IsClosed(w) {
 					return
 				}
 			}

@@ -30,7 +30,7 @@ func (a Activity) Measure(ctx context.Context, period time.Duration, limit int) 
 	resp := &pb.ShowActivityResponse{Nodes: []*pb.NodeActivity{{
 		Node: a.Name, Received: rate("mqtt_publish_received"), Sent: rate("mqtt_publish_sent"),
 		Dropped: rate("queue_message_drop"), Connects: rate("mqtt_connect_received"),
-		Clients: int64(a.Sessions.Connections()), Waiting: after[waitingMetric],
+		Clients: a.Sessions.CountClients(), Waiting: after[waitingMetric],
 		Cpu: (used - usedBefore).Seconds() / seconds, Memory: after["vm_memory_total"],
 	}}}
 	for _, c := range busy.Clients {

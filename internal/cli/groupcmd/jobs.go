@@ -12,6 +12,7 @@ import (
 )
 
 func newPurge(f *command.Factory) *cobra.Command {
+	var messageTopic string
 	var t target
 	cmd := &cobra.Command{
 		Use:   "purge",
@@ -19,17 +20,21 @@ func newPurge(f *command.Factory) *cobra.Command {
 		Long: "Deletes the jobs that wait for a member or for a retry on all nodes, and counts them as dropped.\n" +
 			"Dead letters and the jobs that members hold are kept. To take back the jobs of a member first, use\n" +
 			"\"group release\".",
-		Example: "  mqadmin group purge name=billing",
+		Example: "  mqadmin group purge name=billing\n  mqadmin group purge name=billing message-topic=jobs/test/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return jobChange{
 				question: fmt.Sprintf("Purge the group %q?", t.name),
 				call: func(ctx context.Context, c pb.GroupServiceClient, isDryRun bool) (effectResponse, error) {
-					return c.PurgeGroup(ctx, &pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun})
+					req := &pb.PurgeGroupRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, DryRun: isDryRun}
+					if messageTopic != "" {
+						req.MessageTopic = &messageTopic
+					}
+					return c.PurgeGroup(ctx, req)
 				},
 			}.run(cmd.Context(), f)
 		},
 	}
-	bindArgs(cmd, t.listArgs(f, "name")...)
+	bindArgs(cmd, append(t.listArgs(f, "name"), kv.Arg{Key: "message-topic", Usage: "filter for the topic of the job (default: all)", Value: &messageTopic})...)
 	command.MarkDestructive(cmd)
 	return cmd
 }

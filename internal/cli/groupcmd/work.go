@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/runner"
@@ -22,10 +21,13 @@ func newWork(f *command.Factory) *cobra.Command {
 		Short: "Run a program for each job of a declared group",
 		Long: "Runs COMMAND for each job, without a shell. The payload is on standard input, and the environment has\n" +
 			"JOB_ID, JOB_TOPIC, JOB_ATTEMPT, JOB_RECEIVED_AT, JOB_CLIENT_ID and JOB_QOS. Exit code 0 completes the\n" +
-			"job, and any other is a failed attempt. A job can run more than once, always with the same JOB_ID.\n\n" +
+			"job, and any other is a failed attempt. A job can run more than once, always with the same JOB_ID.\n" +
+			"A dead letter has the last line of standard error. While all jobs fail, the worker slows down, and\n" +
+			"the jobs use up no attempts.\n\n" +
 			"On SIGTERM or Ctrl-C the worker finishes its jobs and takes no more. If it is killed, its jobs return\n" +
 			"to the group. If its node restarts, it connects again while its programs continue. If a job exceeds\n" +
-			"ack-timeout, or after \"group release\", its programs get SIGTERM, and SIGKILL ten seconds later.\n" +
+			"ack-timeout, its program and that program's children get SIGTERM, and SIGKILL ten seconds later.\n" +
+			"\"group release\" does the same for all jobs.\n" +
 			"If COMMAND cannot be started, the worker ends, and no attempt is counted.\n\n" +
 			"The command requires the operator role. No MQTT login is needed, and ACL rules do not apply.",
 		Example: "  mqadmin group work name=billing --parallel 4 -- sh invoice.sh",
@@ -68,8 +70,7 @@ func work(ctx context.Context, f *command.Factory, t target, parallel uint32, pr
 	defer stop()
 	return runner.Run(ctx, runner.Config{
 		Open:    func(ctx context.Context) (runner.Stream, error) { return pb.NewWorkServiceClient(conn).TakeJobs(ctx) },
-		Request: &pb.TakeJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Window: parallel},
-		// A job whose output is lost must not count as done, so the programs get the pipes themselves.
-		Program: program, Stdout: pipe.Unwrap(f.IO.Out), Stderr: pipe.Unwrap(f.IO.Err), Note: f.Note, Limit: f.Context,
+		Request: &pb.TakeJobsRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint, Window: parallel, StopsOverdueJobs: true},
+		Program: program, Stdout: f.IO.Out, Stderr: f.IO.Err, Note: f.Note, Limit: f.Context,
 	})
 }

@@ -27,6 +27,7 @@ type link struct {
 type event struct {
 	clientID string
 	job      *pb.WorkJob // with its whole payload
+	overdue  uint64      // the number of a job
 	err      error
 }
 
@@ -64,7 +65,7 @@ func (l *link) receive() event {
 	resp, err := l.stream.Recv()
 	job := resp.GetJob()
 	if job == nil {
-		return event{clientID: resp.GetClientId(), err: err}
+		return event{clientID: resp.GetClientId(), overdue: resp.GetOverdueNumber(), err: err}
 	}
 	for int64(len(job.Payload)) < job.GetPayloadSize() {
 		if resp, err = l.stream.Recv(); err != nil {

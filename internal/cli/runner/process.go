@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 )
 
 // killDelay is the time between SIGTERM and SIGKILL.
@@ -23,26 +24,32 @@ type process struct {
 	link   *link
 	number uint64
 
-	cancel       context.CancelFunc
-	isTerminated bool
-	err          error // nil after exit code 0; valid when the process has been sent to the channel
+	cancel      context.CancelFunc
+	termination error // the reason for terminate, or nil
+	err         error // nil after exit code 0; valid when the process has been sent to the channel
 }
 
 // startProcess sends the process to exited when it has ended.
 func startProcess(ctx context.Context, cfg *Config, job *pb.WorkJob, exited chan<- *process) (*process, error) {
+	// A job whose output is lost must not count as done, so the program has to see the errors of the pipes.
+	stderr, err := openErrorRelay(pipe.Unwrap(cfg.Stderr))
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	p := &process{job: job, cancel: cancel}
 	cmd := exec.CommandContext(ctx, cfg.Program[0], cfg.Program[1:]...)
 	cmd.Env = append(os.Environ(), listVariables(job)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(job.GetPayload()), cfg.Stdout, cfg.Stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(job.GetPayload()), pipe.Unwrap(cfg.Stdout), stderr.input
 	cmd.WaitDelay = killDelay
-	killRest := isolateProcess(cmd)
+	endChildren := isolateProcess(cmd)
 	started := make(chan error)
 	go func() {
 		defer cancel()
 		runtime.LockOSThread() // Linux sends the signal for the death of a parent when the starting thread ends
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
+		stderr.input.Close()
 		started <- err
 		if err != nil {
 			return
@@ -50,8 +57,9 @@ func startProcess(ctx context.Context, cfg *Config, job *pb.WorkJob, exited chan
 		if err := cmd.Wait(); !errors.Is(err, exec.ErrWaitDelay) { // that error is about a child that outlives a successful program
 			p.err = err
 		}
-		if ctx.Err() != nil {
-			killRest()
+		endChildren()
+		if line := stderr.awaitLastLine(); p.err != nil && line != "" {
+			p.err = fmt.Errorf("%w: %s", p.err, line)
 		}
 		exited <- p
 	}()
@@ -70,7 +78,7 @@ func listVariables(job *pb.WorkJob) []string {
 }
 
 // terminate stops the program, whose exit code then means nothing.
-func (p *process) terminate() {
-	p.isTerminated = true
+func (p *process) terminate(reason error) {
+	p.termination = reason
 	p.cancel()
 }

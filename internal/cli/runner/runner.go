@@ -5,6 +5,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
+	"github.com/mqadmin/mqadmin/internal/base/pipe"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -26,6 +28,12 @@ const MaxParallel = 4096
 
 // The pauses before another connection.
 const firstPause, longestPause = 100 * time.Millisecond, 2 * time.Second
+
+// The reasons for terminating a program.
+var (
+	errTakenBack = errors.New("the broker has taken it back")
+	errOverdue   = errors.New("the job was not acknowledged within the ack timeout")
+)
 
 // Config has the arguments of Run.
 type Config struct {
@@ -121,16 +129,39 @@ func (r *runner) onEvent(e event) {
 		r.onLinkLost(e.err)
 	case e.job != nil:
 		r.waiting = append(r.waiting, e.job)
+	case e.overdue != 0:
+		r.onOverdue(e.overdue)
 	default:
 		r.hasJoined, r.pause, r.lastError = true, 0, ""
 		r.Note("joined the group as %s", e.clientID)
 	}
 }
 
+// onOverdue stops one job. It does nothing if the result of the job is already on its way.
+func (r *runner) onOverdue(number uint64) {
+	for _, p := range r.running {
+		if p.link == r.link && p.number == number {
+			p.terminate(errOverdue)
+			return
+		}
+	}
+	i := slices.IndexFunc(r.waiting, func(job *pb.WorkJob) bool { return job.GetNumber() == number })
+	if i < 0 {
+		return
+	}
+	r.waiting = slices.Delete(r.waiting, i, i+1)
+	r.link.send(&pb.TakeJobsRequest{Result: &pb.WorkResult{Number: number, Error: errOverdue.Error()}})
+	for _, p := range r.running {
+		if p.link != r.link { // it has kept the job from starting, so it has been running for even longer
+			p.terminate(errOverdue)
+		}
+	}
+}
+
 func (r *runner) onLinkLost(err error) {
 	if status.Code(err) == codes.Aborted {
 		for _, p := range r.running {
-			p.terminate()
+			p.terminate(errTakenBack)
 		}
 	}
 	switch text := status.Convert(err).Message(); {
@@ -163,7 +194,7 @@ func (r *runner) placeJob(ctx context.Context, job *pb.WorkJob) bool {
 	}
 	if i := slices.IndexFunc(r.running, func(p *process) bool { return p.job.GetId() == job.GetId() }); i >= 0 {
 		p := r.running[i]
-		if p.link == r.link || p.isTerminated { // a crash can leave two copies of a job
+		if p.link == r.link || p.termination != nil { // a crash can leave two copies of a job
 			return false
 		}
 		p.link, p.number = r.link, job.GetNumber()
@@ -185,9 +216,11 @@ func (r *runner) placeJob(ctx context.Context, job *pb.WorkJob) bool {
 func (r *runner) onExit(p *process) {
 	r.running = slices.DeleteFunc(r.running, func(other *process) bool { return other == p })
 	result := &pb.WorkResult{Number: p.number}
-	if p.isTerminated {
-		p.err = errors.New("the broker has taken it back")
+	if p.err != nil && p.termination == nil && (pipe.IsClosed(r.Stdout) || pipe.IsClosed(r.Stderr)) {
+		r.stop(nil) // the job is not at fault, and returns without a result
+		return
 	}
+	p.err = cmp.Or(p.termination, p.err)
 	if p.err != nil {
 		result.Error = p.err.Error()
 		r.Note("attempt %d at the job %s on %s failed: %v", p.job.GetAttempt(), p.job.GetId(), p.job.GetTopic(), p.err)

@@ -76,18 +76,18 @@ func newSet(f *command.Factory) *cobra.Command {
 		},
 	}
 	args := slices.DeleteFunc(s.listArgs(), func(a kv.Arg) bool { return a.Value == &s.target.Type })
-	args = append(args, kv.Arg{Key: "unset", Usage: "settings to remove, separated by commas: secret, headers or ca-file", Value: &unset})
+	args = append(args, kv.Arg{Key: "unset", Usage: "settings to remove, separated by commas: secret, headers, ca-file or skip", Value: &unset})
 	bindArgs(cmd, append(t.listArgs(f), args...), s.listFileArgs()...)
 	command.MarkChanging(cmd)
 	return cmd
 }
 
 func unsetSettings(s *pb.SinkSettings, keys string) error {
-	optional := map[string]**string{"secret": &s.Secret, "headers": &s.Headers, "ca-file": &s.CaFile}
+	optional := map[string]**string{"secret": &s.Secret, "headers": &s.Headers, "ca-file": &s.CaFile, "skip": &s.Skip}
 	for _, key := range textfile.SplitList(keys) {
 		switch value := optional[key]; {
 		case value == nil:
-			return command.Usage("unset accepts secret, headers and ca-file, but not %q", key)
+			return command.Usage("unset accepts secret, headers, ca-file and skip, but not %q", key)
 		case *value != nil && **value != "":
 			return command.Usage("%s is both set and unset", key)
 		default:

@@ -14,7 +14,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/sinkspec"
-	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
@@ -125,45 +124,4 @@ func listNodes(g *pb.Group) output.Section {
 		nodes.Rows = append(nodes.Rows, []any{r.GetNode(), r.GetState(), int64(r.GetStateSeconds()), output.Value(errorAge), r.GetError()})
 	}
 	return nodes
-}
-
-func newTest(f *command.Factory) *cobra.Command {
-	var t target
-	cmd := &cobra.Command{
-		Use:   "test",
-		Short: "Try the target from each node",
-		Long: "Each node opens a new connection to the target, and for postgres also checks the table or the\n" +
-			"statement. Nothing is stored, and a web service gets no message. The command also works while the\n" +
-			"sink is paused. If the test fails on any node, it exits with code 8.",
-		Example: "  mqadmin sink test name=orders",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := command.Ask(cmd.Context(), f, pb.NewSinkServiceClient, pb.SinkServiceClient.TestSink,
-				&pb.TestSinkRequest{Name: t.name, Topic: t.topic, Mountpoint: t.mountpoint})
-			if err != nil {
-				return err
-			}
-			return printResults(f, resp)
-		},
-	}
-	bindArgs(cmd, t.listArgs(f))
-	return cmd
-}
-
-func printResults(f *command.Factory, resp *pb.TestSinkResponse) error {
-	table, failed := f.Table("node", "passed", "result"), 0
-	for _, r := range resp.GetResults() {
-		if !r.GetPassed() {
-			failed++
-		}
-		if err := table.Row(r.GetNode(), r.GetPassed(), r.GetText()); err != nil {
-			return err
-		}
-	}
-	if err := table.Close(); err != nil {
-		return err
-	}
-	if failed > 0 {
-		return command.CheckFailed("the test failed on " + plural.Count(failed, "node"))
-	}
-	return command.PartialFailures(resp.GetFailures())
 }

@@ -36,6 +36,7 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	defer r.matches.Put(recent)
 	a := acceptance{r: r, m: m, o: *o, p: p}
 	a.scratch = r.findDestinations(recent, m, forAll)
+	a.m = r.recordSender(m, o.Sender, a.groups[:a.declared])
 	a.isQueued = m.QoS > 0 || o.Inbound != nil
 	if err := a.checkQueues(); err != nil {
 		return err

@@ -49,7 +49,7 @@ func (r *Router) storeDelayed(m *message.Message, o *session.PublishOptions, p *
 			return err
 		}
 	}
-	r.groups.Delayed().Add(tx, m, o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy))
+	r.groups.Delayed().Add(tx, r.recordDelay(m, o.Sender, o.Due), o.Due, cmp.Or(dispatch.Policy(o.SharePolicy), r.cfg.Settings().Policy))
 	r.counters.delayed.accepted.Inc()
 	p.isAccepted = true
 	p.addMatched(1)
@@ -138,8 +138,8 @@ func (t takeRelease) StoreInbound(tx *txn.Tx) error { return t.Take(tx) }
 
 // publish returns the obstacle for a message that it has not taken.
 func (t *releaseTurn) publish(d *group.Release) (obstacle string) {
-	m := *d.Message
-	m.ID = t.r.cfg.NewID() // the default expiry may change the message, and the store keeps only one for each id
+	m := *t.r.recordDelay(d.Message, message.Sender{}, d.Due) // release 0.5 has stored it without an origin
+	m.ID = t.r.cfg.NewID()                                    // the default expiry may change the message, and the store keeps only one for each id
 	if t.r.awaitsSubscribers(&m) {
 		return "the subscribers of " + m.Topic
 	}

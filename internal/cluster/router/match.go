@@ -104,7 +104,7 @@ func (r *Router) collectRemote(s *scratch, t *table, m *message.Message) {
 	t.groups.Match(m.Topic, func(_ group.Key, g *roster) {
 		if g.Declaration().IsRetired() {
 			retired = append(retired, g)
-		} else if !g.isEmpty() {
+		} else if !g.isEmpty() && !g.Declaration().Skips(m.Topic) {
 			s.addGroup(g)
 		}
 	})

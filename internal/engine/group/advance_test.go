@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -269,7 +270,7 @@ func TestBuiltInMemberChoosesItsWindow(t *testing.T) {
 		a.publish(jobs...)
 		w.expect(jobs[:5]...)
 		expectEqual(c.t, "the attempt", w.held["job0"].Attempt, 1)
-		w.EndJobs([]uint16{w.held["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table")
+		w.EndJobs([]uint16{w.held["job0"].PacketID}, fate.Acknowledged, fate.WantsDeadLetter, "no such table", queue.Deferral{})
 		w.expect("job5")
 		expectEqual(c.t, "the error", a.listDead("")[0].Error, "no such table")
 	})

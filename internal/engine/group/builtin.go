@@ -1,5 +1,14 @@
 package group
 
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
 // builtIn has the limits of a built-in member, which chooses its own window. It is zero for an MQTT client.
 type builtIn struct {
 	window int
@@ -27,3 +36,28 @@ func (b *builtIn) findWindow() int {
 func (b *builtIn) isOverloaded(heldBytes int64) bool {
 	return b.maxBytes > 0 && heldBytes >= 2*b.maxBytes
 }
+
+// topicDeferral is the time for which other topics may pass a job that has to stay the first of its own topic.
+const topicDeferral = time.Second
+
+// addReturned stores a job that has returned from its member. Without a deferral, it precedes the waiting jobs.
+func (p *partition) addReturned(tx *txn.Tx, job *msgstore.Stored, d queue.Deferral) {
+	j, c := &job.Entry.Job, classReturned
+	switch {
+	case !d.GoesLast || j.Due > tx.Time():
+	case p.isByTopic(j):
+		d.Pause = max(d.Pause, topicDeferral)
+	default:
+		c = classNew
+	}
+	if d.Pause > 0 {
+		j.Due = max(j.Due, tx.Time()+toTicketTime(d.Pause))
+	}
+	p.addStored(tx, c, job)
+}
+
+// CountTimeout counts a job of a built-in member that has exceeded the ack timeout.
+func (m *Manager) CountTimeout() { m.timeouts.Inc() }
+
+// KeepsOrigins reports whether every node preserves message.Message.Origin.
+func (m *Manager) KeepsOrigins() bool { return m.supports(feature.MessageOrigins) }

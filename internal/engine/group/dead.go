@@ -52,6 +52,9 @@ func (s *segment) hasOwnDead() bool { return s.isDead() && s.isOwn() }
 
 // keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
 func (p *partition) keepsAllDead() bool {
+	if p.declared != nil && p.declared.DropsOldDead {
+		return false
+	}
 	return p.overflow() == groupinfo.Refuse && p.m.cfg.Settings.GroupSettings().MaxDeadLetters > 0
 }
 

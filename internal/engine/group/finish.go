@@ -55,11 +55,11 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 		p.count(tx).Completed++
 	case fate.Return:
 		p.m.returned.Inc()
-		p.addStored(tx, classReturned, job)
+		p.addReturned(tx, job, end.Deferral)
 	case fate.Retry:
 		p.m.retried.Inc()
 		j.WasRefused, j.IsBound = true, false
-		p.addStored(tx, classReturned, job)
+		p.addReturned(tx, job, end.Deferral)
 	case fate.Bury:
 		p.bury(tx, job, msgstore.Death{Reason: f.Reason, Member: member, Code: end.Code, Error: end.Error})
 	case fate.Drop:

@@ -136,7 +136,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 		"A message is counted if its subscriber had a clean session and the subscriber's node went down. "+
 		"The failed node may have delivered the message before it went down.")
 	m.evicted = r.Counter("dead_letters_evicted", "Dead letters that were deleted because of a limit, or because their group had ended.")
-	m.timeouts = r.Counter("job_ack_timeouts", "Connections that were closed because a job was not acknowledged within the ack timeout of its group.")
+	m.timeouts = r.Counter("job_ack_timeouts", "Jobs that were not acknowledged within the ack timeout of their group.")
 	m.retried = r.Counter("job_retries", "Jobs that a member has refused, and that their group tries again.")
 	m.unconfirmed = r.Counter("job_unconfirmed", "QoS 2 jobs whose exchange was interrupted, so that the work may not have been done.")
 	r.Counter("router_shared_copies_full", "Always 0, because a message waits in its shared subscription until a subscriber has room.")

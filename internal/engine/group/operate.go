@@ -63,10 +63,12 @@ func (m *Manager) changeEach(ctx context.Context, cursors []cursor, change func(
 }
 
 // Purge implements groupinfo.Engine.
-func (m *Manager) Purge(ctx context.Context, k Key) (n int, err error) {
+func (m *Manager) Purge(ctx context.Context, k Key, filter string) (n int, err error) {
 	err = m.changeJobs(ctx, k, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
-		s.p.drop(tx, s.take(tx, it), loss.Purged)
-		n++
+		if filter == "" || topic.Match(filter, it.Message.Topic) {
+			s.p.drop(tx, s.take(tx, it), loss.Purged)
+			n++
+		}
 		return nil
 	})
 	return n, err

@@ -33,12 +33,12 @@ func TestPurgeWaitsForHeldJobs(t *testing.T) {
 		a.addRetrying("retrying")
 		a.publish(numbered("job", 600)...)
 		a.Hold()
-		_, err := a.Purge(c.t.Context(), workKey)
+		_, err := a.Purge(c.t.Context(), workKey, "")
 		expectEqual(c.t, "the error", err, groupinfo.ErrHeld)
 		_, edition, _ := a.ListSegments()
 		time.AfterFunc(time.Second, func() { a.Release(edition) })
 		for k, want := range map[Key]int{workKey: 601, otherKey: 0} {
-			n, err := a.Purge(c.t.Context(), k)
+			n, err := a.Purge(c.t.Context(), k, "")
 			a.must(err)
 			expectEqual(c.t, "purged jobs", n, want)
 		}
@@ -120,7 +120,10 @@ func TestReplayStopsAtTheLimitOfTheGroup(t *testing.T) {
 
 func TestLimitsOfDeadLetters(t *testing.T) {
 	size := int64((&message.Message{Topic: "1", Payload: []byte("1")}).Size())
-	for _, limits := range []Settings{{MaxDeadLetters: 2}, {MaxDeadLetters: 10, MaxDeadLetterBytes: 2 * size}} {
+	for dropping, limits := range map[groupinfo.Declaration]Settings{
+		{Overflow: groupinfo.DropNew}: {MaxDeadLetters: 2},
+		{DropsOldDead: true}:          {MaxDeadLetters: 10, MaxDeadLetterBytes: 2 * size},
+	} {
 		withNode(t, func(c *testCluster, a *node) {
 			a.set(func(c *conditions) { c.Settings = limits })
 			c.declare(groupinfo.Declaration{Window: 1})
@@ -133,7 +136,7 @@ func TestLimitsOfDeadLetters(t *testing.T) {
 			expectEqual(c.t, "HasNoRoomForDead", a.report().HasNoRoomForDead, true)
 			expectEqual(c.t, "warnings", a.log.count(), 1)
 
-			c.declare(groupinfo.Declaration{Overflow: groupinfo.DropNew})
+			c.declare(dropping)
 			awaitTicks(1)
 			w.answerAll(w.reject)
 			a.expectDead("2 rejected", "3 rejected")

@@ -50,6 +50,7 @@ func (w *Wheel) Changes() <-chan struct{} { return w.changed }
 type Release struct {
 	Message *message.Message
 	Policy  dispatch.Policy
+	Due     ticket.Time
 	// Lateness is the time since the message was due.
 	Lateness time.Duration
 	// IsRouted: only retaining the message is left. The caller calls FinishRetaining instead of Take.
@@ -289,6 +290,6 @@ func (t *turn) add(tx *txn.Tx, s *segment, it *disklist.Item, isPaced bool) {
 	j := &it.Entry.Job
 	t.due = append(t.due, &Release{
 		Message: it.Message, Policy: dispatch.Policy(j.Policy), Lateness: timeOf(tx.Time()).Sub(timeOf(j.Due)), IsRouted: j.Due == wasRouted,
-		wheel: t.w, segment: s, seq: it.Seq, isPaced: isPaced,
+		Due: j.Due, wheel: t.w, segment: s, seq: it.Seq, isPaced: isPaced,
 	})
 }

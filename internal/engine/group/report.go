@@ -137,9 +137,19 @@ func (s *survey) describeMember(k Key, r *groupinfo.MemberReport) {
 }
 
 // OldestJobs implements groupinfo.Reader.
-func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error) {
+func (m *Manager) OldestJobs(k Key, limit int) ([]groupinfo.Job, error) {
+	return m.listFirstJobs(k, limit, (*segment).isWaiting, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
+}
+
+// NextRetries implements groupinfo.Reader.
+func (m *Manager) NextRetries(k Key, limit int) ([]groupinfo.Job, error) {
+	return m.listFirstJobs(k, limit, (*segment).isRetrying, func(a, b groupinfo.Job) int { return a.Due.Compare(b.Due) })
+}
+
+// listFirstJobs merges the first jobs of the selected segments.
+func (m *Manager) listFirstJobs(k Key, limit int, isSelected func(*segment) bool, compare func(a, b groupinfo.Job) int) (jobs []groupinfo.Job, err error) {
 	var cursors []cursor
-	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, (*segment).isWaiting, "") })
+	m.cfg.Txns.Do(func(*txn.Tx) { cursors = m.selectSegments(k, isSelected, "") })
 	for i := 0; i < len(cursors) && err == nil; i++ {
 		goal := len(jobs) + limit
 		cursors[i].limit = limit
@@ -148,7 +158,7 @@ func (m *Manager) OldestJobs(k Key, limit int) (jobs []groupinfo.Job, err error)
 			return len(jobs) < goal
 		})
 	}
-	slices.SortStableFunc(jobs, func(a, b groupinfo.Job) int { return a.Accepted.Compare(b.Accepted) })
+	slices.SortStableFunc(jobs, compare)
 	return jobs[:min(limit, len(jobs))], err
 }
 

@@ -17,6 +17,7 @@ type Attachment struct {
 	hasClaimed    bool // see claimInbound
 	defersJobs    bool
 	isDrained     bool // see Drain
+	timesOwnJobs  bool // see DisableAckTimeout
 	isPublishing  bool
 	willRetryRead bool
 }

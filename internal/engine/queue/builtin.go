@@ -7,7 +7,7 @@ import (
 
 // EndJobs acknowledges jobs for a built-in member, which has them at QoS 1 and can say more than a PUBACK does. It ignores the
 // packet identifiers that the connection does not hold any more. Like Puback, it does not wait for the disk.
-func (a *Attachment) EndJobs(pids []uint16, event fate.Event, r fate.Request, errorText string) {
+func (a *Attachment) EndJobs(pids []uint16, event fate.Event, r fate.Request, errorText string, d Deferral) {
 	q := a.q
 	q.lock()
 	for i := 0; i < len(pids) && q.att == a; i++ {
@@ -18,12 +18,20 @@ func (a *Attachment) EndJobs(pids []uint16, event fate.Event, r fate.Request, er
 		if e.isJob() {
 			e.request = r
 			q.finishJob(e, event)
-			q.jobs.finished[len(q.jobs.finished)-1].end.Error = errorText
+			end := &q.jobs.finished[len(q.jobs.finished)-1].end
+			end.Error, end.Deferral = errorText, d
 		}
 		q.completeEntry(e)
 	}
 	q.mu.Unlock()
 	a.wake()
+}
+
+// DisableAckTimeout is for a built-in member that applies the timeout itself, because only it knows which of its jobs are running.
+func (a *Attachment) DisableAckTimeout() {
+	a.q.mu.Lock()
+	defer a.q.mu.Unlock()
+	a.timesOwnJobs = true
 }
 
 // Drain returns the jobs that a built-in member has not been sent, and all that arrive later.

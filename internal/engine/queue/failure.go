@@ -41,7 +41,8 @@ func (m *Manager) FindCurrentJob(id message.SessionID, group, filter string) (ol
 func (q *Queue) findCurrentJob(g groupKey) CurrentJob {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.att == nil || q.att.isPublishing || q.inflight.turns.begun == 0 {
+	isTimed := q.att != nil && !q.att.isPublishing && !q.att.timesOwnJobs
+	if !isTimed || q.inflight.turns.begun == 0 {
 		return CurrentJob{}
 	}
 	var first *entry

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"errors"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 )
@@ -16,6 +17,16 @@ type JobEnd struct {
 	Timing JobTiming
 	// Error is the error text that a sink or "group work" has reported for the attempt.
 	Error string
+	// Deferral applies if the job returns to its group.
+	Deferral Deferral
+}
+
+// Deferral is the request of a built-in member to let other jobs pass one that returns. The zero value asks for nothing.
+type Deferral struct {
+	// Pause is the shortest time for which no member gets the job.
+	Pause time.Duration
+	// GoesLast puts a job without a pause behind the waiting jobs, instead of before them.
+	GoesLast bool
 }
 
 // IsConfirmed reports whether the job is done, whatever the settings of its group are.

@@ -73,6 +73,8 @@ type PublishOptions struct {
 	SharePolicy   string // overrides shared_subscription_policy when not empty
 	// Inbound adds the packet identifier of a durable publisher to the transaction that accepts the message; may be nil.
 	Inbound interface{ StoreInbound(tx *txn.Tx) error }
+	// Sender is zero for a message of the broker.
+	Sender message.Sender
 	// Due is the time of the steady clock at which the message is published, or 0 for now.
 	Due ticket.Time
 	// IsRepeat: the message was accepted before. The router only makes sure that it is durable and retained.

@@ -151,6 +151,7 @@ type Manager struct {
 	wg      sync.WaitGroup // connections
 
 	webSockets atomic.Int64 // number of the connections over WebSocket
+	workers    atomic.Int64 // number of the connections of built-in members
 
 	// Goroutines and memory that connections share.
 	group        netio.Group
@@ -200,10 +201,10 @@ func New(cfg Config) *Manager {
 	m.count.register(cfg.Metrics)
 	cfg.Metrics.Gauge("mqtt_connect_waiting", "CONNECT packets that are waiting because of max_concurrent_connects.", m.admission.countWaiting)
 	cfg.Metrics.Gauge("active_mqtt_connections", "Open connections over TCP, TLS and unix sockets.", func() int64 {
-		return int64(m.Connections()) - m.webSockets.Load()
+		return m.CountClients() - m.webSockets.Load()
 	})
 	cfg.Metrics.Gauge("active_mqttws_connections", "Open connections over WebSocket.", m.webSockets.Load)
-	cfg.Metrics.Gauge("total_active_connections", "Open connections of all kinds.", func() int64 { return int64(m.Connections()) })
+	cfg.Metrics.Gauge("total_active_connections", "Open connections of all kinds, without the built-in members of groups.", m.CountClients)
 	return m
 }
 
@@ -235,6 +236,9 @@ func (m *Manager) addConn(nc net.Conn, l *ListenerInfo, onClosed func()) *conn {
 		onClosed()
 		return nil
 	}
+	if l.Internal.findWorker() != nil {
+		m.workers.Add(1)
+	}
 	if l.WebSocket {
 		m.webSockets.Add(1)
 	}
@@ -247,6 +251,9 @@ func (m *Manager) removeConn(c *conn) {
 	m.mu.Lock()
 	delete(m.conns, c)
 	m.mu.Unlock()
+	if c.listener.Internal.findWorker() != nil {
+		m.workers.Add(-1)
+	}
 	if c.listener.WebSocket {
 		m.webSockets.Add(-1)
 	}
@@ -311,6 +318,9 @@ func (m *Manager) Connections() int {
 	return len(m.conns)
 }
 
+// CountClients is Connections without the built-in members of groups.
+func (m *Manager) CountClients() int64 { return max(int64(m.Connections())-m.workers.Load(), 0) }
+
 // Publish routes a message of a plugin or of the broker without authorization. done is called once, when every
 // destination has stored the message. With always, a node without quorum routes it regardless of
 // allow_publish_during_netsplit.
@@ -339,6 +349,9 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 		m.postponeExpiry(&msg, due)
 	}
 	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Due: due, IsRepeat: isRepeated, IsFinal: true}
+	if w.Author != nil {
+		o.Sender.Username = w.Author.User.Name
+	}
 	m.cfg.Router.Publish(&msg, o, func(r PublishResult) {
 		if r.Err != nil && !r.IsAccepted {
 			w.Message.ID = message.ID{}

@@ -278,7 +278,7 @@ func (c *conn) encodeMessage(s *scratch, o *queue.Out, att *queue.Attachment, is
 	}
 	if w := c.listener.Internal.findWorker(); w != nil {
 		w.OnJob(o)
-		s.sent++
+		c.sent.Add(1) // no packet is sent, so this is not traffic of the node
 		return
 	}
 	m := o.Message

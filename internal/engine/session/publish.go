@@ -142,6 +142,7 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
 	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Due: due, Waker: c.round.Waker()}
+	o.Sender = describeSender(&c.client)
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	if h.HasExpiry {
 		c.m.setExpiry(m, h.Expiry)
@@ -170,6 +171,14 @@ func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 		c.yieldBeforeHook(hook.PointOnPublish)
 		c.listener.Chain.OnPublish(h)
 	}
+}
+
+func describeSender(c *hook.Client) message.Sender {
+	sender := message.Sender{Username: c.Username}
+	if c.Connection != nil {
+		sender.Address = c.Connection.Peer.Addr()
+	}
+	return sender
 }
 
 // countNotReady returns a callback for messages of QoS 0, whose results are only counted.

@@ -149,7 +149,7 @@ func (m *Manager) routeRequest(ctx context.Context, h *hook.Publish, due ticket.
 		return err
 	}
 	done := make(chan error, 1)
-	o := PublishOptions{AllowNetsplit: m.mayPublishAlone(s), SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0, Due: due}
+	o := PublishOptions{AllowNetsplit: m.mayPublishAlone(s), SharePolicy: s.SharePolicy, MustRetain: h.QoS > 0, Due: due, Sender: describeSender(&h.Client)}
 	m.publishFor(h.Client.ID, msg, o, func(err error) { done <- err })
 	m.cfg.Chain.OnPublish(h)
 	select {

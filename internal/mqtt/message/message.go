@@ -34,6 +34,8 @@ type Message struct {
 	Expires int64
 	// Properties are nil when the publisher set none.
 	Properties *Properties
+	// Origin is nil unless the message is delayed, or goes to a sink with a statement.
+	Origin *Origin
 
 	block *block // its memory, if Release may be called; else nil
 }
@@ -74,7 +76,7 @@ func (m *Message) AnnouncedExpiry(retain bool) int64 {
 // Size returns the approximate number of bytes that the message holds in
 // memory, for limits and gauges.
 func (m *Message) Size() int {
-	n := 160 + len(m.Topic) + len(m.Payload) + len(m.Mountpoint) + len(m.Publisher)
+	n := 160 + len(m.Topic) + len(m.Payload) + len(m.Mountpoint) + len(m.Publisher) + m.Origin.size()
 	if p := m.Properties; p != nil {
 		n += 96 + len(p.ContentType) + len(p.ResponseTopic) + len(p.CorrelationData)
 		for _, u := range p.User {
@@ -96,6 +98,8 @@ const (
 	// flagRetainedLonger announces a field behind the payload. Older versions ignore both.
 	flagRetainedLonger = 0x20
 	flagImmediate      = 0x40 // older versions ignore it
+	// flagOrigin announces a field behind that of flagRetainedLonger. Older versions ignore both.
+	flagOrigin = 0x80
 )
 
 // Bits of the flags byte of encoded Properties.
@@ -124,6 +128,9 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	if m.IsImmediate {
 		flags |= flagImmediate
 	}
+	if m.Origin != nil {
+		flags |= flagOrigin
+	}
 	b = append(b, formatMessage, flags)
 	b = m.ID.AppendBinary(b)
 	if m.Expires != 0 {
@@ -138,6 +145,9 @@ func (m *Message) AppendBinary(b []byte) []byte {
 	b = appendBytes(b, m.Payload)
 	if m.RetainedLonger != 0 {
 		b = binary.AppendUvarint(b, uint64(m.RetainedLonger))
+	}
+	if m.Origin != nil {
+		b = m.Origin.appendBinary(b)
 	}
 	return b
 }
@@ -224,6 +234,9 @@ func (d *Decoder) decode(b []byte) (*Message, error) {
 	m.Payload = d.memory.Copy(r.raw())
 	if flags&flagRetainedLonger != 0 {
 		m.RetainedLonger = uint32(r.uvarint())
+	}
+	if flags&flagOrigin != 0 {
+		m.Origin = r.readOrigin()
 	}
 	if m.QoS > 2 && r.err == nil {
 		r.err = fmt.Errorf("QoS %d", m.QoS)

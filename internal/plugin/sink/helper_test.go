@@ -17,7 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
-// fakeGroup is a group without retries: a job that fails ends, so that a test can count it.
+// fakeGroup is a group in which, by default, a job that fails ends, so that a test can count it.
 type fakeGroup struct {
 	mu          sync.Mutex // guards the fields below, and those of the members
 	changed     latch.Broadcast
@@ -28,6 +28,8 @@ type fakeGroup struct {
 	ended       map[string]string // by ID
 	added       int
 	mostHeld    int
+	// retries makes a failed job return after a pause, until its 20th attempt.
+	retries bool
 }
 
 func newGroup(batch, parallel int) *fakeGroup {
@@ -49,6 +51,14 @@ func (g *fakeGroup) addJobs(count int, payload []byte) {
 			g.waiting = append(g.waiting, &Job{ID: fmt.Sprint(g.added), Payload: payload})
 			g.added++
 		}
+	})
+}
+
+// publish adds one job.
+func (g *fakeGroup) publish(topic, payload string) {
+	g.change(func() {
+		g.waiting = append(g.waiting, &Job{ID: fmt.Sprint(g.added), Topic: topic, Payload: []byte(payload), ReceivedAt: time.Now(), Attempt: 1})
+		g.added++
 	})
 }
 
@@ -114,8 +124,33 @@ func (m *fakeMember) endJobs(end string, jobs ...*Job) {
 }
 
 func (m *fakeMember) Complete(jobs ...*Job)          { m.endJobs("completed", jobs...) }
-func (m *fakeMember) Retry(job *Job, reason string)  { m.endJobs("failed: "+reason, job) }
 func (m *fakeMember) Reject(job *Job, reason string) { m.endJobs("rejected: "+reason, job) }
+
+func (m *fakeMember) Retry(job *Job, reason string, d worker.Deferral) {
+	if !m.g.retries || job.Attempt == groupinfo.DefaultDeliveryLimit {
+		m.endJobs("failed: "+reason, job)
+		return
+	}
+	d.Pause = max(d.Pause, m.g.declaration.PauseAfter(job.Attempt))
+	job.Attempt++
+	m.Return(job, d)
+}
+
+func (m *fakeMember) Return(job *Job, d worker.Deferral) {
+	g := m.g
+	addFirst := func() { g.waiting = slices.Insert(g.waiting, 0, job) }
+	g.change(func() {
+		m.held = slices.DeleteFunc(m.held, func(held *Job) bool { return held == job })
+		switch {
+		case d.Pause > 0:
+			time.AfterFunc(d.Pause, func() { g.change(addFirst) })
+		case d.GoesLast:
+			g.waiting = append(g.waiting, job)
+		default:
+			addFirst()
+		}
+	})
+}
 
 func (m *fakeMember) Leave() {
 	m.g.change(func() { m.g.waiting, m.held, m.hasLeft = slices.Concat(m.held, m.g.waiting), nil, true })

@@ -12,12 +12,8 @@ import (
 )
 
 const (
-	// firstPause and longestPause limit the time between two tries during an outage.
-	firstPause   = 100 * time.Millisecond
-	longestPause = 15 * time.Second
-	// longestWait limits the pause that a target can ask for.
-	longestWait = time.Hour
-	// longestJoinPause limits the time between two tries to join the group.
+	// firstPause and longestJoinPause limit the time between two tries to join the group.
+	firstPause       = 100 * time.Millisecond
 	longestJoinPause = 2 * time.Second
 	// holdLimit is the length of an outage from which the runner returns its jobs between two tries, so that other nodes can take them.
 	holdLimit = 3 * time.Second
@@ -35,22 +31,14 @@ type runner struct {
 	done          chan struct{}
 
 	target Target
-	// outage is nil while the target is available.
-	outage   *outage
-	suspects suspects
+	pacer  *worker.Pacer
+	// outage is the one that the status shows, or nil. logged is the last one that the log has reported.
+	outage, logged *worker.Outage
 }
-
-// outage is a time in which the target takes no jobs.
-type outage struct {
-	began, nextTry time.Time
-	// failures counts the tries that have failed, including the first one.
-	failures int
-}
-
-func (o *outage) isLong() bool { return o != nil && o.nextTry.Sub(o.began) > holdLimit }
 
 func startRunner(set *Set, d *groupinfo.Declaration, st *status) *runner {
 	r := &runner{set: set, key: d.Key, definition: d.Sink, status: st, log: set.cfg.Log.With("sink", d.Name), done: make(chan struct{})}
+	r.pacer = worker.NewPacer(d.Sink.Parallel)
 	writes, abort := context.WithCancel(context.Background())
 	ctx, cancel := context.WithCancel(writes)
 	r.cancel, r.abort = cancel, abort
@@ -116,7 +104,7 @@ func (r *runner) testTarget(ctx context.Context) error {
 // awaitNextTry returns false if ctx has ended.
 func (r *runner) awaitNextTry(ctx context.Context) bool {
 	if r.outage != nil {
-		cadence.Pause(ctx, time.Until(r.outage.nextTry))
+		cadence.Pause(ctx, time.Until(r.outage.NextTry))
 	}
 	return ctx.Err() == nil
 }
@@ -153,47 +141,34 @@ func (r *runner) setStateUnlessDown(state groupinfo.SinkState) {
 
 // noteTry records the result of a try without a job.
 func (r *runner) noteTry(err error) {
-	if err != nil {
-		r.extendOutage(Outcome{Err: err})
-	} else {
-		r.endOutage()
-	}
+	r.pacer.RecordTest(err)
+	r.reportOutage()
 }
 
-// extendOutage begins an outage, or lengthens the pause before the next try.
-func (r *runner) extendOutage(cause Outcome) {
-	if r.outage == nil {
-		r.outage = &outage{began: time.Now()}
-		r.status.outages.Inc()
-	}
-	r.outage.failures++
-	r.postponeTry(backoff.Jitter(backoff.After(r.outage.failures, firstPause, longestPause)))
-	r.postponeTry(cause.Wait)
-	text := describeError(cause.Err)
-	r.status.setError(text)
-	r.status.exportError(text)
-	r.status.setState(groupinfo.SinkUnavailable)
-	if r.outage.failures == loggedFailures {
-		r.log.Warn("the target of a sink is unavailable; its jobs wait, and the sink keeps trying", "error", text)
-	}
-}
+// loggedPauses keeps a target with many short outages from filling the log.
+const loggedPauses = 2
 
-// loggedFailures keeps a target that often refuses a single request from filling the log.
-const loggedFailures = 2
-
-func (r *runner) postponeTry(wait time.Duration) {
-	if at := time.Now().Add(min(wait, longestWait)); at.After(r.outage.nextTry) {
-		r.outage.nextTry = at
+// reportOutage brings the status and the log up to date with the pacer.
+func (r *runner) reportOutage() {
+	former := r.outage
+	r.outage = r.pacer.Outage()
+	switch {
+	case r.outage != nil:
+		if former == nil {
+			r.status.outages.Inc()
+		}
+		text := describeError(r.outage.Cause)
+		r.status.setError(text)
+		r.status.exportError(text)
+		r.status.setState(groupinfo.SinkUnavailable)
+		if r.outage.Pauses >= loggedPauses && r.logged != r.outage {
+			r.logged = r.outage
+			r.log.Warn("the target of a sink is unavailable; its jobs wait, and the sink keeps trying", "error", text)
+		}
+	case former != nil:
+		r.status.setState(groupinfo.SinkRunning)
+		if r.logged == former {
+			r.log.Info("the target of a sink is available again", "outage", time.Since(former.Began).Round(time.Millisecond))
+		}
 	}
-}
-
-func (r *runner) endOutage() {
-	if r.outage == nil {
-		return
-	}
-	if r.outage.failures >= loggedFailures {
-		r.log.Info("the target of a sink is available again", "outage", time.Since(r.outage.began).Round(time.Millisecond))
-	}
-	r.outage = nil
-	r.status.setState(groupinfo.SinkRunning)
 }

@@ -19,9 +19,7 @@ import (
 // Member is a membership in a group. *worker.Member implements it.
 type Member interface {
 	Receive(ctx context.Context, limit int) ([]*Job, error)
-	Complete(jobs ...*Job)
-	Retry(job *Job, reason string)
-	Reject(job *Job, reason string)
+	worker.Holder
 	Leave()
 }
 
@@ -171,19 +169,35 @@ func (s *Set) Check(d *groupinfo.Declaration) error {
 	return err
 }
 
-// Test tries a sink on new connections, without storing anything. The text says what it has verified, or why it has failed.
-func (s *Set) Test(ctx context.Context, d *groupinfo.Declaration) (text string, hasPassed bool) {
+// TestResult is the result of Set.Test.
+type TestResult struct {
+	HasPassed bool
+	// Text says what the test has verified, or why it has failed.
+	Text   string
+	Values []Value
+}
+
+// Test tries a sink on new connections, without storing anything. sample may be nil, and is ignored unless the target is a Sampler.
+func (s *Set) Test(ctx context.Context, d *groupinfo.Declaration, sample *Job) (r TestResult) {
 	target, err := s.openTarget(d.Name, d.Sink)
 	if err != nil {
-		return describeError(err), false
+		return TestResult{Text: describeError(err)}
 	}
 	defer target.Close()
 	ctx, cancel := context.WithTimeout(ctx, d.Sink.Timeout)
 	defer cancel()
-	if text, err = target.Test(ctx); err != nil {
-		return describeError(err), false
+	if sampler, ok := target.(Sampler); ok && sample != nil {
+		r.Text, r.Values, err = sampler.TestSample(ctx, sample)
+	} else {
+		r.Text, err = target.Test(ctx)
 	}
-	return text, true
+	r.HasPassed = err == nil
+	if err != nil {
+		r.Text = describeError(err)
+	} else if report := s.Report(d.Key); report.State == groupinfo.SinkUnavailable {
+		r.Text += " However, the sink's last try has failed: " + report.Error
+	}
+	return r
 }
 
 func (s *Set) openTarget(name string, definition groupinfo.Sink) (Target, error) {

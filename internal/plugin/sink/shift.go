@@ -1,43 +1,45 @@
 package sink
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
-// maxBatchBytes limits the payloads of one write, unless it has a single job.
-const maxBatchBytes = 8 << 20
+const (
+	// idleTime is the time without jobs after which a test takes the place of a try.
+	idleTime = time.Second
+	// idleTests is the number of passed tests that end an outage which only messages have shown. The jobs have then been completed
+	// on another node, or deleted. A single test is not enough, because another node may be holding them for a moment.
+	idleTests = 5
+)
 
 // shift is the work of a runner during one membership in the group. The runner's goroutine decides everything, and other
 // goroutines only wait for the group or the target.
 type shift struct {
 	*runner
 	member Member
-	// waiting has the jobs that the member holds and that are in no write.
-	waiting []*Job
 	// calls counts the writes and tests in progress.
-	calls int
-	// isTrying is true while a call is in progress that decides whether the outage has ended.
-	isTrying bool
-	results  chan result
+	calls   int
+	results chan result
+	// idleSince is the time of the last arrival or result, and passedTests the number of tests since the last arrival.
+	idleSince   time.Time
+	passedTests int
 }
 
-// result is the end of a write, or of a test if it has no jobs.
+// result is the end of a write, or of a test if it has no attempt.
 type result struct {
-	jobs     []*Job
+	attempt  *worker.Attempt
 	outcomes []Outcome
 	testErr  error
-	isTry    bool
 }
 
 func newShift(r *runner, member Member) *shift {
-	if r.outage != nil {
-		r.postponeTry(firstPause) // the try should have a choice of jobs
-	}
-	return &shift{runner: r, member: member, results: make(chan result)}
+	return &shift{runner: r, member: member, results: make(chan result), idleSince: time.Now()}
 }
 
 // work delivers jobs until ctx or the membership ends, or an outage lasts so long that other nodes should get the jobs. It then
@@ -45,6 +47,8 @@ func newShift(r *runner, member Member) *shift {
 func (s *shift) work(ctx, writes context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	writes, abort := context.WithCancel(writes)
+	s.pacer.Attach(s.member)
+	defer s.pacer.Attach(nil)
 	arrivals := make(chan []*Job)
 	var receiver sync.WaitGroup
 	receiver.Go(func() {
@@ -56,7 +60,7 @@ func (s *shift) work(ctx, writes context.Context) {
 	s.deliverJobs(ctx, writes, arrivals)
 	cancel()
 	for s.calls > 0 {
-		s.applyResult(writes, <-s.results)
+		s.applyResult(ctx, writes, <-s.results)
 	}
 	receiver.Wait()
 	abort()
@@ -79,20 +83,19 @@ func (s *shift) receiveJobs(ctx context.Context, arrivals chan<- []*Job) {
 
 func (s *shift) deliverJobs(ctx, writes context.Context, arrivals <-chan []*Job) {
 	for ctx.Err() == nil {
-		var nextTry <-chan time.Time
-		if s.outage == nil {
-			s.startWrites(writes)
-		} else if !s.isTrying && s.calls < s.definition.Parallel {
-			nextTry = time.After(time.Until(s.outage.nextTry))
-		}
+		nextTry := s.startWrites(writes)
 		select {
 		case jobs := <-arrivals:
-			s.waiting = append(s.waiting, jobs...)
+			s.pacer.Add(jobs)
+			s.idleSince, s.passedTests = time.Now(), 0
 		case <-nextTry:
-			s.startTry(ctx, writes)
+		case <-s.awaitTest():
+			s.calls++
+			go func() { s.results <- result{testErr: s.testTarget(ctx)} }()
 		case r := <-s.results:
-			s.applyResult(writes, r)
-			if s.outage.isLong() && s.calls == 0 && len(s.waiting) > 0 {
+			s.applyResult(ctx, writes, r)
+			isLong := s.outage != nil && s.outage.NextTry.Sub(s.outage.Began) > holdLimit && time.Now().Before(s.outage.NextTry)
+			if isLong && s.calls == 0 && s.pacer.HasJobs() {
 				return
 			}
 		case <-ctx.Done():
@@ -100,133 +103,74 @@ func (s *shift) deliverJobs(ctx, writes context.Context, arrivals <-chan []*Job)
 	}
 }
 
-func (s *shift) startWrites(writes context.Context) {
-	for len(s.waiting) > 0 && s.calls < s.definition.Parallel {
-		n := s.measureBatch()
-		s.startWrite(writes, slices.Clone(s.waiting[:n]), false)
-		clear(s.waiting[:n]) // the payloads can be large
-		s.waiting = s.waiting[n:]
+// awaitTest returns nil unless the sink has an outage, and no job with which to try the target.
+func (s *shift) awaitTest() <-chan time.Time {
+	if s.outage == nil || s.calls > 0 || s.pacer.HasJobs() {
+		return nil
 	}
+	return time.After(max(time.Until(s.outage.NextTry), time.Until(s.outage.BusyUntil), idleTime-time.Since(s.idleSince)))
 }
 
-// measureBatch returns the number of waiting jobs that go into the next write. A job with a strike goes alone, so that it
-// does not incriminate others.
-func (s *shift) measureBatch() int {
-	size := 0
-	for i, job := range s.waiting {
-		size += len(job.Payload)
-		if i == s.definition.Batch || size > maxBatchBytes || s.suspects.byID[job.ID].strikes > 0 {
-			return max(i, 1)
+// startWrites returns the channel of Pacer.AwaitTry, or nil if there is no room for another write.
+func (s *shift) startWrites(writes context.Context) <-chan time.Time {
+	for s.calls < s.definition.Parallel {
+		a := s.pacer.Begin(s.definition.Batch)
+		if a == nil {
+			return s.pacer.AwaitTry()
 		}
-	}
-	return len(s.waiting)
-}
-
-// startTry finds out whether the outage has ended. It writes the job that has failed least often, or without jobs makes a test.
-func (s *shift) startTry(ctx, writes context.Context) {
-	s.isTrying = true
-	if len(s.waiting) == 0 {
 		s.calls++
-		go func() {
-			err := s.testTarget(ctx)
-			s.results <- result{testErr: err, isTry: ctx.Err() == nil}
-		}()
-		return
+		s.status.writes.Inc()
+		s.pacer.Watch(a)
+		go func() { s.results <- result{attempt: a, outcomes: s.writeJobs(writes, a.Jobs)} }()
 	}
-	job := slices.MinFunc(s.waiting, func(a, b *Job) int {
-		return cmp.Compare(s.suspects.byID[a.ID].failures, s.suspects.byID[b.ID].failures)
-	})
-	s.waiting = slices.DeleteFunc(s.waiting, func(j *Job) bool { return j == job })
-	s.startWrite(writes, []*Job{job}, true)
+	return nil
 }
 
-func (s *shift) startWrite(writes context.Context, jobs []*Job, isTry bool) {
-	s.calls++
-	s.status.writes.Inc()
-	go func() {
-		ctx, cancel := context.WithTimeout(writes, s.definition.Timeout)
-		defer cancel()
-		batch := make([]Job, len(jobs))
-		for i, job := range jobs {
-			batch[i] = *job
+// writeJobs returns an outcome for each job, with an error that operators may see.
+func (s *shift) writeJobs(ctx context.Context, jobs []*Job) []Outcome {
+	ctx, cancel := context.WithTimeout(ctx, s.definition.Timeout)
+	defer cancel()
+	batch := make([]Job, len(jobs))
+	for i, job := range jobs {
+		batch[i] = *job
+	}
+	outcomes := make([]Outcome, len(jobs))
+	copy(outcomes, s.target.Write(ctx, batch))
+	for i, o := range outcomes {
+		if o.Verdict != Stored {
+			outcomes[i].Err = errors.New(describeError(o.Err))
 		}
-		outcomes := make([]Outcome, len(jobs))
-		copy(outcomes, s.target.Write(ctx, batch))
-		s.results <- result{jobs: jobs, outcomes: outcomes, isTry: isTry}
-	}()
+	}
+	return outcomes
 }
 
-func (s *shift) applyResult(writes context.Context, r result) {
+// applyResult ignores the failure of a call that the runner has interrupted, because neither the jobs nor the target have caused it.
+func (s *shift) applyResult(ctx, writes context.Context, r result) {
 	s.calls--
-	if r.isTry {
-		s.isTrying = false
-	}
-	if r.jobs == nil {
-		if r.isTry {
-			s.noteTry(r.testErr)
+	s.idleSince = time.Now()
+	switch {
+	case r.attempt == nil:
+		if ctx.Err() == nil && s.outage != nil {
+			s.applyTest(r.testErr)
 		}
-		return
-	}
-	s.completeStored(r)
-	if writes.Err() != nil { // the runner has interrupted the write, so neither the jobs nor the target have failed
-		return
-	}
-	switch cause := s.settleOthers(r); {
-	case cause == nil && r.isTry:
-		s.endOutage()
-	case cause == nil:
-	case r.isTry || s.outage == nil:
-		s.extendOutage(*cause)
-	default: // the write began before the outage was known
-		s.postponeTry(cause.Wait)
-	}
-}
-
-func (s *shift) completeStored(r result) {
-	stored := make([]*Job, 0, len(r.jobs))
-	for i, job := range r.jobs {
-		if r.outcomes[i].Verdict == Stored {
-			stored = append(stored, job)
-			s.suspects.addAnswer(job.ID)
-		}
-	}
-	s.member.Complete(stored...)
-}
-
-// settleOthers handles the jobs that were not stored. It returns the outcome of one for which the target was unavailable, or nil.
-func (s *shift) settleOthers(r result) (cause *Outcome) {
-	s.suspects.trim(2 * s.window())
-	for i, job := range r.jobs {
-		switch o := &r.outcomes[i]; o.Verdict {
-		case Stored:
-		case Rejected:
-			s.suspects.addAnswer(job.ID)
-			s.member.Reject(job, s.noteJobError(o.Err))
-		case Failed:
-			s.suspects.addAnswer(job.ID)
-			s.chargeJob(job, o.Err)
-		case Unavailable:
-			cause = o
-			if o.Wait == 0 && s.suspects.addFailure(job.ID) { // a target that names a time is busy, whatever the job
-				s.chargeJob(job, o.Err)
-			} else {
-				s.waiting = append(s.waiting, job)
+	case writes.Err() != nil:
+		for i, job := range r.attempt.Jobs {
+			if r.outcomes[i].Verdict == Stored {
+				s.member.Complete(job)
 			}
 		}
+	default:
+		s.status.failures.Add(s.pacer.Finish(r.attempt, r.outcomes))
+		s.reportOutage()
+		if i := slices.IndexFunc(r.outcomes, func(o Outcome) bool { return o.Verdict != Stored }); i >= 0 && s.outage == nil {
+			s.status.setError(r.outcomes[i].Err.Error())
+		}
 	}
-	return cause
 }
 
-func (s *shift) chargeJob(job *Job, err error) {
-	s.status.failures.Inc()
-	s.member.Retry(job, s.noteJobError(err))
-}
-
-// noteJobError returns the text of an error, and shows it unless that would hide the cause of an outage.
-func (s *shift) noteJobError(err error) string {
-	text := describeError(err)
-	if s.outage == nil {
-		s.status.setError(text)
+func (s *shift) applyTest(err error) {
+	s.passedTests++
+	if err != nil || s.pacer.IsUnreachable() || s.passedTests >= idleTests {
+		s.noteTry(err)
 	}
-	return text
 }

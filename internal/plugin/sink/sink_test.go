@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker"
 )
 
 type ends = map[string]int
@@ -46,7 +47,7 @@ func failUntil(d time.Duration) func() error {
 func storeUnless(check func() error) func(context.Context, []Job) Outcome {
 	return func(context.Context, []Job) Outcome {
 		if err := check(); err != nil {
-			return Outcome{Err: err}
+			return Outcome{Err: err, IsUnsent: true}
 		}
 		return Outcome{Verdict: Stored}
 	}
@@ -106,7 +107,7 @@ func TestOutageChargesNoAttempts(t *testing.T) {
 		if n := writes.Load(); n < 180 || n > 330 {
 			t.Errorf("%d writes in an hour, want one about every 15 seconds", n)
 		}
-		time.Sleep(longestPause * 3 / 2)
+		time.Sleep(worker.LongestPause * 3 / 2)
 		expectEnds(t, g, ends{"completed": 1000})
 		expectState(t, s, groupinfo.SinkRunning, "down")
 	})
@@ -136,7 +137,9 @@ func TestTargetCanAskForAPause(t *testing.T) {
 			return Outcome{Verdict: Stored}
 		}})
 		time.Sleep(40 * time.Second)
-		expectEnds(t, g, ends{"completed": 3, "waiting": 97})
+		if n := g.countEnds()["completed"]; n != 3 {
+			t.Errorf("%d jobs were completed during the pause, want 3", n)
+		}
 		time.Sleep(time.Second)
 		expectEnds(t, g, ends{"completed": 100})
 	})
@@ -155,8 +158,11 @@ func TestJobThatLooksLikeAnOutageDoesNotBlockTheOthers(t *testing.T) {
 					}
 					return Outcome{Verdict: Stored}
 				}})
-				time.Sleep(5 * time.Minute)
-				expectEnds(t, g, ends{"completed": 199, "failed: timeout": 1})
+				for range 10 {
+					g.addJobs(1, nil)
+					time.Sleep(time.Minute)
+				}
+				expectEnds(t, g, ends{"completed": 209, "failed: timeout": 1})
 			})
 		})
 	}
@@ -173,7 +179,7 @@ func TestIdleSinkShowsAnOutageAndItsEnd(t *testing.T) {
 				s := startNode(t, newGroup(1, 1), target)
 				time.Sleep(time.Minute - time.Second)
 				expectState(t, s, groupinfo.SinkUnavailable, "down")
-				time.Sleep(longestPause * 3 / 2)
+				time.Sleep(worker.LongestPause * 3 / 2)
 				expectState(t, s, groupinfo.SinkRunning, "down")
 			})
 		})

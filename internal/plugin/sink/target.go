@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
 )
 
 // Target is a database or a web service. Its methods must be safe for concurrent use, and return soon after ctx ends.
@@ -37,27 +37,29 @@ func ExplainCAFile(err error) *groupinfo.FieldError {
 // Job is a message for a target, which must not change it.
 type Job = worker.Job
 
-// Verdict says what became of a job.
-type Verdict uint8
+// Outcome is the result of writing one job. Package blame decides what follows from it.
+type Outcome = blame.Outcome
+
+// Verdict is the main part of an Outcome.
+type Verdict = blame.Verdict
 
 // The values of Verdict.
 const (
-	// Unavailable means that the target cannot take any job at present, for example because it is down or refuses the password.
-	// The job uses up no attempt. It is the zero value, so that a forgotten outcome loses nothing.
-	Unavailable Verdict = iota
-	// Stored means that the target has committed the job.
-	Stored
-	// Failed means that this attempt failed and a later one may succeed. It counts against the group's delivery limit.
-	Failed
-	// Rejected means that the target will never accept the job, which becomes a dead letter.
-	Rejected
+	Unavailable = blame.Unavailable
+	Stored      = blame.Stored
+	Failed      = blame.Failed
+	Rejected    = blame.Rejected
 )
 
-// Outcome is the result of writing one job.
-type Outcome struct {
-	Verdict Verdict
-	// Err is the cause, unless the job is stored. Operators see it, so it must contain no secret.
-	Err error
-	// Wait is the pause that an unavailable target has asked for, or 0.
-	Wait time.Duration
+// Sampler is a Target that can try a message without storing it.
+type Sampler interface {
+	// TestSample is Test with a message. It returns the values after an error too, as far as it knows them.
+	TestSample(ctx context.Context, job *Job) (string, []Value, error)
+}
+
+// Value is the value that a placeholder has for a sample.
+type Value struct {
+	Placeholder, Type string
+	// Text is nil for NULL.
+	Text *string
 }

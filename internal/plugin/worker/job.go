@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
 )
 
 // Job is one attempt at a message of a group. It shares memory with the broker, so it must not be changed.
@@ -15,14 +16,18 @@ type Job struct {
 	// ID identifies the message for ever, in 32 hexadecimal digits. Like ReceivedAt, it is the same in every attempt, and after a
 	// failover, a move to another group, the replay of a dead letter, or the restore of a backup.
 	ID string
-	// ReceivedAt is the time at which a group first accepted the message, in whole microseconds.
+	// ReceivedAt is the time at which a group first accepted the message, or at which a delayed one was due, in whole microseconds.
 	ReceivedAt time.Time
 	Topic      string
 	// QoS is that of the PUBLISH.
 	QoS byte
 	// ClientID is that of the publisher.
 	ClientID string
-	Payload  []byte
+	// Sender is known only for the messages of a sink with a statement.
+	Sender message.Sender
+	// Retain is the flag of the PUBLISH.
+	Retain  bool
+	Payload []byte
 	// Attempt begins with 1.
 	Attempt    int
 	Properties message.Properties
@@ -33,18 +38,26 @@ func newJob(o *queue.Out) *Job {
 	if !o.IsJob { // a group that is no longer declared passes QoS 0 on at once
 		receivedAt = time.Now().Truncate(time.Microsecond)
 	}
-	return &Job{
-		ID: formatID(m.ID, receivedAt), ReceivedAt: receivedAt, Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
-		Attempt: max(int(o.Attempt), 1), Properties: *cmp.Or(m.Properties, &message.Properties{}),
+	digest, origin := m.ID.Digest(), cmp.Or(m.Origin, &message.Origin{})
+	if origin.Due != 0 {
+		digest, receivedAt = origin.Digest, time.UnixMicro(origin.Due)
 	}
+	return &Job{
+		ID: formatID(digest, receivedAt), ReceivedAt: receivedAt, Topic: m.Topic, QoS: m.QoS, ClientID: m.Publisher, Payload: m.Payload,
+		Attempt: max(int(o.Attempt), 1), Properties: *cmp.Or(m.Properties, &message.Properties{}), Sender: origin.Sender, Retain: m.Retain,
+	}
+}
+
+func (j *Job) describe() blame.Message {
+	return blame.Message{ID: j.ID, Topic: j.Topic, ReceivedAt: j.ReceivedAt, IsRetry: j.Attempt > 1}
 }
 
 // formatID needs the time, because a node that starts from an old copy of its disk can use the id of a message again. The clock can
 // repeat too, but both would have to do so in the same microsecond.
 // The time comes first, so that an index grows at its end.
-func formatID(id message.ID, receivedAt time.Time) string {
+func formatID(digest uint64, receivedAt time.Time) string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:], uint64(receivedAt.UnixMicro()))
-	binary.BigEndian.PutUint64(b[8:], id.Digest())
+	binary.BigEndian.PutUint64(b[8:], digest)
 	return hex.EncodeToString(b[:])
 }

@@ -21,6 +21,9 @@ var (
 // maxReason limits the bytes of an error text in a dead letter.
 const maxReason = 1024
 
+// Deferral lets other jobs pass one that returns to its group.
+type Deferral = queue.Deferral
+
 // Member holds jobs of one group. Its methods may be called from any goroutine, and its jobs may end in any order. A second result
 // for a job is ignored, and so is any result after the end of the membership, because the job has then returned to the group.
 type Member struct {
@@ -84,19 +87,37 @@ func (m *Member) wakeReceivers() {
 }
 
 // Complete reports that jobs are done.
-func (m *Member) Complete(jobs ...*Job) { m.endJobs(jobs, fate.Acknowledged, fate.NoRequest, "") }
+func (m *Member) Complete(jobs ...*Job) {
+	m.endJobs(jobs, fate.Acknowledged, fate.NoRequest, "", Deferral{})
+}
 
 // Retry reports a failed attempt. If it was the last one that the group allows, the dead letter shows the reason.
-func (m *Member) Retry(job *Job, reason string) {
-	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsRetry, reason)
+func (m *Member) Retry(job *Job, reason string, d Deferral) {
+	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsRetry, reason, d)
 }
 
 // Reject makes a dead letter that shows the reason.
 func (m *Member) Reject(job *Job, reason string) {
-	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsDeadLetter, reason)
+	m.endJobs([]*Job{job}, fate.Acknowledged, fate.WantsDeadLetter, reason, Deferral{})
 }
 
-func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason string) {
+// Return gives a job back without a failed attempt.
+func (m *Member) Return(job *Job, d Deferral) {
+	m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "", d)
+}
+
+// DisableAckTimeout is for a caller that applies the group's ack timeout itself.
+func (m *Member) DisableAckTimeout() {
+	m.mu.Lock()
+	attachment := m.attachment
+	m.mu.Unlock()
+	attachment.DisableAckTimeout()
+}
+
+func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason string, d Deferral) {
+	if len(jobs) == 0 {
+		return
+	}
 	pids := make([]uint16, 0, len(jobs))
 	m.mu.Lock()
 	for _, job := range jobs {
@@ -110,7 +131,7 @@ func (m *Member) endJobs(jobs []*Job, event fate.Event, r fate.Request, reason s
 	if len(reason) > maxReason {
 		reason = reason[:maxReason] + "…"
 	}
-	attachment.EndJobs(pids, event, r, strings.ToValidUTF8(reason, "\uFFFD"))
+	attachment.EndJobs(pids, event, r, strings.ToValidUTF8(reason, "\uFFFD"), d)
 }
 
 // Drain stops the arrival of jobs. Those that Receive has returned stay with the member, and all others return to the group.
@@ -123,7 +144,7 @@ func (m *Member) Drain() {
 	m.mu.Unlock()
 	if !wasDrained {
 		attachment.Drain() // first, so that the jobs do not come back
-		m.endJobs(unwanted, fate.Unavailable, fate.NoRequest, "")
+		m.endJobs(unwanted, fate.Unavailable, fate.NoRequest, "", Deferral{})
 		m.conn.unsubscribe(m.filter) // the policy by_topic would otherwise keep topics for this member
 	}
 }
@@ -201,6 +222,6 @@ func (r receiver) OnJob(o *queue.Out) {
 	}
 	m.mu.Unlock()
 	if isDrained {
-		m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "")
+		m.endJobs([]*Job{job}, fate.Unavailable, fate.NoRequest, "", Deferral{})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -29,6 +30,29 @@ type Host struct {
 	Dial func(l *session.Listener, onClosed func()) net.Conn
 	// CheckReady returns the reason why the node cannot take a member yet, or nil.
 	CheckReady func() error
+	// OnTimeout is called for each job that has exceeded an ack timeout which its member applies itself.
+	OnTimeout func()
+
+	failures sync.Map // the last error, by client id
+}
+
+// CountTimeout reports a job that is overdue.
+func (h *Host) CountTimeout() { h.OnTimeout() }
+
+// SetFailure shows operators the error with which all jobs of a member fail. nil removes it, and must follow when the member ends.
+func (h *Host) SetFailure(clientID string, err error) {
+	if err == nil {
+		h.failures.Delete(clientID)
+	} else {
+		h.failures.Store(clientID, fmt.Sprintf("%.*s", maxReason, err.Error()))
+	}
+}
+
+// FindFailure returns the error from SetFailure, or "".
+func (h *Host) FindFailure(clientID string) string {
+	value, _ := h.failures.Load(clientID)
+	text, _ := value.(string)
+	return text
 }
 
 // Options describe a member.

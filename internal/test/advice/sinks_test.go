@@ -1,15 +1,27 @@
 package advice
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/cli"
 )
 
 func listSinkRows() []row {
 	return []row{
+		{kind: finding.GroupFailing, runReal: func(h *host) {
+			h.startBrokenWorker()
+			a := h.find()
+			a.expectWords("exit status 3")
+			a.do("Repair the worker's program", func() { h.writeFile("job.sh", "exit 0") })
+			h.run("mqadmin group wait name=orders --empty")
+		}},
 		{kind: finding.GroupSinkUnavailable, way: "repair", runReal: func(h *host) {
 			_, repair := h.addBrokenSink()
 			a := h.find()
@@ -38,4 +50,22 @@ func (h *host) addBrokenSink() (address string, repair func()) {
 	h.run("mqadmin sink add name=orders topic=orders type=http url=" + service.URL)
 	h.run("mqadmin pub topic=orders message=job --qos 2")
 	return service.URL, func() { isRepaired.Store(true) }
+}
+
+// startBrokenWorker gives ten jobs to "group work", whose script job.sh fails.
+func (h *host) startBrokenWorker() {
+	if _, err := exec.LookPath("sh"); err != nil {
+		h.t.Skip("the worker needs sh")
+	}
+	h.writeFile("job.sh", "exit 3")
+	h.run("mqadmin group add name=orders topic=orders")
+	for range 10 {
+		h.run("mqadmin pub topic=orders message=job --qos 2")
+	}
+	var working sync.WaitGroup
+	working.Go(func() {
+		words := []string{"mqadmin", "--socket", h.socket, "group", "work", "orders", "--", "sh", filepath.Join(h.dir, "job.sh")}
+		cli.Run(h.t.Context(), words, cli.System{Out: io.Discard, Err: io.Discard, Getenv: func(string) string { return "" }})
+	})
+	h.t.Cleanup(working.Wait)
 }

@@ -79,6 +79,7 @@ func (c *Cluster) Run(ctx context.Context, want func(name string) bool) ([]Clust
 		{"members", c.measureMembers},
 		{"backlog", c.measureBacklog},
 		{"sink", c.measureSink},
+		{"bad-device", c.measureBadDevice},
 		{"subacks", c.subacks},
 		{"subscribes", c.subscribes},
 		{"connects", c.connects},

@@ -94,7 +94,7 @@ func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, rows int) (r sinkRe
 		return r, err
 	}
 	defer stop()
-	if err := fillSink(ctx, nodes, db.Config().ConnString(), rows); err != nil {
+	if err := fillSink(ctx, nodes, rows, 1, "type=postgres", "url="+db.Config().ConnString(), fmt.Sprint("batch=", sinkBatch)); err != nil {
 		return r, err
 	}
 	if r.perSecond, err = measureDelivery(ctx, nodes[0], rows); err != nil {
@@ -125,13 +125,13 @@ func runCommand(ctx context.Context, n *clustertest.Node, args ...string) error 
 	return nil
 }
 
-// fillSink defines a paused sink, and publishes its backlog on the first node.
-func fillSink(ctx context.Context, nodes []*clustertest.Node, url string, rows int) error {
+// fillSink defines a paused sink, and publishes its backlog on the first node. The devices take turns, and are numbered from 1.
+func fillSink(ctx context.Context, nodes []*clustertest.Node, rows, devices int, settings ...string) error {
 	if err := awaitCopies(ctx, nodes, clustertest.CopyCurrent); err != nil {
 		return err
 	}
 	for _, args := range [][]string{
-		{"sink", "add", "name=readings", "topic=plant/#", "type=postgres", "url=" + url, fmt.Sprint("batch=", sinkBatch), fmt.Sprint("max-messages=", rows+1)},
+		append([]string{"sink", "add", "name=readings", "topic=plant/#", fmt.Sprint("max-messages=", rows+1)}, settings...),
 		{"sink", "pause", "name=readings"},
 	} {
 		if err := runCommand(ctx, nodes[0], args...); err != nil {
@@ -148,7 +148,8 @@ func fillSink(ctx context.Context, nodes []*clustertest.Node, url string, rows i
 		count := min(underWay, rows-sent)
 		var packets []byte
 		for i := range count {
-			packets = packet.Append(packets, conn.version, &packet.Publish{Topic: "plant/1", Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i + 1)})
+			topic := fmt.Sprint("plant/", (sent+i)%devices+1)
+			packets = packet.Append(packets, conn.version, &packet.Publish{Topic: topic, Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i + 1)})
 		}
 		if err := conn.publishBatch(packets, count); err != nil {
 			return err

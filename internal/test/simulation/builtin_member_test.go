@@ -77,7 +77,7 @@ func (b *builtInMember) work(ctx context.Context) {
 		r := record.Receipt{Payload: string(simulation.Unpad(jobs[0].Payload)), QoS: 1, At: now(), Completed: now(), Node: c.Node, Connection: number}
 		b.w.c.History.Add(b.history.ID, "got %s on %s", r.Payload, c.Node)
 		if r.HasFailed = b.fails(r.Payload); r.HasFailed {
-			m.Retry(jobs[0], "")
+			m.Retry(jobs[0], "", worker.Deferral{})
 		} else {
 			m.Complete(jobs[0])
 		}

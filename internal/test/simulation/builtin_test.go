@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -51,7 +52,7 @@ func (q *workQueue) expectAgain(m *worker.Member, first *worker.Job, attempt int
 	q.T.Helper()
 	got, want := q.expectJobs(m, 1)[0], *first
 	want.Attempt = attempt
-	if diff := cmp.Diff(&want, got); diff != "" {
+	if diff := cmp.Diff(&want, got, cmpopts.EquateComparable(message.Sender{})); diff != "" {
 		q.T.Errorf("the job has changed (-want +got):\n%s", diff)
 	}
 	return got
@@ -71,8 +72,8 @@ func TestBuiltInMemberFillsItsWindowAndEndsJobsInAnyOrder(t *testing.T) {
 		}
 		m.Complete(jobs[100:]...)
 		m.Reject(jobs[1], "bad \xff row")
-		m.Retry(jobs[0], strings.Repeat("x", 5000))
-		m.Retry(jobs[100], "a second result")
+		m.Retry(jobs[0], strings.Repeat("x", 5000), worker.Deferral{})
+		m.Retry(jobs[100], "a second result", worker.Deferral{})
 		time.Sleep(time.Second)
 
 		m.Drain() // 50 jobs have arrived, but were not received
@@ -105,7 +106,7 @@ func TestBuiltInMemberSeesOneIdentityForEver(t *testing.T) {
 				if ahead := time.Until(first.ReceivedAt).Round(time.Hour); first.Attempt != 1 || first.QoS != qos || (ahead == time.Hour) != (qos == 1) {
 					q.T.Errorf("the job is %+v at %v", first, time.Now())
 				}
-				m.Retry(first, "")
+				m.Retry(first, "", worker.Deferral{})
 				q.expectAgain(m, first, 2)
 				m.Abort()
 				q.expectAgain(q.joinBuiltIn(a, 10), first, 3)
@@ -186,4 +187,50 @@ func TestBuiltInMemberReturnsItsSurplusAtADrain(t *testing.T) {
 		m.Drain()
 		q.expectFigures(groupFigures{waiting: 7, inFlight: 1})
 	})
+}
+
+func TestDelayedJobKeepsItsIdentityAfterARestore(t *testing.T) {
+	runTimetable(t, func(s *timetable) {
+		s.declare(groupRules{})
+		s.delay(s.a, []string{"job"}, 30, 30)
+		file, _ := mustSave(s.Cluster, s.a, false)
+		time.Sleep(time.Minute)
+		first := s.expectJobs(s.joinBuiltIn(s.b, 1), 1)[0]
+		if first.ReceivedAt.Sub(s.due["job"]).Abs() > time.Second {
+			s.T.Errorf("the job has the time %v, but was due at %v", first.ReceivedAt, s.due["job"])
+		}
+		restored := &workQueue{Cluster: restoreIntoNew(s.T, file, pairWith()), key: s.key}
+		restored.expectAgain(restored.joinBuiltIn(restored.Nodes[0], 1), first, 1)
+	})
+}
+
+func TestBuiltInMemberLetsOtherJobsPass(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		policy   string
+		deferral worker.Deferral
+		want     string
+	}{
+		"first":    {"", worker.Deferral{}, "abc"},
+		"last":     {"", worker.Deferral{GoesLast: true}, "bca"},
+		"pause":    {"", worker.Deferral{Pause: 7 * time.Second}, "bca"},
+		"by topic": {"by_topic", worker.Deferral{GoesLast: true}, "abc"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, _ *simulation.Node) {
+				q.declare(groupRules{DeliveryLimit: 1, Policy: c.policy})
+				q.produce(a, 2, "a", "b", "c")
+				m, got := q.joinBuiltIn(a, 1), ""
+				m.Return(q.expectJobs(m, 1)[0], c.deferral)
+				for range 3 {
+					job := q.expectJobs(m, 1)[0]
+					got += string(job.Payload)
+					m.Complete(job)
+				}
+				if got != c.want {
+					q.T.Errorf("the order is %s, want %s", got, c.want)
+				}
+			})
+		})
+	}
 }

@@ -85,7 +85,7 @@ func connectProducer(t *testing.T, n *clustertest.Node) *paho.Client {
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	client := paho.NewClient(paho.ClientConfig{Conn: conn, PacketTimeout: patience})
-	_, err = client.Connect(t.Context(), &paho.Connect{ClientID: "producer-" + n.Name, CleanStart: true})
+	_, err = client.Connect(t.Context(), &paho.Connect{ClientID: "producer-" + n.Name, CleanStart: true, Username: "producer", UsernameFlag: true})
 	must(t, err)
 	return client
 }

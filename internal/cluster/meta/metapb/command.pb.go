@@ -3619,6 +3619,7 @@ type Group struct {
 	// Since level 20.
 	Retired       bool   `protobuf:"varint,30,opt,name=retired,proto3" json:"retired,omitempty"`
 	NewFilter     string `protobuf:"bytes,31,opt,name=new_filter,json=newFilter,proto3" json:"new_filter,omitempty"`
+	DropsOldDead  bool   `protobuf:"varint,32,opt,name=drops_old_dead,json=dropsOldDead,proto3" json:"drops_old_dead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3786,20 +3787,29 @@ func (x *Group) GetNewFilter() string {
 	return ""
 }
 
+func (x *Group) GetDropsOldDead() bool {
+	if x != nil {
+		return x.DropsOldDead
+	}
+	return false
+}
+
 // Sink is the target of a group's jobs. See groupinfo.Sink for the fields. Times are in milliseconds.
 type Sink struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Type          string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
-	CaFile        string                 `protobuf:"bytes,3,opt,name=ca_file,json=caFile,proto3" json:"ca_file,omitempty"`
-	Timeout       int64                  `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Batch         uint32                 `protobuf:"varint,5,opt,name=batch,proto3" json:"batch,omitempty"`
-	Parallel      uint32                 `protobuf:"varint,6,opt,name=parallel,proto3" json:"parallel,omitempty"`
-	Table         string                 `protobuf:"bytes,7,opt,name=table,proto3" json:"table,omitempty"`
-	Sql           string                 `protobuf:"bytes,8,opt,name=sql,proto3" json:"sql,omitempty"`
-	Secret        string                 `protobuf:"bytes,9,opt,name=secret,proto3" json:"secret,omitempty"`
-	Headers       string                 `protobuf:"bytes,10,opt,name=headers,proto3" json:"headers,omitempty"`
-	Body          string                 `protobuf:"bytes,11,opt,name=body,proto3" json:"body,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Type     string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Url      string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	CaFile   string                 `protobuf:"bytes,3,opt,name=ca_file,json=caFile,proto3" json:"ca_file,omitempty"`
+	Timeout  int64                  `protobuf:"varint,4,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Batch    uint32                 `protobuf:"varint,5,opt,name=batch,proto3" json:"batch,omitempty"`
+	Parallel uint32                 `protobuf:"varint,6,opt,name=parallel,proto3" json:"parallel,omitempty"`
+	Table    string                 `protobuf:"bytes,7,opt,name=table,proto3" json:"table,omitempty"`
+	Sql      string                 `protobuf:"bytes,8,opt,name=sql,proto3" json:"sql,omitempty"`
+	Secret   string                 `protobuf:"bytes,9,opt,name=secret,proto3" json:"secret,omitempty"`
+	Headers  string                 `protobuf:"bytes,10,opt,name=headers,proto3" json:"headers,omitempty"`
+	Body     string                 `protobuf:"bytes,11,opt,name=body,proto3" json:"body,omitempty"`
+	// Since level 20.
+	Skip          string `protobuf:"bytes,12,opt,name=skip,proto3" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3907,6 +3917,13 @@ func (x *Sink) GetHeaders() string {
 func (x *Sink) GetBody() string {
 	if x != nil {
 		return x.Body
+	}
+	return ""
+}
+
+func (x *Sink) GetSkip() string {
+	if x != nil {
+		return x.Skip
 	}
 	return ""
 }
@@ -5440,7 +5457,7 @@ const file_command_proto_rawDesc = "" +
 	"dropGroups\x12\"\n" +
 	"\n" +
 	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
-	"\v_if_objects\"\xea\x04\n" +
+	"\v_if_objects\"\x90\x05\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5466,7 +5483,8 @@ const file_command_proto_rawDesc = "" +
 	"\x04sink\x18\x11 \x01(\v2\x12.mqadmin.meta.SinkR\x04sink\x12\x18\n" +
 	"\aretired\x18\x1e \x01(\bR\aretired\x12\x1d\n" +
 	"\n" +
-	"new_filter\x18\x1f \x01(\tR\tnewFilter\"\x8e\x02\n" +
+	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
+	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\"\xa2\x02\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +
@@ -5479,7 +5497,8 @@ const file_command_proto_rawDesc = "" +
 	"\x06secret\x18\t \x01(\tB\x03\x80\x01\x01R\x06secret\x12\x1d\n" +
 	"\aheaders\x18\n" +
 	" \x01(\tB\x03\x80\x01\x01R\aheaders\x12\x12\n" +
-	"\x04body\x18\v \x01(\tR\x04body\"b\n" +
+	"\x04body\x18\v \x01(\tR\x04body\x12\x12\n" +
+	"\x04skip\x18\f \x01(\tR\x04skip\"b\n" +
 	"\bPutGroup\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
 	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"a\n" +

@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"regexp"
 
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
@@ -82,11 +83,20 @@ func (s *State) provisionGroups(c *metapb.Command) {
 
 func hasGroups(p *metapb.Provision) bool { return len(p.GetPutGroups())+len(p.GetDropGroups()) > 0 }
 
+// originPlaceholder matches the placeholders with which release 0.5 refuses the statement of a sink.
+var originPlaceholder = regexp.MustCompile(`\$\{\s*(username|peerhost|flags\.retain)\s*\}`)
+
 // FeatureOfGroup returns the newest feature that a declaration uses. An older node would store it without its sink, or without the
 // settings for retries.
 func FeatureOfGroup(g *metapb.Group) feature.Feature {
 	if g.GetRetired() {
 		return feature.RetiredGroups
+	}
+	if g.GetDropsOldDead() || g.GetSink().GetSkip() != "" {
+		return feature.UnwantedJobs
+	}
+	if originPlaceholder.MatchString(g.GetSink().GetSql()) {
+		return feature.MessageOrigins
 	}
 	if g.GetSink() != nil {
 		return feature.Sinks
@@ -116,7 +126,7 @@ func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
 		MessageExpiry: d.MessageExpiry.Milliseconds(), Window: uint32(d.Window), Policy: d.Policy, Paused: d.Paused,
 		RetryDelay: d.RetryDelay.Milliseconds(), MaxRetryDelay: d.MaxRetryDelay.Milliseconds(),
 		RetriesRejected: d.RetriesRejected, BuriesUnconfirmed: d.BuriesUnconfirmed, Sink: sinkToPB(d.Sink),
-		Retired: d.Retirement.IsRetired, NewFilter: d.Retirement.NewFilter,
+		Retired: d.Retirement.IsRetired, NewFilter: d.Retirement.NewFilter, DropsOldDead: d.DropsOldDead,
 	}
 }
 
@@ -129,7 +139,7 @@ func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
 		MessageExpiry: groupinfo.FromMillis(p.GetMessageExpiry()), Window: int(p.GetWindow()), Policy: p.GetPolicy(), Paused: p.GetPaused(),
 		RetryDelay: groupinfo.FromMillis(p.GetRetryDelay()), MaxRetryDelay: groupinfo.FromMillis(p.GetMaxRetryDelay()),
 		RetriesRejected: p.GetRetriesRejected(), BuriesUnconfirmed: p.GetBuriesUnconfirmed(), Sink: sinkFromPB(p.GetSink()),
-		Retirement: groupinfo.Retirement{IsRetired: p.GetRetired(), NewFilter: p.GetNewFilter()},
+		Retirement: groupinfo.Retirement{IsRetired: p.GetRetired(), NewFilter: p.GetNewFilter()}, DropsOldDead: p.GetDropsOldDead(),
 	}
 }
 
@@ -139,7 +149,7 @@ func sinkToPB(s groupinfo.Sink) *metapb.Sink {
 	}
 	return &metapb.Sink{
 		Type: s.Type, Url: s.URL.Reveal(), CaFile: s.CAFile, Timeout: s.Timeout.Milliseconds(), Batch: uint32(s.Batch), Parallel: uint32(s.Parallel),
-		Table: s.Table, Sql: s.SQL, Secret: s.Secret.Reveal(), Headers: s.Headers.Reveal(), Body: s.Body,
+		Table: s.Table, Sql: s.SQL, Secret: s.Secret.Reveal(), Headers: s.Headers.Reveal(), Body: s.Body, Skip: s.Skip,
 	}
 }
 
@@ -147,6 +157,6 @@ func sinkFromPB(p *metapb.Sink) groupinfo.Sink {
 	return groupinfo.Sink{
 		Type: p.GetType(), URL: redact.Secret(p.GetUrl()), CAFile: p.GetCaFile(), Timeout: groupinfo.FromMillis(p.GetTimeout()),
 		Batch: int(p.GetBatch()), Parallel: int(p.GetParallel()), Table: p.GetTable(), SQL: p.GetSql(),
-		Secret: redact.Secret(p.GetSecret()), Headers: redact.Secret(p.GetHeaders()), Body: p.GetBody(),
+		Secret: redact.Secret(p.GetSecret()), Headers: redact.Secret(p.GetHeaders()), Body: p.GetBody(), Skip: p.GetSkip(),
 	}
 }

@@ -80,6 +80,8 @@ type Declaration struct {
 	RetriesRejected bool
 	// BuriesUnconfirmed (unconfirmed=dead): an unconfirmed job becomes a dead letter. See Counters.Unconfirmed.
 	BuriesUnconfirmed bool
+	// DropsOldDead (dead-overflow=drop_old): the oldest dead letters are deleted at their limit, even if Overflow is Refuse.
+	DropsOldDead bool
 	// Sink is the zero value unless the broker delivers the jobs itself.
 	Sink Sink
 	// Retirement is the zero value unless the group was pruned or has got another topic.

@@ -58,6 +58,8 @@ type Reader interface {
 	Reports() []Report
 	// OldestJobs returns up to limit waiting jobs, the oldest first.
 	OldestJobs(k Key, limit int) ([]Job, error)
+	// NextRetries returns up to limit retrying jobs, in the order of their next attempts.
+	NextRetries(k Key, limit int) ([]Job, error)
 	// EachJob calls visit with the waiting and the retrying jobs, until it returns false. It reads them all from the disk.
 	EachJob(k Key, visit func(Job) bool) error
 	// DeadLetters calls visit with the dead letters whose ID is at least from, in the order of their IDs, until it returns false.
@@ -68,8 +70,8 @@ type Reader interface {
 // error too. An unknown group or ID gives 0 and no error.
 type Engine interface {
 	Reader
-	// Purge drops the jobs that are waiting or retrying now.
-	Purge(ctx context.Context, k Key) (n int, err error)
+	// Purge drops the jobs that are waiting or retrying now, and whose topic matches a filter. An empty filter selects all.
+	Purge(ctx context.Context, k Key, filter string) (n int, err error)
 	// Move moves the jobs that are waiting or retrying now to another group in the same mountpoint. It skips those whose topic does not
 	// match that group's filter. It waits for room while that group has workers, and otherwise stops with ErrFull.
 	Move(ctx context.Context, from, to Key) (Transfer, error)

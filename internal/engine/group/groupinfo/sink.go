@@ -1,9 +1,11 @@
 package groupinfo
 
 import (
+	"strings"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
 
 // Sink says where the broker itself delivers the jobs of a declared group. The core stores it with the declaration, so that
@@ -19,6 +21,8 @@ type Sink struct {
 	Timeout time.Duration
 	// Batch is the largest number of jobs in one write, and Parallel the number of concurrent writes on each node.
 	Batch, Parallel int
+	// Skip has topic filters, separated by commas. The group does not collect the messages that match one of them.
+	Skip string
 
 	// Table is the table that a postgres sink creates and fills, and SQL is a statement that it runs instead.
 	Table, SQL string
@@ -33,6 +37,19 @@ type Sink struct {
 
 // IsSink reports whether the broker delivers the jobs of the group itself. Such a group has no other members.
 func (d *Declaration) IsSink() bool { return d != nil && d.Sink.Type != "" }
+
+// Skips reports whether the group leaves out a topic that matches its filter. d may be nil.
+func (d *Declaration) Skips(name string) bool {
+	if d == nil || d.Sink.Skip == "" {
+		return false
+	}
+	for filter := range strings.SplitSeq(d.Sink.Skip, ",") {
+		if topic.Match(strings.TrimSpace(filter), name) {
+			return true
+		}
+	}
+	return false
+}
 
 // SinkState is the state of a sink on one node, such as running or paused.
 type SinkState string

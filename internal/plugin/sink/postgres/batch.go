@@ -21,11 +21,14 @@ const unknownRow = -1
 // storeRows commits the rows in their order, in one transaction if possible. The server aborts a transaction at its first bad
 // row. The rows before that one are then committed by themselves, so a row is judged only by what is really stored.
 // The error, if any, concerns all rows that have no outcome.
-func (c *connection) storeRows(ctx context.Context, q *query, rows []row) error {
+func (c *connection) storeRows(ctx context.Context, q *query, lock *writeLock, rows []row) error {
 	size := len(rows)
 	for len(rows) > 0 {
 		size = min(size, len(rows))
-		position, err := c.commitRows(ctx, q, rows[:size])
+		position, err := c.commitRows(ctx, q, lock, rows[:size])
+		if hasCode(err, deadlockDetected) {
+			lock.recordDeadlock()
+		}
 		verdict := judgeError(err)
 		switch {
 		case err == nil:
@@ -53,8 +56,8 @@ func (c *connection) storeRows(ctx context.Context, q *query, rows []row) error 
 
 // commitRows runs one transaction. If that fails, it returns the position of the row at which it failed, or unknownRow.
 // COMMIT is sent only after all rows have succeeded, so that a server that was too slow does not commit them later.
-func (c *connection) commitRows(ctx context.Context, q *query, rows []row) (position int, err error) {
-	preamble := []string{"BEGIN", limitIdleTime(ctx)}
+func (c *connection) commitRows(ctx context.Context, q *query, lock *writeLock, rows []row) (position int, err error) {
+	preamble := []string{"BEGIN", limitIdleTime(ctx), requireFlush, lock.buildStatement()}
 	batch := &pgconn.Batch{}
 	for _, sql := range preamble {
 		batch.ExecParams(sql, nil, nil, nil, nil)
@@ -65,19 +68,19 @@ func (c *connection) commitRows(ctx context.Context, q *query, rows []row) (posi
 	} else {
 		q.queueRows(batch, rows)
 	}
-	succeeded, err := countResults(c.conn.ExecBatch(ctx, batch))
+	succeeded, hasStandby, err := readResults(c.conn.ExecBatch(ctx, batch))
 	if err == nil {
-		return unknownRow, c.exec(ctx, "COMMIT") // checks the deferred constraints
+		return unknownRow, c.commit(ctx, hasStandby) // checks the deferred constraints
 	}
 	if !c.conn.IsClosed() {
 		if err := c.exec(ctx, "ROLLBACK"); err != nil {
 			return unknownRow, err
 		}
 	}
-	if succeeded < len(preamble) {
+	if succeeded < len(preamble) && ctx.Err() == nil {
 		return unknownRow, errors.New("beginning a transaction: " + err.Error()) // without its code, which would blame a row
 	}
-	if isBulk {
+	if isBulk || succeeded < len(preamble) {
 		return unknownRow, err
 	}
 	return succeeded - len(preamble), err
@@ -90,13 +93,16 @@ func (q *query) queueRows(batch *pgconn.Batch, rows []row) {
 	}
 }
 
-// countResults returns the number of statements before the first error. It discards the rows that they return.
-func countResults(results *pgconn.MultiResultReader) (int, error) {
-	succeeded := 0
+// readResults returns the number of statements before the first error, and the result of requireFlush. It discards all other rows.
+func readResults(results *pgconn.MultiResultReader) (succeeded int, hasStandby bool, err error) {
 	for results.NextResult() {
-		if _, err := results.ResultReader().Close(); err == nil {
+		r := results.ResultReader()
+		if fields := r.FieldDescriptions(); len(fields) > 0 && fields[0].Name == standbyColumn && r.NextRow() {
+			hasStandby = string(r.Values()[0]) == "t"
+		}
+		if _, err := r.Close(); err == nil {
 			succeeded++
 		}
 	}
-	return succeeded, results.Close()
+	return succeeded, hasStandby, results.Close()
 }

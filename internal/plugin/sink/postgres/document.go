@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
+	"strings"
 	"unicode/utf8"
-
-	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // document is one level of a JSON object or array. Its values stay text, so that numbers keep all their digits.
@@ -19,6 +19,8 @@ type document struct {
 
 var errNoDocument = errors.New("the statement uses fields of the payload, but the payload is not a JSON object or array")
 
+var errPlainPayload = fmt.Errorf("%w; to leave out such topics, set skip", errNoDocument)
+
 func parseDocument(text []byte) (*document, error) {
 	text = bytes.TrimLeft(text, "\uFEFF \t\r\n")
 	d := &document{}
@@ -27,11 +29,11 @@ func parseDocument(text []byte) (*document, error) {
 	case !utf8.Valid(text): // the decoder would replace the bad bytes silently
 		err = errors.New("it is not valid UTF-8")
 	case bytes.HasPrefix(text, []byte("{")):
-		err = json.Unmarshal(text, &d.members)
+		err = unmarshalLeniently(text, &d.members)
 	case bytes.HasPrefix(text, []byte("[")):
-		err = json.Unmarshal(text, &d.elements)
+		err = unmarshalLeniently(text, &d.elements)
 	default:
-		return nil, errNoDocument
+		return nil, errPlainPayload
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoDocument, err)
@@ -39,31 +41,39 @@ func parseDocument(text []byte) (*document, error) {
 	return d, nil
 }
 
-// findField returns nil if the field is missing. Elements of an array are numbered from 0.
-func (d *document) findField(path []string) json.RawMessage {
-	value := d.members[path[0]]
-	if i, err := strconv.Atoi(path[0]); err == nil && 0 <= i && i < len(d.elements) {
-		value = d.elements[i]
-	}
-	if len(path) == 1 {
-		return value
-	}
-	inner, err := parseDocument(value)
-	if err != nil { // the value is missing, or has no fields
+// nonNumberPattern matches a JSON string, or one of the words that firmware prints for a failed measurement.
+var nonNumberPattern = regexp.MustCompile(`(?is)"(?:[^"\\]|\\.)*"|-?\b(?:nan|inf|infinity)\b`)
+
+// unmarshalLeniently also accepts NaN and Infinity, as strings, so that one such field does not spoil the others.
+func unmarshalLeniently(text []byte, value any) error {
+	if json.Unmarshal(text, value) == nil {
 		return nil
 	}
-	return inner.findField(path[1:])
+	return json.Unmarshal(nonNumberPattern.ReplaceAllFunc(text, func(word []byte) []byte {
+		if word[0] == '"' {
+			return word
+		}
+		return strconv.AppendQuote(nil, string(word))
+	}), value)
 }
 
-// encodeField removes the quotes of a string, unless the server expects JSON.
-func encodeField(value json.RawMessage, baseType uint32) []byte {
-	if value == nil || string(value) == "null" {
-		return nil
+// findField returns nil if the field is missing. Elements of an array are numbered from 0. If no nested field has the path, a dot may
+// be part of a name, as in PM2.5.
+func (d *document) findField(path []string) json.RawMessage {
+	for n := 1; n < len(path); n++ {
+		if inner, err := parseDocument(d.findMember(path[:n])); err == nil {
+			if value := inner.findField(path[n:]); value != nil {
+				return value
+			}
+		}
 	}
-	wantsJSON := baseType == pgtype.JSONOID || baseType == pgtype.JSONBOID
-	var text string
-	if wantsJSON || value[0] != '"' || json.Unmarshal(value, &text) != nil {
-		return value
+	return d.findMember(path)
+}
+
+func (d *document) findMember(parts []string) json.RawMessage {
+	name := strings.Join(parts, ".")
+	if i, err := strconv.Atoi(name); err == nil && 0 <= i && i < len(d.elements) {
+		return d.elements[i]
 	}
-	return []byte(text)
+	return d.members[name]
 }

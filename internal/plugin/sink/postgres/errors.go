@@ -32,6 +32,7 @@ const (
 	undefinedTable       = "42P01"
 	duplicateTable       = "42P07"
 	ambiguousFunction    = "42725"
+	datatypeMismatch     = "42804"
 	indeterminateType    = "42P18"
 	diskFull             = "53100"
 	internalError        = "XX000"
@@ -59,6 +60,9 @@ func judgeError(err error) sink.Verdict {
 	case "ExecFindPartition": // the partition may not have been created yet
 		return sink.Failed
 	case "ExecWithCheckOptions": // row-level security, or the condition of a view
+		if e.Code == permissionDenied { // the policy may be missing
+			return sink.Failed
+		}
 		return sink.Rejected
 	}
 	switch e.Code {
@@ -129,7 +133,7 @@ func explain(err error) error {
 		advice = "grant the privilege to the user in the URL"
 	case hasCode(err, undefinedTable):
 		advice = "create the table, or correct the statement"
-	case hasCode(err, indeterminateType, ambiguousFunction):
+	case hasCode(err, indeterminateType, ambiguousFunction, datatypeMismatch):
 		advice = "give the placeholder a type, as in ${payload.count}::integer"
 	case hasCode(err, diskFull):
 		advice = "free some disk space on the database server"

@@ -20,21 +20,30 @@ const (
 	fromTopic
 	fromQoS
 	fromClientID
+	fromUsername
+	fromPeerHost
+	fromRetain
 	fromPayload
 	fromField
 )
 
 // parameter is the meaning of a placeholder.
 type parameter struct {
-	source source
-	path   []string // of a field, from the top of the payload
+	source      source
+	path        []string // of a field, from the top of the payload
+	placeholder string
+	token       int // the index in statement.tokens
 }
+
+// isData reports whether the publisher chooses the value, which can therefore be any number.
+func (p parameter) isData() bool { return p.source == fromField || p.source == fromPayload }
 
 // parsePlaceholder accepts the names of EMQX, and those of the columns of the default table.
 func parsePlaceholder(placeholder string) (parameter, error) {
 	sources := map[string]source{
 		"id": fromID, "received_at": fromTime, "timestamp": fromMilliseconds, "publish_received_at": fromMilliseconds,
 		"topic": fromTopic, "qos": fromQoS, "clientid": fromClientID, "client_id": fromClientID, "payload": fromPayload,
+		"username": fromUsername, "peerhost": fromPeerHost, "flags.retain": fromRetain,
 	}
 	name := strings.TrimSpace(placeholder[len("${") : len(placeholder)-len("}")])
 	if source, ok := sources[name]; ok {
@@ -43,7 +52,8 @@ func parsePlaceholder(placeholder string) (parameter, error) {
 	parts := splitName(name)
 	if len(parts) < 2 || parts[0] != "payload" {
 		return parameter{}, fmt.Errorf("has the unknown placeholder %s; use ${id}, ${received_at}, ${timestamp}, ${topic}, ${qos}, ${clientid}, "+
-			`${payload}, or a field such as ${payload.room.temperature}, ${payload.values.0} or ${payload."air pressure"}`, placeholder)
+			"${username}, ${peerhost}, ${flags.retain}, ${payload}, or a field such as "+
+			`${payload.room.temperature}, ${payload.values.0} or ${payload."air pressure"}`, placeholder)
 	}
 	p := parameter{source: fromField}
 	for _, part := range parts[1:] {
@@ -56,16 +66,16 @@ func parsePlaceholder(placeholder string) (parameter, error) {
 type query struct {
 	*statement
 	types     []uint32
-	baseTypes []uint32 // for a domain, the type behind it
+	baseTypes []baseType
 	formats   []int16
 }
 
-func (q *query) addParameter(p parameter, oid, base uint32) {
+func (q *query) addParameter(p parameter, oid uint32, base baseType) {
 	if p.source == fromMilliseconds && oid == pgtype.Int4OID { // the server infers this from ${timestamp}/1000, but the value is too large
 		oid = pgtype.Int8OID
 	}
 	format := int16(pgtype.TextFormatCode)
-	if base == pgtype.ByteaOID { // in the text format, a backslash would begin an escape sequence
+	if base.oid == pgtype.ByteaOID { // in the text format, a backslash would begin an escape sequence
 		format = pgtype.BinaryFormatCode
 	}
 	q.types = append(q.types, oid)
@@ -93,13 +103,12 @@ func (q *query) encodeValues(job *sink.Job) ([][]byte, error) {
 	return values, nil
 }
 
-func encodeValue(job *sink.Job, from source, baseType uint32) []byte {
-	isTime := baseType == pgtype.TimestamptzOID || baseType == pgtype.TimestampOID || baseType == pgtype.DateOID
+func encodeValue(job *sink.Job, from source, base baseType) []byte {
 	switch {
 	case from == fromID:
 		return []byte(job.ID)
-	case from == fromTime, from == fromMilliseconds && isTime:
-		return job.ReceivedAt.UTC().AppendFormat(nil, "2006-01-02T15:04:05.000000Z")
+	case from == fromTime, from == fromMilliseconds && isTime(base.oid):
+		return formatTime(job.ReceivedAt)
 	case from == fromMilliseconds:
 		return strconv.AppendInt(nil, job.ReceivedAt.UnixMilli(), 10)
 	case from == fromTopic:
@@ -108,8 +117,16 @@ func encodeValue(job *sink.Job, from source, baseType uint32) []byte {
 		return []byte{'0' + job.QoS}
 	case from == fromClientID:
 		return []byte(job.ClientID)
+	case from == fromUsername && job.Sender.Username != "":
+		return []byte(job.Sender.Username)
+	case from == fromPeerHost && job.Sender.Address.IsValid():
+		return job.Sender.Address.Unmap().WithZone("").AppendTo(nil)
+	case from == fromUsername, from == fromPeerHost:
+		return nil
+	case from == fromRetain:
+		return strconv.AppendBool(nil, job.Retain)
 	case job.Payload == nil:
 		return []byte{}
 	}
-	return job.Payload
+	return convertText(job.Payload, base)
 }

@@ -14,6 +14,7 @@ type target struct {
 	server    server
 	statement *statement
 	table     *table // nil if the user has written the statement
+	lock      writeLock
 
 	mu   sync.Mutex // guards idle
 	idle []*connection
@@ -21,7 +22,7 @@ type target struct {
 
 // New implements sink.Opener.
 func New(name string, d groupinfo.Sink) (sink.Target, error) {
-	t := &target{server: server{url: d.URL, caFile: d.CAFile, sinkName: name}}
+	t := &target{server: server{url: d.URL, caFile: d.CAFile, sinkName: name}, lock: writeLock{sinkName: name}}
 	if _, err := t.server.buildConfig(); err != nil {
 		return nil, err
 	}
@@ -57,18 +58,21 @@ func (t *target) Write(ctx context.Context, jobs []sink.Job) []sink.Outcome {
 func (t *target) storeJobs(ctx context.Context, jobs []sink.Job, outcomes []sink.Outcome) error {
 	c, q, err := t.acquireConnection(ctx)
 	if err != nil {
+		for i := range outcomes {
+			outcomes[i].IsUnsent = true
+		}
 		return err
 	}
 	rows := make([]row, 0, len(jobs))
 	for i := range jobs {
 		values, err := q.encodeValues(&jobs[i])
 		if err != nil {
-			outcomes[i] = sink.Outcome{Verdict: sink.Rejected, Err: err}
+			outcomes[i] = sink.Outcome{Verdict: sink.Rejected, Err: err, IsUnsent: true}
 			continue
 		}
 		rows = append(rows, row{values: values, outcome: &outcomes[i]})
 	}
-	if err := c.storeRows(ctx, q, rows); err != nil {
+	if err := c.storeRows(ctx, q, &t.lock, rows); err != nil {
 		c.close() // the next connection may reach another server, such as a standby that was promoted
 		return err
 	}
@@ -85,7 +89,10 @@ func (t *target) acquireConnection(ctx context.Context) (*connection, *query, er
 		if err == nil {
 			return c, q, nil
 		}
-		c.close() // the server has probably restarted, or closed the idle connection
+		c.close()             // the server has probably restarted, or closed the idle connection
+		if ctx.Err() != nil { // or the table is locked, and no time is left to connect
+			return nil, nil, err
+		}
 	}
 	c, err := t.server.connect(ctx)
 	if err != nil {
@@ -119,51 +126,6 @@ func (t *target) prepareConnection(ctx context.Context, c *connection) (*query, 
 		return nil, err
 	}
 	return t.table.describeInsert(ctx, c, t.statement)
-}
-
-// Test implements sink.Target.
-func (t *target) Test(ctx context.Context) (string, error) {
-	c, err := t.server.connect(ctx)
-	if err != nil {
-		return "", explain(err)
-	}
-	defer c.close()
-	if err := c.exec(ctx, "BEGIN; "+limitIdleTime(ctx)); err != nil {
-		return "", explain(err)
-	}
-	verified, err := t.tryStatement(ctx, c)
-	// If the connection closed within a transaction, a pooler would have to discard its own connection to the server.
-	rolledBack := c.exec(ctx, "ROLLBACK")
-	if err == nil {
-		err = rolledBack
-	}
-	if err != nil {
-		return "", explain(err)
-	}
-	return "Connected to PostgreSQL " + c.version() + ". " + verified, nil
-}
-
-// tryStatement makes the checks of Test within a transaction that the caller rolls back.
-func (t *target) tryStatement(ctx context.Context, c *connection) (verified string, err error) {
-	if t.table == nil {
-		q, err := c.describe(ctx, t.statement)
-		if err != nil {
-			return "", err
-		}
-		return "The statement is valid.", c.planQuery(ctx, q)
-	}
-	isNew, err := t.table.createIfMissing(ctx, c)
-	if err != nil {
-		return "", err
-	}
-	if isNew {
-		return "The sink will create the table " + t.table.name + " with its first message.", nil
-	}
-	q, err := t.table.describeInsert(ctx, c, t.statement)
-	if err != nil {
-		return "", err
-	}
-	return "The sink may insert into the table " + t.table.name + ".", c.planQuery(ctx, q)
 }
 
 // Close implements sink.Target.

@@ -32,16 +32,20 @@ func (s server) connect(ctx context.Context) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := pgconn.ConnectConfig(ctx, config)
-	if err != nil {
+	c := &connection{baseTypes: map[uint32]baseType{}}
+	config.OnNotice = c.onNotice
+	if c.conn, err = pgconn.ConnectConfig(ctx, config); err != nil {
 		return nil, err
 	}
-	return &connection{conn: conn, baseTypes: map[uint32]uint32{}}, nil
+	return c, nil
 }
 
 // buildConfig returns a *groupinfo.FieldError if the URL or the CA file is invalid.
 func (s server) buildConfig() (*pgconn.Config, error) {
 	config, err := parseURL(s.url.Reveal())
+	if err == nil {
+		err = applyClientParameters(config)
+	}
 	if err != nil {
 		return nil, &groupinfo.FieldError{Field: "url", Rule: err.Error()}
 	}
@@ -94,9 +98,8 @@ func requireAuthority(config *pgconn.Config, caFile string) error {
 	if err != nil {
 		return err
 	}
-	first := &pgconn.FallbackConfig{Host: config.Host, Port: config.Port, TLSConfig: config.TLSConfig}
 	var secure []*pgconn.FallbackConfig
-	for _, host := range append([]*pgconn.FallbackConfig{first}, config.Fallbacks...) {
+	for _, host := range listHosts(config) {
 		if host.TLSConfig != nil {
 			verifyServer(host.TLSConfig, trusted, host.Host)
 			secure = append(secure, host)

@@ -14,8 +14,17 @@ type statement struct {
 	command    string // the first word, in upper case
 	sql        string
 	parameters []parameter
+	// tokens are those of sql, without spaces and comments. The statement for a table has none.
+	tokens []token
 	// bulkSQL does the same for many rows, with an array for each parameter. Only the statement for a table has it.
 	bulkSQL string
+}
+
+// token is a part of statement.sql. A word is in upper case.
+type token struct {
+	kind       tokenKind
+	text       string
+	start, end int
 }
 
 type tokenKind uint8
@@ -59,6 +68,7 @@ func parseStatement(text string) (*statement, error) {
 			if err != nil {
 				return nil, err
 			}
+			p.placeholder, p.token = token, len(s.tokens)
 			s.parameters = append(s.parameters, p)
 			token = fmt.Sprintf(" $%d ", len(s.parameters))
 		case wordToken:
@@ -67,10 +77,17 @@ func parseStatement(text string) (*statement, error) {
 			}
 		default:
 		}
+		s.addToken(kind, token, sql.Len())
 		sql.WriteString(token)
 	}
 	s.sql = sql.String()
 	return s, s.check()
+}
+
+func (s *statement) addToken(kind tokenKind, text string, start int) {
+	if kind != spaceToken && kind != commentToken {
+		s.tokens = append(s.tokens, token{kind, strings.ToUpper(text), start, start + len(text)})
+	}
 }
 
 func checkToken(kind tokenKind, token string, hasEnded bool) error {

@@ -76,7 +76,10 @@ func (t *table) buildInsert() *statement {
 		sql:     insert + " VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING",
 		bulkSQL: insert + " SELECT id, received_at::timestamptz, topic, qos::smallint, client_id, payload" +
 			" FROM unnest($1, $2, $3, $4, $5, $6) AS job (id, received_at, topic, qos, client_id, payload) ON CONFLICT DO NOTHING",
-		parameters: []parameter{{source: fromID}, {source: fromTime}, {source: fromTopic}, {source: fromQoS}, {source: fromClientID}, {source: fromPayload}},
+		parameters: []parameter{
+			{source: fromID, placeholder: "${id}"}, {source: fromTime, placeholder: "${received_at}"}, {source: fromTopic, placeholder: "${topic}"},
+			{source: fromQoS, placeholder: "${qos}"}, {source: fromClientID, placeholder: "${client_id}"}, {source: fromPayload, placeholder: "${payload}"},
+		},
 	}
 }
 
@@ -105,10 +108,24 @@ func (t *table) describeInsert(ctx context.Context, c *connection, insert *state
 	if err != nil {
 		return nil, fmt.Errorf("the table %s needs the columns id, received_at, topic, qos, client_id and payload: %w", t.name, err)
 	}
-	if id := q.baseTypes[0]; id != pgtype.TextOID && id != pgtype.VarcharOID {
+	if id := q.baseTypes[0].oid; id != pgtype.TextOID && id != pgtype.VarcharOID {
 		return nil, fmt.Errorf("the column id of the table %s must have the type text: choose another table, or give the sink a statement", t.name)
 	}
+	if err := t.checkPolicies(ctx, c); err != nil {
+		return nil, err
+	}
 	return q, t.checkIndexes(ctx, c)
+}
+
+// checkPolicies refuses a table whose row-level security admits no row at all.
+func (t *table) checkPolicies(ctx context.Context, c *connection) error {
+	const sql = `SELECT 1 FROM pg_catalog.to_regclass($1) AS t WHERE pg_catalog.row_security_active(t::oid)
+		AND NOT EXISTS (SELECT 1 FROM pg_catalog.pg_policy WHERE polrelid = t AND polcmd IN ('a', '*'))`
+	rows, err := c.selectRows(ctx, sql, t.name)
+	if len(rows) > 0 {
+		return fmt.Errorf("the table %s has row-level security, but no policy for INSERT: create one for the user in the URL", t.name)
+	}
+	return err
 }
 
 // selectUniqueIndexes returns the name of each index that ON CONFLICT considers, whether it has the column id, whether it has a column

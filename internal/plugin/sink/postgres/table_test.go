@@ -73,7 +73,9 @@ func TestSystemRoleThatMayOnlyInsert(t *testing.T) {
 	checkRows(t, db, "SELECT count(*) FROM t", "2")
 
 	db.Query(t, "TRUNCATE t; ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t WITH CHECK (payload <> 'a')")
-	checkWrite(t.Context(), t, target, newJobs("a", "b"), "RS", "row-level security")
+	checkWrite(t.Context(), t, target, newJobs("a", "b"), "FS", "row-level security")
+	db.Query(t, "DROP POLICY p ON t")
+	checkTest(t, target, "error: no policy for INSERT")
 }
 
 func TestSystemTableOfTheUser(t *testing.T) {

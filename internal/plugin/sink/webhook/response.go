@@ -52,13 +52,13 @@ func (e *endpoint) judgeResponse(r *response) sink.Outcome {
 	return sink.Outcome{Verdict: sink.Failed, Err: errors.New(text)}
 }
 
-// adviseOnOutage returns the remedy for a status that every message would get, and "" for other statuses.
+// adviseOnOutage returns the remedy for a status that usually concerns every message, and "" for other statuses.
 func adviseOnOutage(status int) string {
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired:
 		return "check the sink's secret, headers and password"
 	case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusGone, http.StatusRequestURITooLong, http.StatusMisdirectedRequest:
-		return "check the sink's URL"
+		return "if all messages get this answer, check the sink's URL"
 	case http.StatusTooManyRequests, http.StatusPaymentRequired:
 		return "raise the service's limit, or lower the sink's parallel"
 	case http.StatusRequestTimeout, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusInsufficientStorage:

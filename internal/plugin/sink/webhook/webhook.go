@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
@@ -66,11 +68,13 @@ func (t *target) Write(ctx context.Context, jobs []sink.Job) []sink.Outcome {
 func (t *target) postJob(ctx context.Context, job *sink.Job) sink.Outcome {
 	header, body, err := t.encodeJob(job, time.Now())
 	if err != nil {
-		return sink.Outcome{Verdict: sink.Rejected, Err: err}
+		return sink.Outcome{Verdict: sink.Rejected, Err: err, IsUnsent: true}
 	}
+	var hasConnected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { hasConnected.Store(true) }})
 	r, err := t.sendRequest(ctx, http.MethodPost, header, body)
 	if err != nil {
-		return sink.Outcome{Verdict: sink.Unavailable, Err: explainFailure(ctx, err)}
+		return sink.Outcome{Verdict: sink.Unavailable, Err: explainFailure(ctx, err), IsUnsent: !hasConnected.Load()}
 	}
 	return t.judgeResponse(r)
 }

@@ -1,0 +1,203 @@
+// Package blame tells a bad message from a bad target, for sinks and "mqadmin group work". If other messages succeed, the message
+// is at fault, and uses up its attempts. If all messages fail, the target is at fault, and none does.
+//
+// The package has no locks, no clock and no I/O. worker.Pacer carries its decisions out. See ../DESIGN.md.
+package blame
+
+import (
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+)
+
+const (
+	// firstPause and longestPause limit the time for which a message is postponed.
+	firstPause   = 125 * time.Millisecond
+	longestPause = 10 * time.Minute
+)
+
+// Judge applies the rule to the attempts of one worker.
+type Judge struct {
+	parallel int
+	progress progress
+	streak   streak
+	// faultMark is the last attempt that began before the present fault was known.
+	faultMark        uint64
+	messages, topics records
+	// badUntil is the time up to which bad topics have used their share.
+	badUntil time.Time
+	// unanswered has the watched attempts of each topic, the oldest first. slowTopics has the cost of the last late success.
+	unanswered map[string][]Attempt
+	slowTopics records
+}
+
+// NewJudge returns the judge for a worker that makes up to parallel attempts at once.
+func NewJudge(parallel int) *Judge {
+	return &Judge{parallel: parallel, messages: newRecords(), topics: newRecords(), unanswered: map[string][]Attempt{}, slowTopics: newRecords()}
+}
+
+// Attempt identifies one request, transaction or run of a program.
+type Attempt struct {
+	number uint64
+	began  time.Time
+}
+
+// Begin is called before each attempt.
+func (j *Judge) Begin(now time.Time) Attempt {
+	j.progress.attempts++
+	return Attempt{j.progress.attempts, now}
+}
+
+// Fault returns the state of the target.
+func (j *Judge) Fault() Fault { return j.streak.findFault() }
+
+// MarkUnreachable records a failure in which no message took part.
+func (j *Judge) MarkUnreachable() {
+	j.streak.isUnreachable, j.streak.unavailable = true, few
+	j.faultMark = j.progress.attempts
+}
+
+// ClearFault discards the evidence against the target.
+func (j *Judge) ClearFault() { j.streak = streak{} }
+
+// Decide records the outcomes of an attempt, and returns a decision for each message. It first takes in the whole attempt, so that the
+// position of a message within a batch does not matter.
+func (j *Judge) Decide(a Attempt, now time.Time, messages []Message, outcomes []Outcome) []Decision {
+	j.endWatch(a, messages[0].Topic, outcomes[0].Verdict, now)
+	for i, m := range messages {
+		if outcomes[i].Verdict == Stored {
+			j.recordSuccess(a, m)
+		}
+	}
+	if j.Fault() == NoFault {
+		j.faultMark = j.progress.attempts
+	}
+	cost := now.Sub(a.began) / time.Duration(len(messages))
+	for i, m := range messages {
+		if outcomes[i].Verdict != Stored {
+			j.recordFailure(a, m, outcomes[i], cost)
+		}
+	}
+	decisions := make([]Decision, len(messages))
+	for i, m := range messages {
+		decisions[i] = j.decideMessage(m, outcomes[i])
+	}
+	return decisions
+}
+
+// isCurrent is false for an attempt that began before the present fault, because its late answer says nothing about the present.
+func (j *Judge) isCurrent(a Attempt) bool { return j.Fault() == NoFault || a.number > j.faultMark }
+
+func (j *Judge) recordSuccess(a Attempt, m Message) {
+	if r := j.messages.find(m.ID); r.failures > 0 && r.verdict == Unavailable {
+		j.progress.recoveries++
+	}
+	j.messages.remove(m.ID)
+	j.topics.remove(m.Topic)
+	j.progress.lastSuccess = max(j.progress.lastSuccess, a.number)
+	if j.isCurrent(a) {
+		j.ClearFault()
+	}
+}
+
+func (j *Judge) recordFailure(a Attempt, m Message, o Outcome, cost time.Duration) {
+	if o.IsUnsent && o.Verdict == Unavailable {
+		j.MarkUnreachable()
+		return
+	}
+	if j.isCurrent(a) {
+		j.streak.addAnswer(o.Verdict)
+	}
+	if o.IsUnsent {
+		return
+	}
+	r := j.messages.find(m.ID)
+	points := r.addFailure(j.progress)
+	r.points, r.verdict = r.points+points, o.Verdict
+	j.messages.put(m.ID, r)
+	if r.failures == 1 && !m.IsRetry { // the repeats of one message say nothing about its topic
+		j.recordTopic(a, m.Topic, o.Verdict, cost)
+	}
+	if !j.isBadTopic(m.Topic) {
+		j.streak.tried.add(m)
+	}
+	if wasOvertaken := j.progress.lastSuccess >= a.number; !wasOvertaken && !j.isSuspect(m) {
+		j.streak.addEvidence(m, o)
+	}
+}
+
+func (j *Judge) recordTopic(a Attempt, topic string, v Verdict, cost time.Duration) {
+	r := j.topics.find(topic)
+	if r.failures == 0 {
+		r.since = a.began
+	}
+	switch r.addFailure(j.progress) {
+	case 0:
+	case strike:
+		r.points += strike
+	default: // a topic has too many messages to be blamed on weak evidence
+		r.points = 0
+	}
+	r.verdict, r.cost = v, cost
+	j.topics.put(topic, r)
+}
+
+func (j *Judge) isBadTopic(topic string) bool { return j.topics.find(topic).points >= few*strike }
+
+// isSuspect reports whether the failure of a message is no evidence against the target.
+func (j *Judge) isSuspect(m Message) bool {
+	return j.messages.find(m.ID).points >= strike || j.isBadTopic(m.Topic)
+}
+
+func (j *Judge) decideMessage(m Message, o Outcome) Decision {
+	switch o.Verdict {
+	case Stored:
+		return Decision{Action: Complete}
+	case Rejected:
+		if o.IsUnsent || j.isSuspect(m) || !j.streak.rejectsAll() {
+			j.messages.remove(m.ID)
+			return Decision{Action: Bury}
+		}
+	case Failed:
+		if j.Fault() == NoFault {
+			return Decision{Action: Charge, GoesLast: m.IsRetry && !j.isSuspect(m)}
+		}
+	case Unavailable:
+		return j.decideUnavailable(m, o)
+	}
+	return Decision{Action: Keep}
+}
+
+// decideUnavailable charges a message only with evidence. The first strike makes it a suspect, and each further one costs an attempt.
+func (j *Judge) decideUnavailable(m Message, o Outcome) Decision {
+	switch r := j.messages.find(m.ID); {
+	case r.points >= 2*strike:
+		r.points = strike
+		j.messages.put(m.ID, r)
+		return Decision{Action: Charge, Pause: o.Wait}
+	case j.Fault() == NoFault && j.isBadTopic(m.Topic):
+		return Decision{Action: Charge, Pause: o.Wait}
+	case j.Fault() == NoFault || o.Wait > 0:
+		return Decision{Action: Postpone, Pause: max(o.Wait, backoff.After(r.failures, firstPause, longestPause))}
+	}
+	return Decision{Action: Keep}
+}
+
+// IsNarrow reports whether the target has failed for only a few topics, and may therefore work for others.
+func (j *Judge) IsNarrow() bool { return j.Fault() == Failing && !j.streak.tried.hasManyTopics() }
+
+// IsPromising reports whether a message is outside of a narrow fault, so that it need not wait.
+func (j *Judge) IsPromising(m Message) bool {
+	return j.IsNarrow() && j.streak.tried.lacksTopic(m.Topic) && !j.isBadTopic(m.Topic)
+}
+
+// MeasureDoubt returns a number that is lower for a message that is more likely to succeed.
+func (j *Judge) MeasureDoubt(m Message) int {
+	return j.messages.find(m.ID).failures + j.topics.find(m.Topic).points
+}
+
+// NeedsIsolation reports whether a message may be the one that keeps failing its whole batch.
+func (j *Judge) NeedsIsolation(m Message) bool {
+	r := j.messages.find(m.ID)
+	return r.verdict == Unavailable && r.points > 0
+}

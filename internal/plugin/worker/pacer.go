@@ -1,0 +1,253 @@
+package worker
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/plugin/worker/blame"
+)
+
+const (
+	// firstPause and LongestPause limit the time between two tries during an outage, apart from jitter.
+	firstPause   = 100 * time.Millisecond
+	LongestPause = 15 * time.Second
+	// longestWait limits the pause that a target can ask for.
+	longestWait = time.Hour
+	// maxBatchBytes limits the payloads of one attempt, unless it has a single job.
+	maxBatchBytes = 8 << 20
+)
+
+// Holder ends the jobs that a worker holds. *Member implements it.
+type Holder interface {
+	Complete(jobs ...*Job)
+	Retry(job *Job, reason string, d Deferral)
+	Reject(job *Job, reason string)
+	Return(job *Job, d Deferral)
+}
+
+// Pacer chooses the jobs that a worker attempts, and ends them as package blame decides. While the target is at fault, it allows only
+// one try at a time, with growing pauses. It is not safe for concurrent use.
+type Pacer struct {
+	judge  *blame.Judge
+	holder Holder
+	// waiting has the held jobs that are in no attempt.
+	waiting []*Job
+	// outage is nil unless the target is at fault.
+	outage *Outage
+}
+
+// Outage is a time in which the target is at fault.
+type Outage struct {
+	Began, NextTry time.Time
+	// BusyUntil is the end of the pause that the target has asked for.
+	BusyUntil time.Time
+	// Pauses counts the pauses so far, including the present one.
+	Pauses int
+	// Cause is the last error.
+	Cause error
+
+	try    *Attempt // nil between two tries
+	search search
+}
+
+// Attempt is one request, transaction or run of a program.
+type Attempt struct {
+	Jobs   []*Job
+	ticket blame.Attempt
+	// isScheduled marks a try that has waited for the end of a pause.
+	isScheduled bool
+}
+
+// NewPacer returns the Pacer for a worker that makes up to parallel attempts at once.
+func NewPacer(parallel int) *Pacer { return &Pacer{judge: blame.NewJudge(parallel)} }
+
+// Attach begins a membership, or with nil ends it. The evidence from earlier memberships still applies.
+func (p *Pacer) Attach(h Holder) {
+	p.holder, p.waiting = h, nil
+	p.judge.ForgetWatched()
+	if p.outage != nil {
+		p.outage.try = nil
+	}
+}
+
+// Add takes jobs that have arrived.
+func (p *Pacer) Add(jobs []*Job) { p.waiting = append(p.waiting, jobs...) }
+
+// HasJobs reports whether any job waits for an attempt.
+func (p *Pacer) HasJobs() bool { return len(p.waiting) > 0 }
+
+// ReturnJobs gives the waiting jobs back to the group.
+func (p *Pacer) ReturnJobs() {
+	for p.HasJobs() {
+		p.holder.Return(p.takeJob(0), Deferral{})
+	}
+}
+
+// Outage returns nil unless the target is at fault. The caller must not change the result.
+func (p *Pacer) Outage() *Outage { return p.outage }
+
+// IsUnreachable reports whether the target fails before it sees a message.
+func (p *Pacer) IsUnreachable() bool { return p.judge.Fault() == blame.Unreachable }
+
+// AwaitTry returns a channel that has a value when Begin should be called again. It is nil if only a job or a result can change that.
+func (p *Pacer) AwaitTry() <-chan time.Time {
+	if p.outage == nil || p.outage.try != nil || !p.HasJobs() {
+		return nil
+	}
+	return time.After(time.Until(p.outage.NextTry))
+}
+
+// Begin returns the next attempt, with up to limit jobs, or nil if none may begin now.
+func (p *Pacer) Begin(limit int) *Attempt {
+	a, now := &Attempt{}, time.Now()
+	if p.outage == nil {
+		a.Jobs = p.takeBatch(limit, now)
+	} else if job, isScheduled := p.takeTry(now); job != nil {
+		a.Jobs, a.isScheduled = []*Job{job}, isScheduled
+		p.outage.try = a
+	}
+	if len(a.Jobs) == 0 {
+		return nil
+	}
+	a.ticket = p.judge.Begin(now)
+	return a
+}
+
+// Watch keeps the topic of an attempt from occupying the worker while the attempt hangs. The attempt must have a time limit.
+func (p *Pacer) Watch(a *Attempt) {
+	if len(a.Jobs) == 1 {
+		p.judge.Watch(a.ticket, a.Jobs[0].describe())
+	}
+}
+
+func (p *Pacer) takeJob(i int) *Job {
+	job := p.waiting[i]
+	copy(p.waiting[1:], p.waiting[:i])
+	p.waiting[0], p.waiting = nil, p.waiting[1:] // the payload can be large
+	return job
+}
+
+func (p *Pacer) takeBatch(limit int, now time.Time) (batch []*Job) {
+	for size := 0; p.HasJobs() && len(batch) < limit; {
+		m := p.waiting[0].describe()
+		goesAlone := p.judge.NeedsIsolation(m)
+		size += len(p.waiting[0].Payload)
+		if len(batch) > 0 && (goesAlone || size > maxBatchBytes) {
+			break
+		}
+		job := p.takeJob(0)
+		switch pause := p.judge.Admit(m, now); {
+		case pause > 0:
+			p.holder.Return(job, Deferral{Pause: pause})
+		case goesAlone:
+			return []*Job{job}
+		default:
+			batch = append(batch, job)
+		}
+	}
+	return batch
+}
+
+// takeTry returns the job that shows whether the outage has ended, or nil.
+func (p *Pacer) takeTry(now time.Time) (job *Job, isScheduled bool) {
+	o := p.outage
+	if o.try != nil || !p.HasJobs() {
+		return nil, false
+	}
+	if i := slices.IndexFunc(p.waiting, func(j *Job) bool { return p.judge.IsPromising(j.describe()) }); i >= 0 {
+		return p.takeJob(i), false
+	}
+	if now.Before(o.NextTry) {
+		return nil, false
+	}
+	if o.Pauses < firstSearch || p.IsUnreachable() {
+		job = slices.MinFunc(p.waiting, func(a, b *Job) int {
+			return cmp.Compare(p.judge.MeasureDoubt(a.describe()), p.judge.MeasureDoubt(b.describe()))
+		})
+	} else if job = p.searchBacklog(now); job == nil {
+		return nil, false
+	}
+	if now.Before(o.BusyUntil) { // the job is not promising, so the target's request applies to it
+		o.beginPause(now)
+		return nil, false
+	}
+	return p.takeJob(slices.Index(p.waiting, job)), true
+}
+
+// Finish ends the jobs of an attempt, or keeps them for another. Each outcome other than Stored must have an error. Finish returns the
+// number of jobs that were charged a failed attempt.
+func (p *Pacer) Finish(a *Attempt, outcomes []blame.Outcome) (charged int) {
+	messages := make([]blame.Message, len(a.Jobs))
+	for i, job := range a.Jobs {
+		messages[i] = job.describe()
+	}
+	var stored []*Job
+	var cause blame.Outcome
+	for i, d := range p.judge.Decide(a.ticket, time.Now(), messages, outcomes) {
+		job, deferral := a.Jobs[i], Deferral{Pause: min(d.Pause, longestWait), GoesLast: d.GoesLast}
+		switch d.Action {
+		case blame.Complete:
+			stored = append(stored, job)
+		case blame.Bury:
+			p.holder.Reject(job, outcomes[i].Err.Error())
+		case blame.Charge:
+			charged++
+			p.holder.Retry(job, outcomes[i].Err.Error(), deferral)
+		case blame.Postpone:
+			cause = outcomes[i]
+			p.holder.Return(job, deferral)
+		case blame.Keep:
+			cause = outcomes[i]
+			p.waiting = append(p.waiting, job)
+		}
+	}
+	p.holder.Complete(stored...)
+	if p.outage != nil && p.outage.try == a {
+		p.outage.try = nil
+	}
+	p.followJudge(cause, a.isScheduled)
+	return charged
+}
+
+// RecordTest takes the result of a try without a job. nil ends the outage.
+func (p *Pacer) RecordTest(err error) {
+	if err != nil {
+		p.judge.MarkUnreachable()
+	} else {
+		p.judge.ClearFault()
+	}
+	p.followJudge(blame.Outcome{Err: err}, true)
+}
+
+// followJudge begins, continues or ends the outage.
+func (p *Pacer) followJudge(cause blame.Outcome, needsPause bool) {
+	if p.judge.Fault() == blame.NoFault {
+		p.outage = nil
+		return
+	}
+	now := time.Now()
+	if p.outage == nil {
+		p.outage, needsPause = &Outage{Began: now}, true
+	}
+	o := p.outage
+	o.Cause = cmp.Or(cause.Err, o.Cause)
+	if needsPause {
+		o.beginPause(now)
+	}
+	if until := now.Add(min(cause.Wait, longestWait)); until.After(o.BusyUntil) {
+		o.BusyUntil = until
+	}
+	if !p.judge.IsNarrow() && o.BusyUntil.After(o.NextTry) { // otherwise the search for other topics goes on
+		o.NextTry = o.BusyUntil
+	}
+}
+
+func (o *Outage) beginPause(now time.Time) {
+	o.Pauses++
+	o.NextTry, o.search = now.Add(backoff.Jitter(backoff.After(o.Pauses, firstPause, LongestPause))), search{}
+	if now.Before(o.BusyUntil) && o.BusyUntil.Before(o.NextTry) {
+		o.NextTry = o.BusyUntil
+	}
+}
