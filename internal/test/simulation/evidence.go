@@ -34,7 +34,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
-		Lags: slices.Clone(e.Lags), Releases: slices.Clone(e.Releases),
+		Releases: slices.Clone(e.Releases),
 	}
 }
 
@@ -212,9 +212,6 @@ func (w *witness) sampleOutages() {
 	}
 	for _, r := range p.Meta.Replicas() {
 		w.recordHolding(r)
-		if r.Behind {
-			w.recordLag(r.Node)
-		}
 	}
 	if st := p.Meta.Status(); !st.Quorum || st.Provisional {
 		w.recordOutage(record.NoQuorum, "")
@@ -265,19 +262,4 @@ func (w *witness) recordHolding(r state.Replica) {
 	} else {
 		e.Holdings = append(e.Holdings, h)
 	}
-}
-
-// recordLag is recordOutage for the copy of any node.
-func (w *witness) recordLag(node message.NodeID) {
-	e, now := &w.n.c.evidence, w.n.c.History.Now()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	lag := record.Lag{Interval: record.Interval{From: now - sampleInterval, To: now + sampleInterval}, Node: e.names[node], SeenBy: w.n.Name}
-	for i, known := range slices.Backward(e.Lags) {
-		if known.Node == lag.Node && known.SeenBy == lag.SeenBy && known.To >= lag.From {
-			e.Lags[i].To = lag.To
-			return
-		}
-	}
-	e.Lags = append(e.Lags, lag)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
-	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
 // leaveBeforePubrec publishes a message that arrives, and ends the publisher's connection before the answer.
@@ -110,34 +109,5 @@ func TestResentPublishIsKnownFromTheLosingSideOfACut(t *testing.T) {
 		mustResume(c, pub, majority)
 		publish(c, pub, "t", "next", 2, false)
 		expectOnly(c, worker, "once", "next")
-	})
-}
-
-// A node that starts after a crash declares its copy behind until it has caught up. If it fails again at once, it has never been seen
-// serving without a copy, but the checker has to know that no other node could recognize a resent PUBLISH.
-func TestEvidenceShowsACopyThatIsBehindSinceAStart(t *testing.T) {
-	t.Parallel()
-	bubble(t, simulation.Options{Seed: 1, Nodes: 2, Settings: pairSettings, CollectsEvidence: true}, func(c *simulation.Cluster) {
-		former, holder := c.Nodes[0], c.Nodes[1]
-		c.Net.SetDelay(20 * time.Millisecond)
-		time.Sleep(2 * time.Second)
-		former.PowerOff()
-		time.Sleep(3 * time.Second)
-		if err := former.Start(); err != nil {
-			c.T.Fatal(err)
-		}
-		id := former.Parts().Node
-		former.Kill()
-		time.Sleep(5 * time.Second)
-		if replica, _ := holder.Parts().Meta.Replica(id); !replica.Behind {
-			c.T.Fatal("the copy is not behind, so the node was not killed during its catch-up")
-		}
-		lags := c.Evidence().Lags
-		isRecorded := slices.ContainsFunc(lags, func(l record.Lag) bool {
-			return l.Node == former.Name && l.SeenBy == holder.Name && l.Contains(c.History.Now())
-		})
-		if !isRecorded {
-			c.T.Errorf("the copy is behind, but the evidence is %v", lags)
-		}
 	})
 }

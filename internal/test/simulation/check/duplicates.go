@@ -104,8 +104,7 @@ func (k *checker) wasAcceptedAgain(d duplicate) bool {
 		isDisturbed := func(holder string) bool {
 			return k.hasSuffered(record.Down, holder, first.at, again.at) || k.isOutOfReach(holder, again.node, again.at, again.at+Patience)
 		}
-		mayBeIncomplete := k.hasOnlyCopy(first.node, first.at, again.at+Patience) || k.isCopyBehind(first.node, again.node, again.at)
-		lacksCopy := mayBeIncomplete || k.hasHolder(first.node, first.at, again.at, isDisturbed)
+		lacksCopy := k.hasOnlyCopy(first.node, first.at, again.at+Patience) || k.hasHolder(first.node, first.at, again.at, isDisturbed)
 		return lacksCopy && k.isOutOfReach(first.node, again.node, again.at, again.at)
 	})
 }

@@ -152,11 +152,6 @@ func (k *checker) hasHolder(node string, from, to record.Time, match func(holder
 	return slices.ContainsFunc(k.Holdings, func(h record.Holding) bool { return h.Node == node && h.Overlaps(from, to) && match(h.Holder) })
 }
 
-// isCopyBehind reports whether the metadata of a viewer said at some time that the copy of a node was not current.
-func (k *checker) isCopyBehind(node, viewer string, at record.Time) bool {
-	return slices.ContainsFunc(k.Lags, func(l record.Lag) bool { return l.Node == node && l.SeenBy == viewer && l.Contains(at) })
-}
-
 // findAloneSince returns the time from which the writes of a node had reached no second disk by a later time, or record.Never. It goes
 // back through the times in which the node was down or had no copy, to the last moment at which it ran with one.
 func (k *checker) findAloneSince(node string, at record.Time) record.Time {

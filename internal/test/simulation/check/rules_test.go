@@ -158,14 +158,6 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Outages = nil },
 		},
 		{
-			"twice/resent", // the copy was behind only before the first attempt
-			func(s story) {
-				s.resend().disturb("n1", record.Down)
-				s.Lags = []record.Lag{{Interval: s.Faults[0].Interval, Node: "n1", SeenBy: "n2"}}
-			},
-			func(s story) { s.Lags[0].Interval = record.Interval{From: 90 * sec, To: 99 * sec} },
-		},
-		{
 			"twice/reset", // the exchange had ended long before
 			func(s story) { s.reset(101*sec).receive("m9", 102*sec) },
 			func(s story) { s.sub.Receipts[10].Payload = "m8" },

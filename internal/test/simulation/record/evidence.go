@@ -47,7 +47,6 @@ type Evidence struct {
 	Placements []Placement
 	Outages    []Outage
 	Holdings   []Holding
-	Lags       []Lag
 }
 
 // Entry says that a message has entered the queue of a client, directly or from an outbox.
@@ -118,11 +117,4 @@ type Outage struct {
 type Holding struct {
 	Interval
 	Node, Holder string
-}
-
-// Lag is a time in which the second copy of Node was behind, according to the metadata of SeenBy. Unlike an outage, it is also
-// observed while Node starts or is down.
-type Lag struct {
-	Interval
-	Node, SeenBy string
 }
