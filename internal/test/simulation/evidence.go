@@ -34,7 +34,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
-		Releases: slices.Clone(e.Releases),
+		Releases: slices.Clone(e.Releases), Starts: slices.Clone(e.Starts), CatchUps: slices.Clone(e.CatchUps),
 	}
 }
 
@@ -46,6 +46,8 @@ type witness struct {
 	placed map[string]string
 	// linkLostAt has a record.Time for each node id.
 	linkLostAt sync.Map
+	// hadCopy: the second copy was current at the last sample.
+	hadCopy bool
 }
 
 // Apply implements meta.Observer.
@@ -192,6 +194,7 @@ func (w *witness) attach(ctx context.Context, p broker.Parts) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.names[p.Node] = w.n.Name
+	e.Starts = append(e.Starts, record.Moment{At: w.n.c.History.Now(), Node: w.n.Name})
 	w.n.c.wg.Go(func() {
 		for cadence.Sleep(ctx, sampleInterval) {
 			w.sampleOutages()
@@ -221,6 +224,7 @@ func (w *witness) sampleOutages() {
 	if w.n.c.o.Settings["message_store.copies"] != "1" && !w.n.IsWitness && !p.Replica.IsCurrent() {
 		w.recordOutage(record.NoCopy, "")
 	}
+	w.recordCopy(p.Replica.IsCurrent())
 	if p.Port.IsIsolated() {
 		w.recordOutage(record.Aside, "client")
 	}
@@ -249,6 +253,16 @@ func (w *witness) recordOutage(lack record.Lack, peer string) {
 	}
 	around := record.Interval{From: now - sampleInterval, To: now + sampleInterval}
 	e.Outages = append(e.Outages, record.Outage{Interval: around, Lack: lack, Node: w.n.Name, Peer: peer})
+}
+
+func (w *witness) recordCopy(isCurrent bool) {
+	e := &w.n.c.evidence
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if isCurrent && !w.hadCopy {
+		e.CatchUps = append(e.CatchUps, record.Moment{At: w.n.c.History.Now(), Node: w.n.Name})
+	}
+	w.hadCopy = isCurrent
 }
 
 // recordHolding bridges the times in which no node is running.

@@ -152,6 +152,10 @@ func (k *checker) hasHolder(node string, from, to record.Time, match func(holder
 	return slices.ContainsFunc(k.Holdings, func(h record.Holding) bool { return h.Node == node && h.Overlaps(from, to) && match(h.Holder) })
 }
 
+func hasMoment(list []record.Moment, node string, from, to record.Time) bool {
+	return slices.ContainsFunc(list, func(m record.Moment) bool { return m.Node == node && from < m.At && m.At < to })
+}
+
 // findAloneSince returns the time from which the writes of a node had reached no second disk by a later time, or record.Never. It goes
 // back through the times in which the node was down or had no copy, to the last moment at which it ran with one.
 func (k *checker) findAloneSince(node string, at record.Time) record.Time {
@@ -163,14 +167,19 @@ func (k *checker) findAloneSince(node string, at record.Time) record.Time {
 			return min(o.From, k.findAloneSince(node, o.From))
 		}
 	}
+	// An operator's action lasts until its last node is back, so other nodes may have had a copy again long before.
+	isInForce := func(t trouble) bool {
+		hasCaughtUp := t.Has(record.Down) && hasMoment(k.CatchUps, node, t.From+transit, at)
+		return t.isInForce(at) && !hasCaughtUp
+	}
 	for _, t := range k.troubles {
-		if t.Has(record.Down) && t.hits(node) && t.isInForce(at) {
+		if t.Has(record.Down) && t.hits(node) && isInForce(t) {
 			return k.findAloneSince(node, t.From)
 		}
 	}
 	for _, t := range k.troubles { // the node notices these only after a timeout
 		isFromHolder := func(holder string) bool { return t.touches(holder) && t.separates(node, holder) }
-		if t.isInForce(at) && k.hasHolder(node, t.From, at, isFromHolder) {
+		if isInForce(t) && k.hasHolder(node, t.From, at, isFromHolder) {
 			return min(t.From, k.findAloneSince(node, t.From))
 		}
 	}

@@ -68,7 +68,8 @@ func (k *checker) mayHaveConfirmed(s step, former string, until record.Time) boo
 	goesAlone := k.IsSet("message_store.copies", "1") || k.hasOutage(record.NoCopy, s.node, s.at, until)
 	isDurable := goesAlone || k.findAloneSince(s.node, until) > s.at
 	return isDurable && !k.hasTrouble(s.at, s.at, func(t trouble) bool {
-		return t.blocks(s.node, former) && t.isInForce(s.at) && t.isInForce(until)
+		isStarting := isCrash(t.Fault) && hasMoment(k.Starts, t.Nodes[0], t.From, until)
+		return !isStarting && t.blocks(s.node, former) && t.isInForce(s.at) && t.isInForce(until)
 	})
 }
 

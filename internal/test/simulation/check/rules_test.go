@@ -58,6 +58,26 @@ func listLossExamples() []example {
 			func(s story) { s.Faults[0].Kind = "kill" },
 		},
 		{
+			"lost/destroyed", // n1 has not begun to start, so it cannot have handed its version over
+			func(s story) {
+				s.lose("m9").lackCopy("n2", 0).disturb("n1", record.Down).disturb("n2", lostDisk...)
+				s.Faults[0].Kind, s.Faults[0].From, s.Faults[1].From = "kill", 100*sec, 105*sec
+				s.Starts = []record.Moment{{At: 104 * sec, Node: "n1"}}
+			},
+			func(s story) { s.Starts = nil },
+		},
+		{
+			"lost/destroyed", // n2 has had no copy since a wipe, so it could not confirm m9 to n3
+			func(s story) {
+				s.lose("m9").disturb("n1", record.Down).disturb("n2", lostDisk...).disturb("n1", lostDisk...)
+				s.Faults[0].Kind, s.Faults[0].From = "wipe-all", 95*sec
+				s.Faults[1].From, s.Faults[2].From = 101*sec, 101*sec
+				s.pub.Messages[9].Attempts[0].Node = "n3"
+				s.CatchUps = []record.Moment{{At: 98 * sec, Node: "n2"}}
+			},
+			func(s story) { s.CatchUps = nil },
+		},
+		{
 			"lost/destroyed", // the holder has only stopped, so its outdated copy still has the message
 			func(s story) {
 				s.lose("m9").disturb("n1").lackCopy("n2", 105*sec).disturb("n2", lostDisk...).sub.Connections[0].To = 99 * sec

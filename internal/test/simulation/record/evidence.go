@@ -47,6 +47,16 @@ type Evidence struct {
 	Placements []Placement
 	Outages    []Outage
 	Holdings   []Holding
+	// Starts are the times at which processes began to talk to other nodes, which is before the end of their faults.
+	Starts []Moment
+	// CatchUps are the times at which the second copy of a serving node became current.
+	CatchUps []Moment
+}
+
+// Moment is a time at which something has happened on a node.
+type Moment struct {
+	At   Time
+	Node string
 }
 
 // Entry says that a message has entered the queue of a client, directly or from an outbox.
