@@ -1,15 +1,18 @@
 package handover
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // ExpectsInbound reports whether a source of a session has not handed over its inbound packet identifiers, and is likely to do so. That is
-// a source with a link, even if it has just failed to answer, or one whose replica is being read. With trustsMajority it is also
-// one that the cluster considers up, or whose exact replica is on such a node.
+// a source that has a link or has only just lost it, even if it has failed to answer, or one whose replica can be asked.
+// With trustsMajority it is also one that the cluster considers up, or whose exact replica is on such a node.
 func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) bool {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || s.Owner != r.cfg.Self {
@@ -23,15 +26,39 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 	return t != nil && slices.ContainsFunc(listSources(s, r.cfg.Self), func(node message.NodeID) bool {
 		r.mu.Lock()
 		hasInbound, isAnswering := t.hasInbound[node], !t.hasAsked && t.answeredAt[node].IsZero()
+		isRefused := t.lacksReplica[node]
 		r.mu.Unlock()
 		replica, hasReplica := FindReplica(r.cfg.Metadata, node)
 		if hasInbound || lastStay(s, node).Copied {
 			return false
 		}
-		isBeingRead := isAnswering && hasReplica
+		canBeRead := hasReplica && (isAnswering || !isRefused && r.cfg.isReachable(replica.Holder))
 		hasExactReplica := hasReplica && replica.IsExact() && isUp(replica.Holder)
-		return r.cfg.Nodes.IsUp(node) || isBeingRead || isUp(node) || hasExactReplica
+		return t.hasRecentLink(node) || canBeRead || isUp(node) || hasExactReplica
 	})
+}
+
+// relinkTime is how long a client keeps waiting for a source whose link has ended during the wait. Links are set up again after
+// a broken connection or a recovery of the cluster, although both nodes run.
+const relinkTime = 2 * time.Second
+
+func (t *transfer) hasRecentLink(node message.NodeID) bool {
+	isUp := t.r.cfg.Nodes.IsUp(node)
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	if isUp {
+		t.linkedAt[node] = time.Now()
+	}
+	return time.Since(t.linkedAt[node]) < relinkTime
+}
+
+// askReplica is Receiver.askReplica, and remembers whether the holder has a usable replica.
+func (t *transfer) askReplica(ctx context.Context, node message.NodeID) error {
+	err := t.r.askReplica(ctx, t.id, node)
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	t.lacksReplica[node] = errors.Is(err, errNoReplica)
+	return err
 }
 
 // recordInbound follows the first page of a source. The rest of a long queue may take much longer.

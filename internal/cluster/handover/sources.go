@@ -120,7 +120,7 @@ func (t *transfer) askSource(ctx context.Context, s *state.Session, node message
 			return last, err
 		}
 	}
-	switch err := r.askReplica(ctx, s.ID, node); {
+	switch err := t.askReplica(ctx, node); {
 	case err == nil:
 		return copied, nil
 	case !errors.Is(err, errNoReplica) && !r.cfg.Nodes.IsUp(node): // its link may have come up while the holder was asked

@@ -43,6 +43,9 @@ type transfer struct {
 	// answeredAt has the sources that were asked. The time is zero until the answer.
 	answeredAt map[message.NodeID]time.Time
 	hasInbound map[message.NodeID]bool // see recordInbound
+	// linkedAt and lacksReplica are for ExpectsInbound.
+	linkedAt     map[message.NodeID]time.Time
+	lacksReplica map[message.NodeID]bool
 	// drained are the sources that have handed over all their messages.
 	drained  []message.NodeID
 	hasAsked bool // every source was asked once
@@ -101,6 +104,7 @@ func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
 	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
 	t.answeredAt, t.hasInbound = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
+	t.linkedAt, t.lacksReplica = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
 	r.mu.Lock()
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
 		if old := r.transfers[id]; old != nil {
