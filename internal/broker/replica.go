@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -56,8 +57,14 @@ func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreErr
 
 func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 
-func (h replicaHost) RescueTail(dir string, after msgstore.Position) error {
-	return h.b.standIns.RescueTail(dir, after)
+func (h replicaHost) RescueTail(node message.NodeID, dir string, after msgstore.Position) ([]byte, error) {
+	return h.b.standIns.RescueTail(node, dir, after)
+}
+
+func (h replicaHost) ConfirmRescue() error { return h.b.standIns.ConfirmRescue() }
+
+func (h replicaHost) MergeInbound(inbound []byte) error {
+	return standin.MergeInbound(h.b.queues, inbound)
 }
 
 func (b *Broker) replicaSettings() replica.Settings {

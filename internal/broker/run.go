@@ -73,7 +73,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		group.Go(func() error { return b.seek(serve, serving) })
 	default:
 		if err := b.openToClients(ctx, serving); err != nil {
-			return err
+			b.fail(err) // the other parts are running, and have to end before the stores are closed
 		}
 	}
 	group.Go(func() error { b.lifecycle.supervise(serve); return nil })
@@ -143,6 +143,7 @@ func (b *Broker) openToClients(ctx context.Context, serving func(string)) error 
 	if b.meta.Stage().IsGivenUp() {
 		b.listeners.SuspendAll()
 	}
+	b.replica.ExpectClients()
 	b.isOpen.Store(true)
 	serving(b.servingText())
 	return nil

@@ -84,6 +84,8 @@ type Settings interface {
 
 // Replicas maintains the replica of this node's message store. Implemented by replica.Primary.
 type Replicas interface {
+	// IsAboutToCompare reports whether the holder can be reached, and has not compared the store yet.
+	IsAboutToCompare() bool
 	failover.Primary
 	membership.Replica
 	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
@@ -94,6 +96,8 @@ type Replicas interface {
 type StandIns interface {
 	handover.StandIns
 	failover.StandIns
+	// ReportTaken answers a node that asks which of its jobs this node has taken.
+	ReportTaken(ctx context.Context, node message.NodeID, segments group.Segments) (group.Segments, error)
 }
 
 // Sessions closes and inspects the connections of this node. Implemented by session.Manager.

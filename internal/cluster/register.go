@@ -82,8 +82,11 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
 	var expectsInbound func(bool) bool
-	if id := r.ID; len(reg.Sources) > 0 {
+	if id := r.ID; len(reg.Sources) > 0 || c.cfg.Replicas.IsAboutToCompare() {
 		expectsInbound = func(allowNetsplit bool) bool {
+			if c.cfg.Replicas.IsAboutToCompare() { // the holder may have identifiers that the store lacks
+				return true
+			}
 			return c.receiver.ExpectsInbound(id, !allowNetsplit && c.cfg.Meta.Status().NetsplitSince.IsZero())
 		}
 	}

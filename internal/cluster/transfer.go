@@ -125,7 +125,7 @@ func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportT
 	}
 	segments, err := group.DecodeSegments(req.GetLanes())
 	if err == nil {
-		segments, err = s.c.cfg.Groups.ReportTaken(ctx, remote.Node, segments)
+		segments, err = s.c.cfg.StandIns.ReportTaken(ctx, remote.Node, segments)
 	}
 	return &clusterpb.ReportTakenResponse{Lanes: segments.AppendBinary(nil)}, local.ToStatus(err)
 }

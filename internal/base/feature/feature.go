@@ -28,5 +28,6 @@ const (
 	UnwantedJobs       Feature = "skip, dead_overflow=drop_old, and purging jobs by topic"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
+	ResumedCopies      Feature = "a second copy that stays current while its node starts"
 	MovingClaims       Feature = "the order of topics when a worker changes nodes"
 )

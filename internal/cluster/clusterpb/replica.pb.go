@@ -357,6 +357,8 @@ type HoldRequest struct {
 	// They show whether the store may lack the last group of a fenced replica.
 	FirstPosition uint64 `protobuf:"varint,11,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
 	SentLog       uint64 `protobuf:"fixed64,12,opt,name=sent_log,json=sentLog,proto3" json:"sent_log,omitempty"`
+	// The log of the last takeover that the caller has checked.
+	CheckedLog    uint64 `protobuf:"fixed64,13,opt,name=checked_log,json=checkedLog,proto3" json:"checked_log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -433,16 +435,25 @@ func (x *HoldRequest) GetSentLog() uint64 {
 	return 0
 }
 
+func (x *HoldRequest) GetCheckedLog() uint64 {
+	if x != nil {
+		return x.CheckedLog
+	}
+	return 0
+}
+
 type HoldResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If the replica is newer than the request, a position that the caller's store must know to have been copied.
 	// A store that still does not has lost messages.
 	Required uint64 `protobuf:"varint,1,opt,name=required,proto3" json:"required,omitempty"`
 	// A stand-in has used the replica since the log began, so the caller has to begin another log.
-	LogEnded      bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
-	Fence         *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LogEnded bool   `protobuf:"varint,2,opt,name=log_ended,json=logEnded,proto3" json:"log_ended,omitempty"`
+	Fence    *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
+	// The inbound packet identifiers that belong to a tail which the caller's store lacks, as package standin encodes them.
+	RescuedInbound []byte `protobuf:"bytes,5,opt,name=rescued_inbound,json=rescuedInbound,proto3" json:"rescued_inbound,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HoldResponse) Reset() {
@@ -492,6 +503,13 @@ func (x *HoldResponse) GetLogEnded() bool {
 func (x *HoldResponse) GetFence() *Fence {
 	if x != nil {
 		return x.Fence
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetRescuedInbound() []byte {
+	if x != nil {
+		return x.RescuedInbound
 	}
 	return nil
 }
@@ -614,19 +632,22 @@ const file_replica_proto_rawDesc = "" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xa9\x01\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xca\x01\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
 	"\x03log\x18\x03 \x01(\x06R\x03log\x12\x12\n" +
 	"\x04seal\x18\t \x01(\x04R\x04seal\x12%\n" +
 	"\x0efirst_position\x18\v \x01(\x04R\rfirstPosition\x12\x19\n" +
-	"\bsent_log\x18\f \x01(\x06R\asentLogJ\x04\b\n" +
-	"\x10\v\"~\n" +
+	"\bsent_log\x18\f \x01(\x06R\asentLog\x12\x1f\n" +
+	"\vchecked_log\x18\r \x01(\x06R\n" +
+	"checkedLogJ\x04\b\n" +
+	"\x10\v\"\xa7\x01\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
-	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fenceJ\x04\b\x04\x10\x05\"F\n" +
+	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12'\n" +
+	"\x0frescued_inbound\x18\x05 \x01(\fR\x0erescuedInboundJ\x04\b\x04\x10\x05\"F\n" +
 	"\x13FetchReplicaRequest\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +

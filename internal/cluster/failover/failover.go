@@ -82,7 +82,7 @@ type Config struct {
 	Stalls   *stall.Detector
 	// StoreID identifies the message store, as in state.Replica.
 	StoreID uint64
-	// WasSealed reports that the previous process has sealed the message store.
+	// WasSealed reports that a former process has sealed the message store, and none has released its jobs since.
 	WasSealed bool
 	// Grace is netsplit_grace.
 	Grace   time.Duration

@@ -29,6 +29,7 @@ type collector struct {
 	edition        uint64
 	holder         message.NodeID
 	logWithholding sync.Once
+	forgetSeal     sync.Once
 }
 
 // holdJobs stops dispatching the jobs that are stored now.
@@ -47,6 +48,7 @@ func (f *Failover) holdJobs() {
 func (f *Failover) releaseJobs() {
 	f.cfg.Groups.Release(f.report.edition)
 	f.report.holder = 0
+	f.report.forgetSeal.Do(f.forgetSeal)
 }
 
 func (f *Failover) askHolder(s snapshot) {
@@ -110,6 +112,11 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 
 // deleteTaken asks all reachable members, because the holder may have changed, and returns them.
 func (f *Failover) deleteTaken(ctx context.Context, segments group.Segments) (asked []message.NodeID, err error) {
+	// The holder stops dispatching and forgets the segments that are not listed. A replica that is still current must have caught up
+	// with that list before, because it is used again if this node fails.
+	if err := f.cfg.Txns.Flush(ctx); err != nil {
+		return nil, err
+	}
 	inherited, err := f.cfg.Groups.ReportTaken(ctx, f.cfg.Self, segments) // the notes of a holder that was removed
 	if err != nil {
 		return nil, err

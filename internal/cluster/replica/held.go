@@ -26,6 +26,9 @@ type held struct {
 	control  *semaphore.Weighted
 	follower atomic.Pointer[follower]
 	thawed   latch.Broadcast // see Frozen.Ended; control guards it
+	rescued  rescuedInbound  // control guards it
+	// isRescuing: the replica may still have the only durable version of a rescued tail. control guards it.
+	isRescuing bool
 	// isRemoved: the replica was deleted, and no log has begun since.
 	isRemoved atomic.Bool
 
@@ -35,6 +38,21 @@ type held struct {
 	isClosed bool              // this node stops, so the replica is not opened again
 	damage   error             // why the replica cannot be opened until it is replaced
 	replica  *msgstore.Replica // nil while it is not open
+}
+
+// rescuedInbound has the result of Host.RescueTail, and the position after which the tail began.
+type rescuedInbound struct {
+	after   msgstore.Position
+	encoded []byte
+}
+
+// findFor returns the identifiers for a store that was opened at a position, if it is certain to lack them. Another store may have
+// released them, and would take a new message for a repetition.
+func (r rescuedInbound) findFor(first msgstore.Position) []byte {
+	if first != r.after {
+		return nil
+	}
+	return r.encoded
 }
 
 // lock takes a semaphore that is held while the disk works, and returns the function that releases it.

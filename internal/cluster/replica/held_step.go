@@ -136,6 +136,9 @@ func (h *held) checkFollowing(err error) error {
 }
 
 func (h *held) adoptLog(log uint64) error {
+	if err := h.confirmRescue(); err != nil {
+		return err
+	}
 	defer lock(h.disk)()
 	if err := h.open(); err != nil {
 		return err
@@ -144,6 +147,9 @@ func (h *held) adoptLog(log uint64) error {
 }
 
 func (h *held) startFollower(log uint64, copied msgstore.Position) error {
+	if err := h.confirmRescue(); err != nil {
+		return err
+	}
 	_, progress, err := h.describe()
 	if err != nil {
 		return err
@@ -166,10 +172,21 @@ func (h *held) stopFollower() {
 func (h *held) rescueTail(store uint64, after msgstore.Position) error {
 	dir, err := h.checkpointStore(store, "tail")
 	if err == nil {
-		err = errors.Join(h.cfg.Host.RescueTail(dir, after), h.cfg.FS.RemoveAll(dir))
+		h.rescued.after, h.isRescuing = after, true
+		h.rescued.encoded, err = h.cfg.Host.RescueTail(h.node, dir, after)
+		err = errors.Join(err, h.cfg.FS.RemoveAll(dir))
 	}
 	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {
 		return nil
+	}
+	return err
+}
+
+// confirmRescue precedes each change of the replica by another log.
+func (h *held) confirmRescue() (err error) {
+	if h.isRescuing {
+		err = h.cfg.Host.ConfirmRescue()
+		h.isRescuing = err != nil
 	}
 	return err
 }

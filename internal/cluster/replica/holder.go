@@ -190,11 +190,18 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	answer, err := h.handle(protocol.HoldRequested{
 		Store: msgstore.StoreID(req.GetStore()), Copied: msgstore.Position(req.GetCopied()), Log: req.GetLog(),
 		After: msgstore.Position(req.GetSeal()), FirstPosition: msgstore.Position(req.GetFirstPosition()), SentLog: req.GetSentLog(),
+		CheckedLog: req.GetCheckedLog(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &clusterpb.HoldResponse{Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover)}, nil
+	if answer.Takeover.Log == 0 {
+		h.rescued = rescuedInbound{}
+	}
+	return &clusterpb.HoldResponse{
+		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
+		RescuedInbound: h.rescued.findFor(msgstore.Position(req.GetFirstPosition())),
+	}, nil
 }
 
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.

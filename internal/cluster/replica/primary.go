@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -30,6 +32,7 @@ type Primary struct {
 	// Other goroutines set these parts of the protocol.PrimaryView.
 	isLeaving, isSealed atomic.Bool
 	reported            atomic.Pointer[Takeover]
+	clientsSince        atomic.Pointer[time.Time] // see ExpectClients
 	// firstPosition is that of the store when this process began.
 	firstPosition     msgstore.Position
 	pauses, snapshots *metrics.Counter
@@ -85,7 +88,23 @@ func (p *Primary) wake() { latch.Signal(p.woken) }
 func (p *Primary) IsCurrent() bool {
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)
 	g := p.gate.state()
-	return ok && !r.Behind && !g.isOpen && g.stream != nil && g.stream.id == r.Log // a previous process may have gone on alone
+	isOwnLog := g.stream != nil && g.stream.recorded.IsClosed() && g.stream.id == r.Log // a previous process may have gone on alone
+	return ok && !r.Behind && !g.isOpen && isOwnLog && g.accepted != 0
+}
+
+// ExpectClients says that the start has succeeded. Until then a store whose replica is current answers no batch without it, so a start
+// that fails leaves the replica usable. From now on the holder has Settings.Timeout to follow the new log.
+func (p *Primary) ExpectClients() {
+	p.clientsSince.Store(new(time.Now()))
+	p.wake()
+	time.AfterFunc(p.cfg.Host.Settings().Timeout, p.wake)
+}
+
+// canResume is protocol.PrimaryView.CanResume.
+func (p *Primary) canResume(holder message.NodeID) bool {
+	since := p.clientsSince.Load()
+	canWait := since == nil || p.cfg.Port.IsUp(holder) && time.Since(*since) < p.cfg.Host.Settings().Timeout
+	return canWait && p.cfg.Metadata.Supports(feature.ResumedCopies)
 }
 
 // IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
@@ -94,9 +113,16 @@ func (p *Primary) IsRecovering() bool { return p.state.Load().IsWithdrawn() }
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
 // late or refuses messages without one, and a store that may be outdated is about to be replaced.
 func (p *Primary) AcceptsMessages() bool {
+	return p.checked.IsClosed() && !p.IsRecovering() && !p.IsAboutToCompare() && !p.gate.isObstructing()
+}
+
+// IsAboutToCompare reports whether the holder can be reached, and has not compared the store yet.
+func (p *Primary) IsAboutToCompare() bool {
+	if p.state.Load().IsVerified() {
+		return false
+	}
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)
-	isAboutToCompare := ok && !p.state.Load().IsVerified() && p.cfg.Port.IsUp(r.Holder)
-	return p.checked.IsClosed() && !p.IsRecovering() && !isAboutToCompare && !p.gate.isObstructing()
+	return ok && p.cfg.Port.IsUp(r.Holder)
 }
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
@@ -184,7 +210,10 @@ type ownMetadata struct {
 
 // readMetadata reads isCurrent first, so the record is not older than the confirmation of the leader.
 func (p *Primary) readMetadata() ownMetadata {
-	m := ownMetadata{isCurrent: p.cfg.hasCurrentMetadata(), members: len(p.cfg.Metadata.Members())}
+	// The record waits until a witness has passed the leadership on. Two nodes without a link could otherwise both record Behind, and
+	// the one that loses its majority next would leave no usable replica.
+	st := p.cfg.Metadata.Status()
+	m := ownMetadata{isCurrent: st.IsCurrent() && !p.cfg.Metadata.IsWitness(st.Leader), members: len(p.cfg.Metadata.Members())}
 	m.record, m.hasRecord = p.cfg.Metadata.Replica(p.cfg.Self)
 	m.canAskHolder = p.cfg.canAsk(m.record.Holder)
 	return m

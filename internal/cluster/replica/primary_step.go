@@ -31,7 +31,7 @@ func (p *Primary) readView() protocol.PrimaryView {
 	cfg, m, g := &p.cfg, p.readMetadata(), p.gate.state()
 	v := protocol.PrimaryView{
 		Record: m.record, HasRecord: m.hasRecord, IsCurrent: m.isCurrent, HasPeers: m.members > 1, CanAskHolder: m.canAskHolder,
-		WantsReplica: p.isCopyWanted(), HasLegacyLevel: cfg.Metadata.HasLegacyLevel(),
+		WantsReplica: p.isCopyWanted(), HasLegacyLevel: cfg.Metadata.HasLegacyLevel(), CanResume: p.canResume(m.record.Holder),
 		// Of two members, neither has a majority without the other.
 		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.Stage().IsGivenUp(),
 		Store:      cfg.Store.Lineage(), NeedsRepair: cfg.Store.NeedsRepair(), IsSealed: p.isSealed.Load(),
@@ -128,6 +128,7 @@ func (p *Primary) apply(action protocol.PrimaryAction) {
 	case protocol.StartLog:
 		p.startStream(a)
 	case protocol.SendLog:
+		p.stream.id, p.stream.checkedLog = a.Log, a.CheckedLog
 		p.stream.recorded.Close()
 		p.writeEmptyGroup()
 	case protocol.StopLog:
@@ -187,7 +188,7 @@ func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
 		p.pauses.Inc()
 		p.cfg.Logger.Warn("the second copy of the message store is not current; new messages are on this node's disk only, "+
 			"or are refused if message_store.without_copy says so", "holder", holder, "reason", p.failure)
-	case protocol.ReasonCaughtUp:
+	case protocol.ReasonCaughtUp, protocol.ReasonResumed:
 		p.cfg.Logger.Info("the second copy of the message store is current", "holder", holder)
 	default: // the other changes are no news to an operator
 	}

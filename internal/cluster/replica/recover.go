@@ -40,7 +40,11 @@ func (p *Primary) compareStore(ctx context.Context, holder message.NodeID) proto
 		port.Changes().Await(ctx, func() bool { return wasUp || port.IsUp(holder) })
 		port.Changes().Await(ctx, func() bool { return !port.IsUp(holder) })
 	}()
-	resp, err := p.callHold(ctx, holder, &clusterpb.HoldRequest{})
+	req := &clusterpb.HoldRequest{}
+	if p.state.Load().MayKeepStore() {
+		req.FirstPosition = uint64(p.firstPosition)
+	}
+	resp, err := p.callHold(ctx, holder, req)
 	return protocol.Compared{Holder: holder, IsAnswered: err == nil, Required: msgstore.Position(resp.GetRequired())}
 }
 
@@ -54,6 +58,9 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
 	p.reportTakeover(takeoverFromPB(resp.GetFence()))
+	if err == nil {
+		err = p.cfg.Host.MergeInbound(resp.GetRescuedInbound())
+	}
 	return resp, err
 }
 

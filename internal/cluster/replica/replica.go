@@ -63,7 +63,13 @@ type Host interface {
 	// OnDiverged is called when the store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged(holder string)
 	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
-	RescueTail(dir string, after msgstore.Position) error
+	// It returns the packet identifiers under which they were published. It must not wait for a batch, because two starting nodes
+	// may each be waiting for the comparison by the other.
+	RescueTail(node message.NodeID, dir string, after msgstore.Position) (inbound []byte, err error)
+	// ConfirmRescue waits until those messages are durable.
+	ConfirmRescue() error
+	// MergeInbound takes those identifiers on the node whose store lacks them. It must not wait for a batch.
+	MergeInbound(inbound []byte) error
 }
 
 // Config holds the settings and dependencies of a Primary and a Holder.

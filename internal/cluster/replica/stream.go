@@ -31,11 +31,11 @@ const (
 // stream sends one log to one holder. It ends when the process does, when the holder changes, or when changes are missing.
 type stream struct {
 	primary *Primary
-	id      uint64 // of the log
+	id      uint64 // of the log; it can change until recorded is closed
 	holder  message.NodeID
 	// seal is the position that the first entry follows. With 0 the log begins with a snapshot.
-	seal    msgstore.Position
-	sentLog uint64 // see protocol.HoldRequested
+	seal                msgstore.Position
+	sentLog, checkedLog uint64 // see protocol.HoldRequested
 	// recorded is closed when the metadata names the log, so that the holder accepts it.
 	recorded latch.Latch
 
@@ -70,9 +70,15 @@ func (p *Primary) startStream(a protocol.StartLog) {
 	ctx, stop := context.WithCancel(context.Background())
 	s.appended, s.lent = make(chan struct{}, 1), make(chan *loan, 1)
 	s.stop = stop
-	go s.run(ctx)
 	p.stream = s
-	p.gate.update(func() { p.gate.stream = s })
+	p.gate.update(func() {
+		p.gate.stream = s
+		if g := &p.gate; !g.isOpen && g.accepted < g.appended { // no other group follows until a snapshot has confirmed this one
+			s.log.start = mark{2, g.appended}
+			s.begun.Close()
+		}
+	})
+	go s.run(ctx)
 }
 
 // stopStream ends the log, if there is one.
@@ -137,7 +143,7 @@ func (s *stream) askToFollow(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	resp, err := s.primary.callHold(ctx, s.holder, &clusterpb.HoldRequest{
-		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.primary.firstPosition), SentLog: s.sentLog,
+		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.primary.firstPosition), SentLog: s.sentLog, CheckedLog: s.checkedLog,
 	})
 	switch {
 	case err != nil:

@@ -75,5 +75,5 @@ func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest)
 }
 
 func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {
-	return f.GetLog() == log && f.GetPosition() == uint64(p)
+	return protocol.IsSameSeries(f.GetLog(), log) && f.GetPosition() == uint64(p)
 }

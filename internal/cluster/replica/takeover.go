@@ -69,6 +69,14 @@ func (h *Holder) Describe(node message.NodeID) Status {
 	return status
 }
 
+// HasTakeover reports whether a takeover may be in force for a node's replica, even if that is behind now.
+func (h *Holder) HasTakeover(node message.NodeID) bool {
+	replica := h.find(node)
+	defer lock(replica.disk)()
+	view, _ := replica.readView() // the condition shows an error
+	return view.Replica.Condition == protocol.Unreadable || replica.state.InForce(view).Log != 0
+}
+
 // Frozen is a checkpoint of a replica that was taken over.
 type Frozen struct {
 	Takeover
@@ -147,6 +155,9 @@ func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
 	var t Takeover
 	if len(content) == takeoverBytes {
 		t = Takeover{Number: binary.BigEndian.Uint64(content), Log: binary.BigEndian.Uint64(content[8:]), Basis: protocol.Basis(content[16])}
+	}
+	if protocol.Continues(t.Log, log) {
+		log = t.Log
 	}
 	isFenced := log != 0 && readLogID(h.cfg.FS, path+fencedSuffix) == log
 	if isFenced && (t.Log != log || !t.PermitsStandIn()) { // the previous release has written it

@@ -1,7 +1,9 @@
 package standin
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 
@@ -15,31 +17,46 @@ import (
 )
 
 // RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
-func (s *Service) RescueTail(dir string, after msgstore.Position) (failure error) {
+func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Position) (inbound []byte, failure error) {
 	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	tails := map[message.SessionID][]msgstore.Stored{}
 	err = store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
 		tails[name], failure = readTail(store, name, after)
 		return failure == nil
 	})
-	if err := errors.Join(err, failure, store.Close()); err != nil {
-		return err
+	inbound, inboundErr := encodeInbound(store, tails)
+	if err := errors.Join(err, failure, inboundErr, store.Close()); err != nil {
+		return nil, err
 	}
-	err = s.cfg.Txns.DoAndWait(s.ctx, func(tx *txn.Tx) error {
+	s.cfg.Txns.Do(func(tx *txn.Tx) {
 		for name, tail := range tails {
 			for _, entry := range slices.Backward(tail) {
-				s.rescueEntry(tx, name, entry)
+				s.rescueEntry(tx, node, name, entry)
 			}
 		}
-		return nil
 	})
+	return inbound, nil
+}
+
+// ConfirmRescue is replica.Host.ConfirmRescue.
+func (s *Service) ConfirmRescue() error {
+	err := s.cfg.Txns.Flush(s.ctx)
 	if errors.Is(err, msgstore.ErrNoCopy) { // they are on this disk, and the other node may be waiting in the same way
 		return nil
 	}
 	return err
+}
+
+// ReportTaken is group.Manager.ReportTaken. It forgets no segment of a replica that was taken over: the node may never have had the
+// segment, and RescueTail would take its jobs again.
+func (s *Service) ReportTaken(ctx context.Context, node message.NodeID, segments group.Segments) (group.Segments, error) {
+	if s.cfg.Holder.HasTakeover(node) {
+		maps.Copy(segments, s.cfg.Groups.ListTaken(node))
+	}
+	return s.cfg.Groups.ReportTaken(ctx, node, segments)
 }
 
 // readTail returns the entries at the end of a queue that were added after a position, the newest first.
@@ -53,9 +70,9 @@ func readTail(store *msgstore.Store, name message.SessionID, after msgstore.Posi
 	}
 }
 
-func (s *Service) rescueEntry(tx *txn.Tx, name message.SessionID, entry msgstore.Stored) {
+func (s *Service) rescueEntry(tx *txn.Tx, node message.NodeID, name message.SessionID, entry msgstore.Stored) {
 	if _, isSegment := group.ParseSegment(name); isSegment {
-		s.cfg.Groups.RescueJob(tx, name, &entry)
+		s.cfg.Groups.RescueJob(tx, node, name, &entry)
 		return
 	}
 	target, isOutbox := outbox.ParseName(name)

@@ -59,7 +59,7 @@ func (s *Service) find(ctx context.Context, req replica.TakeoverRequest) (*stand
 // matches reports whether the stand-in was opened for the present state of its node.
 func (in *standIn) matches(record state.Replica, isMember bool) bool {
 	if isMember {
-		return !in.isRemoved && in.frozen.Log == record.Log
+		return !in.isRemoved && protocol.Continues(in.frozen.Log, record.Log)
 	}
 	return in.isRemoved
 }

@@ -85,11 +85,24 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 	return nil
 }
 
-// RescueJob takes a job from a segment in a replica that is about to be replaced, unless this node has taken it before.
-func (m *Manager) RescueJob(tx *txn.Tx, segment message.SessionID, job *msgstore.Stored) {
-	if t := m.taken[segment]; t == nil || !t.seqs.Has(ticket.Time(job.Seq)) {
-		m.findPartition(keyOf(job)).addStored(tx, classReturned, job)
+// RescueJob takes a job from a segment in the replica of a node, unless this node has taken it before. The job is recorded like a
+// dispatched one, because that node may have it too.
+func (m *Manager) RescueJob(tx *txn.Tx, node message.NodeID, segment message.SessionID, job *msgstore.Stored) {
+	t := cmp.Or(m.taken[segment], &takenJobs{node: node})
+	if t.seqs.Has(ticket.Time(job.Seq)) {
+		return
 	}
+	p, span := m.findPartition(keyOf(job)), ticket.Span{After: ticket.Time(job.Seq - 1), Until: ticket.Time(job.Seq)}
+	m.taken[segment] = t
+	t.seqs.Add(span)
+	t.save(tx, segment)
+	for _, s := range p.segments {
+		if s.taken == t { // the replica is still adopted
+			s.gone.Add(span)
+			s.swept = 0
+		}
+	}
+	p.addStored(tx, classReturned, job)
 }
 
 // DropReplica ends AdoptReplica.
@@ -155,6 +168,19 @@ func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments
 		return taken, nil
 	}
 	return taken, m.cfg.Txns.Flush(ctx) // the node deletes these jobs
+}
+
+// ListTaken returns the segments of a node for which ReportTaken has a record.
+func (m *Manager) ListTaken(node message.NodeID) Segments {
+	segments := Segments{}
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for name, t := range m.taken {
+			if t.node == node {
+				segments[name] = nil
+			}
+		}
+	})
+	return segments
 }
 
 // hold is the state of Hold.

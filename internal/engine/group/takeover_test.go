@@ -114,7 +114,7 @@ func TestHeirKnowsWhichJobsARemovedHolderHasTaken(t *testing.T) {
 			jobs, err := a.store.ReadQueue(name, 0, 10)
 			a.must(err)
 			for _, job := range jobs {
-				heir.cfg.Txns.Do(func(tx *txn.Tx) { heir.RescueJob(tx, name, &job) })
+				heir.cfg.Txns.Do(func(tx *txn.Tx) { heir.RescueJob(tx, a.id, name, &job) })
 			}
 		}
 		heir.join("second", durable2).complete("2")

@@ -23,6 +23,13 @@ func (n *Node) crash(how string, power bool) {
 	if p == nil {
 		return
 	}
+	n.detach(how, power)
+	n.running.Store(nil)
+	p.stop()
+}
+
+// detach takes the network and the disk from the process, which may still be starting.
+func (n *Node) detach(how string, power bool) {
 	n.c.History.Add(n.Name, "%s", how)
 	// Nothing leaves the process from here on. Its connections end only after the disk is copied, or it could store its
 	// reaction to that, such as the wills of its clients.
@@ -35,8 +42,6 @@ func (n *Node) crash(how string, power bool) {
 	}
 	n.host.hasLostDisk.Store(true)
 	n.c.Net.kill(n.host, power)
-	n.running.Store(nil)
-	p.stop()
 }
 
 // Wipe gives a node that is down an empty disk.

@@ -139,6 +139,7 @@ func (w *workload) takeDown(s step, end func(*simulation.Node), nodes []*simulat
 			defer w.timeline.begin(s.kind, "", n)()
 			end(n)
 			time.Sleep(s.lasts)
+			w.failStarts(s, n)
 			w.restart(n)
 		})
 	}

@@ -42,6 +42,7 @@ type Node struct {
 	c       *Cluster
 	number  int
 	starts  int
+	doom    doom
 	offset  cadence.Offset
 	disk    *Disk
 	defects *defects
@@ -125,7 +126,13 @@ func (n *Node) config() (*config.Config, error) {
 func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 	n.starts++
 	caller := fmt.Sprint(n.Name, " after start ", n.starts)
-	listen := func(_, address string) (net.Listener, error) { return n.c.Net.listen(host, address) }
+	isPortInUse := n.doom.failure == StartPortInUse
+	listen := func(_, address string) (net.Listener, error) {
+		if isPortInUse && address == n.address() {
+			return nil, errDoomed
+		}
+		return n.c.Net.listen(host, address)
+	}
 	return &broker.System{
 		Disk:    disk,
 		LockDir: func(string) (io.Closer, error) { return io.NopCloser(strings.NewReader("")), nil },
@@ -208,7 +215,15 @@ func (n *Node) startOnce() error {
 		p.err = b.Run(ctx, serves)
 		_ = log.Close()
 	})
+	if n.host.dead.Load() { // it has crashed while it was reading its disk
+		stop()
+		return errDoomed
+	}
 	select {
+	case <-n.doom.crash:
+		n.crashStart()
+		stop()
+		return errDoomed
 	case <-serving:
 		n.running.Store(p)
 		n.c.History.Add(n.Name, "serves")
@@ -237,6 +252,10 @@ func (n *Node) open(o broker.Options) (*broker.Broker, error) {
 		done <- opened{b, err}
 	})
 	select {
+	case <-n.doom.crash:
+		n.crashStart()
+		r := <-done
+		return r.b, r.err
 	case r := <-done:
 		return r.b, r.err
 	case <-time.After(patience):

@@ -138,6 +138,8 @@ type plan struct {
 	badStarts bool
 	// hasFirewalls: some cuts block connections by the host that opens them, and some of those reject packets.
 	hasFirewalls bool
+	// failedStarts: some starts of brokers crash or fail, up to three times in a row.
+	failedStarts bool
 	// basic plans have no wills, and the publisher that changes nodes sends no QoS 2.
 	basic bool
 	// isPair plans have two nodes with pairSettings, and a shared group of QoS 2.
@@ -235,6 +237,7 @@ func newPlan(seed uint64) plan {
 	p.faults = drawSteps(rng, rng.IntN(7), p.nodes, kinds)
 	p.actions = drawSteps(rng, pick(rng, 0, 0, 0, 1, 1, 2), p.nodes, actionKinds)
 	p.badStarts = p.count(faultBadDisk) > 0 || len(p.actions) > 0 && rng.IntN(2) == 0
+	p.failedStarts = drawFailedStarts(seed)
 	return p
 }
 

@@ -42,6 +42,9 @@ func (p *plan) listParts() [][]string {
 	if p.hasFirewalls && p.count(faultIsolate, faultCutLink, faultSplit) > 0 {
 		rest = append(rest, partFirewalls)
 	}
+	if p.failedStarts {
+		rest = append(rest, partFailedStarts)
+	}
 	if p.syncTime > 0 {
 		rest = append(rest, partSlowSyncs)
 	}
@@ -66,6 +69,7 @@ func (p *plan) without(names []string) *plan {
 	rest.actions = slices.DeleteFunc(slices.Clone(p.actions), isRemoved)
 	rest.badStarts = p.badStarts && !isNamed(partBadStarts) && !isNamed(string(faultBadDisk))
 	rest.hasFirewalls = p.hasFirewalls && !isNamed(partFirewalls)
+	rest.failedStarts = p.failedStarts && !isNamed(partFailedStarts)
 	if isNamed(partSlowSyncs) {
 		rest.syncTime = 0
 	}
@@ -91,6 +95,9 @@ func (p *plan) describe() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, network delay up to %v, round trip %v, syncs up to %v, bad starts: %v\nsettings: %v\n",
 		p.describeNodes(), p.delay, p.findHardware().roundTrip, p.findHardware().syncTime, p.badStarts, p.settings)
+	if p.failedStarts {
+		b.WriteString("some starts crash or fail\n")
+	}
 	if p.jobs != nil {
 		fmt.Fprintf(&b, "work queue: %v\n", p.jobs)
 	}

@@ -111,3 +111,52 @@ func TestResentPublishIsKnownFromTheLosingSideOfACut(t *testing.T) {
 		expectOnly(c, worker, "once", "next")
 	})
 }
+
+// Only the copy has the message and its identifier. The node starts alone, so it keeps its store, and the holder delivers the message.
+func TestResentPublishIsKnownFromARescuedTail(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		awaitCopies(c)
+		declareJobs(c)
+		pub := connect(c, "pub", 5, true, home)
+		time.Sleep(2 * time.Second)
+		before, release := home.Backup(), home.HangDisk("messages")
+		pub.Publish("jobs", "once", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(time.Millisecond, release)
+		home.Kill()
+		home.Restore(before)
+		worker := newWorker(c, "worker", true, holder)
+		expect(c, worker, "once")
+
+		c.Split(c.Nodes[:1], c.Nodes[1:])
+		startNode(c, home)
+		time.Sleep(5 * time.Second)
+		c.Heal()
+		awaitCopies(c)
+		mustResume(c, pub, home)
+		publish(c, pub, "jobs", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}
+
+// The former node has no copy, and its bad disk delays the identifiers until after the link has broken.
+func TestResentPublishWaitsThroughAShortLossOfTheLink(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("message_store.copies", "1", "remote_enqueue_timeout", "0"), func(c *simulation.Cluster) {
+		former := c.Nodes[0]
+		pub, worker := connect(c, "pub", 4, true, former), connect(c, "worker", 4, true, c.Nodes[1])
+		subscribe(c, worker, "$share/g/t", 2)
+		leaveBeforePubrec(c, pub, worker)
+		former.FailStore(100, 100)
+		mustResume(c, pub, c.Nodes[1])
+		for _, isIsolated := range []bool{true, false} {
+			time.Sleep(300 * time.Millisecond)
+			former.Parts().Port.SetIsolated(isIsolated)
+		}
+		former.FailStore(0, 0)
+		time.Sleep(10 * time.Second)
+		expectOnly(c, worker, "once")
+	})
+}

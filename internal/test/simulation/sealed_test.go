@@ -47,6 +47,24 @@ func TestSealedNodeAloneRepeatsNothing(t *testing.T) {
 	})
 }
 
+func TestSealedNodeWithholdsAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith("shutdown_timeout", "30s"), func(c *simulation.Cluster) {
+		f, worker := stopWithBacklog(c)
+		reconnectAll(c, c.Nodes[1], f.sub, worker)
+		c.Nodes[1].Stop()
+		for _, end := range []func(){f.home.Stop, f.home.Kill} {
+			startNode(c, f.home)
+			time.Sleep(5 * time.Second)
+			end()
+		}
+		startNode(c, f.home)
+		reconnectAll(c, f.home, f.sub, worker)
+		expect(c, f.sub, f.sent...)
+		expect(c, worker, f.sent...)
+	})
+}
+
 func TestSealedNodeAloneReleasesItsBacklog(t *testing.T) {
 	t.Parallel()
 	for name, release := range map[string]func(*simulation.Cluster){

@@ -24,6 +24,7 @@ func newWitnessPlan(seed uint64) plan {
 	rng := rand.New(rand.NewPCG(seed, 83))
 	p := drawCluster(rng, seed, true)
 	p.hasWitness, p.isExact = true, true
+	p.failedStarts = drawFailedStarts(seed)
 	p.drawSequence(rng, 3, 14*time.Second, faultKill, faultPowerOff, faultRestart, faultIsolate, faultCutLink, faultCutLink, faultPause, faultTear)
 	for i, node := range rng.Perm(p.countMembers()) {
 		p.faults[i].node, p.faults[i].hitsWitness = node%p.nodes, node == p.nodes

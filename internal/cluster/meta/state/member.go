@@ -81,6 +81,10 @@ func (s *State) dropMember(c *metapb.Command, id message.NodeID) Result {
 	s.endIncarnations(id, o.Fenced, c.GetWall(), true)
 	s.members.Delete(id)
 	s.dropHolder(id)
+	s.adaptReplicas()
+	if old.Witness && !old.Joining && !s.HasWitness() {
+		s.allowGoingAlone()
+	}
 	if s.stopHolder == id {
 		s.stopHolder = 0
 	}

@@ -111,11 +111,39 @@ func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
 	if r.Fenced != 0 && r.Fenced != next.Fenced {
 		return r, false
 	}
-	if next.Behind {
+	if next.Behind || next.Log != r.Log {
 		next.Fenced = 0
 	}
 	next.FetchedJobs = r.FetchedJobs
 	return next, true
+}
+
+// AdaptToMembers returns the record of a member in a cluster of some size. Of two members, each goes alone as soon as it knows that
+// the third has left, so its replica must stop counting as exact in that same command.
+func (r Replica) AdaptToMembers(count int) Replica {
+	r.MayGoAlone = r.MayGoAlone || count <= 2
+	return r
+}
+
+// adaptReplicas applies AdaptToMembers. The replica of a removed node stays as exact as it was.
+func (s *State) adaptReplicas() {
+	members := s.members.Values()
+	for _, m := range members {
+		if r, ok := s.replicas.Get(m.ID); ok && s.level >= LevelV06 {
+			s.replicas.Set(m.ID, r.AdaptToMembers(len(members)))
+		}
+	}
+}
+
+// allowGoingAlone follows the removal of the last witness, which puts the netsplit settings in force again. Only each node knows its
+// settings, so one that does not serve alone clears the flag itself.
+func (s *State) allowGoingAlone() {
+	for _, m := range s.members.Values() {
+		if r, ok := s.replicas.Get(m.ID); ok {
+			r.MayGoAlone = true
+			s.replicas.Set(m.ID, r)
+		}
+	}
 }
 
 // Fence returns the record after the holder has taken a log over at a position. It refuses a replica that is no longer current.
@@ -137,6 +165,7 @@ func (s *State) putReplica(c *metapb.Command, p *metapb.Replica) Result {
 	}
 	r.FormerHolder = s.chooseFormerHolder(r)
 	s.replicas.Set(r.Node, r)
+	s.adaptReplicas() // the node may have proposed the record before a removal
 	return Result{}
 }
 

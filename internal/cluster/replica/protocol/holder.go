@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -16,7 +17,7 @@ type Holder struct {
 	stage    takeoverStage
 	// endedLog is the log that a takeover has interrupted. During a snapshot it differs from that of the replica.
 	endedLog uint64
-	// rescuedLog is the last log whose tail was rescued.
+	// rescuedLog is the last log whose tail was rescued, or is known to be in the store.
 	rescuedLog uint64
 	// brokenSeal is the position of the replica when the primary last started. A seal at this position no longer applies.
 	brokenSeal msgstore.Position
@@ -62,7 +63,7 @@ func (s State) String() string {
 
 // State returns the state of the replica.
 func (h Holder) State(v HolderView) State {
-	isRecorded := v.Record.Store == uint64(v.Replica.Store) && v.Record.Log == v.Replica.Log && !v.Record.Behind
+	isRecorded := v.isRecordedAsCurrent()
 	switch {
 	case v.Replica.Condition == Damaged:
 		return StateDamaged
@@ -80,11 +81,18 @@ func (h Holder) State(v HolderView) State {
 	return StateStale
 }
 
+// isRecordedAsCurrent reports whether the metadata describes this replica, and not a later state that its disk has lost.
+func (v HolderView) isRecordedAsCurrent() bool {
+	r, record := v.Replica, v.Record
+	isResumed := Continues(record.Log, r.Log) && uint64(r.Position) >= record.Copied
+	return record.Store == uint64(r.Store) && (record.Log == r.Log || isResumed) && !record.Behind
+}
+
 // InForce returns the takeover of the replica, or the zero value.
 func (h Holder) InForce(v HolderView) Takeover {
 	t := h.takeover
 	isSalvaged := v.Replica.Condition == Damaged && t.Basis == BasisDamaged
-	if !isSalvaged && (t.Log == 0 || t.Log != v.Replica.Log) {
+	if !isSalvaged && (t.Log == 0 || !Continues(t.Log, v.Replica.Log)) {
 		return Takeover{}
 	}
 	t.Position = v.Replica.Position
@@ -187,19 +195,31 @@ func (s *holderStep) answerHold(req HoldRequested) {
 		s.do(Answer{Required: r.Copied})
 	case req.Log == 0:
 		s.brokenSeal = r.Position
-		s.do(Answer{Takeover: t})
-	case req.Log == s.endedLog || req.Log == s.takeover.Log:
+		if s.v.IsDiskFailing || s.secureTail(req, t) {
+			s.do(Answer{Takeover: t})
+		}
+	case req.Log == s.endedLog || Continues(s.takeover.Log, req.Log):
+		s.do(Answer{Takeover: t, HasLogEnded: true})
+	case IsSameSeries(req.Log, t.Log) && !Continues(req.CheckedLog, t.Log): // the store may have to drop what this log would confirm
 		s.do(Answer{Takeover: t, HasLogEnded: true})
 	case s.v.IsDiskFailing:
 		s.do(Answer{Refusal: RefusedDisk})
-	default:
-		if after, lacksTail := s.findLostTail(req, t); lacksTail {
-			s.do(RescueTail{after, req})
-			return
-		}
+	case s.secureTail(req, t):
 		s.followLog(req)
 		s.do(Answer{Takeover: t})
 	}
+}
+
+// secureTail reports whether the request can be answered, and otherwise asks for the rescue of the tail. The store may have that
+// tail after all. So the rescue happens as early as the comparison, after which the primary asks which jobs this node has taken.
+func (s *holderStep) secureTail(req HoldRequested, t Takeover) bool {
+	after, lacksTail := s.findLostTail(req, t)
+	if lacksTail {
+		s.do(RescueTail{after, req})
+	} else if t.Log != 0 && req.FirstPosition != 0 { // a later process of the primary could no longer show that
+		s.rescuedLog = t.Log
+	}
+	return !lacksTail
 }
 
 // findLostTail precedes the log that replaces a replica that was taken over. The replica can have a group that never reached the
@@ -209,7 +229,7 @@ func (s *holderStep) findLostTail(req HoldRequested, t Takeover) (after msgstore
 	switch {
 	case t.Log == 0 || t.Log == s.rescuedLog:
 		return 0, false
-	case t.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the group has also written it
+	case s.v.Replica.Log == req.SentLog || req.FirstPosition == 0: // the process that has sent the group has also written it
 		return 0, false
 	case req.FirstPosition < t.Position:
 		return req.FirstPosition, true
@@ -236,10 +256,10 @@ func (s *holderStep) followLog(req HoldRequested) {
 
 // answerLeave reports the takeover. A replica without one is no longer recent, until the next Hold restores the contact.
 func (s *holderStep) answerLeave(log uint64) {
-	if s.following == log {
+	if IsSameSeries(s.following, log) {
 		s.stopFollowing()
 	}
-	if s.contact.log == log {
+	if IsSameSeries(s.contact.log, log) {
 		s.contact = contact{}
 	}
 	s.do(Answer{Takeover: s.reportTakeover()})
@@ -268,8 +288,8 @@ func (s *holderStep) takeOver(purpose Purpose) {
 		s.endedLog = s.following
 	}
 	s.stopFollowing()
-	if basis != s.InForce(s.v).Basis {
-		s.takeover = Takeover{Number: s.takeover.Number + 1, Log: s.v.Replica.Log, Position: s.v.Replica.Position, Basis: basis}
+	if t, log := s.InForce(s.v), s.findLogToEnd(); basis != t.Basis || log != t.Log {
+		s.takeover = Takeover{Number: s.takeover.Number + 1, Log: log, Position: s.v.Replica.Position, Basis: basis}
 		s.stage = takeoverBegun
 	}
 	switch t := s.InForce(s.v); {
@@ -282,6 +302,16 @@ func (s *holderStep) takeOver(purpose Purpose) {
 	default:
 		s.grantTakeover()
 	}
+}
+
+// findLogToEnd returns the latest log for which the replica stands. A primary checks one takeover for each log, so a start that has
+// failed after it has recorded its log needs another takeover.
+func (s *holderStep) findLogToEnd() uint64 {
+	log := cmp.Or(s.InForce(s.v).Log, s.v.Replica.Log)
+	if s.v.isRecordedAsCurrent() && Continues(s.v.Record.Log, log) {
+		return s.v.Record.Log
+	}
+	return log
 }
 
 // findBasis returns the basis on which the replica may be used for a purpose, or 0. A replica that is behind is used only after

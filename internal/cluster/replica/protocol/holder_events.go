@@ -63,8 +63,11 @@ type (
 		// After is the position that the first entry of the log follows, or 0 if the log begins with a snapshot.
 		After msgstore.Position
 		// FirstPosition is that of the store when the primary's process began. SentLog is the last log that was in step since.
+		// A comparison has FirstPosition only if Primary.MayKeepStore is true.
 		FirstPosition msgstore.Position
 		SentLog       uint64
+		// CheckedLog is the log of the last takeover that the primary has checked.
+		CheckedLog uint64
 	}
 	// TailRescued is the result of RescueTail.
 	TailRescued struct{ Request HoldRequested }

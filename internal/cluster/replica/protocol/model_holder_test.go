@@ -29,11 +29,11 @@ type holderProcess struct {
 }
 
 func (t takeover) expand() protocol.Takeover {
-	return protocol.Takeover{Number: uint64(t.number), Log: uint64(t.log), Position: msgstore.Position(t.position), Basis: t.basis}
+	return protocol.Takeover{Number: uint64(t.number), Log: expandLog(t.log), Position: msgstore.Position(t.position), Basis: t.basis}
 }
 
 func compactTakeover(t protocol.Takeover) takeover {
-	return takeover{uint8(t.Number), uint8(t.Log), uint8(t.Position), t.Basis}
+	return takeover{uint8(t.Number), compactLog(t.Log), uint8(t.Position), t.Basis}
 }
 
 func holderSteps() []step {
@@ -102,7 +102,7 @@ func (m *model) readHolderView() protocol.HolderView {
 	v := protocol.HolderView{Record: m.expand(w.record), IsMember: true, Stalls: uint64(w.holder.stalls)}
 	if r := w.replica; r.store != 0 {
 		v.Replica = protocol.Replica{
-			Condition: protocol.Intact, Store: msgstore.StoreID(r.store), Log: uint64(w.replicaLog), Position: msgstore.Position(r.position),
+			Condition: protocol.Intact, Store: msgstore.StoreID(r.store), Log: expandLog(w.replicaLog), Position: msgstore.Position(r.position),
 			Copied: msgstore.Position(w.replicaCopied), EndsWithSeal: r.isSeal, IsComplete: true,
 		}
 	}
@@ -140,14 +140,12 @@ func (m *model) performOnHolder(action protocol.HolderAction) protocol.HolderEve
 	case protocol.StopFollower:
 		w.holder.followerCopied = 0
 	case protocol.AdoptLog:
-		w.replicaLog = uint8(a.Log)
+		w.replicaLog = compactLog(a.Log)
 	case protocol.StartFollower:
 		w.holder.followerCopied = uint8(a.Copied)
-		w.hasLeft = w.hasLeft && w.replicaLog != uint8(a.Log)
+		w.hasLeft = w.hasLeft && w.replicaLog != compactLog(a.Log)
 	case protocol.RescueTail:
-		if m.removed != rescueOfTail {
-			w.rescued |= w.replica.messages & w.findAfter(uint8(a.After))
-		}
+		m.rescueTail(uint8(a.After))
 		return protocol.TailRescued{Request: a.Request}
 	case protocol.StoreTakeover:
 		if m.removed != storedTakeover {
@@ -162,10 +160,22 @@ func (m *model) performOnHolder(action protocol.HolderAction) protocol.HolderEve
 	return nil
 }
 
+// rescueTail records the jobs as taken. A primary asks for that record whenever it learns of a takeover.
+func (m *model) rescueTail(after uint8) {
+	w := &m.w
+	tail := w.replica.messages & w.findAfter(after) &^ w.rescued
+	if hasAsked := w.primary.announced == w.stored.log; hasAsked && tail&w.store.messages != 0 && !w.mayDiverge {
+		m.report(unreportedRescue)
+	}
+	if m.removed != rescueOfTail {
+		w.rescued |= tail
+	}
+}
+
 // takeOver is possible whenever the holder cannot reach the primary.
 func (m *model) takeOver(purpose protocol.Purpose) bool {
 	w := &m.w
-	isUsed := w.used.log == w.replicaLog && w.stored.number != 0
+	isUsed := w.used.log == w.record.log && w.stored.number != 0
 	if w.takeovers == m.takeovers || w.holder.run != running || m.isLinked() || !m.isHolderFree() || isUsed {
 		return false
 	}
@@ -186,7 +196,7 @@ func (m *model) mirrorTakeover() bool {
 		return false
 	}
 	w.holder.mirroring = takeover{}
-	next, ok := m.expand(w.record).Fence(uint64(t.log), uint64(t.position))
+	next, ok := m.expand(w.record).Fence(expandLog(t.log), uint64(t.position))
 	if m.removed != mirroredTakeover {
 		w.record = compact(next)
 	}
@@ -202,11 +212,11 @@ func (m *model) openStandIn(t protocol.Takeover) {
 	lacksMessages := !w.replica.messages.has(w.answered) && !w.isReplicaReset
 	isSealUnbroken := w.replica.isSeal && !w.holder.hasCompared
 	couldKnow := w.record.isBehind || w.hasLeft && !isSealUnbroken
-	if lacksMessages && couldKnow && t.Basis == protocol.BasisCurrent && w.used.log != uint8(t.Log) {
+	if lacksMessages && couldKnow && t.Basis == protocol.BasisCurrent && w.used.log != compactLog(t.Log) {
 		m.report(usedOutdatedReplica)
 	}
 	w.promised |= w.replica.messages
-	if w.used.log == uint8(t.Log) || p.announced == uint8(t.Log) {
+	if w.used.log == compactLog(t.Log) || p.announced == compactLog(t.Log) {
 		return
 	}
 	w.used, w.isUnannounced = compactTakeover(t), true
@@ -215,7 +225,7 @@ func (m *model) openStandIn(t protocol.Takeover) {
 	if p.run != down && !p.isOutlived { // a process admits no client before it has caught up, so these writes are its own
 		w.repeated &^= w.findAfter(p.firstPosition)
 	}
-	if w.record.mayGoAlone && (w.inStep != w.used.log || t.Basis == protocol.BasisStale) {
+	if w.record.mayGoAlone && (!isSameSeries(w.inStep, w.used.log) || t.Basis == protocol.BasisStale) {
 		w.mayDiverge = true
 	}
 }

@@ -31,7 +31,8 @@ type primaryProcess struct {
 	isStopping, isSealed bool
 
 	stream              streamState
-	log, after, sentLog uint8
+	log, after          uint8
+	sentLog, checkedLog uint8
 	// unsent has the messages from before a continued log, which its entries do not carry.
 	unsent messageSet
 
@@ -83,7 +84,7 @@ func (m *model) startPrimary() bool {
 		return false
 	}
 	position := msgstore.Position(w.store.position)
-	o := protocol.Opening{InStepLog: uint64(w.inStep), HasAloneFile: w.hasAloneFile, Position: position, OpenedAt: position, IsSealed: w.store.isSeal}
+	o := protocol.Opening{InStepLog: expandLog(w.inStep), HasAloneFile: w.hasAloneFile, Position: position, OpenedAt: position, IsSealed: w.store.isSeal}
 	switch m.removed {
 	case aloneFile:
 		o.HasAloneFile = false
@@ -238,7 +239,7 @@ func (m *model) readPrimaryView() protocol.PrimaryView {
 		Record: m.expand(w.record), HasRecord: true, IsCurrent: m.hasMajority(), HasPeers: true, CanAskHolder: true, WantsReplica: true,
 		MayGoAlone: w.isPair, Store: m.lineage(), IsSealed: p.isSealed, Appended: msgstore.Position(m.head().position),
 		Accepted: msgstore.Position(p.accepted), IsLate: p.isLate, Stream: p.stream.toProtocol(), Reported: p.reported.expand(),
-		UnusedLog: uint64(w.lastLog + 1), Stalls: uint64(p.stalls),
+		UnusedLog: uint64(w.lastLog + 1), Stalls: uint64(p.stalls), CanResume: m.isLinked() && !p.isLate,
 	}
 	p.reported = takeover{}
 	if !v.IsCurrent {
@@ -283,7 +284,7 @@ func (m *model) performLocally(action protocol.PrimaryAction, machine protocol.P
 	case protocol.ChooseHolder:
 		return protocol.HolderChosen{Holder: holderNode}
 	case protocol.WriteInStep:
-		w.inStep = uint8(a.Log)
+		w.inStep = compactLog(a.Log)
 		return done
 	case protocol.DeleteInStep:
 		w.inStep = 0
@@ -319,6 +320,7 @@ func (m *model) apply(action protocol.PrimaryAction) {
 	case protocol.StartLog:
 		m.startStream(a)
 	case protocol.SendLog:
+		p.log, p.checkedLog = compactLog(a.Log), compactLog(a.CheckedLog)
 		p.stream, p.wantsEmptyGroup = asking, true
 	case protocol.StopLog:
 		m.startStream(protocol.StartLog{})
@@ -339,8 +341,8 @@ func (m *model) apply(action protocol.PrimaryAction) {
 
 func (m *model) announce(t protocol.Takeover, machine protocol.Primary) {
 	w, p := &m.w, &m.w.primary
-	p.announced = uint8(t.Log)
-	if p.announced == w.used.log {
+	p.announced = compactLog(t.Log)
+	if protocol.Continues(t.Log, expandLog(w.used.log)) {
 		w.isUnannounced = false
 	}
 	isAvailable := w.record.log == p.announced && w.replicaLog == p.announced && w.replica.position == uint8(t.Position)
@@ -363,13 +365,13 @@ func (m *model) finishCall() bool {
 		}
 		return m.isHolderFree() && m.stepPrimary(protocol.Compared{Holder: a.Holder, IsAnswered: true, Required: m.callHold(0).Required})
 	case protocol.LeaveLog:
-		return m.callLeaveLog(a)
+		return (!m.isLinked() || m.isHolderFree()) && m.callLeaveLog(a)
 	case protocol.AwaitHolder:
 		isReached := msgstore.Position(p.accepted) >= a.Position
 		return (isReached || p.stream != working) && m.stepPrimary(protocol.Finished{Action: a, HasSucceeded: isReached})
 	case protocol.PutRecord:
 		isApplied := m.hasMajority() && m.commitRecord(compact(a.Record))
-		w.lastLog = max(w.lastLog, w.record.log)
+		w.lastLog = max(w.lastLog, w.record.log&seriesMask)
 		return m.stepPrimary(protocol.Finished{Action: a, HasSucceeded: isApplied})
 	case protocol.FetchReplica:
 		return m.isLinked() && m.isHolderFree() && m.fetchReplica()
@@ -386,7 +388,7 @@ func (m *model) timeOutProposal() bool {
 		return false
 	}
 	w.late = compact(put.Record)
-	w.lastLog = max(w.lastLog, w.late.log)
+	w.lastLog = max(w.lastLog, w.late.log&seriesMask)
 	return m.stepPrimary(protocol.Finished{Action: put})
 }
 
@@ -419,7 +421,7 @@ func (m *model) matchReplica(t protocol.Takeover) protocol.FetchResult {
 		w.store = content{store: w.store.store, position: at, copied: at, messages: w.store.messages &^ w.findAfter(at)}
 	case !m.isLinked():
 		return protocol.FetchUnreachable
-	case uint64(w.replicaLog) != t.Log || w.replica.position != at:
+	case !isSameSeries(w.replicaLog, compactLog(t.Log)) || w.replica.position != at:
 		return protocol.FetchMissing
 	default:
 		w.store = w.replica

@@ -52,18 +52,18 @@ func streamSteps() []step {
 func (m *model) startStream(a protocol.StartLog) {
 	w, p := &m.w, &m.w.primary
 	p.stream, p.unsent = collecting, 0
-	p.log, p.after = uint8(a.Log), uint8(a.After)
-	p.sentLog = uint8(a.SentLog)
+	p.log, p.after = compactLog(a.Log), uint8(a.After)
+	p.sentLog, p.checkedLog = compactLog(a.SentLog), 0
 	if a.After != 0 {
 		p.unsent = w.store.messages
 	}
-	w.lastLog = max(w.lastLog, p.log)
+	w.lastLog = max(w.lastLog, p.log&seriesMask)
 }
 
 func (m *model) isFollowed() bool {
 	log, h := m.w.primary.log, m.holderMachine()
 	ignoresEnd := m.removed == endOfLog && m.w.replicaLog == log
-	return m.isLinked() && (h.Follows(uint64(log)) || ignoresEnd)
+	return m.isLinked() && (h.Follows(expandLog(log)) || ignoresEnd)
 }
 
 func (m *model) callHold(log uint8) protocol.Answer {
@@ -71,9 +71,13 @@ func (m *model) callHold(log uint8) protocol.Answer {
 	req := protocol.HoldRequested{Store: l.Store, Copied: l.Copied}
 	if log == 0 {
 		m.w.holder.hasCompared = true
+		if m.machine().MayKeepStore() && m.removed != rescueBeforeReport {
+			req.FirstPosition = msgstore.Position(p.firstPosition)
+		}
 	} else {
-		req.Log, req.After = uint64(log), msgstore.Position(p.after)
-		req.FirstPosition, req.SentLog = msgstore.Position(p.firstPosition), uint64(p.sentLog)
+		req.Log, req.After = expandLog(log), msgstore.Position(p.after)
+		req.FirstPosition, req.SentLog = msgstore.Position(p.firstPosition), expandLog(p.sentLog)
+		req.CheckedLog = expandLog(p.checkedLog)
 	}
 	m.removeFromRequest(&req)
 	answer := m.stepHolder(req)
@@ -90,7 +94,8 @@ func (m *model) reportTakeover(t protocol.Takeover) {
 
 func (m *model) askToFollow() bool {
 	p := &m.w.primary
-	isDue := p.stream == asking && !p.wantsEmptyGroup && !p.isSealed
+	hasBegun := !p.wantsEmptyGroup || p.group.position != 0 && !p.isOpen
+	isDue := p.stream == asking && hasBegun && !p.isSealed
 	if !isDue || !m.isLinked() || !m.isHolderFree() || m.w.record.log != p.log {
 		return false
 	}
@@ -118,7 +123,7 @@ func (m *model) sendLog() bool {
 		m.syncGroup() // a checkpoint is durable
 		w.replicaLog, w.replicaCopied = p.log, w.holder.followerCopied
 		p.unsent, w.hasLeft = 0, false
-		m.stepHolder(protocol.SnapshotInstalled{Log: uint64(p.log)})
+		m.stepHolder(protocol.SnapshotInstalled{Log: expandLog(p.log)})
 	case w.replica.position != head.position:
 		head.messages = w.replica.messages | head.messages&^p.unsent
 		w.replicaCopied = max(w.replicaCopied, head.formerCopied)

@@ -146,6 +146,8 @@ const (
 	servedEmptyStore
 	ignoredTail
 	sealedBehind
+	unusableReplica
+	unreportedRescue
 	noProgress
 )
 
@@ -159,6 +161,8 @@ func (f fault) String() string {
 		"an empty store has gone alone while its replica had messages",
 		"a store that was never alone has not taken the tail of its replica",
 		"a sealed replica is recorded as behind",
+		"a start that has answered nothing alone has made the replica unusable",
+		"the holder has taken a job that the store has, after its last report",
 		search.NoProgress,
 	}[f]
 }
@@ -188,6 +192,8 @@ type model struct {
 	bounds
 	// mayGrow lets a third node join a pair.
 	mayGrow bool
+	// mayShrink lets the third node leave.
+	mayShrink bool
 	// removed is the protection that the model does without, if any.
 	removed protection
 	// sought is the only fault that is reported, if it is set.
@@ -243,7 +249,7 @@ func newModel(b bounds, removed protection) *model {
 // oldImage is an early state of the store and its replica. It has followed the log oldImageLog.
 var oldImage = content{store: 1, position: 2, copied: 1}
 
-const oldImageLog = 2
+const oldImageLog = 1<<4 | 1
 
 func networkSteps() []step {
 	cutTo := func(c cutState) func(*model) bool {
@@ -261,6 +267,13 @@ func networkSteps() []step {
 		{"add the third node", chance, 0, func(m *model) bool {
 			if m.mayGrow && m.isLinked() {
 				m.w.isPair = false
+			}
+			return true
+		}},
+		{"remove the third node", chance, 0, func(m *model) bool {
+			if m.mayShrink && m.isLinked() {
+				m.w.isPair = true
+				m.adaptRecord()
 			}
 			return true
 		}},
@@ -293,13 +306,30 @@ func (m *model) hasMajority() bool {
 
 func (m *model) expand(r record) state.Replica {
 	return state.Replica{
-		Node: primaryNode, Holder: holderNode, Store: uint64(r.store), Log: uint64(r.log), Copied: uint64(r.copied), Fenced: uint64(r.fenced),
+		Node: primaryNode, Holder: holderNode, Store: uint64(r.store), Log: expandLog(r.log), Copied: uint64(r.copied), Fenced: uint64(r.fenced),
 		Behind: r.isBehind, MayGoAlone: r.mayGoAlone,
 	}
 }
 
+// The id of a log has its series in the low bits, and its number in that series above them.
+const seriesMask = 15
+
+func expandLog(log uint8) uint64 {
+	return uint64(log&seriesMask) + uint64(log>>4)*protocol.NextLog(0)
+}
+
+func compactLog(log uint64) uint8 {
+	short := uint8(log) | uint8(log/protocol.NextLog(0))<<4
+	if expandLog(short) != log {
+		panic("the model has run out of ids for logs")
+	}
+	return short
+}
+
+func isSameSeries(a, b uint8) bool { return a&seriesMask == b&seriesMask }
+
 func compact(r state.Replica) record {
-	return record{uint8(r.Store), uint8(r.Log), uint8(r.Copied), uint8(r.Fenced), r.Behind, r.MayGoAlone}
+	return record{uint8(r.Store), compactLog(r.Log), uint8(r.Copied), uint8(r.Fenced), r.Behind, r.MayGoAlone}
 }
 
 func (m *model) commitRecord(proposed record) bool {
@@ -308,7 +338,14 @@ func (m *model) commitRecord(proposed record) bool {
 	}
 	next, ok := m.expand(m.w.record).Replace(m.expand(proposed))
 	m.w.record, m.w.late = compact(next), record{}
+	m.adaptRecord()
 	return ok
+}
+
+func (m *model) adaptRecord() {
+	if m.w.isPair && m.removed != inexactInPair {
+		m.w.record = compact(m.expand(m.w.record).AdaptToMembers(2))
+	}
 }
 
 // take applies a step, and reports whether the world has changed.
@@ -360,6 +397,9 @@ func (m *model) FindFault(w world) string {
 	}
 	if w.primary.isSealed && w.record.isBehind {
 		m.report(sealedBehind)
+	}
+	if onlyRestarts := m.kinds&^(primaryCrashes|plannedStops) == 0; onlyRestarts && m.holderState() < protocol.StateCurrent {
+		m.report(unusableReplica)
 	}
 	return m.w.fault.String()
 }

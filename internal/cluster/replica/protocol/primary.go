@@ -22,6 +22,8 @@ type Primary struct {
 	inStep inStepFile
 	// sentLog is the last log that was in step in this process.
 	sentLog uint64
+	// wasCurrent: the holder has followed a log of this process closely, which ends the start.
+	wasCurrent bool
 	// hasAloneFile: the store may have answered batches before any holder has compared it.
 	hasAloneFile bool
 	opening      Opening
@@ -120,6 +122,7 @@ const (
 	taskNone      task = iota
 	taskInterrupt      // the holder has failed
 	taskOpenGate       // Behind is recorded
+	taskResume         // the record names the next log of the series
 )
 
 type waitResult uint8
@@ -143,6 +146,9 @@ func (p Primary) IsWithdrawn() bool { return p.phase >= PhaseDiverged }
 
 // IsVerified reports whether a holder, or the record in current metadata, has shown the store not to be outdated.
 func (p Primary) IsVerified() bool { return p.comparedBy != 0 || p.proposal != proposedNothing }
+
+// MayKeepStore reports whether the store may have been alone since a former process, and so does not take the tail of a replica.
+func (p Primary) MayKeepStore() bool { return p.inStep.log == 0 && p.sentLog == 0 }
 
 // Step handles an event.
 func (p Primary) Step(v PrimaryView, event PrimaryEvent) (Primary, []PrimaryAction) {
@@ -205,6 +211,11 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 		if hasSucceeded {
 			s.inStep.log = a.Log
 		}
+		if hasSucceeded && s.round.task == taskResume {
+			s.sendLog(s.round.holder, a.Log)
+			s.sentLog = a.Log
+			return false
+		}
 	case DeleteInStep:
 		s.round.hasDeleteFailed = !hasSucceeded
 		s.inStep = inStepFile{isDeleted: hasSucceeded}
@@ -217,6 +228,9 @@ func (s *primaryStep) onFinished(action PrimaryAction, hasSucceeded bool) (conti
 			s.round.wait = waitSucceeded
 		}
 	case PutRecord:
+		if hasSucceeded && a.Reason == ReasonResumed {
+			s.onResumeRecorded(a.Record.Log)
+		}
 		if !hasSucceeded || !a.Record.Behind {
 			return false
 		}

@@ -32,6 +32,8 @@ type PrimaryView struct {
 	WantsReplica bool
 	// MayGoAlone: the node has to answer batches even if it can reach neither the holder nor a majority.
 	MayGoAlone bool
+	// CanResume: all members know series of logs, and clients have not waited too long for the first answer of the holder.
+	CanResume bool
 
 	Store msgstore.Lineage
 	// NeedsRepair: the store is damaged. IsSealed: the holder has the seal of this process.
@@ -136,8 +138,8 @@ type (
 		// SentLog is for HoldRequested.
 		SentLog uint64
 	}
-	// SendLog begins the transfer of the log, which the metadata names now.
-	SendLog struct{}
+	// SendLog begins the transfer of the log, which the metadata names now. Log is its final id, and CheckedLog is for HoldRequested.
+	SendLog struct{ Log, CheckedLog uint64 }
 	// StopLog ends the log.
 	StopLog struct{}
 	// DeleteAlone deletes the file alone. If that fails, a later recovery only has to ask for the operator.
@@ -209,6 +211,8 @@ const (
 	ReasonCaughtUp
 	// ReasonSettings changes MayGoAlone.
 	ReasonSettings
+	// ReasonResumed names the next log of the series, whose replica stays current.
+	ReasonResumed
 )
 
 func (Woken) primaryEvent()          {}

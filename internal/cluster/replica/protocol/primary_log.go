@@ -17,6 +17,8 @@ func (s *primaryStep) maintainReplica() {
 		s.ask(ChooseHolder{s.v.Record.Holder})
 	case isFollowed && s.log.holder == s.round.holder:
 		s.followLog()
+	case s.mayResume():
+		s.resumeLog()
 	default:
 		s.beginLog(s.round.holder)
 	}
@@ -49,12 +51,17 @@ func (s *primaryStep) beginLog(holder message.NodeID) {
 	}
 	record := s.v.Record
 	record.Holder, record.Log = holder, s.v.UnusedLog
-	if isContinued := !s.log.isRecorded && s.v.Stream != StreamEnded; isContinued && s.log.holder == holder {
+	if s.isCollectingFor(holder) {
 		record.Log = s.log.id
 	} else {
 		s.stopLog()
 	}
 	s.putRecord(record, ReasonNewLog)
+}
+
+// isCollectingFor reports whether the log of continueLog can still be sent to a holder.
+func (s *primaryStep) isCollectingFor(holder message.NodeID) bool {
+	return !s.log.isRecorded && s.v.Stream != StreamEnded && s.log.holder == holder
 }
 
 func (s *primaryStep) stopLog() {
@@ -67,6 +74,9 @@ func (s *primaryStep) stopLog() {
 // followLog opens the gate when the holder fails, and closes it when the holder has caught up.
 func (s *primaryStep) followLog() {
 	if s.v.Stream == StreamFailing || s.v.IsLate {
+		if s.mayResume() {
+			return
+		}
 		s.round.task = taskInterrupt
 	}
 	switch {
@@ -110,6 +120,7 @@ func (s *primaryStep) catchUp() {
 
 // recordCurrent is called when the gate is closed, and the holder has the groups that were answered without it.
 func (s *primaryStep) recordCurrent() {
+	s.wasCurrent = true
 	switch {
 	case s.inStep.log != s.log.id && !s.round.hasWriteFailed:
 		s.sentLog, s.inStep.isDeleted = s.log.id, false
@@ -138,18 +149,22 @@ func (s *primaryStep) putRecord(record state.Replica, reason Reason) {
 
 func (s *primaryStep) onBehindRecorded(put PutRecord) {
 	s.proposal, s.round.task = committedBehind, taskOpenGate
-	if put.Reason != ReasonNewLog {
-		return
+	if put.Reason == ReasonNewLog {
+		s.sendLog(put.Record.Holder, put.Record.Log)
 	}
+}
+
+// sendLog begins the transfer of a log that the metadata names.
+func (s *primaryStep) sendLog(holder message.NodeID, log uint64) {
 	if s.log.id == 0 {
-		s.do(StartLog{Holder: put.Record.Holder, Log: put.Record.Log, SentLog: s.sentLog})
+		s.do(StartLog{Holder: holder, Log: log, SentLog: s.sentLog})
 	}
-	s.log = ownLog{id: put.Record.Log, holder: put.Record.Holder, isRecorded: true}
+	s.log = ownLog{id: log, holder: holder, isRecorded: true}
 	if s.gate == gateDetached {
 		s.gate = gateOpen
 		s.do(AttachGate{})
 	}
-	s.do(SendLog{})
+	s.do(SendLog{Log: log, CheckedLog: s.checked.Log})
 }
 
 // leaveLog reports whether the store may stop waiting for the holder. It opens the gate if that needs no majority. In the other
@@ -170,10 +185,10 @@ func (s *primaryStep) leaveLog() bool {
 	return !s.isWaiting
 }
 
-// openAfterBehind opens the gate once Behind is recorded. If that proposal has also cleared MayGoAlone, the metadata could not
-// refuse it because of a takeover, so the holder is asked again.
+// openAfterBehind opens the gate once Behind is recorded. If MayGoAlone has changed with that proposal or just before, the metadata
+// could not refuse it because of a takeover, so the holder is asked again.
 func (s *primaryStep) openAfterBehind() {
-	isInexact := s.inStep.log != 0 && s.inStep.log == s.inexactLog
+	isInexact := s.inStep.log != 0 && (s.inStep.log == s.inexactLog || s.v.Record.MayGoAlone)
 	switch hasAnswer := s.round.hasLeft && s.round.stalls == s.v.Stalls; {
 	case isInexact && !hasAnswer:
 		s.round.hasLeft, s.round.stalls = true, s.v.Stalls

@@ -137,7 +137,9 @@ func (s *primaryStep) end(last PrimaryAction) {
 func (s *primaryStep) checkTakeover() bool {
 	t := s.reported
 	s.reported = Takeover{}
-	if record := s.v.Record; record.Fenced != 0 {
+	record := s.v.Record
+	isReplaced := Continues(s.inStep.log, NextLog(record.Log)) // a starting node may see an earlier record
+	if record.Fenced != 0 && !isReplaced {
 		mirrored := Takeover{Log: record.Log, Position: msgstore.Position(record.Fenced)}
 		if t.Log == mirrored.Log {
 			mirrored.Number = t.Number
@@ -159,13 +161,13 @@ func (s *primaryStep) checkTakeover() bool {
 
 func (s *primaryStep) isSupersededBy(t Takeover) bool {
 	switch {
-	case t.Log != s.inStep.log && !s.precedes(t): // the store may have been alone
+	case !IsSameSeries(t.Log, s.inStep.log) && !s.precedes(t): // the store may have been alone
 		return false
 	case t.Position < max(s.v.Store.Copied, s.v.Accepted): // the holder has lost groups that it had confirmed
 		return false
 	}
-	// A process that has sent the log is past OpenedAt. It ends even without a tail, because repeated requests may be in its sockets.
-	return t.Position != s.opening.OpenedAt
+	// A process that has sent the log ends even without a tail, because repeated requests may be in its sockets.
+	return t.Position != s.opening.OpenedAt || t.Log == s.log.id
 }
 
 // precedes reports whether the store has not been alone, because its last group is older than that of the replica. Only a holder

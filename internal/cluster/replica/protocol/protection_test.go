@@ -39,6 +39,10 @@ const (
 	newHoldAfterStall      protection = "the holder stops its follower after a stall"
 	brokenSeal             protection = "a seal no longer applies when its node has started"
 	rescueOfTail           protection = "the holder takes the tail that a store lacks"
+	rescueBeforeReport     protection = "the holder takes that tail before it reports its takeover"
+	resumedLog             protection = "a start continues the series of logs instead of recording Behind"
+	checkedTakeover        protection = "the holder continues a series only if the primary has checked its takeover"
+	inexactInPair          protection = "a replica stops being exact with the removal of the third node"
 )
 
 type counterexample struct {
@@ -78,6 +82,10 @@ func listCounterexamples() []counterexample {
 		{staleAfterStall, two(1, 2, stalls), usedOutdatedReplica},
 		{newHoldAfterStall, two(1, 1, holderStalls), noProgress},
 		{brokenSeal, two(1, 2, plannedStops|primaryCrashes), usedOutdatedReplica},
+		{rescueBeforeReport, three(1, 3, primaryCrashes|timeouts), unreportedRescue},
+		{resumedLog, two(0, 1, plannedStops), unusableReplica},
+		{checkedTakeover, two(1, 2, cuts|primaryCrashes), answeredAfterTakeover},
+		{inexactInPair, three(1, 1, cuts), inexactReplica},
 		{rescueOfTail, two(1, 2, cuts|primaryCrashes), lostMessage},
 	}
 }
@@ -89,7 +97,7 @@ func TestEachProtectionIsNeeded(t *testing.T) {
 				checkAllStates(t, c.bounds)
 			}
 			m := newModel(c.bounds, c.removed)
-			m.sought = c.want
+			m.sought, m.mayShrink = c.want, c.removed == inexactInPair
 			result := runSearch(m)
 			t.Logf("%s after: %s", result.Fault, result.Trace)
 			if result.Fault != c.want.String() {
@@ -101,12 +109,14 @@ func TestEachProtectionIsNeeded(t *testing.T) {
 
 func (m *model) removeFromPrimaryView(v *protocol.PrimaryView) {
 	switch m.removed {
+	case resumedLog, inStepWritten, brokenSeal: // the last two matter for a start that records Behind
+		v.CanResume = false
 	case recordAfterSeal:
 		v.IsSealed = false
 	case leaveLogAfterStall:
 		v.Stalls = 0
 	case reportedTakeover:
-		v.Reported = protocol.Takeover{}
+		v.Reported, v.CanResume = protocol.Takeover{}, false
 	case confirmedGroups:
 		if v.Reported.Log != 0 || v.Record.Fenced != 0 {
 			v.Accepted, v.Store.Copied = 0, 0
@@ -151,6 +161,8 @@ func (m *model) removeFromRequest(req *protocol.HoldRequested) {
 	switch {
 	case m.removed == comparedStore && uint8(req.Store) != r.store:
 		req.Store, req.Copied = msgstore.StoreID(r.store), msgstore.Position(r.copied)
+	case m.removed == checkedTakeover:
+		req.CheckedLog = req.Log
 	case m.removed == comparedCopied:
 		req.Copied = max(req.Copied, msgstore.Position(m.w.replicaCopied))
 	case m.removed == samePosition && req.After != 0:

@@ -66,3 +66,20 @@ func TestAllStatesOfAGrowingPair(t *testing.T) {
 	m.mayGrow = true
 	checkModel(t, m)
 }
+
+func TestAllStatesOfAShrinkingCluster(t *testing.T) {
+	b := bounds{nodes: 3, writes: 1, takeovers: 1, faults: 2, kinds: cuts | timeouts}
+	if *isDeep {
+		b.kinds = allFaults
+	}
+	m := newModel(b, "")
+	m.mayShrink = true
+	checkModel(t, m)
+}
+
+// The primary ends at any step of its start, again and again. Its replica stays usable in every state.
+func TestAllStatesOfFailingStarts(t *testing.T) {
+	for nodes := 2; nodes <= 3; nodes++ {
+		checkAllStates(t, bounds{nodes: nodes, writes: 1, takeovers: 2, faults: 3, kinds: primaryCrashes | plannedStops})
+	}
+}

@@ -139,13 +139,17 @@ func formatItem(item any) string {
 func formatValue(v reflect.Value) string {
 	switch value := v.Interface().(type) {
 	case protocol.Reason:
-		return [...]string{"NewLog", "Failure", "StillBehind", "CaughtUp", "Settings"}[value]
+		return [...]string{"NewLog", "Failure", "StillBehind", "CaughtUp", "Settings", "Resumed"}[value]
 	case protocol.Basis:
 		return [...]string{"", "Current", "Stale", "Fetched", "Damaged"}[value]
 	case protocol.Purpose:
 		return [...]string{"ServeIfCurrent", "ServeEvenIfStale", "RestorePrimary"}[value]
 	case protocol.FetchResult:
 		return [...]string{"Complete", "Missing", "Failed", "Unreachable"}[value]
+	case uint64:
+		if step := protocol.NextLog(0); value > step { // the series of a log, and its number
+			return fmt.Sprintf("%d.%d", value%step, value/step)
+		}
 	case state.Replica:
 		v = reflect.ValueOf(state.Replica{Log: value.Log, Behind: value.Behind, Fenced: value.Fenced})
 	}

@@ -1,0 +1,92 @@
+package simulation_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// partFailedStarts is the name of plan.failedStarts.
+const partFailedStarts = "failed-starts"
+
+// drawFailedStarts has a generator of its own, which leaves the other choices of the seed as they are.
+func drawFailedStarts(seed uint64) bool { return rand.New(rand.NewPCG(seed, 71)).IntN(2) == 0 }
+
+// failStarts precedes the return of a node that a step has taken down. Each attempt counts as a crash.
+func (w *workload) failStarts(s step, n *simulation.Node) {
+	if !w.plan.failedStarts {
+		return
+	}
+	rng := rand.New(rand.NewPCG(s.seed, 1+uint64(slices.Index(w.c.Nodes, n))))
+	for range rng.IntN(4) {
+		failure := pick(rng, simulation.StartKilled, simulation.StartPoweredOff, simulation.StartPortInUse)
+		end := w.timeline.begin(faultKill, string(failure), n)
+		defer end()
+		n.FailStart(failure, between(rng, 0, pick(rng, 50*time.Millisecond, 500*time.Millisecond, 3*time.Second)))
+		time.Sleep(between(rng, 0, pick(rng, 100*time.Millisecond, 6*time.Second)))
+	}
+}
+
+func TestFailedStartsLeaveTheBacklogAvailable(t *testing.T) {
+	t.Parallel()
+	for _, o := range []simulation.Options{pairWith(), {Seed: 1, Nodes: 3}} {
+		for _, failure := range []simulation.StartFailure{simulation.StartPortInUse, simulation.StartKilled} {
+			t.Run(fmt.Sprintf("%s/nodes=%d", failure, o.Nodes), func(t *testing.T) {
+				bubble(t, o, func(c *simulation.Cluster) {
+					home := c.Nodes[0]
+					holder, _ := holderOf(c, home)
+					id, jobs := home.Parts().Node, queueBacklog(c, home)
+					c.Net.SetDelay(20 * time.Millisecond)
+					home.Stop()
+					for delay := 50 * time.Millisecond; delay < 5*time.Second; delay *= 3 {
+						time.Sleep(5 * time.Second)
+						home.FailStart(failure, delay)
+						if r, _ := holder.Parts().Meta.Replica(id); r.Behind {
+							c.T.Fatalf("the copy is behind\n%s", c.History.About(60))
+						}
+					}
+					time.Sleep(5 * time.Second)
+					worker := newWorker(c, "present", true, holder)
+					expect(c, worker, jobs...)
+					startNode(c, home)
+					expectOnly(c, worker, jobs...)
+				})
+			})
+		}
+	}
+}
+
+// After two starts, the position of the store no longer shows whether it has the last group of its copy.
+func TestCrashAfterAStartRepeatsNoJob(t *testing.T) {
+	t.Parallel()
+	for name, startAndCrash := range map[string]func(*simulation.Cluster, *simulation.Node){
+		"with its holder": func(_ *simulation.Cluster, n *simulation.Node) { n.FailStart(simulation.StartKilled, time.Minute) },
+		"alone": func(c *simulation.Cluster, n *simulation.Node) {
+			c.Split(c.Nodes[:1], c.Nodes[1:])
+			startNode(c, n)
+			time.Sleep(10 * time.Second)
+			connect(c, "other", 5, true, n).Disconnect()
+			n.Kill()
+			c.Heal()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, pairWith(), func(c *simulation.Cluster) {
+				home, holder := c.Nodes[0], c.Nodes[1]
+				awaitCopies(c)
+				declareJobs(c)
+				publish(c, connect(c, "pub", 4, false, home), "jobs", "last", 2, false)
+				home.Kill()
+				time.Sleep(5 * time.Second)
+				startAndCrash(c, home)
+				startNode(c, home)
+				awaitCopies(c)
+				expectOnly(c, newWorker(c, "worker", true, holder), "last")
+			})
+		})
+	}
+}
