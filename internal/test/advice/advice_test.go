@@ -47,6 +47,7 @@ func listRows() []row {
 		listClockRows(),
 		listClientRows(),
 		listNetsplitRows(),
+		listWitnessRows(),
 		listGroupRows(),
 		listSinkRows(),
 		listReadinessRows(),

@@ -98,7 +98,9 @@ func startSite(t *testing.T, r row) *site {
 	s.run("mqadmin group add name=billing topic=jobs/#")
 	s.worker = s.newWorker("worker", 2)
 	for _, n := range c.Nodes {
-		s.publishJobs(n, 5)
+		if !n.IsWitness {
+			s.publishJobs(n, 5)
+		}
 	}
 	s.awaitCopies()
 	return s
@@ -140,7 +142,7 @@ func (s *site) awaitCopies() {
 	s.t.Helper()
 	s.await("the copies are current", func() error {
 		for _, m := range s.n1.Parts().Members.Directory.Show().GetMembers() {
-			if len(s.cluster.Nodes) > 1 && m.GetCopyState() != pb.CopyState_COPY_STATE_CURRENT {
+			if len(s.cluster.Nodes) > 1 && !m.GetWitness() && m.GetCopyState() != pb.CopyState_COPY_STATE_CURRENT {
 				return fmt.Errorf("that of %s is %v", m.GetNode(), m.GetCopyState())
 			}
 		}
