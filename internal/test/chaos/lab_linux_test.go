@@ -91,19 +91,26 @@ func newLab(t *testing.T, seed uint64, nodes int, programs string, settings ...s
 	t.Helper()
 	l := &lab{}
 	var configs []clustertest.Config
-	for i := range nodes {
-		h := labHost{name: fmt.Sprint("n", i+1), address: fmt.Sprint("192.168.100.", 11+i), bin: t.TempDir()}
-		shell(t, "ip netns add %[1]s; ip link add v%[1]s type veth peer name eth0 netns %[1]s; ip link set v%[1]s master br0 up", h.name)
-		t.Cleanup(func() { shell(t, "ip link delete v%[1]s; ip netns delete %[1]s; ip neighbour flush dev br0", h.name) })
-		shell(t, "%[1]s ip link set lo up; %[1]s ip address add %[2]s/24 dev eth0; %[1]s ip link set eth0 up", h.enter(), h.address)
-		h.install(t, programs)
-		l.hosts = append(l.hosts, h)
-		configs = append(configs, clustertest.Config{
-			Bin: h.bin, Name: h.name + "@" + h.address, MQTT: h.address + ":1883", Cluster: h.address + ":44053", HTTP: "127.0.0.1:8888", Settings: settings,
-		})
+	for range nodes {
+		configs = append(configs, l.addHost(t, programs, settings))
 	}
 	l.ring = formRing(t.Context(), t, seed, configs)
 	return l
+}
+
+// addHost creates the namespace of the next node, and returns the configuration of that node.
+func (l *lab) addHost(t *testing.T, programs string, settings []string) clustertest.Config {
+	t.Helper()
+	i := len(l.hosts)
+	h := labHost{name: fmt.Sprint("n", i+1), address: fmt.Sprint("192.168.100.", 11+i), bin: t.TempDir()}
+	shell(t, "ip netns add %[1]s; ip link add v%[1]s type veth peer name eth0 netns %[1]s; ip link set v%[1]s master br0 up", h.name)
+	t.Cleanup(func() { shell(t, "ip link delete v%[1]s; ip netns delete %[1]s; ip neighbour flush dev br0", h.name) })
+	shell(t, "%[1]s ip link set lo up; %[1]s ip address add %[2]s/24 dev eth0; %[1]s ip link set eth0 up", h.enter(), h.address)
+	h.install(t, programs)
+	l.hosts = append(l.hosts, h)
+	return clustertest.Config{
+		Bin: h.bin, Name: h.name + "@" + h.address, MQTT: h.address + ":1883", Cluster: h.address + ":44053", HTTP: "127.0.0.1:8888", Settings: settings,
+	}
 }
 
 // enter returns the prefix of a command that runs on the host.

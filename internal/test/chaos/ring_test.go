@@ -47,29 +47,36 @@ func newRing(ctx context.Context, t *testing.T, seed uint64, nodes int, settings
 func formRing(ctx context.Context, t *testing.T, seed uint64, configs []clustertest.Config) *ring {
 	t.Helper()
 	r := &ring{t: t, h: &history{start: time.Now()}, rng: rand.New(rand.NewPCG(seed, 0))}
-	for i, config := range configs {
-		config.Dir = filepath.Join(t.TempDir(), fmt.Sprint("n", i+1))
-		config.Settings = append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, config.Settings...)
-		n, err := clustertest.New(config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			n.Kill()
-			if t.Failed() && n.Output == nil {
-				t.Logf("%s printed last:\n%s", n.Name, n.Tail())
-			}
-		})
-		r.nodes = append(r.nodes, n)
-		r.start(ctx, n)
-		if i > 0 {
-			if err := n.Join(ctx, r.nodes[0]); err != nil {
-				t.Fatal(err)
-			}
-		}
+	for _, config := range configs {
+		r.addNode(ctx, config)
 	}
 	r.whole(ctx)
 	return r
+}
+
+// addNode starts a further broker, and joins it to the first.
+func (r *ring) addNode(ctx context.Context, config clustertest.Config) {
+	t, i := r.t, len(r.nodes)
+	t.Helper()
+	config.Dir = filepath.Join(t.TempDir(), fmt.Sprint("n", i+1))
+	config.Settings = append([]string{"max_offline_messages = -1", "max_online_messages = -1"}, config.Settings...)
+	n, err := clustertest.New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		n.Kill()
+		if t.Failed() && n.Output == nil {
+			t.Logf("%s printed last:\n%s", n.Name, n.Tail())
+		}
+	})
+	r.nodes = append(r.nodes, n)
+	r.start(ctx, n)
+	if i > 0 {
+		if err := n.Join(ctx, r.nodes[0]); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func (r *ring) start(ctx context.Context, n *clustertest.Node) {
