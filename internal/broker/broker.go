@@ -375,6 +375,7 @@ func (b *Broker) openEngine() (err error) {
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Withdraw(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
 		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink,
+		Verifier: func() session.Verifier { return b.cluster.Verifier },
 		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
 			return b.cluster.CheckReservation(ctx, id, u)
 		},

@@ -7,6 +7,7 @@
 // The files, by subject:
 //
 //	register.go, replaced.go   a client connects, or its connection ends
+//	abandoned.go               a packet arrives on a connection that its client may have left
 //	reserve.go                 a session that belongs to one user
 //	disconnect.go, expire.go   an operator or the time ends a session
 //	observer.go, members.go    a session, a member or a link changes
@@ -49,6 +50,8 @@ type Cluster struct {
 	Failover *failover.Failover
 	// Wills publishes the wills of this node's clients, and those of failed nodes.
 	Wills *wills.Publisher
+	// Verifier checks that connections still have their sessions.
+	Verifier *Verifier
 
 	cfg  Config
 	node *local.Node
@@ -87,6 +90,7 @@ func New(cfg Config) *Cluster {
 	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: c.Failover, Losses: cfg.Losses, Clock: cfg.Clock})
 	c.publishes = &publishPauser{node: c.node, sessions: cfg.Sessions}
 	c.replaced = &replacedConnections{node: c.node}
+	c.Verifier = &Verifier{node: c.node, failover: c.Failover, grace: cfg.DownAfter}
 	c.initHandover()
 	c.initMembership()
 	return c
@@ -125,6 +129,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.Failover.Start()
 	c.node.Go(c.announceStart)
 	c.node.Go(c.publishes.watchLease)
+	c.node.Go(c.Verifier.watchKnowledge)
 	c.node.Go(c.removeExpired)
 	c.node.Go(c.Wills.PublishOrphans)
 	<-ctx.Done()

@@ -105,6 +105,8 @@ type Sessions interface {
 	wills.Sessions
 	membership.Sessions
 	Disconnect(id message.SessionID, o session.DisconnectOptions) bool
+	// AwaitClosed waits for the connections of a session that are being closed.
+	AwaitClosed(ctx context.Context, id message.SessionID) error
 	// SetEpoch sets the epoch of a connected session that was registered again.
 	SetEpoch(id message.SessionID, e message.Epoch)
 	// PausePublishes pauses the PUBLISHes of clients while on is true; without all, only those that

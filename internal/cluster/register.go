@@ -16,6 +16,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
+var errAbandoned = errors.New("the client closed the connection while this node was catching up with its cluster")
+
 // Register makes this node the owner of a session. When it returns, every reachable node has
 // closed the connection of the former owner, and this node has the queue, as far as the former
 // owners could hand it over within EnqueueTimeout.
@@ -23,8 +25,12 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if c.cfg.Meta.Stage().IsGivenUp() || c.node.IsWitness() {
 		return session.Registration{}, session.ErrNotReady
 	}
+	wasServing := c.Failover.Phase().ServesClients()
 	if err := c.Failover.AwaitSessionKnown(ctx, r.ID); err != nil {
 		return session.Registration{}, err
+	}
+	if !wasServing && r.IsGone != nil && r.IsGone() { // it would take the session from the client's next connection
+		return session.Registration{}, errAbandoned
 	}
 	if err := c.ending.Await(ctx, r.ID); err != nil {
 		return session.Registration{}, err
@@ -37,7 +43,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if r.Imported {
 		user = message.ImportUser()
 	}
-	hadWill := c.Wills.IsElsewhere(r.ID)
+	willNode, hadWill := c.Wills.FindPublisher(r.ID)
 	reg, err := c.cfg.Meta.Register(ctx, meta.RegisterRequest{
 		ID: r.ID, CleanStart: r.CleanStart, Durable: r.Durable, Expiry: r.Expiry, EpochOnDisk: r.Will != nil, User: user,
 		Will: c.Wills.Replicate(r.Will), IfSameUser: r.IfSameUser, IsAnnounced: r.IsAnnounced,
@@ -51,6 +57,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if r.OnOwned != nil {
 		r.OnOwned()
 	}
+	ownedAt := time.Now()
 	var opened handover.Result
 	if err = c.replaced.awaitClosed(ctx, reg); err == nil {
 		opened, err = c.receiver.Open(ctx, queue.OpenRequest{ID: r.ID, Durable: r.Durable, Expiry: r.Expiry, Options: r.Options}, reg)
@@ -73,6 +80,11 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		c.Wills.Withdraw(r.ID, r.Will)
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
+	}
+	if reg.Connected && reg.Previous != c.cfg.Self {
+		c.awaitPredecessor(ctx, reg.Previous, r.ID, ownedAt)
+	} else if hadWill {
+		c.awaitPredecessor(ctx, willNode, r.ID, ownedAt)
 	}
 	if hadWill { // a retained "offline" that is on its way must not replace what the client publishes next
 		c.cfg.Router.AwaitRetained(ctx)

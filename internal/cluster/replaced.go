@@ -1,14 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // replacedConnections are the connections that a registration on another node has replaced, and that their nodes may not
@@ -65,4 +70,38 @@ func (r *replacedConnections) awaitClosed(ctx context.Context, reg state.Registr
 		return nil
 	}
 	return r.node.Meta.WaitVisible(ctx, min(index, reg.Index))
+}
+
+// silencePoll is the time between two looks at the link to a node that a client waits for.
+const silencePoll = 50 * time.Millisecond
+
+// awaitPredecessor waits until another node has delivered the last messages and the will of a session's former connection, so that
+// they precede everything from the new one. Only that order depends on it, so it shares remote_enqueue_timeout with the handover.
+func (c *Cluster) awaitPredecessor(ctx context.Context, node message.NodeID, id message.SessionID, since time.Time) {
+	if c.cfg.Port.IsSilent(node) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.EnqueueTimeout()-time.Since(since))
+	defer cancel()
+	go func() {
+		defer cancel()
+		cadence.Await(ctx, silencePoll, func() bool { return c.cfg.Port.IsSilent(node) })
+	}()
+	req := &clusterpb.AwaitClosedRequest{Claim: &clusterpb.Claim{Mountpoint: id.Mountpoint, ClientId: id.ClientID}}
+	if resp, err := c.transferClientOf(node).AwaitClosed(ctx, req); err == nil { // release 0.5 lacks the call
+		c.cfg.Txns.Observe(ticket.Time(resp.GetClock()))
+	}
+}
+
+// AwaitClosed answers awaitPredecessor. The caller has waited until its registration was visible, so the connection is being closed
+// already. If it is not, this node has no lease, and will neither read the connection nor publish its will.
+func (s transferService) AwaitClosed(ctx context.Context, req *clusterpb.AwaitClosedRequest) (*clusterpb.AwaitClosedResponse, error) {
+	c, id := s.c, handover.SessionOf(req.GetClaim())
+	if _, err := c.node.CheckCaller(ctx); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(c.cfg.Sessions.AwaitClosed(ctx, id), c.Wills.AwaitRouted(ctx, id)); err != nil {
+		return nil, local.ToStatus(err)
+	}
+	return &clusterpb.AwaitClosedResponse{Clock: uint64(c.cfg.Txns.Observe(0))}, nil
 }

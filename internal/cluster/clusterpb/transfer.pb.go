@@ -461,6 +461,94 @@ func (x *FlushOutboxResponse) GetClock() uint64 {
 	return 0
 }
 
+type AwaitClosedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Claim         *Claim                 `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitClosedRequest) Reset() {
+	*x = AwaitClosedRequest{}
+	mi := &file_transfer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitClosedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitClosedRequest) ProtoMessage() {}
+
+func (x *AwaitClosedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitClosedRequest.ProtoReflect.Descriptor instead.
+func (*AwaitClosedRequest) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AwaitClosedRequest) GetClaim() *Claim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
+type AwaitClosedResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clock         uint64                 `protobuf:"varint,1,opt,name=clock,proto3" json:"clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitClosedResponse) Reset() {
+	*x = AwaitClosedResponse{}
+	mi := &file_transfer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitClosedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitClosedResponse) ProtoMessage() {}
+
+func (x *AwaitClosedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitClosedResponse.ProtoReflect.Descriptor instead.
+func (*AwaitClosedResponse) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AwaitClosedResponse) GetClock() uint64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
+}
+
 type ReportTakenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The caller's group.Lanes.
@@ -471,7 +559,7 @@ type ReportTakenRequest struct {
 
 func (x *ReportTakenRequest) Reset() {
 	*x = ReportTakenRequest{}
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +571,7 @@ func (x *ReportTakenRequest) String() string {
 func (*ReportTakenRequest) ProtoMessage() {}
 
 func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +584,7 @@ func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenRequest.ProtoReflect.Descriptor instead.
 func (*ReportTakenRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{7}
+	return file_transfer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportTakenRequest) GetLanes() []byte {
@@ -515,7 +603,7 @@ type ReportTakenResponse struct {
 
 func (x *ReportTakenResponse) Reset() {
 	*x = ReportTakenResponse{}
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -527,7 +615,7 @@ func (x *ReportTakenResponse) String() string {
 func (*ReportTakenResponse) ProtoMessage() {}
 
 func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -540,7 +628,7 @@ func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenResponse.ProtoReflect.Descriptor instead.
 func (*ReportTakenResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{8}
+	return file_transfer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReportTakenResponse) GetLanes() []byte {
@@ -558,7 +646,7 @@ type AnnounceClosingRequest struct {
 
 func (x *AnnounceClosingRequest) Reset() {
 	*x = AnnounceClosingRequest{}
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +658,7 @@ func (x *AnnounceClosingRequest) String() string {
 func (*AnnounceClosingRequest) ProtoMessage() {}
 
 func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +671,7 @@ func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{9}
+	return file_transfer_proto_rawDescGZIP(), []int{11}
 }
 
 type AnnounceClosingResponse struct {
@@ -594,7 +682,7 @@ type AnnounceClosingResponse struct {
 
 func (x *AnnounceClosingResponse) Reset() {
 	*x = AnnounceClosingResponse{}
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -606,7 +694,7 @@ func (x *AnnounceClosingResponse) String() string {
 func (*AnnounceClosingResponse) ProtoMessage() {}
 
 func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -619,7 +707,7 @@ func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{10}
+	return file_transfer_proto_rawDescGZIP(), []int{12}
 }
 
 var File_transfer_proto protoreflect.FileDescriptor
@@ -661,17 +749,22 @@ const file_transfer_proto_rawDesc = "" +
 	"\x13FlushOutboxResponse\x12\x1f\n" +
 	"\vhas_backlog\x18\x01 \x01(\bR\n" +
 	"hasBacklog\x12\x14\n" +
-	"\x05clock\x18\x02 \x01(\x04R\x05clock\"*\n" +
+	"\x05clock\x18\x02 \x01(\x04R\x05clock\"E\n" +
+	"\x12AwaitClosedRequest\x12/\n" +
+	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\"+\n" +
+	"\x13AwaitClosedResponse\x12\x14\n" +
+	"\x05clock\x18\x01 \x01(\x04R\x05clock\"*\n" +
 	"\x12ReportTakenRequest\x12\x14\n" +
 	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"+\n" +
 	"\x13ReportTakenResponse\x12\x14\n" +
 	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"\x18\n" +
 	"\x16AnnounceClosingRequest\"\x19\n" +
-	"\x17AnnounceClosingResponse2\xf7\x03\n" +
+	"\x17AnnounceClosingResponse2\xd7\x04\n" +
 	"\x0fTransferService\x12X\n" +
 	"\tReadQueue\x12$.mqadmin.cluster.v1.ReadQueueRequest\x1a%.mqadmin.cluster.v1.ReadQueueResponse\x12^\n" +
 	"\vDeleteQueue\x12&.mqadmin.cluster.v1.DeleteQueueRequest\x1a'.mqadmin.cluster.v1.DeleteQueueResponse\x12^\n" +
 	"\vFlushOutbox\x12&.mqadmin.cluster.v1.FlushOutboxRequest\x1a'.mqadmin.cluster.v1.FlushOutboxResponse\x12^\n" +
+	"\vAwaitClosed\x12&.mqadmin.cluster.v1.AwaitClosedRequest\x1a'.mqadmin.cluster.v1.AwaitClosedResponse\x12^\n" +
 	"\vReportTaken\x12&.mqadmin.cluster.v1.ReportTakenRequest\x1a'.mqadmin.cluster.v1.ReportTakenResponse\x12j\n" +
 	"\x0fAnnounceClosing\x12*.mqadmin.cluster.v1.AnnounceClosingRequest\x1a+.mqadmin.cluster.v1.AnnounceClosingResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
@@ -687,7 +780,7 @@ func file_transfer_proto_rawDescGZIP() []byte {
 	return file_transfer_proto_rawDescData
 }
 
-var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_transfer_proto_goTypes = []any{
 	(*Claim)(nil),                   // 0: mqadmin.cluster.v1.Claim
 	(*ReadQueueRequest)(nil),        // 1: mqadmin.cluster.v1.ReadQueueRequest
@@ -696,30 +789,35 @@ var file_transfer_proto_goTypes = []any{
 	(*DeleteQueueResponse)(nil),     // 4: mqadmin.cluster.v1.DeleteQueueResponse
 	(*FlushOutboxRequest)(nil),      // 5: mqadmin.cluster.v1.FlushOutboxRequest
 	(*FlushOutboxResponse)(nil),     // 6: mqadmin.cluster.v1.FlushOutboxResponse
-	(*ReportTakenRequest)(nil),      // 7: mqadmin.cluster.v1.ReportTakenRequest
-	(*ReportTakenResponse)(nil),     // 8: mqadmin.cluster.v1.ReportTakenResponse
-	(*AnnounceClosingRequest)(nil),  // 9: mqadmin.cluster.v1.AnnounceClosingRequest
-	(*AnnounceClosingResponse)(nil), // 10: mqadmin.cluster.v1.AnnounceClosingResponse
+	(*AwaitClosedRequest)(nil),      // 7: mqadmin.cluster.v1.AwaitClosedRequest
+	(*AwaitClosedResponse)(nil),     // 8: mqadmin.cluster.v1.AwaitClosedResponse
+	(*ReportTakenRequest)(nil),      // 9: mqadmin.cluster.v1.ReportTakenRequest
+	(*ReportTakenResponse)(nil),     // 10: mqadmin.cluster.v1.ReportTakenResponse
+	(*AnnounceClosingRequest)(nil),  // 11: mqadmin.cluster.v1.AnnounceClosingRequest
+	(*AnnounceClosingResponse)(nil), // 12: mqadmin.cluster.v1.AnnounceClosingResponse
 }
 var file_transfer_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.ReadQueueRequest.claim:type_name -> mqadmin.cluster.v1.Claim
 	0,  // 1: mqadmin.cluster.v1.DeleteQueueRequest.claim:type_name -> mqadmin.cluster.v1.Claim
 	0,  // 2: mqadmin.cluster.v1.FlushOutboxRequest.claim:type_name -> mqadmin.cluster.v1.Claim
-	1,  // 3: mqadmin.cluster.v1.TransferService.ReadQueue:input_type -> mqadmin.cluster.v1.ReadQueueRequest
-	3,  // 4: mqadmin.cluster.v1.TransferService.DeleteQueue:input_type -> mqadmin.cluster.v1.DeleteQueueRequest
-	5,  // 5: mqadmin.cluster.v1.TransferService.FlushOutbox:input_type -> mqadmin.cluster.v1.FlushOutboxRequest
-	7,  // 6: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
-	9,  // 7: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
-	2,  // 8: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
-	4,  // 9: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
-	6,  // 10: mqadmin.cluster.v1.TransferService.FlushOutbox:output_type -> mqadmin.cluster.v1.FlushOutboxResponse
-	8,  // 11: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
-	10, // 12: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	0,  // 3: mqadmin.cluster.v1.AwaitClosedRequest.claim:type_name -> mqadmin.cluster.v1.Claim
+	1,  // 4: mqadmin.cluster.v1.TransferService.ReadQueue:input_type -> mqadmin.cluster.v1.ReadQueueRequest
+	3,  // 5: mqadmin.cluster.v1.TransferService.DeleteQueue:input_type -> mqadmin.cluster.v1.DeleteQueueRequest
+	5,  // 6: mqadmin.cluster.v1.TransferService.FlushOutbox:input_type -> mqadmin.cluster.v1.FlushOutboxRequest
+	7,  // 7: mqadmin.cluster.v1.TransferService.AwaitClosed:input_type -> mqadmin.cluster.v1.AwaitClosedRequest
+	9,  // 8: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
+	11, // 9: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
+	2,  // 10: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
+	4,  // 11: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
+	6,  // 12: mqadmin.cluster.v1.TransferService.FlushOutbox:output_type -> mqadmin.cluster.v1.FlushOutboxResponse
+	8,  // 13: mqadmin.cluster.v1.TransferService.AwaitClosed:output_type -> mqadmin.cluster.v1.AwaitClosedResponse
+	10, // 14: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
+	12, // 15: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_transfer_proto_init() }
@@ -733,7 +831,7 @@ func file_transfer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transfer_proto_rawDesc), len(file_transfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	TransferService_ReadQueue_FullMethodName       = "/mqadmin.cluster.v1.TransferService/ReadQueue"
 	TransferService_DeleteQueue_FullMethodName     = "/mqadmin.cluster.v1.TransferService/DeleteQueue"
 	TransferService_FlushOutbox_FullMethodName     = "/mqadmin.cluster.v1.TransferService/FlushOutbox"
+	TransferService_AwaitClosed_FullMethodName     = "/mqadmin.cluster.v1.TransferService/AwaitClosed"
 	TransferService_ReportTaken_FullMethodName     = "/mqadmin.cluster.v1.TransferService/ReportTaken"
 	TransferService_AnnounceClosing_FullMethodName = "/mqadmin.cluster.v1.TransferService/AnnounceClosing"
 )
@@ -38,6 +39,8 @@ type TransferServiceClient interface {
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions.
 	FlushOutbox(ctx context.Context, in *FlushOutboxRequest, opts ...grpc.CallOption) (*FlushOutboxResponse, error)
+	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
+	AwaitClosed(ctx context.Context, in *AwaitClosedRequest, opts ...grpc.CallOption) (*AwaitClosedResponse, error)
 	// ReportTaken returns the jobs that this node has lent from the caller's replica.
 	ReportTaken(ctx context.Context, in *ReportTakenRequest, opts ...grpc.CallOption) (*ReportTakenResponse, error)
 	// AnnounceClosing says that the caller is about to close its connections. Groups that lose all members keep their jobs.
@@ -82,6 +85,16 @@ func (c *transferServiceClient) FlushOutbox(ctx context.Context, in *FlushOutbox
 	return out, nil
 }
 
+func (c *transferServiceClient) AwaitClosed(ctx context.Context, in *AwaitClosedRequest, opts ...grpc.CallOption) (*AwaitClosedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AwaitClosedResponse)
+	err := c.cc.Invoke(ctx, TransferService_AwaitClosed_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *transferServiceClient) ReportTaken(ctx context.Context, in *ReportTakenRequest, opts ...grpc.CallOption) (*ReportTakenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportTakenResponse)
@@ -114,6 +127,8 @@ type TransferServiceServer interface {
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions.
 	FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error)
+	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
+	AwaitClosed(context.Context, *AwaitClosedRequest) (*AwaitClosedResponse, error)
 	// ReportTaken returns the jobs that this node has lent from the caller's replica.
 	ReportTaken(context.Context, *ReportTakenRequest) (*ReportTakenResponse, error)
 	// AnnounceClosing says that the caller is about to close its connections. Groups that lose all members keep their jobs.
@@ -136,6 +151,9 @@ func (UnimplementedTransferServiceServer) DeleteQueue(context.Context, *DeleteQu
 }
 func (UnimplementedTransferServiceServer) FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FlushOutbox not implemented")
+}
+func (UnimplementedTransferServiceServer) AwaitClosed(context.Context, *AwaitClosedRequest) (*AwaitClosedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitClosed not implemented")
 }
 func (UnimplementedTransferServiceServer) ReportTaken(context.Context, *ReportTakenRequest) (*ReportTakenResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportTaken not implemented")
@@ -218,6 +236,24 @@ func _TransferService_FlushOutbox_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TransferService_AwaitClosed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AwaitClosedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TransferServiceServer).AwaitClosed(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TransferService_AwaitClosed_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TransferServiceServer).AwaitClosed(ctx, req.(*AwaitClosedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TransferService_ReportTaken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportTakenRequest)
 	if err := dec(in); err != nil {
@@ -272,6 +308,10 @@ var TransferService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FlushOutbox",
 			Handler:    _TransferService_FlushOutbox_Handler,
+		},
+		{
+			MethodName: "AwaitClosed",
+			Handler:    _TransferService_AwaitClosed_Handler,
 		},
 		{
 			MethodName: "ReportTaken",

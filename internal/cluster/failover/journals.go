@@ -35,6 +35,7 @@ type journals struct {
 type journalReport struct {
 	journal        phase.Journal
 	hasServedAlone bool
+	hasFailed      bool // the call has, so hasServedAlone is not known
 }
 
 func newJournals(ctx context.Context) *journals {
@@ -78,14 +79,14 @@ func (f *Failover) awaitMerge(ctx context.Context, j *journals, node message.Nod
 	for f.cfg.Port.Changes().Await(ctx, func() bool { return f.cfg.Port.IsUp(node) }) {
 		// The end of the link ends ctx. After an error there is no response, which counts as one without a leader.
 		resp, err := f.restartClientOf(node).DescribeJournal(ctx, &clusterpb.DescribeJournalRequest{Previous: previous})
-		report := journalReport{phase.Stuck, resp.GetServedAlone()}
+		report := journalReport{phase.Stuck, resp.GetServedAlone(), err != nil}
 		if resp.GetQuorum() {
 			report.journal = phase.Committing
 		}
 		f.recordJournal(j, node, report)
 		if resp.GetMerged() { // in a busy cluster, each further response would have a higher index
 			if f.cfg.Meta.WaitApplied(ctx, resp.GetApplied()) == nil {
-				f.recordJournal(j, node, journalReport{phase.Merged, resp.GetServedAlone()})
+				f.recordJournal(j, node, journalReport{phase.Merged, resp.GetServedAlone(), false})
 			}
 			return
 		}

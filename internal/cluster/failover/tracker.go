@@ -32,6 +32,8 @@ type tracker struct {
 	contactChangedAt time.Time
 	// resumptions counts the ends of waits for phase.Phase.ServesClients.
 	resumptions uint64
+	// isWaking: the node has not served since its last stall.
+	isWaking bool
 }
 
 func newTracker(ctx context.Context, stalls *stall.Detector, s phase.State) *tracker {
@@ -47,19 +49,20 @@ type snapshot struct {
 	journals                    *journals
 	stalledAt, contactChangedAt time.Time
 	resumptions                 uint64
+	isWaking                    bool
 }
 
 func (t *tracker) current() snapshot {
 	t.lock()
 	defer t.mu.Unlock()
-	return snapshot{t.state, t.round, t.journals, t.stalledAt, t.contactChangedAt, t.resumptions}
+	return snapshot{t.state, t.round, t.journals, t.stalledAt, t.contactChangedAt, t.resumptions, t.isWaking}
 }
 
 // lock takes mu, and then looks for a stall. After a stall, any goroutine may be the first to run.
 func (t *tracker) lock() {
 	t.mu.Lock()
 	if n := t.stalls.Count(); n != t.stallCount {
-		t.stallCount = n
+		t.stallCount, t.isWaking = n, true
 		t.stalledAt, t.contactChangedAt = time.Now(), time.Now()
 		t.adopt(t.state.Step(phase.Stalled))
 	}
@@ -110,6 +113,7 @@ func (t *tracker) adopt(next phase.State, actions phase.Actions) phase.Actions {
 	}
 	if actions.Has(phase.ResumeService) {
 		t.resumptions++
+		t.isWaking = false
 	}
 	t.state = next
 	t.acceptsOffers.Store(next.Phase.AcceptsOffers())

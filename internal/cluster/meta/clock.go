@@ -8,28 +8,45 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// clock is a hybrid logical clock. It follows the wall clock, never goes back, and is always later
-// than every observed stamp.
+// clock is a hybrid logical clock. It advances with the steady clock, never goes back, and is always later than every observed stamp.
 type clock struct {
 	steady *steady.Clock
 	mu     sync.Mutex
 	last   uint64
+	// lead is by how many milliseconds the stamps are ahead of the steady clock, because some clock has been wrong. Without it they
+	// would only count commands until that time is reached, and the busier side of a cut would win every merge.
+	lead int64
 }
 
 // nextStamp returns the next stamp, and the time of the steady clock in Unix milliseconds.
 func (c *clock) nextStamp() (stamp uint64, now int64) {
-	wall := c.steady.Wall().UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = max(c.last+1, state.StampAt(wall-1)+1)
-	return c.last, c.steady.Millis()
+	now = c.updateLead()
+	c.last = max(c.last+1, state.StampAt(now+c.lead-1)+1)
+	return c.last, now
 }
 
 // observe moves the clock past a stamp.
 func (c *clock) observe(stamp uint64) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.last = max(c.last, stamp)
-	c.mu.Unlock()
+	c.updateLead()
+}
+
+// updateLead lets the clock continue from the last stamp, and returns the time of the steady clock. mu is held.
+func (c *clock) updateLead() (now int64) {
+	now = c.steady.Millis()
+	c.lead = max(c.lead, state.MillisOf(c.last)-now)
+	return now
+}
+
+// StampAt returns the highest stamp that this node can have issued at a recent time of time.Now.
+func (s *Store) StampAt(t time.Time) uint64 {
+	age := time.Since(t).Milliseconds()
+	stamp, _ := s.clock.nextStamp()
+	return state.StampAt(state.MillisOf(stamp) - age)
 }
 
 // monotonic returns the nanoseconds since the start of the store, never 0.

@@ -146,4 +146,12 @@ type Options struct {
 	// WithoutQuorum allows the operation without a quorum; it is then recorded in the overlay journal.
 	// EndRegistration, DeleteSession and NodeUp are always allowed.
 	WithoutQuorum bool
+	// Writer is the connection that sets or deletes a retained message, or zero.
+	Writer Writer
+}
+
+// Writer identifies a connection. What it retains never replaces what a later connection of the same client has retained.
+type Writer struct {
+	ClientID string
+	Stamp    uint64 // of its registration
 }

@@ -287,12 +287,28 @@ func (s *Store) LeaveShared(ctx context.Context, id message.SessionID, filter st
 
 // SetRetained makes m the retained message of its topic.
 func (s *Store) SetRetained(ctx context.Context, m *message.Message, o Options) (index uint64, err error) {
-	return s.proposeChange(ctx, &metapb.SetRetained{Message: m.AppendBinary(make([]byte, 0, m.Size()))}, o)
+	return s.proposeRetained(ctx, &metapb.SetRetained{Message: m.AppendBinary(make([]byte, 0, m.Size())), Writer: o.Writer.encode()}, o)
 }
 
 // DeleteRetained removes the retained message of a topic.
 func (s *Store) DeleteRetained(ctx context.Context, mountpoint, topic string, o Options) (index uint64, err error) {
-	return s.proposeChange(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic}, o)
+	return s.proposeRetained(ctx, &metapb.DeleteRetained{Mountpoint: mountpoint, Topic: topic, Writer: o.Writer.encode()}, o)
+}
+
+// proposeRetained is proposeChange for a retained message. One that its client has overwritten already has not failed.
+func (s *Store) proposeRetained(ctx context.Context, operation proto.Message, o Options) (index uint64, err error) {
+	index, err = s.proposeChange(ctx, operation, o)
+	if errors.Is(err, state.ErrSuperseded) {
+		return index, nil
+	}
+	return index, err
+}
+
+func (w Writer) encode() *metapb.Writer {
+	if w.Stamp == 0 {
+		return nil
+	}
+	return &metapb.Writer{Client: w.ClientID, Connection: w.Stamp}
 }
 
 // DeleteExpiredRetained removes the retained message of a topic if it has expired at that time, and

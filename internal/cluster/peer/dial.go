@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -45,6 +46,22 @@ func (p *Port) Greet(ctx context.Context, address string) (Identity, error) {
 	}
 	c.abort()
 	return c.peer, nil
+}
+
+// IsReachable reports whether another member answers now. If its link is silent, that takes a handshake, after which the link is dialled
+// without a further pause.
+func (p *Port) IsReachable(ctx context.Context, node message.NodeID) bool {
+	l := p.link(node)
+	if l == nil || !p.IsSilent(node) {
+		return l != nil
+	}
+	c, err := p.dialNode(ctx, KindGRPC, l.dialAddress(), node, false)
+	if err != nil {
+		return false
+	}
+	c.abort()
+	latch.Signal(l.retryNow)
+	return c.peer.Generation == p.Identity().Generation // other generations get no link
 }
 
 // TryCertificates makes a handshake with a member as a process with these certificates would. t is nil for none.

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -45,7 +46,7 @@ func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try boo
 		return outcome, nil
 	}
 	stored := make(chan error, 1)
-	r.retain.enqueueValue(m, false, func(err error) { stored <- err })
+	r.retain.enqueueValue(m, meta.Options{}, func(err error) { stored <- err })
 	select {
 	case err := <-stored:
 		return outcome, err

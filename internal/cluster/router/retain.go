@@ -35,16 +35,16 @@ type retainTable struct {
 
 // retainedValue is a message to propose. waiters get the result.
 type retainedValue struct {
-	message      *message.Message
-	countedIn    *sync.WaitGroup
-	allowOverlay bool
-	waiters      []func(error)
+	message   *message.Message
+	countedIn *sync.WaitGroup
+	options   meta.Options
+	waiters   []func(error)
 }
 
 // storeRetained proposes m as the retained message of its topic. With QoS 1 and 2 the PUBLISH is
 // acknowledged only when no member answers a SUBSCRIBE with the former message any more. QoS 0 does
 // not wait.
-func (r *Router) storeRetained(m *message.Message, allowOverlay bool, p *pending) {
+func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) {
 	if len(m.Payload) > 0 && !r.canRetain(m) {
 		r.counters.retainTooLarge.Inc()
 		r.recordLoss(loss.NotRetained, m.Publisher, m)
@@ -55,7 +55,7 @@ func (r *Router) storeRetained(m *message.Message, allowOverlay bool, p *pending
 		p.addDestination()
 		wait = p.finishDestination
 	}
-	r.retain.enqueueValue(m, allowOverlay, wait)
+	r.retain.enqueueValue(m, o, wait)
 }
 
 // isTooLarge reports whether the payload exceeds MaxRetainedMessage, or the message with its
@@ -85,13 +85,13 @@ func (r *Router) canRetain(m *message.Message) bool {
 
 // enqueueValue makes m the next message to propose for its topic. wait, if not nil, gets the
 // result.
-func (t *retainTable) enqueueValue(m *message.Message, allowOverlay bool, wait func(error)) {
+func (t *retainTable) enqueueValue(m *message.Message, o meta.Options, wait func(error)) {
 	key := routeKey{m.Mountpoint, m.Topic}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.uncommitted.Add(1)
 	t.recent.Add(1)
-	v := &retainedValue{message: m, countedIn: t.recent, allowOverlay: allowOverlay}
+	v := &retainedValue{message: m, countedIn: t.recent, options: o}
 	old, isRunning := t.next[key]
 	if old != nil { // it is never proposed
 		t.uncount(old)
@@ -139,7 +139,7 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 func (t *retainTable) proposeValues(key routeKey) {
 	stack.Grow()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
-		err := t.proposeValue(v.message, meta.Options{WithoutQuorum: v.allowOverlay})
+		err := t.proposeValue(v.message, v.options)
 		t.uncount(v)
 		for _, w := range v.waiters {
 			w(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership/stage"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
@@ -237,7 +238,7 @@ func (r *Router) Publish(m *message.Message, o session.PublishOptions, done func
 	var err error
 	if m.Retain && o.Due == 0 {
 		if err = r.checkRoom(queued, &o); err == nil { // a refused message must not be retained
-			r.storeRetained(retained, o.AllowNetsplit, p)
+			r.storeRetained(retained, meta.Options{WithoutQuorum: o.AllowNetsplit, Writer: meta.Writer{ClientID: m.Publisher, Stamp: o.Stamp}}, p)
 		}
 	}
 	if err == nil {

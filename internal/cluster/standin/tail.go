@@ -6,8 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -78,7 +78,7 @@ func (s *Service) rescueEntry(tx *txn.Tx, node message.NodeID, name message.Sess
 	target, isOutbox := outbox.ParseName(name)
 	if e := &entry.Entry; !isOutbox {
 		target = outbox.Target{Kind: outbox.ToSession, Session: queue.SessionOfStored(name)}
-		stamp := state.StampAt(int64(e.Ticket.Time / 1000))
+		stamp := s.cfg.Meta.StampAt(time.UnixMicro(int64(e.Ticket.Time)))
 		e.To = msgstore.Address{ClientID: target.Session.ClientID, Selector: msgstore.SelectByStamp(stamp), Cluster: s.cfg.Meta.Cluster()}
 	}
 	if entry.Entry.State != msgstore.Released { // otherwise the client has the message

@@ -85,7 +85,7 @@ func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, f
 				p.Withdraw(id, &queue.Will{Token: stored.GetToken()})
 				continue
 			}
-			w.Token = stored.GetToken()
+			w.Token, w.Stamp = stored.GetToken(), stored.GetConnection()
 			o = &orphan{will: w, foundAt: foundAt[w.Token]}
 		}
 		next[stored.GetToken()] = o
@@ -140,7 +140,7 @@ func (p *Publisher) publishOrphan(id message.SessionID, o *orphan) {
 	defer p.unfinished.Add(-1)
 	if !o.isPublished {
 		published := make(chan error, 1)
-		p.cfg.Sessions.PublishWill(id, o.will, func(err error) { published <- err })
+		p.routeWill(id, o.will, func(err error) { published <- err })
 		select {
 		case err := <-published:
 			o.isPublished = p.isFinal(id, &o.will, err)

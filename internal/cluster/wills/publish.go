@@ -55,7 +55,7 @@ func (p *Publisher) tryPublish(id message.SessionID, w *queue.Will, waited time.
 		retry(checkInterval)
 		return
 	}
-	p.cfg.Sessions.PublishWill(id, *w, func(err error) {
+	p.routeWill(id, *w, func(err error) {
 		defer p.unfinished.Add(-1)
 		if !p.isFinal(id, w, err) {
 			retry(backoff.Next(waited, time.Second, maxRetryPause))
@@ -64,6 +64,29 @@ func (p *Publisher) tryPublish(id message.SessionID, w *queue.Will, waited time.
 		p.Withdraw(id, w)
 		done(nil)
 	})
+}
+
+// routeWill passes a will to its subscribers.
+func (p *Publisher) routeWill(id message.SessionID, w queue.Will, done func(error)) {
+	routed := make(chan struct{})
+	p.routing.Store(id, routed)
+	p.cfg.Sessions.PublishWill(id, w, func(err error) {
+		p.routing.CompareAndDelete(id, routed)
+		close(routed)
+		done(err)
+	})
+}
+
+// AwaitRouted waits while a will of the session is on its way from this node to its subscribers.
+func (p *Publisher) AwaitRouted(ctx context.Context, id message.SessionID) error {
+	found, _ := p.routing.Load(id)
+	if routed, ok := found.(chan struct{}); ok {
+		select {
+		case <-routed:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }
 
 // beginPublication counts a publication in unfinished, unless the publisher is suspended.

@@ -53,7 +53,7 @@ func (p *Publisher) judgeWill(id message.SessionID, w *queue.Will, isLate bool) 
 		return publishLater
 	case stored == nil || stored.GetOrphaned():
 		return publishNever
-	case p.isSpokenFor(w.Epoch):
+	case p.isSpokenFor(w.Epoch), p.cfg.Failover.IsCatchingUp():
 		return publishLater
 	}
 	return publishNow

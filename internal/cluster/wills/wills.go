@@ -28,6 +28,8 @@ type Sessions interface {
 type Failover interface {
 	// KnowsAllRegistrations reports whether the metadata has the clients that have connected to other members.
 	KnowsAllRegistrations() bool
+	// IsCatchingUp reports whether this node is about to learn which of its clients have connected to other members.
+	IsCatchingUp() bool
 	// IsSurvivor reports whether this node is one of two members, and has given up the search for a leader.
 	IsSurvivor() bool
 	// MayHaveSources reports whether other nodes may have acted for this one since its last stop, without its knowledge.
@@ -56,6 +58,7 @@ type Publisher struct {
 	isSuspended atomic.Bool
 	unfinished  atomic.Int64 // publications, and deletions of copies, that are running
 	begun       sync.Map     // its keys are tokens; see AwaitPublished
+	routing     sync.Map     // session ids, to channels that are closed when their wills are routed
 	takeovers   sync.Map     // tokens, to whether their sessions were resumed; see OnTakenOver
 }
 
@@ -95,10 +98,15 @@ func (p *Publisher) findCopy(id message.SessionID, w *queue.Will) *state.Will {
 	return nil
 }
 
-// IsElsewhere reports whether another node may be about to publish a will of the session.
-func (p *Publisher) IsElsewhere(id message.SessionID) bool {
+// FindPublisher returns the node that may be about to publish a will of the session. isElsewhere is false if there is no will, or if it
+// belongs to a connection of this node.
+func (p *Publisher) FindPublisher(id message.SessionID) (node message.NodeID, isElsewhere bool) {
 	w, ok := p.node.Meta.Will(id)
-	return ok && (w.GetOrphaned() || message.NodeID(w.GetNode()) != p.node.Self)
+	if w.GetOrphaned() {
+		return p.node.Meta.Status().Leader, true
+	}
+	node = message.NodeID(w.GetNode())
+	return node, ok && node != p.node.Self
 }
 
 // Withdraw deletes the copy of a will that must not be published, or has been. It does not block.

@@ -32,6 +32,8 @@ type Will struct {
 
 	// Epoch is the registration of the connection; zero for a will from the disk.
 	Epoch message.Epoch
+	// Stamp is that of the registration, or 0 if it is not known.
+	Stamp uint64
 	// Token identifies the copy of the will in the metadata. Only a will without one is stored on this node's disk.
 	Token uint64
 }

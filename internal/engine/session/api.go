@@ -71,6 +71,8 @@ type Router interface {
 type PublishOptions struct {
 	AllowNetsplit bool   // accepts the message without quorum
 	SharePolicy   string // overrides shared_subscription_policy when not empty
+	// Stamp is Registration.Stamp of the publisher's connection, or 0 without one.
+	Stamp uint64
 	// Inbound adds the packet identifier of a durable publisher to the transaction that accepts the message; may be nil.
 	Inbound interface{ StoreInbound(tx *txn.Tx) error }
 	// Sender is zero for a message of the broker.
@@ -151,6 +153,8 @@ type RegisterRequest struct {
 	// ends the session's former connection on this node.
 	OnOwned  func()
 	Imported bool // no client has connected yet, see Manager.Import
+	// IsGone, if not nil, reports whether the client has closed the connection.
+	IsGone func() bool
 }
 
 // Registration is the result of Register.

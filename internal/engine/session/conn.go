@@ -12,6 +12,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -83,6 +84,7 @@ type sessionData struct {
 	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
 	expectsInbound     func(bool) bool               // see Registration.ExpectsInbound; nil after the first QoS 2 PUBLISH
 	stamp              uint64                        // see Registration.Stamp
+	trustedAt          monotonic.Instant             // see renewTrust; 0 if the connection needs no checks
 	startedAt          int64                         // Unix nanoseconds
 	epoch              atomic.Pointer[message.Epoch] // of the registration; SetEpoch changes it
 	queue              *queue.Queue                  // nil before the connection is attached

@@ -35,6 +35,8 @@ type deferredPackets struct {
 	fullSince time.Time
 	// lacksIdentifiers: the first packet waits for awaitIdentifiers. Only the goroutine uses it.
 	lacksIdentifiers bool
+	// lacksTrust: all packets wait for verifyOwner. Only the goroutine uses it.
+	lacksTrust bool
 
 	packetsLock chan struct{}  // held by the goroutine that handles packets; guards the fields below
 	closed      bool           // done is closed or will be at once
@@ -72,7 +74,7 @@ func (c *conn) hasToWait(p packet.Packet) bool {
 	d := c.deferred
 	switch p := p.(type) {
 	case *packet.Publish:
-		return d != nil || c.m.isPausedBy(c.m.publishPause.Load(), c.settings) || !c.hasIdentifiersFor(p)
+		return d != nil || c.m.isPausedBy(c.m.publishPause.Load(), c.settings) || !c.hasIdentifiersFor(p) || !c.renewTrust()
 	case *packet.Subscribe, *packet.Unsubscribe:
 		return c.isAttached()
 	case *packet.Ack:
@@ -152,6 +154,8 @@ func (c *conn) handleDeferred(d *deferredPackets, dec *packet.Decoder) {
 		case finished:
 			return
 		case d.delayed.Load() != nil:
+		case d.lacksTrust:
+			c.verifyOwner()
 		case d.lacksIdentifiers:
 			c.awaitIdentifiers(d)
 		case len(changes) == 0:
@@ -181,6 +185,10 @@ func (c *conn) handleReady(d *deferredPackets, dec *packet.Decoder) (changes []p
 			c.attachment.SetPublishing(false)
 		}
 	}()
+	d.lacksTrust = len(d.data) > 0 && !c.closed.Load() && !c.renewTrust()
+	if d.lacksTrust {
+		return nil, false
+	}
 	c.round.Begin(&c.Writer)
 	defer c.releaseBatch()
 	defer c.round.Flush()

@@ -98,6 +98,8 @@ type Config struct {
 	Queues    *queue.Manager
 	Router    Router
 	Registrar Registrar
+	// Verifier returns the Verifier, which is created after the Manager. It may be nil.
+	Verifier func() Verifier
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// NeedsWorkers reports whether jobs of shared groups wait on this node. It must not block, and may be nil.
@@ -348,7 +350,7 @@ func (m *Manager) PublishWill(id message.SessionID, w queue.Will, done func(erro
 		m.setExpiry(&msg, w.Expiry)
 		m.postponeExpiry(&msg, due)
 	}
-	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Due: due, IsRepeat: isRepeated, IsFinal: true}
+	o := PublishOptions{AllowNetsplit: w.AllowNetsplit, SharePolicy: w.SharePolicy, Stamp: w.Stamp, Due: due, IsRepeat: isRepeated, IsFinal: true}
 	if w.Author != nil {
 		o.Sender.Username = w.Author.User.Name
 	}

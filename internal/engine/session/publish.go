@@ -142,7 +142,7 @@ func (c *conn) refusePublish(slot *ackSlot, res hook.Result) bool {
 func (c *conn) routeMessage(h *hook.Publish, slot *ackSlot, due ticket.Time) {
 	mustRetain := c.version == packet.V5 && h.QoS > 0 && c.listener.Internal == nil // a bridge cannot pass a refusal on to the publisher
 	o := PublishOptions{AllowNetsplit: c.mayPublishAlone(), SharePolicy: c.settings.SharePolicy, MustRetain: mustRetain, Due: due, Waker: c.round.Waker()}
-	o.Sender = describeSender(&c.client)
+	o.Sender, o.Stamp = describeSender(&c.client), c.stamp
 	m := c.batch.newMessage(c.client.ID.ClientID)
 	if h.HasExpiry {
 		c.m.setExpiry(m, h.Expiry)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -33,6 +34,9 @@ func (c *conn) openSession(r *hook.Register, p *packet.Connect) (present, ok boo
 // registerSession is openSession for a client that has locked its slot.
 func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present bool, res hook.Result) {
 	c.startedAt = time.Now().UnixNano()
+	if c.m.cfg.Verifier != nil && c.listener.Internal == nil {
+		c.trustedAt = monotonic.Now()
+	}
 	check := r.Modifiers != nil && r.Modifiers.CheckSubscriptions
 	if res := c.checkLocalReservation(); !res.Allowed() { // a client that shares a session is not registered
 		return false, res
@@ -115,7 +119,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	defer func() { c.m.admission.adaptLimit(time.Since(began), c.isGone) }()
 	registration, err := c.m.cfg.Registrar.Register(c.ctx, RegisterRequest{
 		ID: c.client.ID, CleanStart: r.CleanStart, Expiry: c.expiry, Durable: c.durable, Will: c.will, AllowNetsplit: c.settings.AllowRegister,
-		User: c.user(), IfSameUser: c.isBoundByReservations(), IsAnnounced: c.isAnnounced(), Options: o,
+		User: c.user(), IfSameUser: c.isBoundByReservations(), IsAnnounced: c.isAnnounced(), Options: o, IsGone: c.isGone,
 		OnOwned: func() {
 			release() // fetching the queue from a slow node must not delay other clients
 			onOwned()
@@ -124,6 +128,7 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	if err == nil {
 		c.previousIncomplete, c.handoverWait = registration.PreviousIncomplete, registration.HandoverWait
 		c.onResetSeen = registration.OnResetSeen
+		c.startedAt = time.Now().UnixNano() // not before the end of the connection that this one replaces
 		c.stamp = registration.Stamp
 		c.expectsInbound = registration.ExpectsInbound
 		c.m.addRegistered(c, registration.Epoch)
@@ -167,7 +172,7 @@ func (c *conn) storeWill(epoch message.Epoch) error {
 		c.attachment.ClearWill(nil)
 		return nil
 	}
-	c.will.Epoch = epoch
+	c.will.Epoch, c.will.Stamp = epoch, c.stamp
 	stored := make(chan error, 1)
 	c.attachment.SetWill(c.will, func(err error) { stored <- err })
 	return <-stored

@@ -211,3 +211,6 @@ func (p process) OnLeft() { close(p.n.Left) }
 func (p process) Stop()   { p.n.IsStopped.Store(true) }
 
 func (process) SaveReplaced(name string, _ *state.View) (string, error) { return name, nil }
+
+// AwaitClosed returns at once, because Disconnect leaves nothing to wait for.
+func (f *Sessions) AwaitClosed(context.Context, message.SessionID) error { return nil }

@@ -2189,17 +2189,72 @@ func (x *LeaveShared) GetFilter() string {
 	return ""
 }
 
+// Writer is the connection that sets or deletes a retained message. Since release 0.6.
+type Writer struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// The stamp of its registration.
+	Connection    uint64 `protobuf:"fixed64,2,opt,name=connection,proto3" json:"connection,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Writer) Reset() {
+	*x = Writer{}
+	mi := &file_command_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Writer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Writer) ProtoMessage() {}
+
+func (x *Writer) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Writer.ProtoReflect.Descriptor instead.
+func (*Writer) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Writer) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Writer) GetConnection() uint64 {
+	if x != nil {
+		return x.Connection
+	}
+	return 0
+}
+
 type SetRetained struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A record of internal/mqtt/message.
-	Message       []byte `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Message       []byte  `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Writer        *Writer `protobuf:"bytes,2,opt,name=writer,proto3" json:"writer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetRetained) Reset() {
 	*x = SetRetained{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2266,7 @@ func (x *SetRetained) String() string {
 func (*SetRetained) ProtoMessage() {}
 
 func (x *SetRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,12 +2279,19 @@ func (x *SetRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetained.ProtoReflect.Descriptor instead.
 func (*SetRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetRetained) GetMessage() []byte {
 	if x != nil {
 		return x.Message
+	}
+	return nil
+}
+
+func (x *SetRetained) GetWriter() *Writer {
+	if x != nil {
+		return x.Writer
 	}
 	return nil
 }
@@ -2240,14 +2302,15 @@ type DeleteRetained struct {
 	Topic      string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	// If not 0, only a message that had expired at that time, in Unix
 	// milliseconds.
-	ExpiredAt     int64 `protobuf:"varint,3,opt,name=expired_at,json=expiredAt,proto3" json:"expired_at,omitempty"`
+	ExpiredAt     int64   `protobuf:"varint,3,opt,name=expired_at,json=expiredAt,proto3" json:"expired_at,omitempty"`
+	Writer        *Writer `protobuf:"bytes,4,opt,name=writer,proto3" json:"writer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteRetained) Reset() {
 	*x = DeleteRetained{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2322,7 @@ func (x *DeleteRetained) String() string {
 func (*DeleteRetained) ProtoMessage() {}
 
 func (x *DeleteRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2335,7 @@ func (x *DeleteRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRetained.ProtoReflect.Descriptor instead.
 func (*DeleteRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteRetained) GetMountpoint() string {
@@ -2296,6 +2359,13 @@ func (x *DeleteRetained) GetExpiredAt() int64 {
 	return 0
 }
 
+func (x *DeleteRetained) GetWriter() *Writer {
+	if x != nil {
+		return x.Writer
+	}
+	return nil
+}
+
 type StrikeSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mountpoint    string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
@@ -2307,7 +2377,7 @@ type StrikeSource struct {
 
 func (x *StrikeSource) Reset() {
 	*x = StrikeSource{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2319,7 +2389,7 @@ func (x *StrikeSource) String() string {
 func (*StrikeSource) ProtoMessage() {}
 
 func (x *StrikeSource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2332,7 +2402,7 @@ func (x *StrikeSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrikeSource.ProtoReflect.Descriptor instead.
 func (*StrikeSource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StrikeSource) GetMountpoint() string {
@@ -2369,7 +2439,7 @@ type AddSource struct {
 
 func (x *AddSource) Reset() {
 	*x = AddSource{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2451,7 @@ func (x *AddSource) String() string {
 func (*AddSource) ProtoMessage() {}
 
 func (x *AddSource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2464,7 @@ func (x *AddSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSource.ProtoReflect.Descriptor instead.
 func (*AddSource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AddSource) GetMountpoint() string {
@@ -2441,7 +2511,7 @@ type SetHalf struct {
 
 func (x *SetHalf) Reset() {
 	*x = SetHalf{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2523,7 @@ func (x *SetHalf) String() string {
 func (*SetHalf) ProtoMessage() {}
 
 func (x *SetHalf) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2536,7 @@ func (x *SetHalf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHalf.ProtoReflect.Descriptor instead.
 func (*SetHalf) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetHalf) GetMountpoint() string {
@@ -2527,7 +2597,7 @@ type NoteUser struct {
 
 func (x *NoteUser) Reset() {
 	*x = NoteUser{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2609,7 @@ func (x *NoteUser) String() string {
 func (*NoteUser) ProtoMessage() {}
 
 func (x *NoteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2622,7 @@ func (x *NoteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteUser.ProtoReflect.Descriptor instead.
 func (*NoteUser) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NoteUser) GetMountpoint() string {
@@ -2605,7 +2675,7 @@ type ImportSession struct {
 
 func (x *ImportSession) Reset() {
 	*x = ImportSession{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2617,7 +2687,7 @@ func (x *ImportSession) String() string {
 func (*ImportSession) ProtoMessage() {}
 
 func (x *ImportSession) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2630,7 +2700,7 @@ func (x *ImportSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportSession.ProtoReflect.Descriptor instead.
 func (*ImportSession) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ImportSession) GetSession() *Session {
@@ -2675,7 +2745,7 @@ type SetRestore struct {
 
 func (x *SetRestore) Reset() {
 	*x = SetRestore{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2757,7 @@ func (x *SetRestore) String() string {
 func (*SetRestore) ProtoMessage() {}
 
 func (x *SetRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2770,7 @@ func (x *SetRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRestore.ProtoReflect.Descriptor instead.
 func (*SetRestore) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetRestore) GetId() uint64 {
@@ -2737,14 +2807,16 @@ type Will struct {
 	// The will, in the encoding of package queue.
 	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
 	// The node cannot publish the will, so the leader does.
-	Orphaned      bool `protobuf:"varint,7,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
+	Orphaned bool `protobuf:"varint,7,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
+	// As in Writer. Since release 0.6.
+	Connection    uint64 `protobuf:"fixed64,8,opt,name=connection,proto3" json:"connection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2828,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2841,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Will) GetMountpoint() string {
@@ -2821,6 +2893,13 @@ func (x *Will) GetOrphaned() bool {
 	return false
 }
 
+func (x *Will) GetConnection() uint64 {
+	if x != nil {
+		return x.Connection
+	}
+	return 0
+}
+
 // DropWill deletes a will that was published or withdrawn. Since level 11.
 type DropWill struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2833,7 +2912,7 @@ type DropWill struct {
 
 func (x *DropWill) Reset() {
 	*x = DropWill{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2924,7 @@ func (x *DropWill) String() string {
 func (*DropWill) ProtoMessage() {}
 
 func (x *DropWill) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2937,7 @@ func (x *DropWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropWill.ProtoReflect.Descriptor instead.
 func (*DropWill) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DropWill) GetMountpoint() string {
@@ -2891,7 +2970,7 @@ type ImportRetained struct {
 
 func (x *ImportRetained) Reset() {
 	*x = ImportRetained{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +2982,7 @@ func (x *ImportRetained) String() string {
 func (*ImportRetained) ProtoMessage() {}
 
 func (x *ImportRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +2995,7 @@ func (x *ImportRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportRetained.ProtoReflect.Descriptor instead.
 func (*ImportRetained) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ImportRetained) GetMessage() []byte {
@@ -2936,7 +3015,7 @@ type TrimTombstones struct {
 
 func (x *TrimTombstones) Reset() {
 	*x = TrimTombstones{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3027,7 @@ func (x *TrimTombstones) String() string {
 func (*TrimTombstones) ProtoMessage() {}
 
 func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3040,7 @@ func (x *TrimTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimTombstones.ProtoReflect.Descriptor instead.
 func (*TrimTombstones) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TrimTombstones) GetIndex() uint64 {
@@ -2981,7 +3060,7 @@ type PutKey struct {
 
 func (x *PutKey) Reset() {
 	*x = PutKey{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3072,7 @@ func (x *PutKey) String() string {
 func (*PutKey) ProtoMessage() {}
 
 func (x *PutKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3085,7 @@ func (x *PutKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKey.ProtoReflect.Descriptor instead.
 func (*PutKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutKey) GetKey() *Key {
@@ -3026,7 +3105,7 @@ type DropKey struct {
 
 func (x *DropKey) Reset() {
 	*x = DropKey{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3117,7 @@ func (x *DropKey) String() string {
 func (*DropKey) ProtoMessage() {}
 
 func (x *DropKey) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3130,7 @@ func (x *DropKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKey.ProtoReflect.Descriptor instead.
 func (*DropKey) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DropKey) GetHash() []byte {
@@ -3079,7 +3158,7 @@ type ReserveStop struct {
 
 func (x *ReserveStop) Reset() {
 	*x = ReserveStop{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3170,7 @@ func (x *ReserveStop) String() string {
 func (*ReserveStop) ProtoMessage() {}
 
 func (x *ReserveStop) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3183,7 @@ func (x *ReserveStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveStop.ProtoReflect.Descriptor instead.
 func (*ReserveStop) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReserveStop) GetRelease() bool {
@@ -3124,7 +3203,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3215,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3228,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -3170,7 +3249,7 @@ type ChangeSettings struct {
 
 func (x *ChangeSettings) Reset() {
 	*x = ChangeSettings{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3182,7 +3261,7 @@ func (x *ChangeSettings) String() string {
 func (*ChangeSettings) ProtoMessage() {}
 
 func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3195,7 +3274,7 @@ func (x *ChangeSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSettings.ProtoReflect.Descriptor instead.
 func (*ChangeSettings) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeSettings) GetSet() []*Setting {
@@ -3226,7 +3305,7 @@ type BeginGeneration struct {
 
 func (x *BeginGeneration) Reset() {
 	*x = BeginGeneration{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3317,7 @@ func (x *BeginGeneration) String() string {
 func (*BeginGeneration) ProtoMessage() {}
 
 func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3330,7 @@ func (x *BeginGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginGeneration.ProtoReflect.Descriptor instead.
 func (*BeginGeneration) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BeginGeneration) GetNumber() uint32 {
@@ -3291,7 +3370,7 @@ type Parting struct {
 
 func (x *Parting) Reset() {
 	*x = Parting{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3382,7 @@ func (x *Parting) String() string {
 func (*Parting) ProtoMessage() {}
 
 func (x *Parting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3395,7 @@ func (x *Parting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parting.ProtoReflect.Descriptor instead.
 func (*Parting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Parting) GetNumber() uint32 {
@@ -3364,7 +3443,7 @@ type PutBan struct {
 
 func (x *PutBan) Reset() {
 	*x = PutBan{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3455,7 @@ func (x *PutBan) String() string {
 func (*PutBan) ProtoMessage() {}
 
 func (x *PutBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3468,7 @@ func (x *PutBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBan.ProtoReflect.Descriptor instead.
 func (*PutBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PutBan) GetBan() *Ban {
@@ -3410,7 +3489,7 @@ type DropBan struct {
 
 func (x *DropBan) Reset() {
 	*x = DropBan{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3501,7 @@ func (x *DropBan) String() string {
 func (*DropBan) ProtoMessage() {}
 
 func (x *DropBan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3514,7 @@ func (x *DropBan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBan.ProtoReflect.Descriptor instead.
 func (*DropBan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DropBan) GetTarget() *BanTarget {
@@ -3482,7 +3561,7 @@ type Provision struct {
 
 func (x *Provision) Reset() {
 	*x = Provision{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3494,7 +3573,7 @@ func (x *Provision) String() string {
 func (*Provision) ProtoMessage() {}
 
 func (x *Provision) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3507,7 +3586,7 @@ func (x *Provision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provision.ProtoReflect.Descriptor instead.
 func (*Provision) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Provision) GetIfAccount() *Account {
@@ -3626,7 +3705,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3717,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3730,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Group) GetMountpoint() string {
@@ -3816,7 +3895,7 @@ type Sink struct {
 
 func (x *Sink) Reset() {
 	*x = Sink{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +3907,7 @@ func (x *Sink) String() string {
 func (*Sink) ProtoMessage() {}
 
 func (x *Sink) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +3920,7 @@ func (x *Sink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sink.ProtoReflect.Descriptor instead.
 func (*Sink) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Sink) GetType() string {
@@ -3940,7 +4019,7 @@ type PutGroup struct {
 
 func (x *PutGroup) Reset() {
 	*x = PutGroup{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3952,7 +4031,7 @@ func (x *PutGroup) String() string {
 func (*PutGroup) ProtoMessage() {}
 
 func (x *PutGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3965,7 +4044,7 @@ func (x *PutGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroup.ProtoReflect.Descriptor instead.
 func (*PutGroup) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PutGroup) GetGroup() *Group {
@@ -3995,7 +4074,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4086,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4099,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Account) GetName() string {
@@ -4058,7 +4137,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4149,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4162,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Rule) GetUser() string {
@@ -4120,7 +4199,7 @@ type BanTarget struct {
 
 func (x *BanTarget) Reset() {
 	*x = BanTarget{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4211,7 @@ func (x *BanTarget) String() string {
 func (*BanTarget) ProtoMessage() {}
 
 func (x *BanTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4224,7 @@ func (x *BanTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BanTarget.ProtoReflect.Descriptor instead.
 func (*BanTarget) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *BanTarget) GetKind() uint32 {
@@ -4183,7 +4262,7 @@ type Ban struct {
 
 func (x *Ban) Reset() {
 	*x = Ban{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4195,7 +4274,7 @@ func (x *Ban) String() string {
 func (*Ban) ProtoMessage() {}
 
 func (x *Ban) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4208,7 +4287,7 @@ func (x *Ban) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ban.ProtoReflect.Descriptor instead.
 func (*Ban) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{49}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Ban) GetTarget() *BanTarget {
@@ -4256,7 +4335,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4347,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4360,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{50}
+	return file_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Setting) GetKey() string {
@@ -4317,7 +4396,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4329,7 +4408,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4342,7 +4421,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{51}
+	return file_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Key) GetHash() []byte {
@@ -4441,7 +4520,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4532,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4545,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{52}
+	return file_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Session) GetMountpoint() string {
@@ -4670,7 +4749,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +4761,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +4774,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{53}
+	return file_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -4778,7 +4857,7 @@ type PutReplica struct {
 
 func (x *PutReplica) Reset() {
 	*x = PutReplica{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4869,7 @@ func (x *PutReplica) String() string {
 func (*PutReplica) ProtoMessage() {}
 
 func (x *PutReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4882,7 @@ func (x *PutReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplica.ProtoReflect.Descriptor instead.
 func (*PutReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{54}
+	return file_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PutReplica) GetReplica() *Replica {
@@ -4825,7 +4904,7 @@ type FenceReplica struct {
 
 func (x *FenceReplica) Reset() {
 	*x = FenceReplica{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4837,7 +4916,7 @@ func (x *FenceReplica) String() string {
 func (*FenceReplica) ProtoMessage() {}
 
 func (x *FenceReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4850,7 +4929,7 @@ func (x *FenceReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReplica.ProtoReflect.Descriptor instead.
 func (*FenceReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{55}
+	return file_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FenceReplica) GetNode() uint64 {
@@ -4887,7 +4966,7 @@ type DropReplica struct {
 
 func (x *DropReplica) Reset() {
 	*x = DropReplica{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +4978,7 @@ func (x *DropReplica) String() string {
 func (*DropReplica) ProtoMessage() {}
 
 func (x *DropReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +4991,7 @@ func (x *DropReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplica.ProtoReflect.Descriptor instead.
 func (*DropReplica) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{56}
+	return file_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DropReplica) GetNode() uint64 {
@@ -4952,7 +5031,7 @@ type CopiedQueue struct {
 
 func (x *CopiedQueue) Reset() {
 	*x = CopiedQueue{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5043,7 @@ func (x *CopiedQueue) String() string {
 func (*CopiedQueue) ProtoMessage() {}
 
 func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5056,7 @@ func (x *CopiedQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue.ProtoReflect.Descriptor instead.
 func (*CopiedQueue) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57}
+	return file_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CopiedQueue) GetNode() uint64 {
@@ -5043,7 +5122,7 @@ type CopySource struct {
 
 func (x *CopySource) Reset() {
 	*x = CopySource{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5055,7 +5134,7 @@ func (x *CopySource) String() string {
 func (*CopySource) ProtoMessage() {}
 
 func (x *CopySource) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5068,7 +5147,7 @@ func (x *CopySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopySource.ProtoReflect.Descriptor instead.
 func (*CopySource) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{58}
+	return file_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CopySource) GetMountpoint() string {
@@ -5109,7 +5188,7 @@ type CopiedQueue_Spool struct {
 
 func (x *CopiedQueue_Spool) Reset() {
 	*x = CopiedQueue_Spool{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5200,7 @@ func (x *CopiedQueue_Spool) String() string {
 func (*CopiedQueue_Spool) ProtoMessage() {}
 
 func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5213,7 @@ func (x *CopiedQueue_Spool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiedQueue_Spool.ProtoReflect.Descriptor instead.
 func (*CopiedQueue_Spool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{57, 0}
+	return file_command_proto_rawDescGZIP(), []int{58, 0}
 }
 
 func (x *CopiedQueue_Spool) GetSender() uint64 {
@@ -5341,16 +5420,23 @@ const file_command_proto_rawDesc = "" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
 	"mountpoint\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x16\n" +
-	"\x06filter\x18\x03 \x01(\tR\x06filter\"'\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\"@\n" +
+	"\x06Writer\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1e\n" +
+	"\n" +
+	"connection\x18\x02 \x01(\x06R\n" +
+	"connection\"U\n" +
 	"\vSetRetained\x12\x18\n" +
-	"\amessage\x18\x01 \x01(\fR\amessage\"e\n" +
+	"\amessage\x18\x01 \x01(\fR\amessage\x12,\n" +
+	"\x06writer\x18\x02 \x01(\v2\x14.mqadmin.meta.WriterR\x06writer\"\x93\x01\n" +
 	"\x0eDeleteRetained\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
 	"mountpoint\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1d\n" +
 	"\n" +
-	"expired_at\x18\x03 \x01(\x03R\texpiredAt\"t\n" +
+	"expired_at\x18\x03 \x01(\x03R\texpiredAt\x12,\n" +
+	"\x06writer\x18\x04 \x01(\v2\x14.mqadmin.meta.WriterR\x06writer\"t\n" +
 	"\fStrikeSource\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5390,7 +5476,7 @@ const file_command_proto_rawDesc = "" +
 	"SetRestore\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1a\n" +
 	"\bfinished\x18\x02 \x01(\bR\bfinished\x12\x1b\n" +
-	"\tfile_hash\x18Z \x01(\fR\bfileHash\"\xba\x01\n" +
+	"\tfile_hash\x18Z \x01(\fR\bfileHash\"\xda\x01\n" +
 	"\x04Will\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5400,7 +5486,10 @@ const file_command_proto_rawDesc = "" +
 	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x06R\x05token\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x1a\n" +
-	"\borphaned\x18\a \x01(\bR\borphaned\"X\n" +
+	"\borphaned\x18\a \x01(\bR\borphaned\x12\x1e\n" +
+	"\n" +
+	"connection\x18\b \x01(\x06R\n" +
+	"connection\"X\n" +
 	"\bDropWill\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5630,7 +5719,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_command_proto_goTypes = []any{
 	(Absence)(0),              // 0: mqadmin.meta.Absence
 	(*Batch)(nil),             // 1: mqadmin.meta.Batch
@@ -5654,45 +5743,46 @@ var file_command_proto_goTypes = []any{
 	(*ClearRoute)(nil),        // 19: mqadmin.meta.ClearRoute
 	(*JoinShared)(nil),        // 20: mqadmin.meta.JoinShared
 	(*LeaveShared)(nil),       // 21: mqadmin.meta.LeaveShared
-	(*SetRetained)(nil),       // 22: mqadmin.meta.SetRetained
-	(*DeleteRetained)(nil),    // 23: mqadmin.meta.DeleteRetained
-	(*StrikeSource)(nil),      // 24: mqadmin.meta.StrikeSource
-	(*AddSource)(nil),         // 25: mqadmin.meta.AddSource
-	(*SetHalf)(nil),           // 26: mqadmin.meta.SetHalf
-	(*NoteUser)(nil),          // 27: mqadmin.meta.NoteUser
-	(*ImportSession)(nil),     // 28: mqadmin.meta.ImportSession
-	(*SetRestore)(nil),        // 29: mqadmin.meta.SetRestore
-	(*Will)(nil),              // 30: mqadmin.meta.Will
-	(*DropWill)(nil),          // 31: mqadmin.meta.DropWill
-	(*ImportRetained)(nil),    // 32: mqadmin.meta.ImportRetained
-	(*TrimTombstones)(nil),    // 33: mqadmin.meta.TrimTombstones
-	(*PutKey)(nil),            // 34: mqadmin.meta.PutKey
-	(*DropKey)(nil),           // 35: mqadmin.meta.DropKey
-	(*ReserveStop)(nil),       // 36: mqadmin.meta.ReserveStop
-	(*RaiseLevel)(nil),        // 37: mqadmin.meta.RaiseLevel
-	(*ChangeSettings)(nil),    // 38: mqadmin.meta.ChangeSettings
-	(*BeginGeneration)(nil),   // 39: mqadmin.meta.BeginGeneration
-	(*Parting)(nil),           // 40: mqadmin.meta.Parting
-	(*PutBan)(nil),            // 41: mqadmin.meta.PutBan
-	(*DropBan)(nil),           // 42: mqadmin.meta.DropBan
-	(*Provision)(nil),         // 43: mqadmin.meta.Provision
-	(*Group)(nil),             // 44: mqadmin.meta.Group
-	(*Sink)(nil),              // 45: mqadmin.meta.Sink
-	(*PutGroup)(nil),          // 46: mqadmin.meta.PutGroup
-	(*Account)(nil),           // 47: mqadmin.meta.Account
-	(*Rule)(nil),              // 48: mqadmin.meta.Rule
-	(*BanTarget)(nil),         // 49: mqadmin.meta.BanTarget
-	(*Ban)(nil),               // 50: mqadmin.meta.Ban
-	(*Setting)(nil),           // 51: mqadmin.meta.Setting
-	(*Key)(nil),               // 52: mqadmin.meta.Key
-	(*Session)(nil),           // 53: mqadmin.meta.Session
-	(*Replica)(nil),           // 54: mqadmin.meta.Replica
-	(*PutReplica)(nil),        // 55: mqadmin.meta.PutReplica
-	(*FenceReplica)(nil),      // 56: mqadmin.meta.FenceReplica
-	(*DropReplica)(nil),       // 57: mqadmin.meta.DropReplica
-	(*CopiedQueue)(nil),       // 58: mqadmin.meta.CopiedQueue
-	(*CopySource)(nil),        // 59: mqadmin.meta.CopySource
-	(*CopiedQueue_Spool)(nil), // 60: mqadmin.meta.CopiedQueue.Spool
+	(*Writer)(nil),            // 22: mqadmin.meta.Writer
+	(*SetRetained)(nil),       // 23: mqadmin.meta.SetRetained
+	(*DeleteRetained)(nil),    // 24: mqadmin.meta.DeleteRetained
+	(*StrikeSource)(nil),      // 25: mqadmin.meta.StrikeSource
+	(*AddSource)(nil),         // 26: mqadmin.meta.AddSource
+	(*SetHalf)(nil),           // 27: mqadmin.meta.SetHalf
+	(*NoteUser)(nil),          // 28: mqadmin.meta.NoteUser
+	(*ImportSession)(nil),     // 29: mqadmin.meta.ImportSession
+	(*SetRestore)(nil),        // 30: mqadmin.meta.SetRestore
+	(*Will)(nil),              // 31: mqadmin.meta.Will
+	(*DropWill)(nil),          // 32: mqadmin.meta.DropWill
+	(*ImportRetained)(nil),    // 33: mqadmin.meta.ImportRetained
+	(*TrimTombstones)(nil),    // 34: mqadmin.meta.TrimTombstones
+	(*PutKey)(nil),            // 35: mqadmin.meta.PutKey
+	(*DropKey)(nil),           // 36: mqadmin.meta.DropKey
+	(*ReserveStop)(nil),       // 37: mqadmin.meta.ReserveStop
+	(*RaiseLevel)(nil),        // 38: mqadmin.meta.RaiseLevel
+	(*ChangeSettings)(nil),    // 39: mqadmin.meta.ChangeSettings
+	(*BeginGeneration)(nil),   // 40: mqadmin.meta.BeginGeneration
+	(*Parting)(nil),           // 41: mqadmin.meta.Parting
+	(*PutBan)(nil),            // 42: mqadmin.meta.PutBan
+	(*DropBan)(nil),           // 43: mqadmin.meta.DropBan
+	(*Provision)(nil),         // 44: mqadmin.meta.Provision
+	(*Group)(nil),             // 45: mqadmin.meta.Group
+	(*Sink)(nil),              // 46: mqadmin.meta.Sink
+	(*PutGroup)(nil),          // 47: mqadmin.meta.PutGroup
+	(*Account)(nil),           // 48: mqadmin.meta.Account
+	(*Rule)(nil),              // 49: mqadmin.meta.Rule
+	(*BanTarget)(nil),         // 50: mqadmin.meta.BanTarget
+	(*Ban)(nil),               // 51: mqadmin.meta.Ban
+	(*Setting)(nil),           // 52: mqadmin.meta.Setting
+	(*Key)(nil),               // 53: mqadmin.meta.Key
+	(*Session)(nil),           // 54: mqadmin.meta.Session
+	(*Replica)(nil),           // 55: mqadmin.meta.Replica
+	(*PutReplica)(nil),        // 56: mqadmin.meta.PutReplica
+	(*FenceReplica)(nil),      // 57: mqadmin.meta.FenceReplica
+	(*DropReplica)(nil),       // 58: mqadmin.meta.DropReplica
+	(*CopiedQueue)(nil),       // 59: mqadmin.meta.CopiedQueue
+	(*CopySource)(nil),        // 60: mqadmin.meta.CopySource
+	(*CopiedQueue_Spool)(nil), // 61: mqadmin.meta.CopiedQueue.Spool
 }
 var file_command_proto_depIdxs = []int32{
 	8,  // 0: mqadmin.meta.Command.bootstrap:type_name -> mqadmin.meta.Bootstrap
@@ -5709,36 +5799,36 @@ var file_command_proto_depIdxs = []int32{
 	19, // 11: mqadmin.meta.Command.clear_route:type_name -> mqadmin.meta.ClearRoute
 	20, // 12: mqadmin.meta.Command.join_shared:type_name -> mqadmin.meta.JoinShared
 	21, // 13: mqadmin.meta.Command.leave_shared:type_name -> mqadmin.meta.LeaveShared
-	22, // 14: mqadmin.meta.Command.set_retained:type_name -> mqadmin.meta.SetRetained
-	23, // 15: mqadmin.meta.Command.delete_retained:type_name -> mqadmin.meta.DeleteRetained
-	24, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
-	26, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
-	28, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
-	32, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
-	33, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
-	34, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
-	35, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
-	37, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
-	38, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
-	27, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
-	39, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
-	41, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
-	42, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
-	31, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
-	43, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
-	46, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
-	29, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
-	55, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
-	57, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
-	56, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
-	59, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
-	25, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
-	36, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
+	23, // 14: mqadmin.meta.Command.set_retained:type_name -> mqadmin.meta.SetRetained
+	24, // 15: mqadmin.meta.Command.delete_retained:type_name -> mqadmin.meta.DeleteRetained
+	25, // 16: mqadmin.meta.Command.strike_source:type_name -> mqadmin.meta.StrikeSource
+	27, // 17: mqadmin.meta.Command.set_half:type_name -> mqadmin.meta.SetHalf
+	29, // 18: mqadmin.meta.Command.import_session:type_name -> mqadmin.meta.ImportSession
+	33, // 19: mqadmin.meta.Command.import_retained:type_name -> mqadmin.meta.ImportRetained
+	34, // 20: mqadmin.meta.Command.trim_tombstones:type_name -> mqadmin.meta.TrimTombstones
+	35, // 21: mqadmin.meta.Command.put_key:type_name -> mqadmin.meta.PutKey
+	36, // 22: mqadmin.meta.Command.drop_key:type_name -> mqadmin.meta.DropKey
+	38, // 23: mqadmin.meta.Command.raise_level:type_name -> mqadmin.meta.RaiseLevel
+	39, // 24: mqadmin.meta.Command.change_settings:type_name -> mqadmin.meta.ChangeSettings
+	28, // 25: mqadmin.meta.Command.note_user:type_name -> mqadmin.meta.NoteUser
+	40, // 26: mqadmin.meta.Command.begin_generation:type_name -> mqadmin.meta.BeginGeneration
+	42, // 27: mqadmin.meta.Command.put_ban:type_name -> mqadmin.meta.PutBan
+	43, // 28: mqadmin.meta.Command.drop_ban:type_name -> mqadmin.meta.DropBan
+	32, // 29: mqadmin.meta.Command.drop_will:type_name -> mqadmin.meta.DropWill
+	44, // 30: mqadmin.meta.Command.provision:type_name -> mqadmin.meta.Provision
+	47, // 31: mqadmin.meta.Command.put_group:type_name -> mqadmin.meta.PutGroup
+	30, // 32: mqadmin.meta.Command.set_restore:type_name -> mqadmin.meta.SetRestore
+	56, // 33: mqadmin.meta.Command.put_replica:type_name -> mqadmin.meta.PutReplica
+	58, // 34: mqadmin.meta.Command.drop_replica:type_name -> mqadmin.meta.DropReplica
+	57, // 35: mqadmin.meta.Command.fence_replica:type_name -> mqadmin.meta.FenceReplica
+	60, // 36: mqadmin.meta.Command.copy_source:type_name -> mqadmin.meta.CopySource
+	26, // 37: mqadmin.meta.Command.add_source:type_name -> mqadmin.meta.AddSource
+	37, // 38: mqadmin.meta.Command.reserve_stop:type_name -> mqadmin.meta.ReserveStop
 	4,  // 39: mqadmin.meta.Source.epoch:type_name -> mqadmin.meta.Epoch
 	7,  // 40: mqadmin.meta.Bootstrap.member:type_name -> mqadmin.meta.Member
 	7,  // 41: mqadmin.meta.PutMember.member:type_name -> mqadmin.meta.Member
 	3,  // 42: mqadmin.meta.Register.user:type_name -> mqadmin.meta.User
-	30, // 43: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
+	31, // 43: mqadmin.meta.Register.will:type_name -> mqadmin.meta.Will
 	4,  // 44: mqadmin.meta.Register.if_epoch:type_name -> mqadmin.meta.Epoch
 	4,  // 45: mqadmin.meta.Release.epoch:type_name -> mqadmin.meta.Epoch
 	4,  // 46: mqadmin.meta.DeleteSession.epoch:type_name -> mqadmin.meta.Epoch
@@ -5747,48 +5837,50 @@ var file_command_proto_depIdxs = []int32{
 	4,  // 49: mqadmin.meta.Unsubscribe.epoch:type_name -> mqadmin.meta.Epoch
 	4,  // 50: mqadmin.meta.JoinShared.epoch:type_name -> mqadmin.meta.Epoch
 	6,  // 51: mqadmin.meta.JoinShared.subscription:type_name -> mqadmin.meta.Subscription
-	5,  // 52: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
-	4,  // 53: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 54: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
-	4,  // 55: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
-	3,  // 56: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
-	53, // 57: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
-	6,  // 58: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
-	30, // 59: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
-	52, // 60: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
-	51, // 61: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
-	7,  // 62: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
-	50, // 63: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
-	49, // 64: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
-	47, // 65: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
-	47, // 66: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
-	48, // 67: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
-	50, // 68: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
-	49, // 69: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
-	52, // 70: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
-	35, // 71: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
-	38, // 72: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
-	44, // 73: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
-	44, // 74: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
-	45, // 75: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
-	44, // 76: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
-	44, // 77: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
-	49, // 78: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
-	4,  // 79: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
-	5,  // 80: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
-	0,  // 81: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
-	3,  // 82: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
-	58, // 83: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
-	3,  // 84: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
-	54, // 85: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
-	60, // 86: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
-	4,  // 87: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
-	58, // 88: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	22, // 52: mqadmin.meta.SetRetained.writer:type_name -> mqadmin.meta.Writer
+	22, // 53: mqadmin.meta.DeleteRetained.writer:type_name -> mqadmin.meta.Writer
+	5,  // 54: mqadmin.meta.StrikeSource.source:type_name -> mqadmin.meta.Source
+	4,  // 55: mqadmin.meta.AddSource.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 56: mqadmin.meta.SetHalf.epoch:type_name -> mqadmin.meta.Epoch
+	4,  // 57: mqadmin.meta.NoteUser.epoch:type_name -> mqadmin.meta.Epoch
+	3,  // 58: mqadmin.meta.NoteUser.user:type_name -> mqadmin.meta.User
+	54, // 59: mqadmin.meta.ImportSession.session:type_name -> mqadmin.meta.Session
+	6,  // 60: mqadmin.meta.ImportSession.subscriptions:type_name -> mqadmin.meta.Subscription
+	31, // 61: mqadmin.meta.ImportSession.will:type_name -> mqadmin.meta.Will
+	53, // 62: mqadmin.meta.PutKey.key:type_name -> mqadmin.meta.Key
+	52, // 63: mqadmin.meta.ChangeSettings.set:type_name -> mqadmin.meta.Setting
+	7,  // 64: mqadmin.meta.Parting.gone:type_name -> mqadmin.meta.Member
+	51, // 65: mqadmin.meta.PutBan.ban:type_name -> mqadmin.meta.Ban
+	50, // 66: mqadmin.meta.DropBan.target:type_name -> mqadmin.meta.BanTarget
+	48, // 67: mqadmin.meta.Provision.if_account:type_name -> mqadmin.meta.Account
+	48, // 68: mqadmin.meta.Provision.put_accounts:type_name -> mqadmin.meta.Account
+	49, // 69: mqadmin.meta.Provision.rules:type_name -> mqadmin.meta.Rule
+	51, // 70: mqadmin.meta.Provision.put_bans:type_name -> mqadmin.meta.Ban
+	50, // 71: mqadmin.meta.Provision.drop_bans:type_name -> mqadmin.meta.BanTarget
+	53, // 72: mqadmin.meta.Provision.put_keys:type_name -> mqadmin.meta.Key
+	36, // 73: mqadmin.meta.Provision.drop_keys:type_name -> mqadmin.meta.DropKey
+	39, // 74: mqadmin.meta.Provision.settings:type_name -> mqadmin.meta.ChangeSettings
+	45, // 75: mqadmin.meta.Provision.put_groups:type_name -> mqadmin.meta.Group
+	45, // 76: mqadmin.meta.Provision.drop_groups:type_name -> mqadmin.meta.Group
+	46, // 77: mqadmin.meta.Group.sink:type_name -> mqadmin.meta.Sink
+	45, // 78: mqadmin.meta.PutGroup.group:type_name -> mqadmin.meta.Group
+	45, // 79: mqadmin.meta.PutGroup.former:type_name -> mqadmin.meta.Group
+	50, // 80: mqadmin.meta.Ban.target:type_name -> mqadmin.meta.BanTarget
+	4,  // 81: mqadmin.meta.Session.epoch:type_name -> mqadmin.meta.Epoch
+	5,  // 82: mqadmin.meta.Session.sources:type_name -> mqadmin.meta.Source
+	0,  // 83: mqadmin.meta.Session.absence:type_name -> mqadmin.meta.Absence
+	3,  // 84: mqadmin.meta.Session.user:type_name -> mqadmin.meta.User
+	59, // 85: mqadmin.meta.Session.copied:type_name -> mqadmin.meta.CopiedQueue
+	3,  // 86: mqadmin.meta.Session.last_login:type_name -> mqadmin.meta.User
+	55, // 87: mqadmin.meta.PutReplica.replica:type_name -> mqadmin.meta.Replica
+	61, // 88: mqadmin.meta.CopiedQueue.spools:type_name -> mqadmin.meta.CopiedQueue.Spool
+	4,  // 89: mqadmin.meta.CopySource.epoch:type_name -> mqadmin.meta.Epoch
+	59, // 90: mqadmin.meta.CopySource.queue:type_name -> mqadmin.meta.CopiedQueue
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5837,15 +5929,15 @@ func file_command_proto_init() {
 		(*Command_AddSource)(nil),
 		(*Command_ReserveStop)(nil),
 	}
-	file_command_proto_msgTypes[42].OneofWrappers = []any{}
-	file_command_proto_msgTypes[46].OneofWrappers = []any{}
+	file_command_proto_msgTypes[43].OneofWrappers = []any{}
+	file_command_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -954,10 +954,13 @@ func (x *SharedRecord) GetSubscription() *Subscription {
 }
 
 type RetainedRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Message       []byte                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
-	Stamp         uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	StampNode     uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Message   []byte                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Stamp     uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	StampNode uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	// The Writer, with a hash of its client id.
+	Client        uint64 `protobuf:"fixed64,4,opt,name=client,proto3" json:"client,omitempty"`
+	Connection    uint64 `protobuf:"fixed64,5,opt,name=connection,proto3" json:"connection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1009,6 +1012,20 @@ func (x *RetainedRecord) GetStamp() uint64 {
 func (x *RetainedRecord) GetStampNode() uint64 {
 	if x != nil {
 		return x.StampNode
+	}
+	return 0
+}
+
+func (x *RetainedRecord) GetClient() uint64 {
+	if x != nil {
+		return x.Client
+	}
+	return 0
+}
+
+func (x *RetainedRecord) GetConnection() uint64 {
+	if x != nil {
+		return x.Connection
 	}
 	return 0
 }
@@ -1074,11 +1091,14 @@ func (x *GroupRecord) GetStampNode() uint64 {
 }
 
 type Tombstone struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Stamp         uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
-	StampNode     uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
-	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Key       []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Stamp     uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	StampNode uint64                 `protobuf:"fixed64,3,opt,name=stamp_node,json=stampNode,proto3" json:"stamp_node,omitempty"`
+	Index     uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	// As in RetainedRecord.
+	Client        uint64 `protobuf:"fixed64,5,opt,name=client,proto3" json:"client,omitempty"`
+	Connection    uint64 `protobuf:"fixed64,6,opt,name=connection,proto3" json:"connection,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1137,6 +1157,20 @@ func (x *Tombstone) GetStampNode() uint64 {
 func (x *Tombstone) GetIndex() uint64 {
 	if x != nil {
 		return x.Index
+	}
+	return 0
+}
+
+func (x *Tombstone) GetClient() uint64 {
+	if x != nil {
+		return x.Client
+	}
+	return 0
+}
+
+func (x *Tombstone) GetConnection() uint64 {
+	if x != nil {
+		return x.Connection
 	}
 	return 0
 }
@@ -1309,23 +1343,31 @@ const file_snapshot_proto_rawDesc = "" +
 	"mountpoint\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x06R\x04node\x12>\n" +
-	"\fsubscription\x18\x04 \x01(\v2\x1a.mqadmin.meta.SubscriptionR\fsubscription\"_\n" +
+	"\fsubscription\x18\x04 \x01(\v2\x1a.mqadmin.meta.SubscriptionR\fsubscription\"\x97\x01\n" +
 	"\x0eRetainedRecord\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\fR\amessage\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
-	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"m\n" +
+	"stamp_node\x18\x03 \x01(\x06R\tstampNode\x12\x16\n" +
+	"\x06client\x18\x04 \x01(\x06R\x06client\x12\x1e\n" +
+	"\n" +
+	"connection\x18\x05 \x01(\x06R\n" +
+	"connection\"m\n" +
 	"\vGroupRecord\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
-	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"h\n" +
+	"stamp_node\x18\x03 \x01(\x06R\tstampNode\"\xa0\x01\n" +
 	"\tTombstone\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12\x1d\n" +
 	"\n" +
 	"stamp_node\x18\x03 \x01(\x06R\tstampNode\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\x95\x01\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06client\x18\x05 \x01(\x06R\x06client\x12\x1e\n" +
+	"\n" +
+	"connection\x18\x06 \x01(\x06R\n" +
+	"connection\"\x95\x01\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x06R\x04node\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +

@@ -57,11 +57,11 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 			return err
 		}
 		st := Stamp{Time: v.Retained.GetStamp(), Node: message.NodeID(v.Retained.GetStampNode())}
-		l.retained.Set(&Retained{Message: message.Pack(m, l.payloads), Stamp: st})
+		l.retained.Set(&Retained{Message: message.Pack(m, l.payloads), Stamp: st, writer: writer{v.Retained.GetClient(), v.Retained.GetConnection()}})
 	case *metapb.SnapshotRecord_Tombstone:
 		p := v.Tombstone
 		st := Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}
-		l.tombstones.Set(string(p.GetKey()), tombstone{stamp: st, index: p.GetIndex()})
+		l.tombstones.Set(string(p.GetKey()), tombstone{stamp: st, index: p.GetIndex(), writer: writer{p.GetClient(), p.GetConnection()}})
 	case *metapb.SnapshotRecord_Origin:
 		p := v.Origin
 		l.origins.Set(message.NodeID(p.GetNode()), Origin{

@@ -18,19 +18,22 @@ func retainedAt(mountpoint, topic string) *Retained {
 // setRetained makes the message the retained one of its topic; with absent only if there is none.
 // The later stamp wins, not the later index. A command that a node proposed before it was isolated
 // is committed when the node is back, and must not replace a newer message. Acknowledged messages
-// are safe: every member with a lease has applied them, so later ones have a later stamp.
+// are safe: every member with a lease has applied them, so later ones have a later stamp. writer.go has the exception.
 func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Result {
 	m, err := message.Decode(record)
 	if err != nil {
 		return Result{Err: err}
 	}
-	key, st := routeKey(m.Mountpoint, m.Topic), stampOf(c)
-	r := &Retained{Message: message.Pack(m, s.payloads), Stamp: st}
+	w := s.describeWrite(c, m.Mountpoint, c.GetSetRetained().GetWriter())
+	deleted, _ := s.tombstones.Get(tombRetained + routeKey(m.Mountpoint, m.Topic))
+	r := &Retained{Message: message.Pack(m, s.payloads), Stamp: w.stamp, writer: w.writer}
 	old, ok := s.retained.Get(r)
 	switch {
 	case absent && ok:
 		return Result{Existed: []bool{true}}
-	case ok && !st.After(old.Stamp) || s.isDeletedAfter(tombRetained, key, st):
+	case ok && w.isReplacedBy(old.writer), w.isReplacedBy(deleted.writer):
+		return Result{Err: ErrSuperseded}
+	case ok && (w.stamp == old.Stamp || w.losesTo(old.Stamp, old.writer)), w.losesTo(deleted.stamp, deleted.writer):
 		return Result{Existed: []bool{ok}}
 	}
 	s.retained.Set(r)
@@ -41,21 +44,27 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 // deleteRetained deletes the retained message of a topic, or only an expired one if the command has a
 // time.
 func (s *State) deleteRetained(c *metapb.Command, r *metapb.DeleteRetained) Result {
-	key, st := routeKey(r.GetMountpoint(), r.GetTopic()), stampOf(c)
+	key, w := tombRetained+routeKey(r.GetMountpoint(), r.GetTopic()), s.describeWrite(c, r.GetMountpoint(), r.GetWriter())
 	old, ok := s.retained.Get(retainedAt(r.GetMountpoint(), r.GetTopic()))
-	if ok && old.Stamp.After(st) {
+	if ok && w.isReplacedBy(old.writer) {
+		return Result{Err: ErrSuperseded}
+	}
+	if ok && w.losesTo(old.Stamp, old.writer) {
 		return Result{Existed: []bool{true}}
 	}
 	if at := r.GetExpiredAt(); at != 0 {
 		if !ok || !old.Message.Expired(at) {
 			return Result{Existed: []bool{false}} // another message has replaced it
 		}
-		st = old.Stamp // deletes only the expired message, not a newer one that is not applied yet
+		w.stamp, w.writer = old.Stamp, old.writer // deletes only the expired message, not a newer one that is not applied yet
 	}
 	if ok {
 		s.retained.Delete(old)
 		s.emit(RetainedChanged{Mountpoint: r.GetMountpoint(), Topic: r.GetTopic()})
 	}
-	s.addTombstone(tombRetained, key, st)
+	if earlier, _ := s.tombstones.Get(key); w.losesTo(earlier.stamp, earlier.writer) {
+		w.stamp, w.writer = earlier.stamp, earlier.writer
+	}
+	s.tombstones.Set(key, tombstone{stamp: w.stamp, index: s.index, writer: w.writer})
 	return Result{Existed: []bool{ok}}
 }

@@ -95,6 +95,9 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 // netsplit in which c was answered. That connection stays, whichever came later. One from before the netsplit
 // does not, because its client has moved to the origin of c.
 func (s *State) isConnectedToMajority(cur *Session, c *metapb.Command) bool {
+	if s.level >= LevelV06 && s.members.Len() <= 2 { // there was no majority; the origin has only missed the last commit before the cut
+		return false
+	}
 	seen := c.GetRegister().GetSeenIndex()
 	return s.level >= LevelWills && seen != 0 && cur.Epoch.Index > seen && !cur.WithoutQuorum && cur.IsConnected() &&
 		cur.Owner != message.NodeID(c.GetOrigin())
@@ -183,7 +186,7 @@ func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
 		return Result{Err: err}
 	}
 	if !r.GetDurable() {
-		s.removeSession(cur, s.changeStamp(c, cur.Stamp))
+		s.removeSession(cur, s.dateEnd(c, cur))
 		return Result{}
 	}
 	n := *cur
@@ -193,6 +196,15 @@ func (s *State) endRegistration(c *metapb.Command, r *metapb.Release) Result {
 	n.Absence = AbsenceEnded
 	s.putSession(cur, &n)
 	return Result{}
+}
+
+// dateEnd returns the stamp of the tombstone for a session that ends with its connection. A node may notice the end of a clean session
+// long after the client has connected on the other side of a cut, and that registration has to survive the merge.
+func (s *State) dateEnd(c *metapb.Command, cur *Session) Stamp {
+	if !cur.Durable && !cur.Present && s.level >= LevelV06 {
+		return Stamp{Time: cur.Stamp.Time + 1, Node: cur.Stamp.Node}
+	}
+	return s.changeStamp(c, cur.Stamp)
 }
 
 // deleteSession deletes a session. Without an epoch it deletes any registration of it.

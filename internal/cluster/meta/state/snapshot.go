@@ -106,6 +106,7 @@ func (v *View) writeRetained(w *recordWriter) {
 			r.Message, w.err = e.Message.AppendBinary(r.GetMessage()[:0])
 		}
 		r.Stamp, r.StampNode = e.Stamp.Time, uint64(e.Stamp.Node)
+		r.Client, r.Connection = e.writer.client, e.writer.connection
 		if !w.put(record) {
 			return
 		}
@@ -130,6 +131,7 @@ func (v *View) writeRecords(w *recordWriter) {
 	v.tombstones.Scan(func(k string, t tombstone) bool {
 		return w.put(&metapb.SnapshotRecord{Value: &metapb.SnapshotRecord_Tombstone{Tombstone: &metapb.Tombstone{
 			Key: []byte(k), Stamp: t.stamp.Time, StampNode: uint64(t.stamp.Node), Index: t.index,
+			Client: t.writer.client, Connection: t.writer.connection,
 		}}})
 	})
 	v.origins.Scan(func(n message.NodeID, o Origin) bool {

@@ -4,8 +4,9 @@ import "slices"
 
 // tombstone remembers a deletion, so that an older change made without a quorum does not undo it.
 type tombstone struct {
-	stamp Stamp
-	index uint64
+	stamp  Stamp
+	index  uint64
+	writer writer // of a retained message
 }
 
 // Prefixes of tombstone keys.

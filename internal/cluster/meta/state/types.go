@@ -189,6 +189,7 @@ type SharedMember struct {
 type Retained struct {
 	Message message.Packed
 	Stamp   Stamp
+	writer  writer
 }
 
 // Registration is the result of Register: the session as it was registered.
@@ -201,3 +202,6 @@ type Registration struct {
 
 // StampAt returns the highest Stamp.Time within a Unix millisecond.
 func StampAt(ms int64) uint64 { return uint64(ms)<<16 | 0xFFFF }
+
+// MillisOf reverses StampAt.
+func MillisOf(stamp uint64) int64 { return int64(stamp >> 16) }

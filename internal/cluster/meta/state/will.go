@@ -49,17 +49,21 @@ func (s *State) addWill(n *Session, w *Will) {
 	if w == nil || s.level < LevelWills {
 		return
 	}
-	s.setWill(&Will{
+	stored := &Will{
 		Mountpoint: n.ID.Mountpoint, Client: n.ID.ClientID, Node: uint64(n.Owner), Incarnation: n.Incarnation,
 		Token: w.GetToken(), Data: w.GetData(), Orphaned: w.GetOrphaned(),
-	})
+	}
+	if s.level >= LevelV06 {
+		stored.Connection = n.Stamp.Time
+	}
+	s.setWill(stored)
 }
 
 // orphanWill makes the leader responsible for a will.
 func (s *State) orphanWill(w *Will) {
 	s.setWill(&Will{
 		Mountpoint: w.GetMountpoint(), Client: w.GetClient(), Node: w.GetNode(), Incarnation: w.GetIncarnation(),
-		Token: w.GetToken(), Data: w.GetData(), Orphaned: true,
+		Token: w.GetToken(), Data: w.GetData(), Orphaned: true, Connection: w.GetConnection(),
 	})
 }
 
