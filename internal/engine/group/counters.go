@@ -3,7 +3,6 @@ package group
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
@@ -26,6 +25,18 @@ func (t *tallies) set(node message.NodeID, c groupinfo.Counters) {
 	(*t)[node] = c
 }
 
+// raise merges a reading of a store's counters. They only rise, so the higher reading is the later one.
+func (t *tallies) raise(store message.NodeID, c groupinfo.Counters) {
+	t.set(store, combineCounters((*t)[store], c, func(a, b uint64) uint64 { return max(a, b) }))
+}
+
+func (t tallies) appendTo(b []byte) []byte {
+	for node, c := range t {
+		b = appendCounters(fields.AppendNumbers(b, uint64(node)), c)
+	}
+	return b
+}
+
 func (t tallies) addTo(sum groupinfo.Counters) groupinfo.Counters {
 	for _, c := range t {
 		sum = addCounters(sum, c)
@@ -34,9 +45,14 @@ func (t tallies) addTo(sum groupinfo.Counters) groupinfo.Counters {
 }
 
 func addCounters(a, b groupinfo.Counters) groupinfo.Counters {
+	return combineCounters(a, b, func(a, b uint64) uint64 { return a + b })
+}
+
+func combineCounters(a, b groupinfo.Counters, op func(a, b uint64) uint64) groupinfo.Counters {
 	return groupinfo.Counters{
-		Accepted: a.Accepted + b.Accepted, Completed: a.Completed + b.Completed, Dead: a.Dead + b.Dead,
-		Dropped: a.Dropped + b.Dropped, Refused: a.Refused + b.Refused, Moved: a.Moved + b.Moved, Unconfirmed: a.Unconfirmed + b.Unconfirmed,
+		Accepted: op(a.Accepted, b.Accepted), Completed: op(a.Completed, b.Completed), Dead: op(a.Dead, b.Dead),
+		Dropped: op(a.Dropped, b.Dropped), Refused: op(a.Refused, b.Refused), Moved: op(a.Moved, b.Moved),
+		Unconfirmed: op(a.Unconfirmed, b.Unconfirmed),
 	}
 }
 
@@ -71,17 +87,17 @@ func readTallies(r *fields.Reader) (t tallies) {
 // ownTally is the key for the counters that move with a store, which are those of its node and of the nodes that have left.
 const ownTally = 0
 
+// linkKey is the key of an empty tally, which says that the store heir has the counters of another store too. All ids are random, so it
+// equals no other key, and older releases can add it up like any tally.
+func linkKey(store, heir message.NodeID) message.NodeID { return store ^ heir }
+
 // save adds the counters to the transaction, if they have changed.
 func (p *partition) save(tx *txn.Tx) {
 	if !p.isUnsaved {
 		return
 	}
 	p.isUnsaved, p.isStored = false, true
-	b := appendCounters(make([]byte, 0, 32), p.counters)
-	for node, c := range p.inherited {
-		b = appendCounters(fields.AppendNumbers(b, uint64(node)), c)
-	}
-	tx.LazyBatch().PutNote(p.countersName, 0, b)
+	tx.LazyBatch().PutNote(p.countersName, 0, p.inherited.appendTo(appendCounters(make([]byte, 0, 32), p.counters)))
 }
 
 func (p *partition) clearCounters(tx *txn.Tx) {
@@ -109,7 +125,10 @@ func (p *partition) inheritCounters(tx *txn.Tx, node message.NodeID, store uint6
 	if t, ok := p.adopted[node]; ok {
 		p.inherited.set(node, groupinfo.Counters{})
 		for id, c := range t { // those that the node had inherited keep their keys
-			p.inherited.set(cmp.Or(id, message.NodeID(store)), c)
+			p.inherited.raise(cmp.Or(id, message.NodeID(store)), c)
+			if id != ownTally && id != message.NodeID(store) && c != (groupinfo.Counters{}) {
+				p.inherited.set(linkKey(id, message.NodeID(store)), groupinfo.Counters{})
+			}
 		}
 		p.isUnsaved = true
 		p.save(tx)
@@ -122,34 +141,56 @@ const reasonTally = "tally"
 // isTally reports whether an entry of an outbox carries counters instead of a message.
 func isTally(e *msgstore.Entry) bool { return e.Job.Death != nil && e.Job.Death.Reason == reasonTally }
 
-// takeTally moves the counters into an item. It returns nil if they are all 0.
+// takeTally moves the counters into an item. It returns nil if they are all 0. The payload begins with their sum, which is all that
+// release 0.5 reads. Its parts follow, because the store of a removed node may still return.
 func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {
 	sum := p.inherited.addTo(p.counters)
 	if sum == (groupinfo.Counters{}) {
 		return nil
 	}
+	p.inherited.set(ownTally, addCounters(p.inherited[ownTally], p.counters))
+	payload := p.inherited.appendTo(appendCounters(nil, sum))
 	p.clearCounters(tx)
 	return &disklist.Item{Stored: msgstore.Stored{
-		Message: &message.Message{Mountpoint: p.key.Mountpoint, Topic: reasonTally, QoS: 1, Payload: appendCounters(nil, sum)},
+		Message: &message.Message{Mountpoint: p.key.Mountpoint, Topic: reasonTally, QoS: 1, Payload: payload},
 		Entry:   msgstore.Entry{Group: p.key.Name, Filter: p.key.Filter, Job: msgstore.Job{Since: tx.Time(), Death: &msgstore.Death{Reason: reasonTally}}},
 	}}
 }
 
 func (p *partition) receiveTally(tx *txn.Tx, tally *msgstore.Stored) {
-	p.inherited.set(ownTally, addCounters(p.inherited[ownTally], readCounters(&fields.Reader{Rest: tally.Message.Payload})))
+	r := &fields.Reader{Rest: tally.Message.Payload}
+	sum, parts := readCounters(r), readTallies(r)
+	if parts == nil {
+		parts = tallies{ownTally: sum}
+	}
+	parts[ownTally] = addCounters(p.inherited[ownTally], parts[ownTally])
+	for store, c := range parts {
+		p.inherited.raise(store, c)
+	}
 	p.count(tx)
 	p.save(tx)
 }
 
-// ReturnCounters forgets the counters of removed nodes that have joined again with their own. ids has the node ids and the store
-// ids of the members.
+// ReturnCounters forgets the counters of removed nodes that have joined again with their own, and with those that they had inherited.
+// ids has the node ids and the store ids of the members.
 func (m *Manager) ReturnCounters(ids []uint64) {
 	m.visit(func(p *partition, _ *txn.Tx) {
-		for id := range p.inherited {
-			if slices.Contains(ids, uint64(id)) {
-				delete(p.inherited, id)
+		for _, id := range ids {
+			if _, ok := p.inherited[message.NodeID(id)]; ok && id != ownTally {
+				p.inherited.deleteStore(message.NodeID(id))
 				p.isUnsaved = true
 			}
 		}
 	})
+}
+
+// deleteStore deletes the counters that a store has.
+func (t tallies) deleteStore(store message.NodeID) {
+	delete(t, store)
+	for id := range t {
+		if _, isLinked := t[linkKey(id, store)]; isLinked {
+			delete(t, id)
+			delete(t, linkKey(id, store))
+		}
+	}
 }

@@ -83,6 +83,42 @@ func TestReplicasOfTwoNodesAreIndependent(t *testing.T) {
 	})
 }
 
+func TestCountersThatHavePassedTwoNodesReturnWithTheirStore(t *testing.T) {
+	const firstStore, secondStore = 0x1100, 0x2200
+	inherit := func(c *testCluster, heir, removed *node, store uint64) {
+		awaitTicks(2)
+		removed.crash()
+		heir.adopt(removed)
+		heir.must(heir.EmptyReplica(c.t.Context(), removed.id, store))
+		heir.DropReplica(removed.id)
+	}
+	for name, tc := range map[string]struct {
+		hasLeft        bool
+		returned, want uint64
+	}{
+		"the first store returns":                     {false, firstStore, 2},
+		"the second returns with the counts of both":  {false, secondStore, 0},
+		"the first returns after the second has left": {true, firstStore, 2},
+	} {
+		withPair(t, func(c *testCluster, first, second *node) {
+			last := c.addNode()
+			first.publish("a")
+			second.publish("b", "c")
+			inherit(c, second, first, firstStore)
+			if tc.hasLeft {
+				second.must(second.PassOn(c.t.Context(), last.id, false))
+			} else {
+				inherit(c, last, second, secondStore)
+			}
+			awaitTicks(2)
+			last.restart()
+			expectEqual(c.t, "accepted jobs before "+name, last.report().Accepted, 3)
+			last.ReturnCounters([]uint64{tc.returned})
+			expectEqual(c.t, "accepted jobs when "+name, last.report().Accepted, tc.want)
+		})
+	}
+}
+
 func TestJobsWithQoS0StayInTheReplicaOfANodeThatMayBeServing(t *testing.T) {
 	for _, policy := range []string{"", byTopic} {
 		for mayBeSplitBrain, want := range map[bool][]string{true: {"t:1", "t:3"}, false: {"t:1", "t:2", "t:3"}} {
