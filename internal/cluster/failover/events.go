@@ -60,6 +60,9 @@ func (f *Failover) OnMemberChanged(e state.MemberChanged) {
 	}
 	wasUp, isUp := e.Old != nil && e.Old.Up, e.New != nil && e.New.Up
 	isSelf := e.New != nil && e.New.ID == f.cfg.Self
+	if isUp && !isSelf && e.Old != nil && e.Old.Joining && !e.New.Joining {
+		f.cfg.AddTask(func() { f.cfg.Go(func() { f.askJoiner(e.New.ID) }) })
+	}
 	switch {
 	case e.Old == nil:
 	case isSelf && wasUp && !isUp && !e.Old.Joining: // the holder is about to take over

@@ -123,13 +123,7 @@ func (f *Failover) deleteTaken(ctx context.Context, segments group.Segments) (as
 	}
 	f.cfg.Groups.DeleteTaken(inherited)
 	asked, err = f.callLinked(ctx, func(ctx context.Context, node message.NodeID) error {
-		resp, err := f.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: segments.AppendBinary(nil)})
-		taken, malformed := group.DecodeSegments(resp.GetLanes())
-		if err := errors.Join(err, malformed); err != nil {
-			return err
-		}
-		f.cfg.Groups.DeleteTaken(taken)
-		return nil
+		return f.deleteTakenBy(ctx, node, segments)
 	})
 	if err != nil || f.cfg.Remnants == nil {
 		return asked, err
@@ -140,6 +134,16 @@ func (f *Failover) deleteTaken(ctx context.Context, segments group.Segments) (as
 		}
 	}
 	return asked, nil
+}
+
+func (f *Failover) deleteTakenBy(ctx context.Context, node message.NodeID, segments group.Segments) error {
+	resp, err := f.transferClientOf(node).ReportTaken(ctx, &clusterpb.ReportTakenRequest{Lanes: segments.AppendBinary(nil)})
+	taken, malformed := group.DecodeSegments(resp.GetLanes())
+	if err := errors.Join(err, malformed); err != nil {
+		return err
+	}
+	f.cfg.Groups.DeleteTaken(taken)
+	return nil
 }
 
 // DescribeHold explains why this node holds jobs back. holder is the name of the node whose report it waits for, or "".
