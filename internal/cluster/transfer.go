@@ -154,3 +154,8 @@ func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
 	}
 	return true
 }
+
+// FindHoldTime is queue.Config.FindHoldTime.
+func (c *Cluster) FindHoldTime(id message.SessionID) time.Duration {
+	return c.receiver.FindHoldTime(id)
+}

@@ -66,7 +66,8 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 	if err := s.cfg.Ending.Await(ctx, id); err != nil {
 		return nil, err
 	}
-	if session, ok := s.cfg.Metadata.Session(id); ok && slices.ContainsFunc(session.Sources, func(src state.Source) bool {
+	session, ok := s.cfg.Metadata.Session(id)
+	if ok && slices.ContainsFunc(session.Sources, func(src state.Source) bool {
 		return src.Node == s.cfg.Self && s.cfg.Ending.wasLate(id, src.Epoch)
 	}) {
 		return &clusterpb.ReadQueueResponse{Ended: true, Page: s.encodeEnded(id)}, nil
@@ -78,7 +79,8 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 	if err != nil {
 		return nil, err
 	}
-	if len(page.Inbound) > 0 { // the owner will acknowledge these messages, and the client's next ones must not overtake them
+	// The client's next messages must not overtake those that this node has acknowledged, or that the owner will.
+	if hasClient := ok && session.IsConnected(); hasClient && req.GetAfter() == 0 || len(page.Inbound) > 0 {
 		waiting, cancel := context.WithTimeout(ctx, orderTimeout)
 		defer cancel()
 		_ = s.cfg.Outboxes.FlushAll(waiting)

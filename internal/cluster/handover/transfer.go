@@ -32,6 +32,7 @@ type transfer struct {
 	r     *Receiver
 	id    message.SessionID
 	epoch message.Epoch
+	began time.Time
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
 	// progress is woken when listMissing may have another result.
@@ -102,7 +103,7 @@ func (r *Receiver) findTransfer(s *state.Session) *transfer {
 // transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
-	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
+	t := &transfer{r: r, id: id, epoch: epoch, began: time.Now(), stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
 	t.answeredAt, t.hasInbound = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
 	t.linkedAt, t.lacksReplica = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
 	r.mu.Lock()
@@ -183,6 +184,9 @@ func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-ch
 	if a.storeErr != nil && !isStoreWorking() { // new messages would overtake as soon as the store works again
 		cadence.Await(ctx, storePoll, isStoreWorking)
 		return false
+	}
+	if t.r.FindHoldTime(t.id) > 0 {
+		pause = heldPause
 	}
 	select {
 	case <-nodeBack:

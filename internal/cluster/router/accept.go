@@ -164,7 +164,7 @@ func (a *acceptance) addToSession(tx *txn.Tx, h *hit) {
 		return
 	}
 	d := newDelivery(a.m, &h.sub, h.ids)
-	d.Stamp = s.Stamp.Time
+	d.Stamp, d.HasSources = s.Stamp.Time, len(s.Sources) > 0
 	if s.Owner == r.cfg.Self && !r.outboxes.Has(tx, t) {
 		if err := r.cfg.Queues.Enqueue(tx, &h.place, h.id, &d); err == nil || errors.Is(err, queue.ErrFull) {
 			r.counters.matchesLocal.Inc()

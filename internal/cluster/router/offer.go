@@ -85,6 +85,7 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 	}
 	d.IsReceived = e.Group == "" && r.hasReceived(o.Message, id, group.Key{})
 	d.Ticket, d.Follows = e.Ticket, e.Follows
+	d.HasSources = e.Group == "" && len(s.Sources) > 0
 	if e.Job.Since != 0 {
 		err = r.groups.EnqueueJob(tx, from, id, &d)
 	} else if err = r.cfg.Queues.Enqueue(tx, new(queue.Place), id, &d); err == nil {

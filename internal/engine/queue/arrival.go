@@ -23,6 +23,9 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		return nil, err
 	}
 	d.Stamp = cmp.Or(d.Stamp, q.move.stamp)
+	if d.HasSources || q.move.hold != nil {
+		q.updateHold()
+	}
 	isAccepted, err := in.acceptMessage()
 	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {
 		q.ledger.add(d.Ticket)

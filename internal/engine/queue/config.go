@@ -2,6 +2,7 @@ package queue
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -24,6 +25,9 @@ type Config struct {
 	Tracer   Tracer
 	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs.
 	OfflineRules OfflineRules
+	// FindHoldTime returns how long the messages of a session may wait for older ones on a reachable node. It is called under the lock
+	// of the queue.
+	FindHoldTime func(message.SessionID) time.Duration
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Losses counts every message that a client does not get.

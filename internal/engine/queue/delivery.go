@@ -27,6 +27,8 @@ type Delivery struct {
 	Follows ticket.ID
 	// Stamp is that of the first registration whose node may have received the message. 0 stands for the present one.
 	Stamp uint64
+	// HasSources: former owners of the session may still have older messages.
+	HasSources bool
 	// IsReceived: the session has had the message without this ticket, so the queue only records the ticket.
 	IsReceived bool
 	// MustReturn: the job would overtake an older one of its topic, so the queue records the ticket and returns the job to its group.

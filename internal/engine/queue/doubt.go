@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"time"
+
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -9,6 +11,8 @@ type move struct {
 	stamp   uint64 // see OpenRequest.Stamp
 	token   uint64 // see Page.Token; 0 unless the queue is being exported
 	missing uint64 // see SetMissing
+	// hold ends the hold, and is nil without one; see hold.go.
+	hold *time.Timer
 	// restoredEnd is above the sequence numbers that a previous process has stored.
 	restoredEnd uint64
 	// doubtsRestored is OpenRequest.MayHaveSources.
@@ -50,8 +54,11 @@ func (m *Manager) IsIncomplete(id message.SessionID) bool {
 	return q.move.isIncomplete()
 }
 
-// blockInDoubt blocks the messages in doubt for a new connection. q.mu is held.
+// blockInDoubt blocks the messages in doubt for a new connection, and holds the others if need be. q.mu is held.
 func (q *Queue) blockInDoubt() {
+	if q.move.isIncomplete() {
+		q.updateHold()
+	}
 	b := &q.backlog
 	if b.blocked == nil && q.move.isIncomplete() {
 		b.blocked = newBlocked()
@@ -76,6 +83,7 @@ func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 		hasChanged := until < v.missing || v.doubtsRestored
 		v.missing = min(v.missing, until)
 		v.doubtsRestored, v.isFetching = false, false
+		q.updateHold()
 		if h := q.backlog.blocked; h != nil && hasChanged {
 			permissions := h.permissions
 			q.backlog.unblockMessages()
