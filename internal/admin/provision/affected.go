@@ -93,7 +93,7 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 	r.Warnings = orphaned.AppendWarning(r.Warnings, "sessions of deleted users that keep collecting messages", `to end them, use "session delete user=NAME"`)
 	r.Warnings = connected.AppendWarning(r.Warnings, "clients that stay connected with the old password", `to disconnect them, use "session disconnect user=NAME"`)
 	r.Warnings = excluded.AppendWarning(r.Warnings, "sessions with a client id that their user may no longer use",
-		`connected clients stay connected, but cannot reconnect; to end a session, use "session delete"`)
+		`connected clients stay connected, but cannot reconnect; to delete a session with its messages, use "session disconnect client-id=ID --cleanup"`)
 	if len(p.command.GetDropAccounts()) > 0 && s.groups != nil {
 		isDeleted := func(row *pb.SessionRow) bool { return byUser[row.GetUser()]&withdrawsUser != 0 }
 		r.Warnings = append(r.Warnings, s.groups.PreviewDisconnects(ctx, search, isDeleted)...)
