@@ -33,6 +33,9 @@ func chooseBudget(c *config.Config) int64 {
 
 func (b *Broker) openBudget() {
 	b.budget = budget.New(chooseBudget(b.cfg))
+	if b.sys.Heap != nil {
+		b.onClose(b.budget.LimitStart(b.sys.Heap))
+	}
 	b.metrics.Gauge("memory_budget_bytes", "The value of memory_budget, in bytes.", b.budget.Bytes)
 	b.metrics.Gauge("memory_used_bytes", "Memory that counts against memory_budget, in bytes. It is measured at each garbage collection.", b.budget.Used)
 	b.metrics.Gauge("memory_pressure", "How close the node is to memory_budget: 0 is normal, 1 is a warning, at 2 the largest queues drop messages, "+
@@ -45,6 +48,14 @@ func (b *Broker) sizeBuffer(key string, share int64) int64 {
 		return b.cfg.Bytes(key)
 	}
 	return min(b.cfg.Bytes(key), share)
+}
+
+// readShare returns the value of a setting that is a size, auto for the given share of the budget, or infinity for 0.
+func readShare(c *config.Config, key string, share int64) int64 {
+	if n := c.Bytes(key); n > 0 || n == config.Infinity {
+		return unlimited(n)
+	}
+	return share
 }
 
 // watchMemory applies the budget until ctx ends.

@@ -35,6 +35,8 @@ type Budget struct {
 	used     atomic.Int64
 	pressure atomic.Int32
 	reserved reservations
+	// endStart undoes LimitStart. It is nil without a call of it.
+	endStart func()
 }
 
 // Unlimited is a budget that no node reaches.
@@ -59,6 +61,12 @@ func (b *Budget) BufferBytes() int64 { return b.bytes / 32 }
 // LinkBytes returns the share of the buffer for another node. A full link refuses messages, so it has room for all of
 // Incoming and the largest packet, and publishers are slowed down first.
 func (b *Budget) LinkBytes() int64 { return b.bytes / 8 }
+
+// RetainedBytes returns the share of retained messages. Without a quorum, the journal holds up to twice as much again.
+func (b *Budget) RetainedBytes() int64 { return b.bytes / 8 }
+
+// SessionBytes returns the share of durable sessions. A node that catches up briefly has two versions of their metadata.
+func (b *Budget) SessionBytes() int64 { return b.bytes / 4 }
 
 // MaxPacket returns the size of the largest packet. A message is copied several times on its way to two disks.
 func (b *Budget) MaxPacket() int64 { return b.bytes / 16 }

@@ -3,6 +3,7 @@ package budget
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -57,8 +58,20 @@ type watcher struct {
 	collectAt time.Time // when the next collection may be forced only to renew the measurement
 }
 
+// LimitStart makes the collector keep to the budget until Watch begins or end is called. Loading the stored data leaves
+// several times its size as garbage. The limit is soft, so data that exceeds it still loads.
+func (b *Budget) LimitStart(heap Heap) (end func()) {
+	former := heap.SetLimit(-1)
+	heap.SetLimit(min(b.shareOf(exhaustedPercent), former))
+	b.endStart = sync.OnceFunc(func() { heap.SetLimit(former) })
+	return b.endStart
+}
+
 // Watch measures the memory and applies the budget until ctx ends.
 func (b *Budget) Watch(ctx context.Context, heap Heap, queues Queues, log *slog.Logger) {
+	if b.endStart != nil {
+		b.endStart()
+	}
 	w := watcher{Budget: b, heap: heap, queues: queues, log: log, maxLimit: heap.SetLimit(-1)}
 	defer heap.SetLimit(w.maxLimit) // a broker that restarts within its process derives its budget from it again
 	b.reserved.setHeap(heap)

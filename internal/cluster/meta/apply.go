@@ -66,6 +66,10 @@ func (s *Store) applyEntry(n *node, l *raft.Log) error {
 func (s *Store) applyCommands(n *node, l *raft.Log, commands []*metapb.Command) (done []appliedOp, events []state.Event, awaited bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.localState != nil {
+		n.state.ShareWith(&s.localState.View)
+		defer n.state.ShareWith(nil)
+	}
 	for i, c := range commands {
 		r, err := n.state.Apply(l.Index, c)
 		if err != nil {

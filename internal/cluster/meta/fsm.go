@@ -19,8 +19,11 @@ func (n *node) Apply(l *raft.Log) any {
 	if l.Type != raft.LogCommand || n.failed.Load() {
 		return nil
 	}
-	n.loggedBytes.Add(int64(len(l.Data)))
-	err := n.store.applyEntry(n, l)
+	l, err := n.completeEntry(l)
+	if err == nil {
+		n.loggedBytes.Add(int64(len(l.Data)))
+		err = n.store.applyEntry(n, l)
+	}
 	if err == nil {
 		err = n.store.checkLevel(n.state)
 	}
@@ -57,7 +60,7 @@ func (n *node) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM. It reads the snapshot into a new state and then replaces the old
 // one.
 func (n *node) Restore(r io.ReadCloser) error {
-	st, err := readSnapshot(r, n.store.payloads)
+	st, err := readSnapshot(r, n.store.payloads, n.store.View())
 	if err = errors.Join(err, r.Close()); err == nil {
 		err = n.store.checkLevel(st)
 	}

@@ -97,6 +97,11 @@ func decodeJournal(b []byte) (commands []*metapb.Command, good int, err error) {
 
 // appendFrames appends the encoding of commands to out.
 func appendFrames(out []byte, commands []*metapb.Command) ([]byte, error) {
+	size := 0
+	for _, c := range commands {
+		size += frameHeader + proto.Size(c)
+	}
+	out = slices.Grow(out, size) // growing in steps would hold a large journal twice
 	for _, c := range commands {
 		b, err := proto.Marshal(c)
 		if err != nil {

@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -18,6 +19,10 @@ const (
 	defaultTrailingBytes = 32 << 20
 	// cachedBytes limits the entries that stay in memory. The last one always does.
 	cachedBytes = 4 << 20
+	// maxQueuedData is the size up to which Raft gets an entry from the disk with its data.
+	maxQueuedData = 1 << 10
+	// maxAppendBytes is the size from which a request to a follower gets no further entry.
+	maxAppendBytes = maxAppendEntries * maxBatchBytes
 )
 
 // trimLog deletes the entries behind the newest snapshot that exceed Config.TrailingBytes. A large state keeps more, so that a
@@ -51,13 +56,53 @@ type logCache struct {
 	bytes   int
 }
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. It omits the data of large commands that are only on disk. Raft reads up to 8,192 entries
+// ahead of the state machine whatever their size, which after a crash is the whole log. Raft passes commands only to node.Apply
+// and transport.AppendEntries, and both call completeEntry.
 func (c *logCache) GetLog(index uint64, out *raft.Log) error {
 	if e := c.findEntry(index); e != nil {
 		*out = *e
 		return nil
 	}
-	return c.Log.GetLog(index, out)
+	err := c.Log.GetLog(index, out)
+	if err == nil && out.Type == raft.LogCommand && len(out.Data) > maxQueuedData {
+		out.Data, out.Extensions = nil, slices.Clone(out.Extensions) // both may be parts of one buffer
+	}
+	return err
+}
+
+// completeEntry returns e with the data that logCache.GetLog has omitted.
+func (n *node) completeEntry(e *raft.Log) (*raft.Log, error) {
+	if e.Type != raft.LogCommand || len(e.Data) > 0 {
+		return e, nil
+	}
+	whole := new(raft.Log)
+	if err := n.log.GetLog(e.Index, whole); err != nil {
+		return nil, fmt.Errorf("reading entry %d of the metadata log: %w", e.Index, err)
+	}
+	if whole.Term != e.Term {
+		return nil, fmt.Errorf("entry %d of the metadata log was replaced by another leader", e.Index)
+	}
+	return whole, nil
+}
+
+// completeRequest completes the entries of a request, and removes those beyond maxAppendBytes. Raft continues behind the last
+// entry that the request has after the call.
+func (n *node) completeRequest(req *raft.AppendEntriesRequest) error {
+	size := 0
+	for i, e := range req.Entries {
+		if size >= maxAppendBytes {
+			req.Entries = req.Entries[:i]
+			break
+		}
+		whole, err := n.completeEntry(e)
+		if err != nil {
+			return err
+		}
+		req.Entries[i] = whole
+		size += len(whole.Data)
+	}
+	return nil
 }
 
 func (c *logCache) findEntry(index uint64) *raft.Log {

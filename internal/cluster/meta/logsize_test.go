@@ -1,9 +1,12 @@
 package meta
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -28,6 +31,38 @@ func TestLogBehindSnapshotIsLimitedInBytes(t *testing.T) {
 		}
 		absent.net.rejoin(absent)
 		await(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
+		for _, n := range nodes {
+			n.stop()
+		}
+	})
+}
+
+// The entries exceed both the cache and one request.
+func TestLargeEntriesAreReadOnlyWhenNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, count = 1 << 20, 10
+		nodes := cluster(t, 3)
+		lead := leaderOf(t, nodes)
+		absent := except(nodes, lead)[0]
+		absent.net.disconnect(absent)
+		var last uint64
+		for i := range count {
+			var err error
+			if last, err = lead.store.SetRetained(t.Context(), &message.Message{Topic: fmt.Sprint(i), Payload: make([]byte, size)}, Options{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var e raft.Log
+		if err := (&logCache{Log: lead.store.node.log}).GetLog(last, &e); err != nil || len(e.Data) > 0 {
+			t.Errorf("Raft gets %d bytes: %v", len(e.Data), err)
+		}
+		absent.net.rejoin(absent)
+		await(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
+		for i := range count {
+			if m, ok := absent.store.View().Retained("", fmt.Sprint(i)); !ok || m.Size() < size {
+				t.Errorf("message %d is missing", i)
+			}
+		}
 		for _, n := range nodes {
 			n.stop()
 		}

@@ -34,8 +34,8 @@ func (s *Store) serveProvisional(revived []*op) error {
 		if err != nil {
 			return err
 		}
+		st.TakeEvents() // they would keep overwritten retained messages in memory
 	}
-	st.TakeEvents()
 	s.clock.observe(st.LastStamp())
 	s.applyMu.Lock()
 	defer s.finishChange()
@@ -105,7 +105,7 @@ func (s *Store) readDirectory(dir string, log *slog.Logger) (_ *state.State, err
 		if err != nil {
 			return nil, fmt.Errorf("opening metadata snapshot: %w", err)
 		}
-		st, err = readSnapshot(r, s.payloads)
+		st, err = readSnapshot(r, s.payloads, nil)
 		if err = errors.Join(err, r.Close()); err != nil {
 			return nil, err
 		}

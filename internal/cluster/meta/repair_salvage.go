@@ -57,7 +57,7 @@ func (s *salvaged) loadSnapshot(snaps raft.SnapshotStore) error {
 			return err
 		}
 		s.last = Position{m.Term, m.Index}
-		s.state, err = readSnapshot(content, nil)
+		s.state, err = readSnapshot(content, nil, nil)
 		return errors.Join(err, content.Close())
 	}
 	return err

@@ -36,6 +36,20 @@ func (s *Store) View() *state.View {
 	return &s.activeState().Copy().View
 }
 
+// Usage returns what the clients of a user have in the whole cluster.
+func (s *Store) Usage(user string) state.Usage {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Usage(user)
+}
+
+// SessionMemory returns the estimated memory of all durable sessions.
+func (s *Store) SessionMemory() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().SessionMemory()
+}
+
 // Session returns the registration of a session.
 func (s *Store) Session(id message.SessionID) (*state.Session, bool) {
 	slot := s.mu.findSlot(id)

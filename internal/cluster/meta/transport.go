@@ -131,6 +131,9 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *
 	if err := t.node.Load().logError(); err != nil {
 		return err
 	}
+	if err := t.node.Load().completeRequest(req); err != nil {
+		return err
+	}
 	sent := time.Now()
 	err := t.preVoter.AppendEntries(id, at, req, resp)
 	t.mu.Lock()

@@ -9,6 +9,9 @@ import (
 // maxDeltaEvents bounds the events that are kept for an observer. Above it a new view is cheaper.
 const maxDeltaEvents = 1 << 16
 
+// maxDeltaBytes bounds the entries of those events, which keep overwritten retained messages in memory.
+const maxDeltaBytes = 8 << 20
+
 // viewDelta collects the events applied after the entry with which the provisional view ended. If
 // that entry was committed, the observer needs only these events instead of a new view.
 type viewDelta struct {
@@ -17,6 +20,7 @@ type viewDelta struct {
 	index, term uint64
 	confirmed   bool
 	events      []state.Event
+	bytes       int
 }
 
 // onApplied adds the events of an entry. It returns nil if the observer needs a new view.
@@ -26,12 +30,13 @@ func (p *viewDelta) onApplied(l *raft.Log, events []state.Event) *viewDelta {
 		return nil
 	case p.confirmed:
 		p.events = append(p.events, events...)
+		p.bytes += len(l.Data)
 	case l.Index == p.index && l.Term == p.term:
 		p.confirmed = true
 	case l.Index >= p.index:
 		return nil // another entry was committed in place of the last one of the view
 	}
-	if len(p.events) > maxDeltaEvents {
+	if len(p.events) > maxDeltaEvents || p.bytes > maxDeltaBytes {
 		return nil
 	}
 	return p

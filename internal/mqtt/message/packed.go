@@ -85,6 +85,33 @@ func (p *Packed) findSeparator() int { return strings.LastIndexByte(p.Key(), 0) 
 // Size returns Message.Size.
 func (p *Packed) Size() int { return int(p.size) }
 
+// packedOverhead is the memory of a Packed and its entries in two indexes, beyond Message.Size.
+const packedOverhead = 80
+
+// EstimateMemory returns the bytes that p takes in memory.
+func (p *Packed) EstimateMemory() int {
+	if p.large != nil && p.large.stored != nil {
+		return estimateStored(p.Size(), p.large.size)
+	}
+	return p.Size() + packedOverhead
+}
+
+// EstimatePacked returns the EstimateMemory that m will have if it is packed with or without a PayloadStore.
+func EstimatePacked(m *Message, hasStore bool) int {
+	if hasStore && len(m.Payload) >= MinStoredPayload {
+		return estimateStored(m.Size(), len(m.Payload))
+	}
+	return m.Size() + packedOverhead
+}
+
+func estimateStored(size, payload int) int {
+	const reference = 192
+	return size - payload + reference + packedOverhead
+}
+
+// IsCopyOf reports whether both have the same message. It is false for large payloads, which it would have to read.
+func (p *Packed) IsCopyOf(other *Packed) bool { return p.large == nil && *p == *other }
+
 // Expired returns Message.Expired.
 func (p *Packed) Expired(now int64) bool {
 	return p.data[p.keyLen+flagsAt]&flagExpires != 0 && p.decode().Expired(now)

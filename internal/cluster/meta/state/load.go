@@ -39,6 +39,7 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 		e := sessionFromPB(v.Session)
 		key := e.ID.Key()
 		l.sessions.Load(key, e)
+		l.countSession(e, 1)
 		l.unpacked = append(l.unpacked, keyedSession{key, e})
 	case *metapb.SnapshotRecord_Subscription:
 		return l.loadSubscription(v.Subscription)
@@ -57,7 +58,7 @@ func (l *loader) loadRecord(rec *metapb.SnapshotRecord) error {
 			return err
 		}
 		st := Stamp{Time: v.Retained.GetStamp(), Node: message.NodeID(v.Retained.GetStampNode())}
-		l.retained.Set(&Retained{Message: message.Pack(m, l.payloads), Stamp: st, writer: writer{v.Retained.GetClient(), v.Retained.GetConnection()}})
+		l.retained.Set(l.packRetained(m, st, writer{v.Retained.GetClient(), v.Retained.GetConnection()}))
 	case *metapb.SnapshotRecord_Tombstone:
 		p := v.Tombstone
 		st := Stamp{Time: p.GetStamp(), Node: message.NodeID(p.GetStampNode())}

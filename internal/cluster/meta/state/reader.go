@@ -66,6 +66,9 @@ func OpenSnapshot(r io.Reader, payloads message.PayloadStore) (*SnapshotReader, 
 	return out, nil
 }
 
+// ShareWith is State.ShareWith until Finish.
+func (r *SnapshotReader) ShareWith(sibling *View) { r.loader.ShareWith(sibling) }
+
 // Decode calls out with the records of the snapshot, in batches. It checks the checksum before the
 // last batch.
 func (r *SnapshotReader) Decode(out func([]*metapb.SnapshotRecord)) error {
@@ -105,6 +108,7 @@ func (r *SnapshotReader) Load(batch []*metapb.SnapshotRecord) error {
 // Finish returns the state after all records were loaded.
 func (r *SnapshotReader) Finish() *State {
 	r.loader.insertRoutes()
+	r.loader.ShareWith(nil)
 	return r.loader.State
 }
 

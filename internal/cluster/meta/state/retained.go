@@ -15,6 +15,28 @@ func retainedAt(mountpoint, topic string) *Retained {
 	return &Retained{Message: message.PackKey(mountpoint, topic)}
 }
 
+// ShareWith makes s use the memory of another view for the retained messages that both have, until it is called with nil. A
+// node that starts or catches up has two states with nearly the same content.
+func (s *State) ShareWith(sibling *View) { s.sibling = sibling }
+
+// packRetained returns the form in which the state keeps m.
+func (s *State) packRetained(m *message.Message, st Stamp, w writer) *Retained {
+	store := s.payloads
+	if s.local { // the command stays in memory until a quorum commits it, so its payload has to count as memory
+		store = nil
+	}
+	r := &Retained{Message: message.Pack(m, store), Stamp: st, writer: w}
+	if s.sibling == nil {
+		return r
+	}
+	known, ok := s.sibling.retained.Get(r)
+	isSameWrite := ok && known.Stamp == st && known.writer == w
+	if isSameWrite && known.Message.IsCopyOf(&r.Message) {
+		return known
+	}
+	return r
+}
+
 // setRetained makes the message the retained one of its topic; with absent only if there is none.
 // The later stamp wins, not the later index. A command that a node proposed before it was isolated
 // is committed when the node is back, and must not replace a newer message. Acknowledged messages
@@ -26,7 +48,7 @@ func (s *State) setRetained(c *metapb.Command, record []byte, absent bool) Resul
 	}
 	w := s.describeWrite(c, m.Mountpoint, c.GetSetRetained().GetWriter())
 	deleted, _ := s.tombstones.Get(tombRetained + routeKey(m.Mountpoint, m.Topic))
-	r := &Retained{Message: message.Pack(m, s.payloads), Stamp: w.stamp, writer: w.writer}
+	r := s.packRetained(m, w.stamp, w.writer)
 	old, ok := s.retained.Get(r)
 	switch {
 	case absent && ok:

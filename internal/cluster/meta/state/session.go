@@ -88,7 +88,10 @@ func (s *State) register(c *metapb.Command, r *metapb.Register) Result {
 	s.leaveGroups(id)
 	s.replaceWill(c, r, n) // first, as observers close the former connection when the session changes
 	s.putSession(old, n)
-	return s.registrationResult(s.shrinkIfSmall(n), connected)
+	res := s.registrationResult(s.shrinkIfSmall(n), connected)
+	user := n.CountedUser()
+	res.Registration.Rank = s.Usage(user).SelectRaised(old, user)
+	return res
 }
 
 // isConnectedToMajority reports whether a session has a connection that a majority has registered during the
@@ -105,7 +108,9 @@ func (s *State) isConnectedToMajority(cur *Session, c *metapb.Command) bool {
 
 // putSession adds a registration, or replaces old by it.
 func (s *State) putSession(old, n *Session) {
-	s.sessions.Set(n.ID.Key(), n)
+	replaced, _ := s.sessions.Set(n.ID.Key(), n)
+	s.countSession(n, 1)
+	s.countSession(replaced, -1)
 	s.emit(SessionChanged{Old: old, New: n})
 }
 
@@ -163,7 +168,7 @@ func (s *Session) prependSource(node message.NodeID, epoch message.Epoch, stamp 
 
 // registrationResult returns the answer to a Register command.
 func (s *State) registrationResult(n *Session, connected bool) Result {
-	return Result{Registration: &Registration{*n, s.index, connected}}
+	return Result{Registration: &Registration{Session: *n, Index: s.index, Connected: connected}}
 }
 
 // findSession returns a session. If e is not its epoch, it returns ErrStaleEpoch as well.
@@ -225,7 +230,8 @@ func (s *State) removeSession(cur *Session, st Stamp) {
 	s.dropSubs(cur, slices.Collect(s.subsOf(cur.ID)))
 	s.leaveGroups(cur.ID)
 	s.keepFetchedJobs(cur)
-	s.sessions.Delete(cur.ID.Key())
+	deleted, _ := s.sessions.Delete(cur.ID.Key())
+	s.countSession(deleted, -1)
 	s.addTombstone(tombSession, cur.ID.Key(), st)
 	if cur.Epoch.Index == s.index {
 		s.addTombstone(tombEpoch, cur.ID.Key(), st)

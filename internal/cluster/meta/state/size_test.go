@@ -47,7 +47,7 @@ func TestPackedSnapshot(t *testing.T) {
 	clean(2, "clean")
 	clean(2, "bench/large/7/+/value")
 	owner := &Session{ID: message.SessionID{Mountpoint: "m", ClientID: "c"}, Owner: 2, Durable: true}
-	s.sessions.Set(owner.ID.Key(), owner)
+	s.putSession(nil, owner)
 	for _, f := range []string{"clean", "a/#", "$share/g/a/#"} {
 		s.setSub(owner, message.Subscription{Filter: f, QoS: 2, NoLocal: true, RetainHandling: 1, Identifier: 7}, Stamp{Time: 8, Node: 9})
 	}

@@ -34,6 +34,8 @@ type State struct {
 	events []Event
 	// payloads gets the large retained payloads; nil keeps them in memory. It changes the result of no command.
 	payloads message.PayloadStore
+	// sibling is set by ShareWith, and may be nil. It changes the result of no command either.
+	sibling *View
 }
 
 // Origin is the progress of one proposer: its incarnation, the last applied sequence, and the
@@ -65,6 +67,7 @@ func New(payloads message.PayloadStore) *State {
 		members:       sorted.NewMap[message.NodeID, *Member](),
 		sessions:      sorted.NewMap[string, *Session](),
 		subs:          newSubTable(),
+		usage:         sorted.NewMap[string, Usage](),
 		routes:        sorted.NewMap[string, route](),
 		memberships:   sorted.NewMap[string, memberships](),
 		retained:      newRetainedTree(),
@@ -87,6 +90,7 @@ func (s *State) Copy() *State {
 	c.members = s.members.Copy()
 	c.sessions = s.sessions.Copy()
 	c.subs = s.subs.copy()
+	c.usage = s.usage.Copy()
 	c.routes = s.routes.Copy()
 	c.memberships = s.memberships.Copy()
 	c.retained = s.retained.Copy()

@@ -31,6 +31,8 @@ func (h stampedSub) compare(filter string) int { return strings.Compare(h.sub.Fi
 type subTable struct {
 	runs  sorted.Set[subRun]
 	count int
+	// memory is the sum of EstimateSubscription.
+	memory int64
 }
 
 // subRun has the subscriptions of one session from a filter up to the next run. The list is replaced
@@ -52,7 +54,7 @@ func newSubTable() subTable {
 }
 
 func (s *subTable) copy() subTable {
-	return subTable{runs: s.runs.Copy(), count: s.count}
+	return subTable{runs: s.runs.Copy(), count: s.count, memory: s.memory}
 }
 
 // find returns the run of a filter, and the position of the filter in it.
@@ -83,6 +85,7 @@ func (s *subTable) set(session string, h stampedSub) (old stampedSub, existed bo
 		return old, true
 	}
 	s.count++
+	s.memory += EstimateSubscription(h.sub.Filter)
 	list := make([]stampedSub, 0, len(r.list)+1)
 	r.list = append(append(append(list, r.list[:i]...), h), r.list[i:]...)
 	if half := len(r.list) / 2; len(r.list) > maxRun {
@@ -99,6 +102,7 @@ func (s *subTable) remove(session, filter string) {
 		return
 	}
 	s.count--
+	s.memory -= EstimateSubscription(filter)
 	if len(r.list) == 1 {
 		s.runs.Delete(r)
 		return
@@ -110,6 +114,9 @@ func (s *subTable) remove(session, filter string) {
 // appendSession adds all subscriptions of a session that follows all others in order.
 func (s *subTable) appendSession(session string, all []stampedSub) {
 	s.count += len(all)
+	for _, h := range all {
+		s.memory += EstimateSubscription(h.sub.Filter)
+	}
 	for r := (subRun{session: session}); len(all) > 0; {
 		n := min(len(all), maxRun)
 		r.list, all = slices.Clone(all[:n]), all[n:]

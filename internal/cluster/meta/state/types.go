@@ -198,6 +198,8 @@ type Registration struct {
 	// Index is the index at which it was committed. Connected: the session had a connection on Previous.
 	Index     uint64
 	Connected bool
+	// Rank has those counts of the user that this registration has raised, with their new values. It orders concurrent clients.
+	Rank Usage
 }
 
 // StampAt returns the highest Stamp.Time within a Unix millisecond.

@@ -50,6 +50,10 @@ type View struct {
 	declared             sorted.Map[string, declared] // declarationKey
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
+
+	// usage, by user name, and sessionMemory follow from sessions, and are not in snapshots.
+	usage         sorted.Map[string, Usage]
+	sessionMemory int64
 }
 
 // Index returns the last index that the view contains.
