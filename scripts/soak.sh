@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
+fixed=(growth quotas damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -27,6 +27,7 @@ run_step() {
 	echo "soak: $1, after $SECONDS of $budget seconds"
 	case $1 in
 	growth) run_tests ./internal/test/chaos -run BacklogsKeepToTheBudget -growth-table ;;
+	quotas) run_tests ./internal/test/clustertest -run GreedyUser -greedy-user ;;
 	damage) run_tests ./internal/test/simulation -run DamagedFile -damages 200 ;;
 	queues) run_tests ./internal/engine/queue -run 'Long|Burst' -messages "${MESSAGES:-1000000}" ;;
 	hostile) run_tests ./internal/test/hostile -soak ;;

@@ -32,6 +32,7 @@ var reasons = []struct {
 	{meta.ErrNameTaken, pb.ErrorReason_ERROR_REASON_NAME_TAKEN},
 	{session.ErrFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainTooLarge, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
+	{session.ErrQuota, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrDelayOldNode, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},

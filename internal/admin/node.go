@@ -24,6 +24,9 @@ func (n nodeService) GetNodeStatus(ctx context.Context, req *pb.GetNodeStatusReq
 	if req.GetRuleWarnings() && n.s.cfg.Access != nil {
 		status.RuleWarnings = n.s.cfg.Access.ListRuleMistakes()
 	}
+	if req.GetFullLimits() && n.s.cfg.ListFullLimits != nil {
+		status.FullLimits = n.s.cfg.ListFullLimits()
+	}
 	return status, err
 }
 

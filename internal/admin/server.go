@@ -85,6 +85,8 @@ type Config struct {
 	Workers Workers
 	// ListTakenOver returns the nodes that are down, and whose jobs this node delivers. It may be nil.
 	ListTakenOver func() []string
+	// ListFullLimits may be nil.
+	ListFullLimits func() []*pb.FullLimit
 	// Users, Access and Manifests are all set or all nil.
 	Users     Users
 	Access    AccessChecker

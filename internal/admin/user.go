@@ -108,7 +108,12 @@ func (v userService) ShowUsers(_ context.Context, req *pb.ShowUsersRequest) (*pb
 			resp.NextPageToken = base64.RawURLEncoding.EncodeToString([]byte(u.Name))
 			break
 		}
-		resp.Users = append(resp.Users, &pb.MqttUser{Name: u.Name, ClientId: string(u.ClientID), Rules: uint32(len(t.RulesOf(u.Name)))})
+		resp.Users = append(resp.Users, &pb.MqttUser{
+			Name: u.Name, ClientId: string(u.ClientID), Rules: uint32(len(t.RulesOf(u.Name))),
+			MaxConnections: u.Quotas[account.Connections].String(),
+			MaxSessions:    u.Quotas[account.Sessions].String(),
+			MaxMessageRate: u.Quotas[account.MessageRate].String(),
+		})
 	}
 	return resp, nil
 }

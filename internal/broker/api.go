@@ -33,7 +33,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Losses:   b.losses, Events: b.events, Bans: b.bans, History: b.history, Metrics: b.metrics, Traces: b.tracer,
 		Groups: b.groups, Delayed: b.groups.Delayed(), GroupMonitor: b.groupMonitor, Declarations: b.declarations(),
 		Sinks: b.sinks, Workers: b.workers, ListTakenOver: b.standIns.ListTakenOver,
-		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget,
+		Clock: b.clock, Settings: settings, Backups: b.backups, Budget: b.budget, ListFullLimits: b.listFullLimits,
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,

@@ -37,6 +37,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/presence"
+	"github.com/mqadmin/mqadmin/internal/cluster/quota"
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
@@ -99,6 +100,7 @@ type Broker struct {
 	banned       *banned
 	users        *clusterUsers
 	bans         *cluster.Bans
+	quotas       *quota.Keeper
 	id           *identity
 	name         string
 	address      string // of the cluster port, as other nodes dial it
@@ -349,7 +351,7 @@ func (b *Broker) openQueues() (err error) {
 // openEngine makes sessions, queues, routing and the cluster above the stores.
 func (b *Broker) openEngine() (err error) {
 	cfg := b.cfg
-	b.routing.Store(routerSettings(cfg))
+	b.routing.Store(b.routerSettings(cfg))
 	b.router = router.New(router.Config{
 		Self: b.id.node, Txns: b.txns, Cluster: lateCluster{b}, Queues: b.queues, Links: dataLinks{b.port, b.meta},
 		Metadata: b.meta, Subscriptions: b.meta, Routes: b.meta, Retained: b.meta, NewID: func() message.ID { return b.nextIDs(1) },
@@ -369,13 +371,14 @@ func (b *Broker) openEngine() (err error) {
 	b.configureReach()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.presence = newAnnouncer(b)
+	b.quotas = quota.New(b.meta, dataLinks{b.port, b.meta}, b.quotaSettings(cfg), b.metrics)
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.chooseSessionRouter(), Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,
 		Budget: b.budget, NeedsWorkers: b.groups.NeedsWorkers, Supports: b.meta.Supports, Announcer: b.presence, Clock: b.clock,
 		WithdrawWill: func(id message.SessionID, w *queue.Will) { b.cluster.Wills.Withdraw(id, w) },
 		Banned:       b.banned.findReason, Events: b.events, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "session"),
-		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink,
+		ExplainUnavailable: b.explainUnavailable, IsForSink: b.router.IsForSink, Quotas: b.quotas,
 		Verifier: func() session.Verifier { return b.cluster.Verifier },
 		CheckReservation: func(ctx context.Context, id message.SessionID, u message.User) error {
 			return b.cluster.CheckReservation(ctx, id, u)
@@ -407,7 +410,7 @@ func (b *Broker) openEngine() (err error) {
 	b.metaEvents.router.Store(b.router)
 	b.users = newClusterUsers(b)
 	// The router sends a session's messages here once the cluster expects them.
-	observers := []meta.Observer{witnessObserver{b}, b.banned, b.users, b.cluster, b.router, b.settingsSync, b.presence, sinkObserver{b.sinks}}
+	observers := []meta.Observer{witnessObserver{b}, b.banned, b.users, b.quotas, b.cluster, b.router, b.settingsSync, b.presence, sinkObserver{b.sinks}}
 	b.metaEvents.attach(append(observers, b.sys.Observers...)...)
 	return nil
 }

@@ -19,7 +19,8 @@ func (b *Broker) followSettings() {
 	b.live.Follow(func(before, after *config.Config) {
 		b.settings.store(sessionSettings(after))
 		b.onlineOnly.store(after.String("online_only_topics"))
-		b.routing.Store(routerSettings(after))
+		b.routing.Store(b.routerSettings(after))
+		b.quotas.SetSettings(b.quotaSettings(after))
 		b.reconfigurePlugins(before, after)
 		b.setLogLevel(after)
 		b.cluster.Failover.OnSettingsChanged()
@@ -43,12 +44,13 @@ func (f *topicFilters) match(name string) bool {
 }
 
 // routerSettings are those that apply to each message.
-func routerSettings(c *config.Config) *router.Settings {
+func (b *Broker) routerSettings(c *config.Config) *router.Settings {
 	return &router.Settings{
 		Policy: dispatch.Policy(c.Enum("shared_subscription_policy")), UpgradeQoS: c.Flag("upgrade_outgoing_qos"),
 		MaxRetainedMessage: int(unlimited(c.Bytes("max_retained_message_size"))), MaxRetainedBytes: unlimited(c.Bytes("max_retained_bytes")),
 		MessageExpiry: readLifetime(c, "default_message_expiry"), RetainedExpiry: readLifetime(c, "default_retained_expiry"),
-		QueuesRefuse: c.Enum("queue_overflow") == "refuse",
+		MaxRetainedMemory: readShare(c, "max_retained_memory", b.budget.RetainedBytes()),
+		QueuesRefuse:      c.Enum("queue_overflow") == "refuse",
 		Groups: group.Settings{
 			Refuses: c.Enum("shared_subscription_overflow") == "refuse", LookAhead: c.Int("shared_subscription_look_ahead"),
 			MaxDeadLetters: c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),

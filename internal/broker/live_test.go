@@ -200,6 +200,12 @@ func probes(dir string) map[string]probe {
 
 		"shared_subscription_policy":          {"random", func(b *Broker) any { return b.routing.Load().Policy }},
 		"max_retained_message_size":           {"5", func(b *Broker) any { return b.routing.Load().MaxRetainedMessage }},
+		"max_retained_memory":                 {"infinity", func(b *Broker) any { return b.routing.Load().MaxRetainedMemory }},
+		"max_session_memory":                  {"1MB", func(b *Broker) any { return b.quotas.Settings().SessionMemory }},
+		"max_session_expiry":                  atConnect("1h", "MaxSessionExpiry"),
+		"user_quota.max_connections":          {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
+		"user_quota.max_sessions":             {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
+		"user_quota.max_message_rate":         {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
 		"max_retained_bytes":                  {"infinity", func(b *Broker) any { return b.routing.Load().MaxRetainedBytes }},
 		"cluster_spool_full":                  {"drop", func(b *Broker) any { return liveSettings{b}.DropsWhenSpoolIsFull() }},
 		"remote_enqueue_timeout":              {"7s", func(b *Broker) any { return liveSettings{b}.EnqueueTimeout() }},

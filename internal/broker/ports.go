@@ -212,6 +212,7 @@ func (b *Broker) serveInternal(ctx context.Context, group *errgroup.Group) error
 	b.cluster.RegisterGRPC(g)
 	b.reach.RegisterGRPC(g)
 	b.backups.RegisterGRPC(g)
+	b.quotas.RegisterGRPC(g)
 	b.newRotator().RegisterGRPC(g)
 	b.holder.RegisterGRPC(g)
 	srv.Register(g)

@@ -147,7 +147,7 @@ func TestEveryWayHasTheSameRules(t *testing.T) {
 			}
 		})
 	}
-	for _, setting := range []string{"max_message_rate", "max_message_rate_per_user"} {
+	for _, setting := range []string{"max_message_rate", "max_message_rate_per_user", "user_quota.max_message_rate"} {
 		for name, open := range map[string]func(*testing.T, *Broker) func() bool{
 			"MQTT": repeatOver(dialSiteTCP), "WebSocket": repeatOver(dialSiteWebSocket),
 			"HTTP": func(t *testing.T, b *Broker) func() bool {

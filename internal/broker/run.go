@@ -42,6 +42,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.queues.RunEvictions(serve); return nil })
 	group.Go(func() error { b.notifier.Run(serve); return nil })
 	group.Go(func() error { b.banned.run(serve); return nil })
+	group.Go(func() error { b.quotas.Run(serve); return nil })
 	group.Go(func() error { b.users.plugin.Run(serve); return nil })
 	b.superviseDisk(serve, group)
 	b.plugins.start(serve, group)

@@ -77,6 +77,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		MaxConnectWait:           c.Duration("max_connect_wait"),
 		DeliverMode:              deliverMode(c),
 		PersistentExpiry:         expirySeconds(c.Duration("persistent_client_expiration")),
+		MaxSessionExpiry:         expirySeconds(readLifetime(c, "max_session_expiry")),
 		MaxLastWillDelay:         willDelay(c.Duration("max_last_will_delay")),
 		TopicMaxDepth:            c.Int("topic_max_depth"),
 		ReauthorizeOnResume:      c.Flag("reauthorize_on_resume"),

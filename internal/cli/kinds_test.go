@@ -15,7 +15,7 @@ import (
 func kindSamples() map[string][]string {
 	return map[string][]string{
 		"setting":        {"set max_client_id_size=77 --all"},
-		"user":           {"apply -f USERS"},
+		"user":           {"apply -f USERS", "user set ann max-connections=5 max-sessions=unlimited max-message-rate=7"},
 		"ACL rule":       {"acl add user=ann topic=t access=read"},
 		"ban":            {"ban add client-id=noisy"},
 		"API key":        {"api-key add key=0123456789abcdef0123"},

@@ -106,7 +106,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum || r.AllowNetsplit && c.Failover.MayMissRegistrations(),
 		Present: reg.Present, Epoch: reg.Epoch, Queue: opened.Queue, PreviousIncomplete: opened.PreviousIncomplete, ReportAsNew: opened.ReportAsNew,
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
-		HandoverWait: (*session.HandoverWait)(opened.Wait), ExpectsInbound: expectsInbound,
+		HandoverWait: (*session.HandoverWait)(opened.Wait), ExpectsInbound: expectsInbound, Rank: session.Rank(reg.Rank),
 	}, nil
 }
 

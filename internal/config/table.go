@@ -126,6 +126,13 @@ func sessionSettings() []Setting {
 				"A client that has reached the limit can still replace its existing subscriptions.",
 		},
 		{
+			Key: "max_session_expiry", Type: TypeDuration, Unit: Seconds, Words: []string{"never"}, Default: "never", Runtime: true, Connect: true,
+			Form: lifetimeForm, check: checkLifetime,
+			Doc: "The longest time for which the session of an offline client is kept. It shortens the interval that an MQTT 5 client asks for " +
+				"in CONNECT or DISCONNECT, and persistent_client_expiration. CONNACK tells an MQTT 5 client the shorter interval. " +
+				"Existing sessions keep their expiry until their clients connect again.",
+		},
+		{
 			Key: "persistent_client_expiration", Type: TypePeriod, Words: []string{"never"}, Default: "never", Runtime: true, Connect: true,
 			Doc: "Delete a durable session after its client has been offline for this long. " +
 				"This setting does not apply to MQTT 5 clients, which set their own session expiry. " +
@@ -461,12 +468,26 @@ func protocolSettings() []Setting {
 				"With the value 0, a retained message may be up to 32 MB, including its topic and properties. " +
 				"A message that exceeds the limit is not retained, and is counted in a metric. " +
 				"If an MQTT 5 client publishes an oversized retained message with QoS 1 or 2, the broker refuses the message with reason code 0x97. " +
-				"If the oversized message has QoS 0 or comes from an MQTT 3 client, the broker still delivers it to the current subscribers.",
+				"If the oversized message has QoS 0 or comes from an MQTT 3 client, the broker still delivers it to the current subscribers, " +
+				"and deletes the topic's retained message.",
 		},
 		{
 			Key: "max_retained_bytes", Type: TypeBytes, Words: []string{infinity}, Default: "1GB", Runtime: true,
 			Doc: "The maximum size of all retained messages together, including large payloads, which are kept on disk. " +
-				"When the limit is reached, the broker stops retaining messages on new topics, and counts these messages in a metric.",
+				"When the limit is reached, the broker still delivers messages on new topics, but does not retain them, and counts them in a metric. " +
+				"Updates of existing topics may use a tenth more. An update that does not fit deletes the topic's retained message.",
+		},
+		{
+			Key: "max_retained_memory", Type: TypeBytes, Words: []string{"auto", infinity}, Default: "auto", Runtime: true,
+			Doc: "The maximum memory of all retained messages together. The values `auto` and 0 are an eighth of memory_budget. " +
+				"With more, a node may exceed its budget when it starts. The limit has the same effect as max_retained_bytes.",
+		},
+		{
+			Key: "max_session_memory", Type: TypeBytes, Words: []string{"auto", infinity}, Default: "auto", Runtime: true,
+			Doc: "The maximum memory of all durable sessions of the cluster, with their subscriptions and without their messages. " +
+				"The values `auto` and 0 are a quarter of memory_budget. With more, a node may exceed its budget when it starts. " +
+				"When the limit is reached, new durable sessions are refused with reason code 0x97 (MQTT 3: server unavailable). " +
+				"Existing sessions can always reconnect, and may use a tenth more for new subscriptions.",
 		},
 		{
 			Key: "max_ws_frame_size", Type: TypeBytes, Words: []string{infinity}, Default: "268435456",

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"math"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -11,6 +12,8 @@ const ClientIDPattern = "client_id_pattern"
 
 // ReserveSessions is the key of the setting that reserves each session for its user.
 const ReserveSessions = "reserve_sessions"
+
+const quotaScope = "`mqadmin user set` overrides the value for one user. Clients without a user name have no quota. Set it for all nodes."
 
 // userSettings are the settings of the users and ACL rules that the cluster stores.
 func userSettings() []Setting {
@@ -40,6 +43,21 @@ func userSettings() []Setting {
 			Doc: "Refuse a client unless its id matches this pattern, such as `%u:*`. In the pattern, `%u` stands for the user name and `*` for any text. " +
 				"It applies to users of all plugins, tokens and certificates, except for stored users with a pattern of their own. " +
 				"Connected clients stay connected. Set it for all nodes.",
+		},
+		{
+			Key: "user_quota.max_connections", Type: TypeInt, Min: 0, Max: math.MaxInt32, Default: "0", Runtime: true,
+			Doc: "The maximum number of clients that one user may have connected to the whole cluster; 0 means no limit. " +
+				"Further clients are refused with reason code 0x97 (MQTT 3: server unavailable). " + quotaScope,
+		},
+		{
+			Key: "user_quota.max_sessions", Type: TypeInt, Min: 0, Max: math.MaxInt32, Default: "0", Runtime: true,
+			Doc: "The maximum number of sessions, online or offline, that one user may have in the whole cluster; 0 means no limit. " +
+				"Clients that need a further session are refused with reason code 0x97 (MQTT 3: server unavailable). " + quotaScope,
+		},
+		{
+			Key: "user_quota.max_message_rate", Type: TypeInt, Min: 0, Max: math.MaxInt32, Default: "0", Runtime: true,
+			Doc: "The maximum number of messages per second that one user may publish in the whole cluster; 0 means no limit. " +
+				"The broker pauses reading from the user's connections, and refuses publishes over HTTP. " + quotaScope,
 		},
 		{
 			Key: "vmq_users.max_users", Type: TypeInt, Min: 0, Max: atLeast, Default: "1000000", Runtime: true,

@@ -144,7 +144,7 @@ func (x *CheckClusterResponse) GetPathsWorking() uint32 {
 // A Problem describes something wrong that a check has found.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The check that found the problem: "status", "messages", "clock", "config" or "rules".
+	// The check that found the problem: "status", "messages", "clock", "limits", "config" or "rules".
 	Check string `protobuf:"bytes,1,opt,name=check,proto3" json:"check,omitempty"`
 	// True if the problem affects clients now or will affect them soon. If false,
 	// the problem is only a warning.

@@ -23,6 +23,67 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Kind says what is limited.
+type FullLimit_Kind int32
+
+const (
+	// Not used.
+	FullLimit_KIND_UNSPECIFIED FullLimit_Kind = 0
+	// Bytes of retained messages.
+	FullLimit_KIND_RETAINED FullLimit_Kind = 1
+	// Bytes of durable sessions.
+	FullLimit_KIND_SESSIONS FullLimit_Kind = 2
+	// Connections of a listener.
+	FullLimit_KIND_LISTENER FullLimit_Kind = 3
+	// A quota because of which the node has recently refused or slowed down a user's client.
+	FullLimit_KIND_QUOTA FullLimit_Kind = 4
+)
+
+// Enum value maps for FullLimit_Kind.
+var (
+	FullLimit_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_RETAINED",
+		2: "KIND_SESSIONS",
+		3: "KIND_LISTENER",
+		4: "KIND_QUOTA",
+	}
+	FullLimit_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_RETAINED":    1,
+		"KIND_SESSIONS":    2,
+		"KIND_LISTENER":    3,
+		"KIND_QUOTA":       4,
+	}
+)
+
+func (x FullLimit_Kind) Enum() *FullLimit_Kind {
+	p := new(FullLimit_Kind)
+	*p = x
+	return p
+}
+
+func (x FullLimit_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FullLimit_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_mqadmin_v1_node_proto_enumTypes[0].Descriptor()
+}
+
+func (FullLimit_Kind) Type() protoreflect.EnumType {
+	return &file_mqadmin_v1_node_proto_enumTypes[0]
+}
+
+func (x FullLimit_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FullLimit_Kind.Descriptor instead.
+func (FullLimit_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4, 0}
+}
+
 // StopNodeRequest has no arguments.
 type StopNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -131,7 +192,9 @@ type GetNodeStatusRequest struct {
 	// every session of the node.
 	OwnSubscriptions bool `protobuf:"varint,1,opt,name=own_subscriptions,json=ownSubscriptions,proto3" json:"own_subscriptions,omitempty"`
 	// If true, the response has rule_warnings. This reads the ACL rules that the cluster stores.
-	RuleWarnings  bool `protobuf:"varint,10,opt,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	RuleWarnings bool `protobuf:"varint,10,opt,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	// If true, the response has full_limits. This may read all sessions and retained messages.
+	FullLimits    bool `protobuf:"varint,11,opt,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +239,13 @@ func (x *GetNodeStatusRequest) GetOwnSubscriptions() bool {
 func (x *GetNodeStatusRequest) GetRuleWarnings() bool {
 	if x != nil {
 		return x.RuleWarnings
+	}
+	return false
+}
+
+func (x *GetNodeStatusRequest) GetFullLimits() bool {
+	if x != nil {
+		return x.FullLimits
 	}
 	return false
 }
@@ -242,7 +312,9 @@ type GetNodeStatusResponse struct {
 	CopyMissing bool `protobuf:"varint,25,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
 	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
 	// intended effect. The list is empty unless the request asks for it.
-	RuleWarnings  []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
+	// The limits that are reached or nearly reached. The list is empty unless the request asks for it.
+	FullLimits    []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,6 +538,114 @@ func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
 	return nil
 }
 
+func (x *GetNodeStatusResponse) GetFullLimits() []*FullLimit {
+	if x != nil {
+		return x.FullLimits
+	}
+	return nil
+}
+
+// FullLimit is a limit that is reached or nearly reached, with its largest consumer.
+type FullLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What is limited.
+	Kind FullLimit_Kind `protobuf:"varint,1,opt,name=kind,proto3,enum=mqadmin.v1.FullLimit_Kind" json:"kind,omitempty"`
+	// The key of the setting, or the name of the quota.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The value of the limit.
+	Limit int64 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The amount that is in use. It is 0 for a quota.
+	Used int64 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
+	// The topic filter of the largest group of retained messages, or the user who has the largest
+	// part. It is empty for clients without a user name.
+	Consumer string `protobuf:"bytes,5,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	// The part of the used amount that belongs to the consumer.
+	Consumed int64 `protobuf:"varint,6,opt,name=consumed,proto3" json:"consumed,omitempty"`
+	// The mountpoint of the topic filter.
+	Mountpoint    string `protobuf:"bytes,7,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FullLimit) Reset() {
+	*x = FullLimit{}
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FullLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FullLimit) ProtoMessage() {}
+
+func (x *FullLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FullLimit.ProtoReflect.Descriptor instead.
+func (*FullLimit) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FullLimit) GetKind() FullLimit_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return FullLimit_KIND_UNSPECIFIED
+}
+
+func (x *FullLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FullLimit) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *FullLimit) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *FullLimit) GetConsumer() string {
+	if x != nil {
+		return x.Consumer
+	}
+	return ""
+}
+
+func (x *FullLimit) GetConsumed() int64 {
+	if x != nil {
+		return x.Consumed
+	}
+	return 0
+}
+
+func (x *FullLimit) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
 // NotReadyReason is one reason why clients cannot connect, publish or receive on a node.
 type NotReadyReason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -481,7 +661,7 @@ type NotReadyReason struct {
 
 func (x *NotReadyReason) Reset() {
 	*x = NotReadyReason{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -493,7 +673,7 @@ func (x *NotReadyReason) String() string {
 func (*NotReadyReason) ProtoMessage() {}
 
 func (x *NotReadyReason) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -506,7 +686,7 @@ func (x *NotReadyReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotReadyReason.ProtoReflect.Descriptor instead.
 func (*NotReadyReason) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NotReadyReason) GetCode() string {
@@ -541,7 +721,7 @@ type Autonomy struct {
 
 func (x *Autonomy) Reset() {
 	*x = Autonomy{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +733,7 @@ func (x *Autonomy) String() string {
 func (*Autonomy) ProtoMessage() {}
 
 func (x *Autonomy) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +746,7 @@ func (x *Autonomy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autonomy.ProtoReflect.Descriptor instead.
 func (*Autonomy) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Autonomy) GetObstacles() []string {
@@ -593,19 +773,23 @@ type NodeMemory struct {
 	Store int64 `protobuf:"varint,6,opt,name=store,proto3" json:"store,omitempty"`
 	// The routing tables.
 	Routes int64 `protobuf:"varint,7,opt,name=routes,proto3" json:"routes,omitempty"`
-	// Everything else, mainly connections, sessions, retained messages and the second copies of other nodes.
+	// Everything else, mainly connections and the second copies of other nodes.
 	Other int64 `protobuf:"varint,8,opt,name=other,proto3" json:"other,omitempty"`
 	// Waiting jobs and dead letters that shared groups hold in memory.
 	Groups int64 `protobuf:"varint,9,opt,name=groups,proto3" json:"groups,omitempty"`
 	// Messages for other nodes that wait in memory for their turn or for an answer.
-	Spool         int64 `protobuf:"varint,10,opt,name=spool,proto3" json:"spool,omitempty"`
+	Spool int64 `protobuf:"varint,10,opt,name=spool,proto3" json:"spool,omitempty"`
+	// Retained messages, without the payloads that are kept on disk.
+	Retained int64 `protobuf:"varint,11,opt,name=retained,proto3" json:"retained,omitempty"`
+	// The durable sessions of the whole cluster, including their entries in the routing tables.
+	Sessions      int64 `protobuf:"varint,12,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeMemory) Reset() {
 	*x = NodeMemory{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +801,7 @@ func (x *NodeMemory) String() string {
 func (*NodeMemory) ProtoMessage() {}
 
 func (x *NodeMemory) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +814,7 @@ func (x *NodeMemory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeMemory.ProtoReflect.Descriptor instead.
 func (*NodeMemory) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeMemory) GetBudget() int64 {
@@ -703,6 +887,20 @@ func (x *NodeMemory) GetSpool() int64 {
 	return 0
 }
 
+func (x *NodeMemory) GetRetained() int64 {
+	if x != nil {
+		return x.Retained
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetSessions() int64 {
+	if x != nil {
+		return x.Sessions
+	}
+	return 0
+}
+
 // NodeListener is the summary of a listener for status pages.
 type NodeListener struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -724,7 +922,7 @@ type NodeListener struct {
 
 func (x *NodeListener) Reset() {
 	*x = NodeListener{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +934,7 @@ func (x *NodeListener) String() string {
 func (*NodeListener) ProtoMessage() {}
 
 func (x *NodeListener) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +947,7 @@ func (x *NodeListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeListener.ProtoReflect.Descriptor instead.
 func (*NodeListener) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeListener) GetType() string {
@@ -803,7 +1001,7 @@ type PingNodeRequest struct {
 
 func (x *PingNodeRequest) Reset() {
 	*x = PingNodeRequest{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +1013,7 @@ func (x *PingNodeRequest) String() string {
 func (*PingNodeRequest) ProtoMessage() {}
 
 func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +1026,7 @@ func (x *PingNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeRequest.ProtoReflect.Descriptor instead.
 func (*PingNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 // PingNodeResponse identifies the node that responded.
@@ -852,7 +1050,7 @@ type PingNodeResponse struct {
 
 func (x *PingNodeResponse) Reset() {
 	*x = PingNodeResponse{}
-	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +1062,7 @@ func (x *PingNodeResponse) String() string {
 func (*PingNodeResponse) ProtoMessage() {}
 
 func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_node_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +1075,7 @@ func (x *PingNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingNodeResponse.ProtoReflect.Descriptor instead.
 func (*PingNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PingNodeResponse) GetNode() string {
@@ -932,11 +1130,13 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
-	"\bsessions\x18\x02 \x01(\x03R\bsessions\"h\n" +
+	"\bsessions\x18\x02 \x01(\x03R\bsessions\"\x89\x01\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
 	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\x12#\n" +
 	"\rrule_warnings\x18\n" +
-	" \x01(\bR\fruleWarnings\"\xc2\t\n" +
+	" \x01(\bR\fruleWarnings\x12\x1f\n" +
+	"\vfull_limits\x18\v \x01(\bR\n" +
+	"fullLimits\"\xfa\t\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -970,19 +1170,38 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x18 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
 	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12#\n" +
-	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x1a:\n" +
+	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x126\n" +
+	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
+	"fullLimits\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
 	"\x11SpooledBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"L\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb8\x02\n" +
+	"\tFullLimit\x12.\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1a.mqadmin.v1.FullLimit.KindR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x03R\x05limit\x12\x12\n" +
+	"\x04used\x18\x04 \x01(\x03R\x04used\x12\x1a\n" +
+	"\bconsumer\x18\x05 \x01(\tR\bconsumer\x12\x1a\n" +
+	"\bconsumed\x18\x06 \x01(\x03R\bconsumed\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\a \x01(\tR\n" +
+	"mountpoint\"e\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rKIND_RETAINED\x10\x01\x12\x11\n" +
+	"\rKIND_SESSIONS\x10\x02\x12\x11\n" +
+	"\rKIND_LISTENER\x10\x03\x12\x0e\n" +
+	"\n" +
+	"KIND_QUOTA\x10\x04\"L\n" +
 	"\x0eNotReadyReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x03 \x01(\tR\x04help\"(\n" +
 	"\bAutonomy\x12\x1c\n" +
-	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xf4\x01\n" +
+	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xac\x02\n" +
 	"\n" +
 	"NodeMemory\x12\x16\n" +
 	"\x06budget\x18\x01 \x01(\x03R\x06budget\x12\x12\n" +
@@ -995,7 +1214,9 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x05other\x18\b \x01(\x03R\x05other\x12\x16\n" +
 	"\x06groups\x18\t \x01(\x03R\x06groups\x12\x14\n" +
 	"\x05spool\x18\n" +
-	" \x01(\x03R\x05spool\"\xaf\x01\n" +
+	" \x01(\x03R\x05spool\x12\x1a\n" +
+	"\bretained\x18\v \x01(\x03R\bretained\x12\x1a\n" +
+	"\bsessions\x18\f \x01(\x03R\bsessions\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -1031,45 +1252,50 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_node_proto_rawDescData
 }
 
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_mqadmin_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_mqadmin_v1_node_proto_goTypes = []any{
-	(*StopNodeRequest)(nil),       // 0: mqadmin.v1.StopNodeRequest
-	(*StopNodeResponse)(nil),      // 1: mqadmin.v1.StopNodeResponse
-	(*GetNodeStatusRequest)(nil),  // 2: mqadmin.v1.GetNodeStatusRequest
-	(*GetNodeStatusResponse)(nil), // 3: mqadmin.v1.GetNodeStatusResponse
-	(*NotReadyReason)(nil),        // 4: mqadmin.v1.NotReadyReason
-	(*Autonomy)(nil),              // 5: mqadmin.v1.Autonomy
-	(*NodeMemory)(nil),            // 6: mqadmin.v1.NodeMemory
-	(*NodeListener)(nil),          // 7: mqadmin.v1.NodeListener
-	(*PingNodeRequest)(nil),       // 8: mqadmin.v1.PingNodeRequest
-	(*PingNodeResponse)(nil),      // 9: mqadmin.v1.PingNodeResponse
-	nil,                           // 10: mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	nil,                           // 11: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(FullLimit_Kind)(0),           // 0: mqadmin.v1.FullLimit.Kind
+	(*StopNodeRequest)(nil),       // 1: mqadmin.v1.StopNodeRequest
+	(*StopNodeResponse)(nil),      // 2: mqadmin.v1.StopNodeResponse
+	(*GetNodeStatusRequest)(nil),  // 3: mqadmin.v1.GetNodeStatusRequest
+	(*GetNodeStatusResponse)(nil), // 4: mqadmin.v1.GetNodeStatusResponse
+	(*FullLimit)(nil),             // 5: mqadmin.v1.FullLimit
+	(*NotReadyReason)(nil),        // 6: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),              // 7: mqadmin.v1.Autonomy
+	(*NodeMemory)(nil),            // 8: mqadmin.v1.NodeMemory
+	(*NodeListener)(nil),          // 9: mqadmin.v1.NodeListener
+	(*PingNodeRequest)(nil),       // 10: mqadmin.v1.PingNodeRequest
+	(*PingNodeResponse)(nil),      // 11: mqadmin.v1.PingNodeResponse
+	nil,                           // 12: mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	nil,                           // 13: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	12, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
-	10, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
-	6,  // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
-	7,  // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
-	11, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	4,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
-	5,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
-	12, // 7: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	13, // 8: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
-	13, // 9: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
-	2,  // 10: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	0,  // 11: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	8,  // 12: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	3,  // 13: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	1,  // 14: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	9,  // 15: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	13, // [13:16] is the sub-list for method output_type
-	10, // [10:13] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	14, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	12, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
+	8,  // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
+	9,  // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
+	13, // 4: mqadmin.v1.GetNodeStatusResponse.spooled_bytes:type_name -> mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
+	6,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	7,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
+	5,  // 7: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
+	0,  // 8: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
+	14, // 9: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	15, // 10: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	15, // 11: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	3,  // 12: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	1,  // 13: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	10, // 14: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	4,  // 15: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	2,  // 16: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	11, // 17: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	15, // [15:18] is the sub-list for method output_type
+	12, // [12:15] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -1083,13 +1309,14 @@ func file_mqadmin_v1_node_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   12,
+			NumEnums:      1,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_mqadmin_v1_node_proto_goTypes,
 		DependencyIndexes: file_mqadmin_v1_node_proto_depIdxs,
+		EnumInfos:         file_mqadmin_v1_node_proto_enumTypes,
 		MessageInfos:      file_mqadmin_v1_node_proto_msgTypes,
 	}.Build()
 	File_mqadmin_v1_node_proto = out.File

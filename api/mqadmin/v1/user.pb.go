@@ -332,9 +332,15 @@ type MqttUser struct {
 	// The number of ACL rules for this user.
 	Rules uint32 `protobuf:"varint,2,opt,name=rules,proto3" json:"rules,omitempty"`
 	// The pattern of the client ids that the user may connect with. It is empty if all are allowed.
-	ClientId      string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClientId string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The user's quota of connections: a number, or "unlimited". It is empty if the default applies.
+	MaxConnections string `protobuf:"bytes,4,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	// The user's quota of sessions, in the same form.
+	MaxSessions string `protobuf:"bytes,5,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
+	// The user's quota of messages per second, in the same form.
+	MaxMessageRate string `protobuf:"bytes,6,opt,name=max_message_rate,json=maxMessageRate,proto3" json:"max_message_rate,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MqttUser) Reset() {
@@ -384,6 +390,27 @@ func (x *MqttUser) GetRules() uint32 {
 func (x *MqttUser) GetClientId() string {
 	if x != nil {
 		return x.ClientId
+	}
+	return ""
+}
+
+func (x *MqttUser) GetMaxConnections() string {
+	if x != nil {
+		return x.MaxConnections
+	}
+	return ""
+}
+
+func (x *MqttUser) GetMaxSessions() string {
+	if x != nil {
+		return x.MaxSessions
+	}
+	return ""
+}
+
+func (x *MqttUser) GetMaxMessageRate() string {
+	if x != nil {
+		return x.MaxMessageRate
 	}
 	return ""
 }
@@ -702,9 +729,16 @@ type SetUserRequest struct {
 	// The client ids that the user may connect with. `*` stands for any text, so `*` alone allows all ids.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	// If true, the call reports what would change, but changes nothing.
-	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// How many clients of the user may be connected to the cluster: a number, "unlimited" (or "0"), or
+	// "default" for the setting user_quota.max_connections.
+	MaxConnections string `protobuf:"bytes,4,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	// How many sessions, online or offline, the user may have, in the same form.
+	MaxSessions string `protobuf:"bytes,5,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
+	// How many messages per second the user may publish on all nodes together, in the same form.
+	MaxMessageRate string `protobuf:"bytes,6,opt,name=max_message_rate,json=maxMessageRate,proto3" json:"max_message_rate,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SetUserRequest) Reset() {
@@ -756,6 +790,27 @@ func (x *SetUserRequest) GetDryRun() bool {
 		return x.DryRun
 	}
 	return false
+}
+
+func (x *SetUserRequest) GetMaxConnections() string {
+	if x != nil {
+		return x.MaxConnections
+	}
+	return ""
+}
+
+func (x *SetUserRequest) GetMaxSessions() string {
+	if x != nil {
+		return x.MaxSessions
+	}
+	return ""
+}
+
+func (x *SetUserRequest) GetMaxMessageRate() string {
+	if x != nil {
+		return x.MaxMessageRate
+	}
+	return ""
 }
 
 // SetUserResponse reports the change.
@@ -1726,11 +1781,14 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\x05added\x18\x01 \x01(\rR\x05added\x12\x18\n" +
 	"\aupdated\x18\x02 \x01(\rR\aupdated\x12\x18\n" +
 	"\adeleted\x18\x03 \x01(\rR\adeleted\x12\x1c\n" +
-	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"Q\n" +
+	"\tunchanged\x18\x04 \x01(\rR\tunchanged\"\xc7\x01\n" +
 	"\bMqttUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\rR\x05rules\x12\x1b\n" +
-	"\tclient_id\x18\x03 \x01(\tR\bclientId\"l\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12'\n" +
+	"\x0fmax_connections\x18\x04 \x01(\tR\x0emaxConnections\x12!\n" +
+	"\fmax_sessions\x18\x05 \x01(\tR\vmaxSessions\x12(\n" +
+	"\x10max_message_rate\x18\x06 \x01(\tR\x0emaxMessageRate\"l\n" +
 	"\aAclRule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
@@ -1749,11 +1807,14 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"G\n" +
 	"\x13SetPasswordResponse\x120\n" +
-	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"Z\n" +
+	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"\xe2\x01\n" +
 	"\x0eSetUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tclient_id\x18\x02 \x01(\tR\bclientId\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"C\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12-\n" +
+	"\x0fmax_connections\x18\x04 \x01(\tB\x04\xe8\xc1\x18\x03R\x0emaxConnections\x12'\n" +
+	"\fmax_sessions\x18\x05 \x01(\tB\x04\xe8\xc1\x18\x03R\vmaxSessions\x12.\n" +
+	"\x10max_message_rate\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x03R\x0emaxMessageRate\"C\n" +
 	"\x0fSetUserResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"@\n" +
 	"\x11DeleteUserRequest\x12\x12\n" +

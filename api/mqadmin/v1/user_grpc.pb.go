@@ -58,8 +58,8 @@ type UserServiceClient interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(ctx context.Context, in *SetPasswordRequest, opts ...grpc.CallOption) (*SetPasswordResponse, error)
-	// SetUser changes the client ids that a user may connect with. Connected
-	// clients stay connected.
+	// SetUser changes the quotas of a user, and the client ids that the user may connect with. An empty
+	// field keeps its value. Connected clients stay connected.
 	//
 	// The call can fail with these status codes:
 	//
@@ -253,8 +253,8 @@ type UserServiceServer interface {
 	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
 	//   - NOT_FOUND, with the error reason USER_UNKNOWN
 	SetPassword(context.Context, *SetPasswordRequest) (*SetPasswordResponse, error)
-	// SetUser changes the client ids that a user may connect with. Connected
-	// clients stay connected.
+	// SetUser changes the quotas of a user, and the client ids that the user may connect with. An empty
+	// field keeps its value. Connected clients stay connected.
 	//
 	// The call can fail with these status codes:
 	//

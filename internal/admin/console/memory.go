@@ -33,3 +33,6 @@ func (s state) findMemoryProblems(node string) []problem {
 	p.Command = "mqadmin node status --node " + shellWord(node)
 	return []problem{p}
 }
+
+// FormatSize writes a number of bytes as the problems of ListProblems do.
+func FormatSize(bytes int64) string { return size(bytes) }

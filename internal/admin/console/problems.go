@@ -199,7 +199,7 @@ func (s state) problems(node string) []problem {
 		out = append(out, problem{
 			kind: finding.ConnectionsRefused, Manual: remedy.Refusals,
 			severity: minor, amount: n, Text: node + " refused " + countOf(n, "connection") + " in the last ten minutes",
-			Help:    "Correct the clients or their accounts. To see the reason for each refusal, run:",
+			Help:    "Correct the clients or their accounts, or raise the limit that refuses them. To see the reason for each refusal, run:",
 			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
 	}

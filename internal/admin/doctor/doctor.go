@@ -68,6 +68,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.checkRules(ctx) })
 	wg.Go(func() { onEachNode(ctx, e.running, e.checkClock) })
+	wg.Go(func() { e.checkLimits(ctx) })
 	if view.GetHasQuorum() || readiness.ServesAlone(view) && len(e.running) == 1 { // otherwise the missing majority is the problem to report
 		wg.Go(func() { e.checkMessages(ctx) })
 	}
@@ -79,7 +80,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 // sortProblems returns all problems, the most severe first. The console has already sorted majors and minors, and
 // the problems that the checks of this package found rank between the two.
 func sortProblems(majors, found, minors []*pb.Problem) []*pb.Problem {
-	checks := []string{"messages", "clock", "config", "rules"}
+	checks := []string{"messages", "clock", "limits", "config", "rules"}
 	slices.SortFunc(found, func(a, b *pb.Problem) int {
 		return cmp.Or(slices.Index(checks, a.GetCheck())-slices.Index(checks, b.GetCheck()), strings.Compare(a.GetText(), b.GetText()))
 	})

@@ -78,6 +78,14 @@ const (
 	RuleDoubtful     Kind = "rule_doubtful"
 )
 
+// Findings of doctor about limits, which name the largest consumer.
+const (
+	RetainedFull  Kind = "retained_full"
+	SessionsFull  Kind = "sessions_full"
+	ListenerFull  Kind = "listener_full"
+	QuotaExceeded Kind = "quota_exceeded"
+)
+
 // The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned, and the routes are loaded
 // before a node answers any call.
 const (

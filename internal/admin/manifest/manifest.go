@@ -33,6 +33,8 @@ type User struct {
 	Name, PasswordHash string
 	// ClientID is the pattern of the allowed client ids.
 	ClientID string
+	// The quotas are empty for the default.
+	MaxConnections, MaxSessions, MaxMessageRate string
 }
 
 // Rule is an entry of the section rules.
@@ -114,7 +116,12 @@ type entry[T any] interface {
 
 func (u *User) fields() (*int, []field) {
 	return &u.Line, []field{
-		{key: "name", text: &u.Name}, {key: "password_hash", text: &u.PasswordHash, isSecret: true}, {key: "client_id", text: &u.ClientID},
+		{key: "name", text: &u.Name},
+		{key: "password_hash", text: &u.PasswordHash, isSecret: true},
+		{key: "client_id", text: &u.ClientID},
+		{key: "max_connections", text: &u.MaxConnections},
+		{key: "max_sessions", text: &u.MaxSessions},
+		{key: "max_message_rate", text: &u.MaxMessageRate},
 	}
 }
 

@@ -124,6 +124,10 @@ func (a *applier) planUsers() error {
 			return err
 		}
 		requested := account.User{Name: u.Name, Hash: u.PasswordHash, ClientID: account.NewIDPattern(u.ClientID)}
+		texts := quotaTexts{u.MaxConnections, u.MaxSessions, u.MaxMessageRate}
+		if err := texts.parseInto(&requested.Quotas); err != nil {
+			return invalidFile(manifestFile, u.Line, err.Error())
+		}
 		act := a.putUser(requested)
 		a.list(act, "user", u.Name, describeUser(act, a.view.Accounts().User(u.Name), requested))
 	}
@@ -144,6 +148,7 @@ func describeUser(act action, former, requested account.User) string {
 	if former.ClientID != requested.ClientID {
 		parts = append(parts, "client id "+describeUpdate(act, string(cmp.Or(former.ClientID, "*")), string(cmp.Or(requested.ClientID, "*"))))
 	}
+	parts = append(parts, describeQuotas(act, former.Quotas, requested.Quotas)...)
 	return strings.Join(parts, ", ")
 }
 

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -33,7 +34,12 @@ func (s *Service) ExportManifest(ctx context.Context, r *pb.ExportManifestReques
 func ExportView(v *state.View, r *pb.ExportManifestRequest) (*pb.ExportManifestResponse, error) {
 	m := &manifest.Manifest{Groups: exportGroups(v)}
 	for u := range v.Accounts().Users("") {
-		m.Users = append(m.Users, manifest.User{Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID)})
+		m.Users = append(m.Users, manifest.User{
+			Name: u.Name, PasswordHash: u.Hash, ClientID: string(u.ClientID),
+			MaxConnections: u.Quotas[account.Connections].String(),
+			MaxSessions:    u.Quotas[account.Sessions].String(),
+			MaxMessageRate: u.Quotas[account.MessageRate].String(),
+		})
 	}
 	for r := range v.Accounts().Rules("") {
 		m.Rules = append(m.Rules, manifest.Rule{User: r.User, AllClients: r.User == "", Topic: r.Topic, Access: r.Access.String()})

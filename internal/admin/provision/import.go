@@ -38,7 +38,8 @@ func (s *Service) ImportUsers(ctx context.Context, r *pb.ImportUsersRequest) (*p
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Rules = &pb.ChangeCount{}, &pb.ChangeCount{}
 		for _, u := range accounts {
-			u.ClientID = p.view.Accounts().ClientID(u.Name) // a password file has no patterns
+			former := p.view.Accounts().User(u.Name)
+			u.ClientID, u.Quotas = former.ClientID, former.Quotas // a password file has neither
 			p.putUser(u)
 		}
 		for _, rule := range rules {

@@ -23,6 +23,8 @@ func hasAllCommitted(v *state.View) bool { return len(v.Members()) <= 2 }
 // checkWithoutQuorum refuses a plan that needs a quorum.
 func (p *plan) checkWithoutQuorum() error {
 	switch {
+	case state.ChangesQuotas(p.command):
+		return fmt.Errorf("%w: the quotas of a user cannot be changed until a majority of the nodes is reachable", meta.ErrNoQuorum)
 	case !p.view.IsRevocation(p.command):
 		return fmt.Errorf("%w: until a majority of the nodes is reachable, access can be revoked but not granted", meta.ErrNoQuorum)
 	case !p.report.GetChanged() && !hasAllCommitted(p.view): // "nothing changed" could be wrong

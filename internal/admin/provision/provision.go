@@ -204,6 +204,7 @@ func (p *plan) putUser(u account.User) action {
 		if u.ClientID != former.ClientID { // otherwise a new password could undo a concurrent change of the pattern
 			encoded.ClientId = new(string(u.ClientID))
 		}
+		state.EncodeQuotas(encoded, u.Quotas, former.Quotas)
 		p.command.PutAccounts = append(p.command.PutAccounts, encoded)
 	}
 	return a

@@ -26,13 +26,14 @@ func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*p
 	return s.putPassword(ctx, r.GetName(), r.GetPassword(), "", r.GetDryRun(), false)
 }
 
-// SetUser changes the client id pattern of an existing user.
+// SetUser changes the client id pattern and the quotas of an existing user.
 func (s *Service) SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.ChangeReport, error) {
 	if err := cmp.Or(checkName(r.GetName()), checkIDPattern(r.GetClientId())); err != nil {
 		return nil, invalidArgument(err)
 	}
-	if r.GetClientId() == "" {
-		return nil, invalidArgument(errors.New("the client id pattern is missing; to allow all client ids, use *"))
+	texts := quotaTexts{r.GetMaxConnections(), r.GetMaxSessions(), r.GetMaxMessageRate()}
+	if r.GetClientId() == "" && texts == (quotaTexts{}) {
+		return nil, invalidArgument(errors.New("a quota or the client id pattern is missing; to allow all client ids, use *"))
 	}
 	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternMistakes(r.GetClientId())...)
@@ -41,7 +42,10 @@ func (s *Service) SetUser(ctx context.Context, r *pb.SetUserRequest) (*pb.Change
 			return unknownUser(u.Name)
 		}
 		p.command.IfAccount = state.AccountToPB(u)
-		u.ClientID = account.NewIDPattern(r.GetClientId())
+		u.ClientID = account.NewIDPattern(cmp.Or(r.GetClientId(), string(u.ClientID)))
+		if err := texts.parseInto(&u.Quotas); err != nil {
+			return invalidArgument(err)
+		}
 		p.putUser(u)
 		return nil
 	})
@@ -65,7 +69,7 @@ func (s *Service) putPassword(ctx context.Context, name, password, clientID stri
 		pattern := account.NewIDPattern(cmp.Or(clientID, string(former.ClientID)))
 		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
 		if stored, err := authfile.ParsePassword(former.Hash); err == nil && stored.Matches([]byte(password)) {
-			p.putUser(account.User{Name: name, Hash: former.Hash, ClientID: pattern})
+			p.putUser(account.User{Name: name, Hash: former.Hash, ClientID: pattern, Quotas: former.Quotas})
 			return nil
 		}
 		switch {
@@ -78,7 +82,7 @@ func (s *Service) putPassword(ctx context.Context, name, password, clientID stri
 		if err != nil {
 			return err
 		}
-		p.putUser(account.User{Name: name, Hash: hash, ClientID: pattern})
+		p.putUser(account.User{Name: name, Hash: hash, ClientID: pattern, Quotas: former.Quotas})
 		return nil
 	})
 }

@@ -17,6 +17,7 @@ const (
 	Cordoned         = "docs/guides/operate.md#stop-new-connections-to-a-node"
 	DiskFull         = "docs/guides/disks.md#a-full-disk"
 	Memory           = "docs/guides/sizing.md#the-memory-budget"
+	Quotas           = "docs/guides/users.md#quotas"
 	Losses           = "docs/guides/losses.md#reasons-for-lost-messages"
 	Refusals         = "docs/guides/client-problems.md#1-check-the-events"
 	Certificates     = "docs/guides/tls.md#renewing-certificates"

@@ -26,6 +26,7 @@ const (
 	Witnesses          Feature = "witnesses"
 	MessageOrigins     Feature = "the placeholders ${username}, ${peerhost} and ${flags.retain}"
 	UnwantedJobs       Feature = "skip, dead_overflow=drop_old, and purging jobs by topic"
+	Quotas             Feature = "quotas of users"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
 	ResumedCopies      Feature = "a second copy that stays current while its node starts"

@@ -100,6 +100,8 @@ func listMemoryRows(m *pb.NodeMemory) [][]any {
 		{"memory_links", m.GetLinks()},
 		{"memory_store", m.GetStore()},
 		{"memory_routes", m.GetRoutes()},
+		{"memory_retained", m.GetRetained()},
+		{"memory_sessions", m.GetSessions()},
 		{"memory_other", m.GetOther()},
 	}
 }

@@ -1,6 +1,7 @@
 package usercmd
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -12,26 +13,34 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-func clientIDArg(pattern *string, required bool) kv.Arg {
-	return kv.Arg{Key: "client-id", Usage: "client ids that the user may use; * stands for any text", Value: pattern, Required: required}
+func clientIDArg(pattern *string) kv.Arg {
+	return kv.Arg{Key: "client-id", Usage: "client ids that the user may use; * stands for any text", Value: pattern}
 }
 
 func newSet(f *command.Factory) *cobra.Command {
 	req := &pb.SetUserRequest{}
 	cmd := &cobra.Command{
 		Use:   "set",
-		Short: "Limit the client ids of a user",
-		Long: "Sets the client ids that a user may connect with. In the pattern, * stands for any text, so * alone\n" +
+		Short: "Set the quotas and client ids of a user",
+		Long: "Changes the given limits of a user, and keeps the others. A quota applies to the whole cluster. Its\n" +
+			"value is a number, unlimited (or 0), or default for the value of the user_quota settings.\n\n" +
+			"client-id= sets the ids that the user may connect with. In it, * stands for any text, so * alone\n" +
 			"removes the limit. Clients that are already connected stay connected. The pattern does not keep\n" +
 			"other users from these ids; for that, turn on the setting reserve_sessions.",
-		Example: "  mqadmin user set name=ann 'client-id=ann-*'",
+		Example: "  mqadmin user set name=ann 'client-id=ann-*'\n  mqadmin user set name=ann max-connections=100 max-sessions=500",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmp.Or(req.GetClientId(), req.GetMaxConnections(), req.GetMaxSessions(), req.GetMaxMessageRate()) == "" {
+				return command.Usage("give client-id=, max-connections=, max-sessions= or max-message-rate=")
+			}
 			return change(cmd.Context(), f, pb.UserServiceClient.SetUser, req)
 		},
 	}
-	kv.Bind(cmd, nameArg(f, &req.Name, true), clientIDArg(&req.ClientId, true))
+	kv.Bind(cmd, nameArg(f, &req.Name, true), clientIDArg(&req.ClientId),
+		kv.Arg{Key: "max-connections", Usage: "quota of connected clients", Value: &req.MaxConnections},
+		kv.Arg{Key: "max-sessions", Usage: "quota of sessions, online or offline", Value: &req.MaxSessions},
+		kv.Arg{Key: "max-message-rate", Usage: "quota of published messages per second", Value: &req.MaxMessageRate})
 	command.MarkChanging(cmd)
-	command.MarkHTTP(cmd, "client-id", "name")
+	command.MarkHTTP(cmd, "client-id", "max-connections", "max-message-rate", "max-sessions", "name")
 	return cmd
 }
 

@@ -68,7 +68,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 			return change(cmd.Context(), f, pb.UserServiceClient.AddUser, req)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true}, clientIDArg(&req.ClientId, false))
+	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true}, clientIDArg(&req.ClientId))
 	addPasswordFlag(cmd, &fromStdin)
 	command.MarkChanging(cmd)
 	return cmd
@@ -122,8 +122,8 @@ func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List users",
-		Long: "Lists the users that the cluster stores, with their number of ACL rules and client ids. Users in\n" +
-			"password files or databases are not listed.",
+		Long: "Lists the users that the cluster stores, with their number of ACL rules, client ids and own quotas.\n" +
+			"Users in password files or databases are not listed.",
 		Example: "  mqadmin user show\n  mqadmin user show name=ann",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return showUsers(cmd.Context(), f, name) },
 	}
@@ -135,14 +135,16 @@ func newShow(f *command.Factory) *cobra.Command {
 
 func showUsers(ctx context.Context, f *command.Factory, name string) error {
 	req := &pb.ShowUsersRequest{Name: name, Limit: pageSize}
-	t, all := f.Table("name", "rules", "client_id"), []command.Message{}
+	t, all := f.Table("name", "rules", "client_id", "max_connections", "max_sessions", "max_message_rate"), []command.Message{}
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
 		if err != nil {
 			return err
 		}
 		for _, u := range resp.GetUsers() {
-			if err := t.Row(u.GetName(), u.GetRules(), output.OrNone(u.GetClientId())); err != nil {
+			err := t.Row(u.GetName(), u.GetRules(), output.OrNone(u.GetClientId()),
+				output.OrNone(u.GetMaxConnections()), output.OrNone(u.GetMaxSessions()), output.OrNone(u.GetMaxMessageRate()))
+			if err != nil {
 				return err
 			}
 			all = append(all, command.Message{Message: u})

@@ -15,6 +15,7 @@ type User struct {
 	Hash string
 	// ClientID limits the client ids of the user.
 	ClientID IDPattern
+	Quotas   Quotas
 }
 
 // Rule gives or denies access to the topics that a filter matches. There is at most one rule for each user and filter.
@@ -37,6 +38,8 @@ type Table struct {
 	rules btree.Map[string, Access] // by Rule.Key
 	// clientIDs has the patterns that are not empty, by the user name.
 	clientIDs btree.Map[string, IDPattern]
+	// quotas has those that are not all DefaultQuota, by the user name.
+	quotas btree.Map[string, Quotas]
 	// denyRules counts the rules that deny anything, and oneWayRules those of them that deny only one operation.
 	denyRules, oneWayRules int
 }
@@ -44,7 +47,10 @@ type Table struct {
 // Clone returns a copy that may be changed. It takes the same short time for any size.
 func (t *Table) Clone() *Table {
 	c := *t // btree's Copy writes to its receiver, which must not be the shared table
-	return &Table{users: *c.users.Copy(), rules: *c.rules.Copy(), clientIDs: *c.clientIDs.Copy(), denyRules: c.denyRules, oneWayRules: c.oneWayRules}
+	return &Table{
+		users: *c.users.Copy(), rules: *c.rules.Copy(), clientIDs: *c.clientIDs.Copy(), quotas: *c.quotas.Copy(),
+		denyRules: c.denyRules, oneWayRules: c.oneWayRules,
+	}
 }
 
 // SetUser adds or replaces a user.
@@ -55,11 +61,17 @@ func (t *Table) SetUser(u User) {
 	} else {
 		t.clientIDs.Set(u.Name, u.ClientID)
 	}
+	if u.Quotas == (Quotas{}) {
+		t.quotas.Delete(u.Name)
+	} else {
+		t.quotas.Set(u.Name, u.Quotas)
+	}
 }
 
 // DeleteUser deletes a user, but not the user's rules. It reports whether the user existed.
 func (t *Table) DeleteUser(name string) bool {
 	t.clientIDs.Delete(name)
+	t.quotas.Delete(name)
 	_, existed := t.users.Delete(name)
 	return existed
 }
@@ -99,7 +111,7 @@ func (t *Table) ClientID(name string) IDPattern {
 
 // User returns the user of a name. The hash is empty if there is no such user.
 func (t *Table) User(name string) User {
-	return User{Name: name, Hash: t.Hash(name), ClientID: t.ClientID(name)}
+	return User{Name: name, Hash: t.Hash(name), ClientID: t.ClientID(name), Quotas: t.Quotas(name)}
 }
 
 // HasDenyRules reports whether a rule denies anything.
@@ -126,7 +138,9 @@ func (t *Table) RuleCount() int { return t.rules.Len() }
 // Users returns the users in the order of their names, beginning at the name from.
 func (t *Table) Users(from string) iter.Seq[User] {
 	return func(yield func(User) bool) {
-		t.users.Ascend(from, func(name, hash string) bool { return yield(User{Name: name, Hash: hash, ClientID: t.ClientID(name)}) })
+		t.users.Ascend(from, func(name, hash string) bool {
+			return yield(User{Name: name, Hash: hash, ClientID: t.ClientID(name), Quotas: t.Quotas(name)})
+		})
 	}
 }
 

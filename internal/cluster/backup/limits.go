@@ -6,6 +6,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/config"
@@ -36,10 +37,22 @@ func hasSinks(v *state.View) bool {
 	return slices.ContainsFunc(v.Declarations(), (*groupinfo.Declaration).IsSink)
 }
 
+// hasQuotas reports whether the cluster has quotas of users, which nodes below state.LevelV06 would ignore.
+func hasQuotas(v *state.View) bool {
+	for r := range account.NumResources {
+		if _, isSet := v.Settings()[r.Setting()]; isSet {
+			return true
+		}
+	}
+	return v.Accounts().HasQuotas()
+}
+
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 	var err error
 	switch format := file.GetFormat(); {
+	case format >= backupfile.FormatWithQuotas:
+		err = target.Require(feature.Quotas)
 	case format >= backupfile.FormatWithSinks:
 		err = target.Require(feature.Sinks)
 	case format >= backupfile.FormatWithFineLimits:

@@ -664,7 +664,9 @@ type BackupHeader struct {
 	// that. The file then has format 4.
 	HasFineLimits bool `protobuf:"varint,14,opt,name=has_fine_limits,json=hasFineLimits,proto3" json:"has_fine_limits,omitempty"`
 	// A group has a sink, which an older version would omit. The file then has format 5.
-	HasSinks      bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
+	HasSinks bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
+	// Users have quotas, which an older version would ignore. The file then has format 6.
+	HasQuotas     bool `protobuf:"varint,30,opt,name=has_quotas,json=hasQuotas,proto3" json:"has_quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -772,6 +774,13 @@ func (x *BackupHeader) GetHasFineLimits() bool {
 func (x *BackupHeader) GetHasSinks() bool {
 	if x != nil {
 		return x.HasSinks
+	}
+	return false
+}
+
+func (x *BackupHeader) GetHasQuotas() bool {
+	if x != nil {
+		return x.HasQuotas
 	}
 	return false
 }
@@ -1240,7 +1249,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\xf3\x02\n" +
+	"\x05value\"\x92\x03\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1253,7 +1262,9 @@ const file_backup_proto_rawDesc = "" +
 	"\vhas_retries\x18\r \x01(\bR\n" +
 	"hasRetries\x12&\n" +
 	"\x0fhas_fine_limits\x18\x0e \x01(\bR\rhasFineLimits\x12\x1b\n" +
-	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\"\xca\x02\n" +
+	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1d\n" +
+	"\n" +
+	"has_quotas\x18\x1e \x01(\bR\thasQuotas\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +

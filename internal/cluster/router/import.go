@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
-	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -35,18 +34,17 @@ func (r *Router) ImportRetained(ctx context.Context, m *message.Message, try boo
 	if outcome == message.ImportKept || outcome == message.ImportUnchanged {
 		return outcome, nil
 	}
-	if !r.canRetain(m) {
+	reserved, _, err := r.retain.reserveRoom(m)
+	if err != nil {
 		r.counters.retainTooLarge.Inc()
-		if r.isTooLarge(m) {
-			return 0, session.ErrRetainTooLarge
-		}
-		return 0, session.ErrRetainFull
+		return 0, err
 	}
 	if try {
+		r.retain.releaseRoom(reserved)
 		return outcome, nil
 	}
 	stored := make(chan error, 1)
-	r.retain.enqueueValue(m, meta.Options{}, func(err error) { stored <- err })
+	r.retain.enqueueValue(m, reserved, meta.Options{}, func(err error) { stored <- err })
 	select {
 	case err := <-stored:
 		return outcome, err

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -31,70 +32,58 @@ type retainTable struct {
 	// the last awaitCommitted.
 	uncommitted atomic.Int64
 	recent      *sync.WaitGroup
+	// bytes and memory apply Settings.MaxRetainedBytes and MaxRetainedMemory.
+	bytes, memory retainedLimit
+	limitLog      *slog.Logger
 }
 
 // retainedValue is a message to propose. waiters get the result.
 type retainedValue struct {
 	message   *message.Message
 	countedIn *sync.WaitGroup
+	reserved  retainedGrowth
 	options   meta.Options
 	waiters   []func(error)
 }
 
 // storeRetained proposes m as the retained message of its topic. With QoS 1 and 2 the PUBLISH is
 // acknowledged only when no member answers a SUBSCRIBE with the former message any more. QoS 0 does
-// not wait.
+// not wait. If m exceeds a limit, the former message is deleted, because it is outdated all the same.
 func (r *Router) storeRetained(m *message.Message, o meta.Options, p *pending) {
-	if len(m.Payload) > 0 && !r.canRetain(m) {
+	reserved, isUpdate, err := r.retain.reserveRoom(m)
+	if err != nil {
 		r.counters.retainTooLarge.Inc()
 		r.recordLoss(loss.NotRetained, m.Publisher, m)
-		return
+		r.retain.limitLog.Warn("a message was routed but not retained, and its topic now has no retained message",
+			"topic", m.Topic, "client", m.Publisher, "reason", err)
+		if !isUpdate {
+			return
+		}
+		deletion := *m
+		deletion.Payload = nil
+		m = &deletion
 	}
 	var wait func(error)
 	if m.QoS > 0 {
 		p.addDestination()
 		wait = p.finishDestination
 	}
-	r.retain.enqueueValue(m, o, wait)
-}
-
-// isTooLarge reports whether the payload exceeds MaxRetainedMessage, or the message with its
-// properties exceeds the limit of the metadata.
-func (r *Router) isTooLarge(m *message.Message) bool {
-	limit := r.cfg.Settings().MaxRetainedMessage
-	exceedsSetting := limit > 0 && len(m.Payload) > limit
-	return len(m.Payload) > 0 && (exceedsSetting || m.Size() > meta.MaxRetainedSize)
-}
-
-func (r *Router) canRetain(m *message.Message) bool {
-	if r.isTooLarge(m) {
-		return false
-	}
-	limit := r.cfg.Settings().MaxRetainedBytes
-	if limit <= 0 {
-		return true
-	}
-	used := r.tables.retainedBytes.Load()
-	if t := r.tables.lookup(m.Mountpoint); t != nil {
-		if old, ok := t.retained.Get(m.Topic); ok { // m replaces old
-			used -= int64(old.Size())
-		}
-	}
-	return used+int64(m.Size()) <= limit
+	r.retain.enqueueValue(m, reserved, o, wait)
 }
 
 // enqueueValue makes m the next message to propose for its topic. wait, if not nil, gets the
 // result.
-func (t *retainTable) enqueueValue(m *message.Message, o meta.Options, wait func(error)) {
+func (t *retainTable) enqueueValue(m *message.Message, reserved retainedGrowth, o meta.Options, wait func(error)) {
 	key := routeKey{m.Mountpoint, m.Topic}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.uncommitted.Add(1)
 	t.recent.Add(1)
-	v := &retainedValue{message: m, countedIn: t.recent, options: o}
+	v := &retainedValue{message: m, countedIn: t.recent, reserved: reserved, options: o}
 	old, isRunning := t.next[key]
 	if old != nil { // it is never proposed
 		t.uncount(old)
+		t.releaseRoom(old.reserved)
 		v.waiters = old.waiters
 	}
 	if wait != nil {
@@ -139,7 +128,7 @@ func (t *retainTable) takeValue(key routeKey) *retainedValue {
 func (t *retainTable) proposeValues(key routeKey) {
 	stack.Grow()
 	for v := t.takeValue(key); v != nil; v = t.takeValue(key) {
-		err := t.proposeValue(v.message, v.options)
+		err := t.proposeValue(v)
 		t.uncount(v)
 		for _, w := range v.waiters {
 			w(err)
@@ -153,14 +142,16 @@ func (t *retainTable) proposeValues(key routeKey) {
 	}
 }
 
-// proposeValue returns when every member has m.
-func (t *retainTable) proposeValue(m *message.Message, o meta.Options) (err error) {
+// proposeValue returns when every member has the message of v.
+func (t *retainTable) proposeValue(v *retainedValue) (err error) {
+	m, o := v.message, v.options
 	var index uint64
 	if len(m.Payload) == 0 {
 		index, err = t.r.cfg.Retained.DeleteRetained(t.r.ctx, m.Mountpoint, m.Topic, o)
 	} else {
 		index, err = t.r.cfg.Retained.SetRetained(t.r.ctx, m, o)
 	}
+	t.releaseRoom(v.reserved) // the tables count the message now
 	if err == nil {
 		err = t.r.cfg.Metadata.WaitVisible(t.r.ctx, index)
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
@@ -94,6 +95,8 @@ type Settings struct {
 	MaxRetainedMessage int
 	// MaxRetainedBytes limits the total size of all retained messages; 0 means no limit.
 	MaxRetainedBytes int64
+	// MaxRetainedMemory limits their estimated memory; 0 means no limit.
+	MaxRetainedMemory int64
 	// MessageExpiry and RetainedExpiry are the lifetimes of queued and of retained messages whose publisher has set
 	// none; 0 means no limit.
 	MessageExpiry, RetainedExpiry time.Duration
@@ -151,6 +154,7 @@ func New(cfg Config) *Router {
 	r.ownOffers.Start(r.startTask)
 	r.clean = cleanTable{r: r, sessions: map[message.SessionID]*cleanSession{}, routes: map[routeKey]*route{}}
 	r.retain = retainTable{r: r, next: map[routeKey]*retainedValue{}, recent: new(sync.WaitGroup)}
+	r.retain.limitLog = slog.New(logging.LimitRepeated(cfg.Logger.Handler()))
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.retainedWaits.lastQuery = rand.Uint32() // answers to the previous process may still arrive
 	r.retainedWaits.answers = make(chan retainedAnswer, maxRetainedAnswers)
@@ -206,6 +210,7 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 	m.Gauge("router_memory", "Approximate size of the routing tables, in bytes.", func() int64 { return r.tables.countEntries() * bytesPerEntry })
 	m.Gauge("retain_messages", "Retained messages.", r.tables.countRetained)
 	m.Gauge("retain_memory", "Bytes of retained messages.", r.tables.retainedBytes.Load)
+	m.Gauge("memory_retained_bytes", "Estimated memory of retained messages, in bytes. max_retained_memory limits it.", r.tables.retainedMemory.Load)
 }
 
 // bytesPerEntry is the mean size of one subscription in a topic.Index, measured with 100,000

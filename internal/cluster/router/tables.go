@@ -36,7 +36,8 @@ type tables struct {
 	presences     map[message.SessionID]*presence // sessions that are members of shared groups
 	registrations map[message.SessionID]*registration
 
-	retainedBytes atomic.Int64 // size of all retained messages
+	retainedBytes  atomic.Int64 // size of all retained messages
+	retainedMemory atomic.Int64 // their estimated memory
 }
 
 func (t *tables) init(self message.NodeID) {
@@ -95,6 +96,7 @@ func (t *tables) setRetained(mountpoint, name string, m *message.Packed) {
 	store := t.getOrCreate(mountpoint).retained
 	if old, ok := store.Get(name); ok {
 		t.retainedBytes.Add(-int64(old.Size()))
+		t.retainedMemory.Add(-int64(old.EstimateMemory()))
 	}
 	if m == nil {
 		store.Delete(name)
@@ -102,6 +104,7 @@ func (t *tables) setRetained(mountpoint, name string, m *message.Packed) {
 	}
 	store.Set(name, m)
 	t.retainedBytes.Add(int64(m.Size()))
+	t.retainedMemory.Add(int64(m.EstimateMemory()))
 }
 
 // Apply updates the routing tables with the events of one applied batch. It implements
@@ -219,6 +222,7 @@ func (t *tables) replace(fresh *tables) {
 	t.byMountpoint, t.sortedGroups = fresh.byMountpoint, fresh.sortedGroups
 	t.presences, t.registrations = fresh.presences, fresh.registrations
 	t.retainedBytes.Store(fresh.retainedBytes.Load())
+	t.retainedMemory.Store(fresh.retainedMemory.Load())
 }
 
 // Quorum implements meta.Observer: ok reports whether metadata can be written.

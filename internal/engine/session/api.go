@@ -38,8 +38,8 @@ var (
 	// ErrRetainTooLarge: the message has the retain flag and is larger than
 	// max_retained_message_size.
 	ErrRetainTooLarge = errors.New("the message is too large to be retained")
-	// ErrRetainFull: another retained message would exceed max_retained_bytes.
-	ErrRetainFull = errors.New("the total size of retained messages has reached max_retained_bytes")
+	// ErrRetainFull: another retained message would exceed a limit, whose name follows the text.
+	ErrRetainFull = errors.New("the total size of retained messages has reached the limit")
 	// ErrTakenOver: a registration with a later epoch owns the session.
 	ErrTakenOver = errors.New("the session was taken over by another connection")
 	// ErrOldMember: a member runs an older version, which cannot store the note.
@@ -179,6 +179,8 @@ type Registration struct {
 	OtherUser    bool          // the subscriptions were authorized for another or an unknown user
 	// SubscriptionsRemoved: subscriptions were removed, and the queue may still have messages for them.
 	SubscriptionsRemoved bool
+	// Rank is for Quotas.CheckRank.
+	Rank Rank
 }
 
 // ConnectionEnd describes the end of a connection.

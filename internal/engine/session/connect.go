@@ -79,7 +79,7 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 	if p.ClientID != "" { // an assigned client id cannot be shared
 		c.mode = c.settings.DeliverMode
 	}
-	c.expiry = c.chooseSessionExpiry(r)
+	c.expiry = c.capExpiry(c.chooseSessionExpiry(r))
 	c.durable = c.expiry > 0
 	present, ok := c.openSession(r, p)
 	if !ok {

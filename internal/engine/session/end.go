@@ -33,7 +33,7 @@ func (c *conn) onDisconnect(p *packet.Disconnect) bool {
 		if c.expiry == 0 { // the rule is in [MQTT-3.14.2-2], the reason code in §3.14.2.2.2
 			return c.fail(packet.ProtocolError, "DISCONNECT cannot set a session expiry interval if the interval was 0 in CONNECT")
 		}
-		c.expiry = min(p.SessionExpiry, message.MaxOwnExpiry)
+		c.expiry = c.capExpiry(min(p.SessionExpiry, message.MaxOwnExpiry))
 	}
 	c.terminate(closeReason{code: p.Reason})
 	return false
@@ -107,7 +107,7 @@ func (c *conn) detachSession(e *closeReason) {
 	hasFailed := e.isFailure() && !(e.isNormal() && c.client.ID.IsWorker())
 	if c.attachment != nil {
 		c.attachment.Detach(queue.DetachOptions{
-			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.settings.PersistentExpiry, HasFailed: hasFailed,
+			Expiry: c.expiry, HasDefaultExpiry: c.version != packet.V5 && c.expiry == c.capExpiry(c.settings.PersistentExpiry), HasFailed: hasFailed,
 			Will: c.will, Reason: shorten(e.describe(c.keepAlive)), IsObserver: c.listener.Internal != nil && c.listener.Internal.IsObserver,
 		})
 	}

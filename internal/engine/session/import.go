@@ -39,6 +39,11 @@ func (m *Manager) Import(ctx context.Context, id message.SessionID, subs []messa
 }
 
 func (m *Manager) createImport(ctx context.Context, id message.SessionID, subs []message.Subscription) error {
+	if m.cfg.Quotas != nil {
+		if err := m.cfg.Quotas.AdmitClient(ctx, id, "", true); err != nil {
+			return err
+		}
+	}
 	set := m.cfg.Settings()
 	reg, err := m.cfg.Registrar.Register(ctx, RegisterRequest{ID: id, Durable: true, Expiry: set.PersistentExpiry, Imported: true, Options: set.Options})
 	if err != nil {

@@ -38,6 +38,7 @@ type Settings struct {
 	MaxConnectRate      int           // max_connect_rate, CONNECTs of a client per minute; 0: no limit
 	ConnectPause        time.Duration // max_connect_rate_pause, delay of each CONNECT beyond that rate
 	PersistentExpiry    uint32        // persistent_client_expiration in seconds; message.NeverExpires
+	MaxSessionExpiry    uint32        // max_session_expiry in seconds; 0: no limit
 	ServerKeepAlive     uint16        // max_keepalive, for MQTT 5 clients; 0: no limit
 	ResponseInformation string        // response_information, with the placeholders %c, %u and %m
 	AuthMethods         []string      // authentication_methods; others are refused with 0x8C
@@ -102,6 +103,8 @@ type Config struct {
 	Verifier func() Verifier
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
+	// Quotas may be nil.
+	Quotas Quotas
 	// NeedsWorkers reports whether jobs of shared groups wait on this node. It must not block, and may be nil.
 	NeedsWorkers func() bool
 	// Supports reports whether all nodes support a feature. It is nil if they support all.

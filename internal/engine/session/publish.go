@@ -36,6 +36,8 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 	var jobAnswer error
 	if isJobRequest(p.Topic) {
 		jobAnswer = c.takeJobAnswer(p.Topic, hasAliasOnly)
+	} else {
+		c.awaitMessageQuota()
 	}
 	if c.ignorePublish(p) {
 		return true

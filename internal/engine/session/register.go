@@ -57,6 +57,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 	if errors.Is(err, ErrReserved) {
 		return false, refuseReserved(err)
 	}
+	if errors.Is(err, ErrQuota) {
+		return false, refuseForQuota(err)
+	}
 	if errors.Is(err, errBusy) || errors.Is(err, ErrNoMemory) {
 		return false, deny(packet.ServerBusy, "%v", err)
 	}
@@ -74,6 +77,9 @@ func (c *conn) registerSession(r *hook.Register, p *packet.Connect) (present boo
 		}
 	}
 	isNew, res := c.attachToQueue(&registration, check)
+	if res.Allowed() {
+		res = c.enforceRank(&registration)
+	}
 	if registration.Present && res.Allowed() {
 		c.expandStoredQueues()
 	}
@@ -109,6 +115,11 @@ func (c *conn) openQueue(r *hook.Register, p *packet.Connect, other *conn, onOwn
 	}
 	if other != nil {
 		return c.shareSession(other, o)
+	}
+	if c.hasQuotas() {
+		if err := c.m.cfg.Quotas.AdmitClient(c.ctx, c.client.ID, c.client.Username, c.durable); err != nil {
+			return Registration{}, err
+		}
 	}
 	release, err := c.awaitAdmission()
 	if err != nil {

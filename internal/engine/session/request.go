@@ -110,7 +110,7 @@ func checkRequestMessage(p *packet.Publish, s *Settings) error {
 	return nil
 }
 
-// countRequest counts a message against max_message_rate and max_message_rate_per_user. The rate of a user
+// countRequest counts a message against max_message_rate, max_message_rate_per_user and the quota. The rate of a user
 // is shared with the user's connections.
 func (m *Manager) countRequest(c *hook.Client, s *Settings) error {
 	// With the user in the key, nobody can use up the rate of another user's client.
@@ -120,6 +120,11 @@ func (m *Manager) countRequest(c *hook.Client, s *Settings) error {
 	if s.MaxUserMessageRate > 0 && c.Username != "" && !m.users.tryAdd(c.ID.Mountpoint, c.Username, s.MaxUserMessageRate) {
 		m.count.userThrottled.Inc()
 		return fmt.Errorf("%w: max_message_rate_per_user is %d per second", ErrRateExceeded, s.MaxUserMessageRate)
+	}
+	if m.cfg.Quotas != nil {
+		if err := m.cfg.Quotas.TryMessage(c.Username); err != nil {
+			return fmt.Errorf("%w: %w", ErrRateExceeded, err)
+		}
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ func (c *conn) processSubscribes(batch []packet.Packet) {
 	memory := c.m.cfg.Budget.ReserveLasting()
 	defer memory.Release()
 	c.limitSubscriptions(filters, memory)
+	c.limitDurableFilters(filters)
 	c.applyProbation(filters)
 	joinsGroup := slices.ContainsFunc(filters, func(f requestedFilter) bool { return topic.IsShared(f.Filter) })
 	if joinsGroup {

@@ -46,6 +46,7 @@ func listRows() []row {
 		listCheckRows(),
 		listClockRows(),
 		listClientRows(),
+		listConsumerRows(),
 		listNetsplitRows(),
 		listWitnessRows(),
 		listGroupRows(),

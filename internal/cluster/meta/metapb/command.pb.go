@@ -4067,9 +4067,13 @@ type Account struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Hash  string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Since level 16: the pattern of the allowed client ids, empty for all. Absent: an existing user keeps the pattern.
-	ClientId      *string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClientId *string `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3,oneof" json:"client_id,omitempty"`
+	// Since release 0.6: the quotas, 0 for the default and -1 for none. Absent: an existing user keeps the quota.
+	MaxConnections *int32 `protobuf:"zigzag32,4,opt,name=max_connections,json=maxConnections,proto3,oneof" json:"max_connections,omitempty"`
+	MaxSessions    *int32 `protobuf:"zigzag32,5,opt,name=max_sessions,json=maxSessions,proto3,oneof" json:"max_sessions,omitempty"`
+	MaxMessageRate *int32 `protobuf:"zigzag32,6,opt,name=max_message_rate,json=maxMessageRate,proto3,oneof" json:"max_message_rate,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Account) Reset() {
@@ -4121,6 +4125,27 @@ func (x *Account) GetClientId() string {
 		return *x.ClientId
 	}
 	return ""
+}
+
+func (x *Account) GetMaxConnections() int32 {
+	if x != nil && x.MaxConnections != nil {
+		return *x.MaxConnections
+	}
+	return 0
+}
+
+func (x *Account) GetMaxSessions() int32 {
+	if x != nil && x.MaxSessions != nil {
+		return *x.MaxSessions
+	}
+	return 0
+}
+
+func (x *Account) GetMaxMessageRate() int32 {
+	if x != nil && x.MaxMessageRate != nil {
+		return *x.MaxMessageRate
+	}
+	return 0
 }
 
 // Rule is an ACL rule.
@@ -5590,13 +5615,19 @@ const file_command_proto_rawDesc = "" +
 	"\x04skip\x18\f \x01(\tR\x04skip\"b\n" +
 	"\bPutGroup\x12)\n" +
 	"\x05group\x18\x01 \x01(\v2\x13.mqadmin.meta.GroupR\x05group\x12+\n" +
-	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"a\n" +
+	"\x06former\x18\x02 \x01(\v2\x13.mqadmin.meta.GroupR\x06former\"\xa0\x02\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12 \n" +
-	"\tclient_id\x18\x03 \x01(\tH\x00R\bclientId\x88\x01\x01B\f\n" +
+	"\tclient_id\x18\x03 \x01(\tH\x00R\bclientId\x88\x01\x01\x12,\n" +
+	"\x0fmax_connections\x18\x04 \x01(\x11H\x01R\x0emaxConnections\x88\x01\x01\x12&\n" +
+	"\fmax_sessions\x18\x05 \x01(\x11H\x02R\vmaxSessions\x88\x01\x01\x12-\n" +
+	"\x10max_message_rate\x18\x06 \x01(\x11H\x03R\x0emaxMessageRate\x88\x01\x01B\f\n" +
 	"\n" +
-	"_client_id\"H\n" +
+	"_client_idB\x12\n" +
+	"\x10_max_connectionsB\x0f\n" +
+	"\r_max_sessionsB\x13\n" +
+	"\x11_max_message_rate\"H\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x16\n" +

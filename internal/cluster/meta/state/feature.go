@@ -23,7 +23,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.Sinks:
 		return LevelSinks
-	case feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
+	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
 		return LevelV06
 	}
 	return Level

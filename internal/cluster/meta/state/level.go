@@ -96,6 +96,8 @@ func featureOfSettings(c *metapb.ChangeSettings) feature.Feature {
 		switch s.GetKey() {
 		case "client_id_pattern":
 			f = findNewest(f, feature.FineLimits)
+		case "user_quota.max_connections", "user_quota.max_sessions", "user_quota.max_message_rate":
+			f = findNewest(f, feature.Quotas)
 		case "reserve_sessions":
 			f = findNewest(f, feature.AccessLimits)
 		}

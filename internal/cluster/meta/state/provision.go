@@ -31,6 +31,9 @@ func FeatureOfProvision(p *metapb.Provision) feature.Feature {
 	if slices.ContainsFunc(p.GetPutAccounts(), func(u *metapb.Account) bool { return u.ClientId != nil }) {
 		f = findNewest(f, feature.AccessLimits)
 	}
+	if ChangesQuotas(p) {
+		f = findNewest(f, feature.Quotas)
+	}
 	for _, g := range p.GetPutGroups() {
 		f = findNewest(f, FeatureOfGroup(g))
 	}
@@ -97,6 +100,7 @@ func (s *State) changeAccounts(p *metapb.Provision) {
 		if encoded.ClientId == nil {
 			u.ClientID = e.Table.ClientID(u.Name)
 		}
+		u.Quotas = decodeQuotas(encoded, e.Table.Quotas(u.Name))
 		e.Table.SetUser(u)
 	}
 	for _, encoded := range p.GetRules() {
@@ -129,11 +133,12 @@ func AccountToPB(u account.User) *metapb.Account {
 	if u.ClientID != "" {
 		p.ClientId = new(string(u.ClientID))
 	}
+	EncodeQuotas(p, u.Quotas, account.Quotas{})
 	return p
 }
 
 func accountFromPB(p *metapb.Account) account.User {
-	return account.User{Name: p.GetName(), Hash: p.GetHash(), ClientID: account.IDPattern(p.GetClientId())}
+	return account.User{Name: p.GetName(), Hash: p.GetHash(), ClientID: account.IDPattern(p.GetClientId()), Quotas: decodeQuotas(p, account.Quotas{})}
 }
 
 // RuleToPB returns the encoding of an ACL rule.

@@ -21,7 +21,8 @@ func (v *View) IsRevocation(p *metapb.Provision) bool {
 	addsAccess := slices.ContainsFunc(p.GetRules(), func(r *metapb.Rule) bool {
 		return r.GetAccess() != 0 && v.level < LevelSeals || v.limitAccess(p, r) != r.GetAccess()
 	})
-	return !addsUser && !hasGroups(p) && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
+	changesOthers := hasGroups(p) || ChangesQuotas(p)
+	return !addsUser && !changesOthers && !addsAccess && len(p.GetPutKeys())+len(p.GetDropBans())+proto.Size(p.GetSettings()) == 0
 }
 
 // limitAccess returns the access of r without the permissions that the stored rule lacks. A stored denial stays, unless p

@@ -1,0 +1,109 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/console"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
+	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
+)
+
+// checkLimits reports the limits that are reached or nearly reached. One that several nodes report about the whole cluster is one problem.
+func (e *examination) checkLimits(ctx context.Context) {
+	type subject struct{ limit, consumer string }
+	var seen sync.Map
+	onEachNode(ctx, e.dataNodes, func(ctx context.Context, node string) {
+		// The other checks report a node that does not answer.
+		status, _ := pb.NewNodeServiceClient(e.conn).GetNodeStatus(ctx, &pb.GetNodeStatusRequest{FullLimits: true})
+		for _, l := range status.GetFullLimits() {
+			if _, isKnown := seen.LoadOrStore(subject{l.GetName(), l.GetConsumer()}, nil); isKnown && l.GetKind() != pb.FullLimit_KIND_LISTENER {
+				continue
+			}
+			if p := describeLimit(node, l); p != nil {
+				p.Check, p.Help = "limits", p.GetHelp()+" "+p.GetCommand()
+				e.add(p)
+			}
+		}
+	})
+}
+
+// describeLimit returns a problem whose help leads up to its command, or nil for a kind of a later version.
+func describeLimit(node string, l *pb.FullLimit) *pb.Problem {
+	switch l.GetKind() {
+	case pb.FullLimit_KIND_RETAINED:
+		return describeRetained(l)
+	case pb.FullLimit_KIND_SESSIONS:
+		return &pb.Problem{
+			Kind: string(finding.SessionsFull), Manual: remedy.Memory, Command: listSessionsOf(l.GetConsumer()),
+			Text: "Durable sessions " + describeBytes(l, nameClients(l.GetConsumer())),
+			Help: `At the limit, new durable sessions are refused. Delete abandoned ones with "mqadmin session delete", or raise max_session_memory, ` +
+				"which by default follows memory_budget. Quotas and max_session_expiry keep sessions from piling up. To list them, run:",
+		}
+	case pb.FullLimit_KIND_LISTENER:
+		return &pb.Problem{
+			Kind: string(finding.ListenerFull), Manual: remedy.Quotas, Command: listSessionsOf(l.GetConsumer()),
+			Text: fmt.Sprintf("%s has %d of the %d connections that %s allows; %s have %d",
+				node, l.GetUsed(), l.GetLimit(), l.GetName(), nameClients(l.GetConsumer()), l.GetConsumed()),
+			Help: "At the limit, all further clients are refused. Raise it and restart that node, or set a quota of connections and disconnect " +
+				"the surplus clients. To list them, run:",
+		}
+	case pb.FullLimit_KIND_QUOTA:
+		return describeQuota(l)
+	default:
+		return nil
+	}
+}
+
+func describeRetained(l *pb.FullLimit) *pb.Problem {
+	topics, command := fmt.Sprintf("those on %.200q", l.GetConsumer()), "mqadmin retain show "+shellword.Quote("--topic="+l.GetConsumer())+" --topic --payload_size"
+	if mountpoint := l.GetMountpoint(); mountpoint != "" {
+		topics += fmt.Sprintf(" in the mountpoint %q", mountpoint)
+		command += " " + shellword.Quote("--mountpoint="+mountpoint)
+	}
+	setting := l.GetName()
+	if setting == "max_retained_memory" {
+		setting += ", which by default follows memory_budget"
+	}
+	return &pb.Problem{
+		Kind: string(finding.RetainedFull), Manual: remedy.Memory, Command: command,
+		Text: "Retained messages " + describeBytes(l, topics),
+		Help: `At the limit, messages on new topics are delivered but not retained. Delete needless ones with "mqadmin retain delete", or raise ` +
+			setting + ". To list them, run:",
+	}
+}
+
+func describeQuota(l *pb.FullLimit) *pb.Problem {
+	command := "mqadmin user set"
+	if strings.HasPrefix(l.GetName(), "user_quota.") {
+		command = "mqadmin set"
+	}
+	return &pb.Problem{
+		Kind: string(finding.QuotaExceeded), Manual: remedy.Quotas, Command: listSessionsOf(l.GetConsumer()),
+		Text: fmt.Sprintf("User %.100q has run into the quota %s=%d in the last ten minutes", l.GetConsumer(), l.GetName(), l.GetLimit()),
+		Help: fmt.Sprintf("Clients of this user were refused or slowed down. Correct them, or raise the quota with %q. To list them, run:", command),
+	}
+}
+
+func describeBytes(l *pb.FullLimit, consumer string) string {
+	return fmt.Sprintf("take %s of the %s that %s allows; %s take %s",
+		console.FormatSize(l.GetUsed()), console.FormatSize(l.GetLimit()), l.GetName(), consumer, console.FormatSize(l.GetConsumed()))
+}
+
+func nameClients(user string) string {
+	if user == "" {
+		return "clients without a user name"
+	}
+	return fmt.Sprintf("the clients of user %.100q", user)
+}
+
+func listSessionsOf(user string) string {
+	if user == "" {
+		return "mqadmin session show"
+	}
+	return "mqadmin session show " + shellword.Quote("user="+user)
+}
