@@ -201,6 +201,9 @@ func parseTime(s string) (t time.Time, err error) {
 	return t, err
 }
 
+// Bool reads the value as a boolean of YAML 1.1, such as true, yes or on.
+func (s Setting) Bool() (value, ok bool) { return parseBool(s.Value) }
+
 func parseSettings(section, mapping *yaml.Node, read SecretReader) ([]Setting, error) {
 	if mapping.Kind != yaml.MappingNode {
 		return nil, errorAt(section, "settings must consist of indented \"key: value\" lines; for no settings, write \"settings: {}\"")

@@ -196,6 +196,7 @@ func (a *applier) planSettings() error {
 	a.report.Settings, a.command.Settings = &pb.ChangeCount{}, &metapb.ChangeSettings{}
 	stored, keys := a.view.Settings(), listed{}
 	for _, e := range a.manifest.Settings {
+		e.Value = spellSwitch(e)
 		key, err := a.checkSetting(e, stored)
 		if err != nil {
 			return invalidFile(manifestFile, e.Line, err.Error())
@@ -226,6 +227,25 @@ func (a *applier) planSettings() error {
 		}
 	}
 	return nil
+}
+
+// spellSwitch returns the value of a setting, with on or off in place of another YAML boolean. Tools such as Helm and Ansible
+// rewrite these two words as true and false. Settings that take any text keep their value.
+func spellSwitch(e manifest.Setting) string {
+	isOn, isBool := e.Bool()
+	key, err := config.CanonicalKey(e.Key)
+	if !isBool || err != nil {
+		return e.Value
+	}
+	word := "off"
+	if isOn {
+		word = "on"
+	}
+	s, _ := config.Lookup(key)
+	if takesWord := s.Type == config.TypeFlag || slices.Contains(s.Words, word); takesWord && !slices.Contains(s.Words, e.Value) {
+		return word
+	}
+	return e.Value
 }
 
 // checkSetting checks a setting as "mqadmin set" does, and returns its canonical key. It accepts what the cluster
