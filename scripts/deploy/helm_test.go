@@ -213,9 +213,55 @@ func TestSystemChartRefusesBadValues(t *testing.T) {
 		"podAntiAffinity=yes":                                  "soft or hard",
 		"settings.message_store.copies=1":                      "as one key",
 		"definitionsSecret=mine,definitions.bans[0].user=anna": "not both",
+		"service.loadBalancerSourceRanges={192.0.2.0/24}":      "needs service.type LoadBalancer",
+		"service.mqtt.nodePort=1883":                           "service.mqtt.nodePort needs service.type",
+		"service.sessionAffinity=ClientIP":                     "sessionAffinity",
+		"rbac.create=true":                                     "rbac",
+		`podLabels.app\.kubernetes\.io/name=x`:                 "selects the pods",
 	} {
 		if r := clustertest.Run(t.Context(), "helm", "template", "mqadmin", "chart", "--set", values); r.Code == 0 || !strings.Contains(r.Stderr, want) {
 			t.Errorf("%s: exit code %d, want %q in: %s", values, r.Code, want, r.Stderr)
+		}
+	}
+}
+
+func TestSystemChartUsesValues(t *testing.T) {
+	need(t, "helm")
+	for _, c := range []struct {
+		values       string
+		want, absent []string
+	}{
+		{
+			values: `
+image: {tag: 20270101}
+service: {type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.0/24], loadBalancerIP: 192.0.2.7, externalTrafficPolicy: Local, labels: {tier: 1}}
+securityContext: {runAsUser: 1000450001, runAsGroup: 0}
+statefulset: {podAnnotations: {first: a}, podLabels: {third: c}}
+podAnnotations: {second: b}
+podLabels: {fourth: d}
+priorityClassName: high
+topologySpreadConstraints: [{topologyKey: zone}]
+persistentVolume: {storageClass: "-"}
+pdb: {minAvailable: 0}
+settings: {max_offline_messages: null}`,
+			want: []string{
+				`"mqadmin:20270101"`, `loadBalancerSourceRanges: ["192.0.2.0/24"]`, `loadBalancerIP: "192.0.2.7"`, `externalTrafficPolicy: "Local"`,
+				`"tier": "1"`, "runAsUser: 1000450001", "runAsGroup: 0", "fsGroup: 10000", "first: a", "second: b", `"third": "c"`, `"fourth": "d"`,
+				`priorityClassName: "high"`, `{"app.kubernetes.io/name":"mqadmin"}},"topologyKey":"zone"}`, `storageClassName: ""`, "minAvailable: 0",
+			},
+			absent: []string{"max_offline_messages", "maxUnavailable"},
+		},
+		{values: "securityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}", want: []string{"runAsNonRoot: true"}, absent: []string{"runAsUser", "10000"}},
+		{values: "{chartDefaults: null, securityContext: null, podLabels: null}", want: []string{"fsGroup: 10000"}}, // --reuse-values after 0.5.0
+	} {
+		file := filepath.Join(t.TempDir(), "values.yaml")
+		writeFile(t, file, c.values)
+		got := render(t, "--values="+file)
+		parseObjects(t, got)
+		for _, text := range slices.Concat(c.want, c.absent) {
+			if want := slices.Contains(c.want, text); strings.Contains(got, text) != want {
+				t.Errorf("%s\nthe manifests contain %s: %v, want %v", c.values, text, !want, want)
+			}
 		}
 	}
 }

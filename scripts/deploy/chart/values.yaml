@@ -1,4 +1,4 @@
-# Where VerneMQ's chart has a value for the same purpose, it has the same name here.
+# Where VerneMQ's chart has a value for the same purpose, it has the same name here. The chart refuses values that it does not know.
 # docs/guides/kubernetes.md explains how to install and operate the chart.
 
 # Two replicas get the netsplit settings, so that each can serve alone.
@@ -11,7 +11,7 @@ fullnameOverride: ""
 
 image:
   repository: mqadmin
-  # The default is the version of the chart.
+  # The default is the version of the chart. Put a tag such as "1.0" in quotes.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -28,7 +28,13 @@ tls:
 service:
   type: ClusterIP
   annotations: {}
-  # Each of these four also takes a nodePort. mqtts and wss need tls.secretName.
+  labels: {}
+  # These two need the type LoadBalancer. Without ranges, every address can reach the load balancer.
+  loadBalancerSourceRanges: []
+  loadBalancerIP: ""
+  # Cluster or Local, for the types LoadBalancer and NodePort. Local preserves the addresses of clients.
+  externalTrafficPolicy: ""
+  # With those two types, each of these four also takes a nodePort. mqtts and wss need tls.secretName.
   mqtt: {enabled: true, port: 1883}
   mqtts: {enabled: false, port: 8883}
   ws: {enabled: false, port: 8080}
@@ -50,6 +56,7 @@ acl:
 
 # Settings of the broker, such as "max_offline_messages: 100000". They override those of the chart, and variables override them.
 # They are stored in a config map, so read a password from one of the secretMounts, as "$(</path/to/file)".
+# A setting whose value is null keeps its default.
 settings: {}
 additionalEnv: []
 # If these variables define users or a password file, add "plugins.vmq_passwd: on" to settings.
@@ -61,6 +68,7 @@ persistentVolume:
   enabled: true
   size: 10Gi
   accessModes: [ReadWriteOnce]
+  # Empty selects the default class, and "-" a volume without a class.
   storageClass: ""
   annotations: {}
 
@@ -82,12 +90,29 @@ pdb:
 
 # soft prefers, and hard requires, another Kubernetes node for each pod.
 podAntiAffinity: soft
+# For example, to spread the pods over zones:
+#   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+# A constraint without a labelSelector applies to the pods of this release.
+topologySpreadConstraints: []
+priorityClassName: ""
+# statefulset.podAnnotations and statefulset.podLabels add to these two.
 podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
 tolerations: []
+
+# The security context of the pods. The image runs under any user, and reads the secrets through fsGroup.
+# OpenShift assigns the IDs itself, so set these three to null there.
+securityContext:
+  runAsUser: 10000
+  runAsGroup: 10000
+  fsGroup: 10000
 
 # A ServiceMonitor and a PrometheusRule with the alerts. Both need the Prometheus operator.
 serviceMonitor:
   create: false
   alerts: true
   labels: {}
+
+# Do not change this. It tells these defaults from those of an older chart, which "helm upgrade --reuse-values" keeps.
+chartDefaults: 1

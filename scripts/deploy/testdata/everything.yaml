@@ -12,6 +12,7 @@ definitions:
     - {all_clients: true, topic: "jobs/#", access: readwrite}
   groups:
     - {name: billing, topic: "jobs/#", max_messages: 2000000}
+  settings: {delayed_publish: on}
 pruneDefinitions: true
 settings:
   max_offline_messages: 1000000
@@ -29,6 +30,8 @@ persistentVolume: {storageClass: fast, annotations: {example.com/backup: daily}}
 imagePullSecrets: [{name: registry}]
 podAntiAffinity: hard
 podAnnotations: {example.com/team: iot}
+podLabels: {team: iot}
+topologySpreadConstraints: [{topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}]
 nodeSelector: {kubernetes.io/os: linux}
 tolerations: [{key: dedicated, operator: Exists}]
 serviceMonitor: {create: true, labels: {release: prometheus}}

@@ -1,4 +1,4 @@
-{{/* Refuses values that would stop the cluster. */}}
+{{/* Refuses values that would stop the cluster or have no effect. values.schema.json refuses unknown ones. */}}
 {{- define "mqadmin.check" -}}
 {{- $name := include "mqadmin.name" . -}}
 {{- $replicas := int .Values.replicaCount -}}
@@ -13,6 +13,24 @@
 {{- end -}}
 {{- if and .Values.definitions .Values.definitionsSecret -}}
   {{- fail "set either definitions or definitionsSecret, not both" -}}
+{{- end -}}
+{{- range $key, $value := (.Values.definitions).settings -}}
+  {{- if kindIs "invalid" $value }}{{ fail (printf "definitions.settings.%s has no value; give it one, or remove it" $key) }}{{ end -}}
+{{- end -}}
+
+{{- $service := .Values.service -}}
+{{- range list "loadBalancerSourceRanges" "loadBalancerIP" -}}
+  {{- if and (get $service .) (ne $service.type "LoadBalancer") -}}
+    {{- fail (printf "service.%s needs service.type LoadBalancer; change the type, or remove the value" .) -}}
+  {{- end -}}
+{{- end -}}
+{{- if eq $service.type "ClusterIP" -}}
+  {{- $refusal := "service.%s needs service.type NodePort or LoadBalancer; change the type, or remove the value" -}}
+  {{- if $service.externalTrafficPolicy }}{{ fail (printf $refusal "externalTrafficPolicy") }}{{ end -}}
+  {{- range $key, $_ := include "mqadmin.listeners" . | fromYaml -}}
+    {{- $port := get $service $key -}}
+    {{- if and $port.enabled $port.nodePort }}{{ fail (printf $refusal (print $key ".nodePort")) }}{{ end -}}
+  {{- end -}}
 {{- end -}}
 
 {{/* A deleted pod remains a member, and counts against the majority. lookup finds nothing if Helm only renders the templates. */}}

@@ -53,16 +53,16 @@
   {{- $_ = set $settings (print . ".keyfile") "/etc/mqadmin/tls/tls.key" -}}
 {{- end -}}
 
-{{/* Helm reads on and off as booleans, and would print 1000000 as 1e+06. */}}
+{{/* Helm reads on and off as booleans. */}}
 {{- range $key, $value := .Values.settings -}}
   {{- if kindIs "bool" $value -}}
     {{- $value = ternary "on" "off" $value -}}
   {{- else if or (kindIs "map" $value) (kindIs "slice" $value) -}}
     {{- fail (printf "settings.%s must be a single value; write the whole name of a setting as one key, and put a list in quotes" $key) -}}
-  {{- else if not (kindIs "string" $value) -}}
-    {{- $value = toJson $value -}}
   {{- end -}}
-  {{- $_ := set $settings $key $value -}}
+  {{- if not (kindIs "invalid" $value) -}}
+    {{- $_ := set $settings $key (include "mqadmin.text" $value) -}}
+  {{- end -}}
 {{- end -}}
 include /etc/mqadmin/broker.conf
 {{- range $key, $value := $settings }}

@@ -1,6 +1,6 @@
 {{- if .Values.serviceMonitor.create -}}
 {{- $name := include "mqadmin.name" . -}}
-{{- $labels := merge (include "mqadmin.labels" . | fromYaml) .Values.serviceMonitor.labels -}}
+{{- $labels := mergeOverwrite (include "mqadmin.labels" . | fromYaml) (.Values.serviceMonitor.labels | default dict) -}}
 # The headless service also lists the pods that are not ready, whose metrics say why.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

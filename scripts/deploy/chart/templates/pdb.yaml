@@ -6,8 +6,8 @@ metadata:
   name: {{ include "mqadmin.name" . }}
   labels: { {{- include "mqadmin.labels" . -}} }
 spec:
-  {{- if .Values.pdb.minAvailable }}
-  minAvailable: {{ .Values.pdb.minAvailable }}
+  {{- with include "mqadmin.text" .Values.pdb.minAvailable }}
+  minAvailable: {{ . }}
   {{- else }}
   maxUnavailable: {{ .Values.pdb.maxUnavailable }}
   {{- end }}

@@ -3,12 +3,17 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: { {{- include "mqadmin.labels" . -}} }
+  labels: { {{- include "mqadmin.labelsWith" (list . .Values.service.labels) -}} }
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- range $key := list "loadBalancerSourceRanges" "loadBalancerIP" "externalTrafficPolicy" }}
+  {{- with get $.Values.service $key }}
+  {{ $key }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector: { {{- include "mqadmin.labels" . -}} }
   ports:
     {{- $hasPort := false }}

@@ -2,6 +2,8 @@
 {{- $name := include "mqadmin.name" . -}}
 {{- $definitions := include "mqadmin.definitionsSecret" . -}}
 {{- $isCluster := gt (int .Values.replicaCount) 1 -}}
+{{- $labels := merge dict (.Values.podLabels | default dict) ((.Values.statefulset).podLabels | default dict) -}}
+{{- $annotations := merge dict (.Values.podAnnotations | default dict) ((.Values.statefulset).podAnnotations | default dict) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,22 +17,16 @@ spec:
     matchLabels: { {{- include "mqadmin.labels" . -}} }
   template:
     metadata:
-      labels: { {{- include "mqadmin.labels" . -}} }
+      labels: { {{- include "mqadmin.labelsWith" (list . $labels) -}} }
       annotations:
         kubectl.kubernetes.io/default-container: broker
         checksum/settings: {{ include "mqadmin.conf" . | sha256sum | quote }} # a change restarts the pods
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with $annotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       terminationGracePeriodSeconds: {{ add .Values.stopTimeoutSeconds 75 }} # covers the preStop hook and the shutdown
       automountServiceAccountToken: false
       enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10000
-        runAsGroup: 10000
-        fsGroup: 10000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- include "mqadmin.securityContext" . | nindent 8 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.podAntiAffinity "hard" }}
@@ -46,6 +42,16 @@ spec:
                 labelSelector:
                   matchLabels: { {{- include "mqadmin.labels" . -}} }
           {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- $own := dict "matchLabels" (include "mqadmin.labels" $ | fromYaml) }}
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $own) | toJson }}
+        {{- end }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
       {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{- toYaml . | nindent 8 }}
@@ -154,10 +160,10 @@ spec:
       spec:
         accessModes: {{ toJson .accessModes }}
         {{- with .storageClass }}
-        storageClassName: {{ quote . }}
+        storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
         resources:
-          requests: {storage: {{ .size }}}
+          requests: {storage: {{ include "mqadmin.text" .size }}}
   {{- else }}
         - name: data
           emptyDir: {}
