@@ -14,9 +14,13 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user is the number of the user and group that the broker runs as: VerneMQ's images have
+// user is the number of the user and group that the broker runs as by default: VerneMQ's images have
 // the same, so that their volumes can be read.
 const user = 10000
+
+// anyUser is the mode of the directories that the broker writes. A platform may choose any user and group for the
+// container, and a new volume inherits the owner and the mode of its directory in the image.
+const anyUser = 0o1777
 
 //go:embed files
 var files embed.FS
@@ -61,7 +65,7 @@ func content(programs string) ([]entry, error) {
 		{name: "etc/ssl/certs/", mode: 0o755},
 		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, data: roots.Bytes()},
 		{name: "run/", mode: 0o755},
-		{name: "run/mqadmin/", mode: 0o755, own: true},
+		{name: "run/mqadmin/", mode: anyUser, own: true},
 		{name: "tmp/", mode: 0o1777},
 		{name: "usr/", mode: 0o755},
 		{name: "usr/bin/", mode: 0o755},
@@ -71,7 +75,7 @@ func content(programs string) ([]entry, error) {
 		{name: "usr/bin/vmq-passwd", link: "broker", mode: 0o777},
 		{name: "var/", mode: 0o755},
 		{name: "var/lib/", mode: 0o755},
-		{name: "var/lib/mqadmin/", mode: 0o750, own: true},
+		{name: "var/lib/mqadmin/", mode: anyUser, own: true},
 	}, vernemqLayout()...), nil
 }
 
@@ -83,9 +87,9 @@ func vernemqLayout() []entry {
 		{name: "var/log/", mode: 0o755},
 		{name: "vernemq/", mode: 0o755, own: true},
 		{name: "vernemq/bin/", mode: 0o755},
-		{name: "vernemq/data/", mode: 0o750, own: true},
+		{name: "vernemq/data/", mode: anyUser, own: true},
 		{name: "vernemq/etc/", mode: 0o755, own: true},
-		{name: "vernemq/log/", mode: 0o750, own: true},
+		{name: "vernemq/log/", mode: anyUser, own: true},
 		link("etc/vernemq", "/vernemq/etc"),
 		link("usr/bin/start_vernemq", "broker"),
 		link("usr/bin/vernemq", "broker"),

@@ -166,7 +166,8 @@ const container = `set -e
 mount --bind "$ROOT" "$ROOT"
 for volume in var/lib/mqadmin run/mqadmin $MOUNTS; do
 	mkdir -p "$VOLUMES/$volume"
-	chown 10000:10000 "$VOLUMES/$volume"
+	chown --reference="$ROOT/$volume" "$VOLUMES/$volume"
+	chmod --reference="$ROOT/$volume" "$VOLUMES/$volume"
 	mount --bind "$VOLUMES/$volume" "$ROOT/$volume"
 done
 mount -t proc proc "$ROOT/proc"
@@ -179,7 +180,7 @@ if [ -n "$ADDRESS" ]; then # a member of a cluster: wait for the engine's networ
 	ip link set eth0 up
 	read -r _ || true
 fi
-exec setpriv --no-new-privs chroot --userspec=10000:10000 --groups= "$ROOT" "$@"`
+exec setpriv --no-new-privs chroot --userspec="${RUN_AS:-10000:10000}" --groups= "$ROOT" "$@"`
 
 // installed is the image for this machine's processor, unpacked.
 type installed struct {
@@ -248,24 +249,27 @@ func (i installed) command(ctx context.Context, volumes string, env ...string) *
 	return exec.CommandContext(ctx, "unshare", slices.Concat(args, i.Config.Entrypoint, i.Config.Cmd)...)
 }
 
-// The image serves as its user with a read-only root, takes VerneMQ's variables, and SIGTERM stops
+// The image serves as any user with a read-only root, takes VerneMQ's variables, and SIGTERM stops
 // it without taking it out of its cluster.
 func TestSystemServes(t *testing.T) {
 	image, volumes := install(t), t.TempDir()
 	for range 2 { // the second time with what the first has left
-		serve(t, image, volumes)
+		serve(t, image, volumes, image.Config.User)
 	}
 	left, err := filepath.Glob(filepath.Join(volumes, "var/lib/mqadmin/meta.left-*"))
 	if err != nil || len(left) > 0 {
 		t.Errorf("SIGTERM took the node out of its cluster: %v %v", left, err)
 	}
+	for _, other := range []string{"50001:0", "1234:1234"} { // as on OpenShift, and with "docker run --user"
+		serve(t, image, t.TempDir(), other)
+	}
 }
 
 // serve starts the container, uses it, and stops it.
-func serve(t *testing.T, image installed, volumes string) {
+func serve(t *testing.T, image installed, volumes, runAs string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cmd := image.command(ctx, volumes, "DOCKER_VERNEMQ_ACCEPT_EULA=yes", "DOCKER_VERNEMQ_USER_ann=sesame", "BROKER_MAX_INFLIGHT_MESSAGES=33")
+	cmd := image.command(ctx, volumes, "RUN_AS="+runAs, "DOCKER_VERNEMQ_ACCEPT_EULA=yes", "DOCKER_VERNEMQ_USER_ann=sesame", "BROKER_MAX_INFLIGHT_MESSAGES=33")
 	var printed output
 	cmd.Stdout, cmd.Stderr = &printed, &printed
 	if err := cmd.Start(); err != nil {
@@ -298,7 +302,7 @@ func serve(t *testing.T, image installed, volumes string) {
 	if r := inside("mosquitto_pub", "-u", "ann", "-P", "wrong", "-q", "1", "-t", "a", "-m", "b"); r.Code == 0 {
 		t.Error("a wrong password is taken")
 	}
-	health := inside("chroot", "--userspec=10000:10000", "--groups=", image.root, "/usr/bin/mqadmin", "node", "ping")
+	health := inside("chroot", "--userspec="+runAs, "--groups=", image.root, "/usr/bin/mqadmin", "node", "ping")
 	if health.Code != 0 {
 		t.Errorf("the health check fails: %s", health.Stderr)
 	}
