@@ -170,10 +170,10 @@ func (c *client) limitToPacket(filters []string) []string {
 }
 
 // subscribe returns how many filters precede the first one that VerneMQ refuses. It is an error if there are none.
-func (c *client) subscribe(ctx context.Context, filters []string) (granted int, err error) {
+func (c *client) subscribe(ctx context.Context, filters []string, qos byte) (granted int, err error) {
 	p := &packet.Subscribe{PacketID: c.nextID()}
 	for _, filter := range filters {
-		p.Subscriptions = append(p.Subscriptions, message.Subscription{Filter: filter, QoS: 1})
+		p.Subscriptions = append(p.Subscriptions, message.Subscription{Filter: filter, QoS: qos})
 	}
 	reasons, err := c.request(ctx, p)
 	if err != nil {

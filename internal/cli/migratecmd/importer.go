@@ -52,8 +52,8 @@ type importer struct {
 	clusterID string
 	progress  *command.Progress
 	reported  time.Time
-	// isUnverified: there is no list of the retained messages to compare the received ones with.
-	isUnverified bool
+	// doubt is the reason why retained messages may be missing without a failure; nil if the copy was verified.
+	doubt error
 
 	mu      sync.Mutex // guards the fields below
 	tallies []*tally
@@ -221,9 +221,8 @@ func (in *importer) summarize(sessions []*session) error {
 	if failed > 0 {
 		return command.Partial("%d items could not be imported; it is safe to repeat the command", failed)
 	}
-	if in.isUnverified {
-		return command.Partial("retained messages may be missing, because their list could not be read from VerneMQ; " +
-			"repeat the command with access to VerneMQ's HTTP API")
+	if in.doubt != nil {
+		return command.Partial("retained messages may be missing, because %v", in.doubt)
 	}
 	return nil
 }

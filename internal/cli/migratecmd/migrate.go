@@ -47,6 +47,8 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 			"The summary reports how many queued messages were left in VerneMQ.\n\n" +
 			"You can run the command more than once. A repeated run imports the data that has changed in VerneMQ\n" +
 			"since the last run. The import never overwrites changes that clients have made in this cluster.\n\n" +
+			"With --only=retained, the source can also be mosquitto. The command holds all of its retained messages\n" +
+			"in memory, and compares their number with mosquitto's count in $SYS/#, which can take 25 seconds.\n\n" +
 			"Give the credentials in a file (--credentials) with lines such as \"username = admin\", or in these\n" +
 			"environment variables:\n" +
 			"  " + usernameEnv + ", " + passwordEnv + "  an MQTT user who may subscribe to all topics\n  " + apiKeyEnv +

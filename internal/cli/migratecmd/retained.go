@@ -3,7 +3,6 @@ package migratecmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -44,34 +43,33 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	})
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers)
-	r := &retainedReader{
-		src: src, batch: maxBatch, received: map[string]bool{}, news: make(chan struct{}, 1),
-		onBatch: func() { in.report(t, len(topics), false) },
-		onMessage: func(m *packet.Publish) { // waits while the cluster is slower than VerneMQ
-			group.Go(func() error { return in.importMessage(ctx, t, src.o.mountpoint, m) })
-		},
+	enqueue := func(m *packet.Publish) { // waits while the cluster is slower than the source
+		group.Go(func() error { return in.importMessage(ctx, t, src.o.mountpoint, m) })
 	}
+	report := func() { in.report(t, len(topics), false) }
 	var missing []string
-	err := r.connect(ctx)
-	switch {
-	case err != nil:
-	case listErr != nil:
-		in.isUnverified = true
-		in.notes = append(in.notes,
-			fmt.Sprintf("warning: %v; without the API, VerneMQ sends at most max_online_messages (default 1000) retained messages for each --topic",
-				listErr))
-		err = r.fetchFilters(ctx, src.o.topics)
-	default:
-		missing, err = r.fetchTopics(ctx, topics)
+	var err error
+	if listErr == nil {
+		missing, err = src.fetchListed(ctx, topics, enqueue, report)
+	} else {
+		var messages []*packet.Publish
+		if messages, err = src.fetchUnlisted(ctx); err == nil {
+			in.doubt = src.verifyUnlisted(ctx, len(messages), listErr)
+		}
+		for batch := range slices.Chunk(messages, maxBatch) {
+			for _, m := range batch {
+				enqueue(m)
+			}
+			report()
+		}
 	}
-	r.disconnect() // before Wait: the connection calls group.Go
 	if failed := group.Wait(); failed != nil {
 		return failed
 	}
 	if err != nil {
 		return err
 	}
-	for _, name := range r.dropReceived(missing) {
+	for _, name := range missing {
 		in.countFailure(t, name, errNotSent.Error())
 	}
 	in.report(t, len(topics), true)
@@ -101,6 +99,22 @@ type retainedReader struct {
 	news     chan struct{} // signals that a message has arrived
 	mu       sync.Mutex    // guards received
 	received map[string]bool
+}
+
+func newRetainedReader(src *source, onMessage func(*packet.Publish)) *retainedReader {
+	return &retainedReader{src: src, onMessage: onMessage, batch: maxBatch, received: map[string]bool{}, news: make(chan struct{}, 1)}
+}
+
+// fetchListed passes on the messages of the topics, and returns the topics whose messages did not arrive.
+func (s *source) fetchListed(ctx context.Context, topics []string, onMessage func(*packet.Publish), onBatch func()) ([]string, error) {
+	r := newRetainedReader(s, onMessage)
+	r.onBatch = onBatch
+	if err := r.connect(ctx); err != nil {
+		return nil, err
+	}
+	missing, err := r.fetchTopics(ctx, topics)
+	r.disconnect()
+	return r.dropReceived(missing), err
 }
 
 func (r *retainedReader) connect(ctx context.Context) (err error) {
@@ -173,7 +187,7 @@ func (r *retainedReader) dropDeleted(ctx context.Context, topics []string) ([]st
 // fetchBatch asks for the messages of the first topics, and returns how many topics it has asked for.
 func (r *retainedReader) fetchBatch(ctx context.Context, topics []string) (int, error) {
 	topics = r.client.limitToPacket(topics[:min(len(topics), r.batch)])
-	granted, err := r.client.subscribe(ctx, topics)
+	granted, err := r.client.subscribe(ctx, topics, 1)
 	switch {
 	case errors.Is(err, errClosed) && len(topics) > 1:
 		// VerneMQ closes the connection at a packet beyond max_message_size, and need not announce that limit.
@@ -195,7 +209,7 @@ func (r *retainedReader) fetchBatch(ctx context.Context, topics []string) (int, 
 // fetchFilters receives the messages of filters. Their number is unknown, so it waits until VerneMQ is quiet.
 func (r *retainedReader) fetchFilters(ctx context.Context, filters []string) error {
 	for filter := range slices.Chunk(filters, 1) {
-		if _, err := r.client.subscribe(ctx, filter); err != nil {
+		if _, err := r.client.subscribe(ctx, filter, 0); err != nil {
 			return err
 		}
 		if err := r.await(ctx, func() bool { return false }); err != nil {
