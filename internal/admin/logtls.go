@@ -39,6 +39,8 @@ func (v logService) SetLogLevel(ctx context.Context, req *pb.SetLogLevelRequest)
 type Certificates interface {
 	// List returns the certificates in use, and the reasons why the files could not be reloaded now.
 	List(ctx context.Context) ([]*pb.Certificate, []*pb.FileFailure, error)
+	// ListRevocations returns the revocation lists in use.
+	ListRevocations() []*pb.RevocationList
 	// Reload makes every listener read its files again.
 	// It returns the number of files.
 	Reload(ctx context.Context, dryRun bool) (int, []*pb.FileFailure, error)
@@ -51,7 +53,9 @@ type tlsService struct {
 
 func (v tlsService) ShowCertificates(ctx context.Context, _ *pb.ShowCertificatesRequest) (*pb.ShowCertificatesResponse, error) {
 	list, failures, err := v.s.cfg.Certificates.List(ctx)
-	return &pb.ShowCertificatesResponse{Certificates: list, Failures: failures, Now: timestamp(time.Now())}, err
+	return &pb.ShowCertificatesResponse{
+		Certificates: list, RevocationLists: v.s.cfg.Certificates.ListRevocations(), Failures: failures, Now: timestamp(time.Now()),
+	}, err
 }
 
 func (v tlsService) ReloadCertificates(ctx context.Context, req *pb.ReloadCertificatesRequest) (*pb.ReloadCertificatesResponse, error) {

@@ -129,6 +129,7 @@ func (b *Broker) describeConn(info *listener.Info) *session.ListenerInfo {
 	}
 	out := &session.ListenerInfo{
 		Listener: b.sessionListeners.find(info.Config), Connection: hook.Connection{Peer: info.Peer}, Chain: chain, Identity: info.Identity,
+		CheckCertificate: info.CheckCertificate,
 	}
 	if info.ForwardConnectionOpts {
 		out.Endpoint = &hook.Endpoint{ListenerType: string(info.Type), Local: info.Local, Certificate: info.Certificate}

@@ -80,7 +80,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 }
 
 // reloadSecrets reads all certificate files again. It returns the errors, logs each of them once,
-// and shows their number in a gauge.
+// and shows their number in a gauge. Connections whose certificates are now revoked end.
 func (b *Broker) reloadSecrets() error {
 	errs := []error{b.listeners.Reload()}
 	for _, s := range b.secrets {
@@ -88,6 +88,8 @@ func (b *Broker) reloadSecrets() error {
 			errs = append(errs, err)
 		}
 	}
+	b.sessions.CloseRevoked()
+	b.port.CloseRevoked()
 	return errors.Join(errs...)
 }
 

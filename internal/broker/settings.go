@@ -94,6 +94,7 @@ func sessionSettings(c *config.Config) *session.Settings {
 		MaxPublishDelay:          c.Duration("max_publish_delay"),
 		MaxPendingAcks:           c.Int("max_incoming_inflight"),
 		ServerKeepAlive:          uint16(c.Int("max_keepalive")),
+		MinUploadRate:            c.Int("min_upload_rate"),
 		ResponseInformation:      c.String("response_information"),
 		AuthMethods:              c.List("authentication_methods"),
 		AuthMaxRounds:            c.Int("authentication_max_rounds"),
@@ -144,7 +145,7 @@ func listenerConfig(cfg *config.Config, l config.Listener) listener.Config {
 		AuthPlugins: l.AuthPlugins, AuthzPlugins: l.AuthzPlugins,
 		MaxConnectionLifetime: l.MaxConnectionLifetime, ForwardConnectionOpts: l.ForwardConnectionOpts,
 		MaxFrame: unlimited(cfg.Bytes("max_ws_frame_size")), MaxRequestLine: l.MaxRequestLineLength, MaxHeaderValue: l.MaxHeaderValueLength,
-		Modules: l.HTTPModules,
+		Modules: l.HTTPModules, WebSocketPaths: l.WebSocketPaths,
 	}
 	if f := l.Forwarded; f != nil {
 		c.Forwarded = &listener.Forwarded{Trusted: f.Trusted, UseCN: f.UseCN, CNHeader: f.CNHeader}

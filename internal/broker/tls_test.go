@@ -10,10 +10,13 @@ import (
 	"encoding/pem"
 	"math/big"
 	"net"
+	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/coder/websocket"
 	"github.com/google/go-cmp/cmp"
 	"github.com/pires/go-proxyproto"
 
@@ -198,6 +201,64 @@ func TestPlainListeners(t *testing.T) {
 	for v, want := range map[byte]packet.Reason{3: packet.UnsupportedProtocolVersion, 4: packet.UnsupportedProtocolVersion, 5: packet.Success} {
 		if got := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.five")).connect(v, "c", "", ""); got.Failed() != want.Failed() {
 			t.Errorf("version %d: %s", v, got)
+		}
+	}
+}
+
+// A revocation ends connections before and after their CONNECT, without a will. The listener is behind a proxy.
+func TestRevokedCertificateEndsItsConnections(t *testing.T) {
+	a := newAuthority(t)
+	alice, mallory := a.client("alice"), a.client("mallory")
+	cert, key := pemFiles(t)
+	crl := a.file("X509 CRL", a.revoke())
+	b := serveBroker(t, append(openACL(t),
+		"listener.ssl.default = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key, "listener.ssl.proxy_protocol = on",
+		"listener.ssl.cafile = "+a.file("CERTIFICATE", a.cert.Raw), "listener.ssl.crlfile = "+crl, "listener.ssl.require_certificate = on")...)
+	dial := func(own tls.Certificate) *client {
+		socket := dialClient(t, "tcp", addressOf(t, b, "listener.ssl.default")).nc
+		socket.Write([]byte("PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n"))
+		// In TLS 1.2 the server has verified the certificate when the handshake returns.
+		c := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{own}, MaxVersion: tls.VersionTLS12})
+		if err := c.Handshake(); err != nil {
+			t.Fatal(err)
+		}
+		return newClient(t, c)
+	}
+	reader, device := dial(alice), dial(mallory)
+	reader.connect(5, "reader", "", "")
+	reader.subscribe("valve")
+	device.v = 5
+	device.write(&packet.Connect{Version: 5, ClientID: "device", Will: &packet.Will{Topic: "valve", Payload: []byte("will")}})
+	device.read()
+	waiting := dial(mallory)
+
+	writeFile(t, crl, string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(mallory)})))
+	if err := b.reloadSecrets(); err != nil {
+		t.Fatal(err)
+	}
+	if r := waiting.connect(5, "waiting", "", ""); r != packet.NotAuthorized {
+		t.Errorf("CONNECT after the revocation: %v", r)
+	}
+	if d, ok := device.read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction || device.read() != nil {
+		t.Errorf("the device got %+v", d)
+	}
+	reader.write(&packet.Publish{Topic: "valve", Payload: []byte("own")})
+	if p, ok := reader.read().(*packet.Publish); !ok || string(p.Payload) != "own" {
+		t.Errorf("the other client got %+v", p)
+	}
+}
+
+func TestWebSocketPathsAndCookies(t *testing.T) {
+	b := serveBroker(t, "listener.ws.plain = 127.0.0.1:0", "listener.ws.own = 127.0.0.1:0", "listener.ws.own.websocket_paths = /ws, /a/b/")
+	options := &websocket.DialOptions{Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Cookie": {strings.Repeat("x", 12_000)}}}
+	for target, want := range map[string]bool{"plain/mqtt/": true, "plain/ws": false, "own/ws?a=b": true, "own/a/b": true, "own/mqtt": false, "own/": false} {
+		name, path, _ := strings.Cut(target, "/")
+		c, _, err := websocket.Dial(t.Context(), "ws://"+addressOf(t, b, "listener.ws."+name)+"/"+path, options)
+		if (err == nil) != want {
+			t.Errorf("%s: %v", target, err)
+		}
+		if err == nil {
+			c.CloseNow()
 		}
 	}
 }

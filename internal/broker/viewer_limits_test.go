@@ -78,7 +78,7 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 	})
 	t.Run("long requests", func(t *testing.T) {
 		viewer.expect("GET", "/api/v3/sessions?filters=user="+strings.Repeat("u", 9000), "", 414, `{"error":{"code":"TOO_LARGE"`)
-		newHTTPCaller(t, b, strings.Repeat("k", 5000)).expect("GET", "/api/v3/sessions", "", 431, `{"error":{"code":"TOO_LARGE"`)
+		newHTTPCaller(t, b, strings.Repeat("k", 17000)).expect("GET", "/api/v3/sessions", "", 431, `{"error":{"code":"TOO_LARGE"`)
 		viewer.expect("GET", "/api/v3/sessions?"+strings.Repeat("fields=user&", 31), "", 400, "admin.max_list_entries")
 	})
 	t.Run("rows that are held", func(t *testing.T) {

@@ -39,6 +39,7 @@ type Listener struct {
 	AuthPlugins, AuthzPlugins []string
 	Forwarded                 *Forwarded // nil unless proxy_xff_support is on
 	HTTPModules               []string
+	WebSocketPaths            []string
 	MaxRequestLineLength      int // bytes
 	MaxHeaderValueLength      int // bytes
 }
@@ -262,6 +263,7 @@ func (c *Config) resolve(key string, l *Listener) {
 	if l.HTTPModules = list("http_modules"); slices.Contains(httpTypes, l.Type) && len(l.HTTPModules) == 0 {
 		l.HTTPModules = c.List("http_modules")
 	}
+	l.WebSocketPaths = list("websocket_paths")
 	l.MaxRequestLineLength = number("max_request_line_length")
 	l.MaxHeaderValueLength = number("max_header_value_length")
 	if slices.Contains(tlsTypes, l.Type) {
@@ -337,6 +339,12 @@ func parsePrefixes(text string) []netip.Prefix {
 func checkPrefixes(v any) bool {
 	text, _ := v.(string)
 	return text == "" || parsePrefixes(text) != nil
+}
+
+func checkURLPaths(v any) bool {
+	paths := v.([]string)
+	isInvalid := func(p string) bool { return !strings.HasPrefix(p, "/") || strings.ContainsAny(p, " ;?*") }
+	return len(paths) > 0 && !slices.ContainsFunc(paths, isInvalid)
 }
 
 func checkCurves(v any) bool {

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/base/cipherlist"
 )
 
 // httpModules are the modules that package web serves.
@@ -20,6 +22,12 @@ func (b *builder) checkListener(key string, l *Listener) {
 	}
 	if l.TLS != nil && l.TLS.RequireCertificate && l.TLS.CAFile == "" {
 		b.report.add(l.Origin, "%s requires client certificates, but listener.%s.cafile is not set to verify them", key, l.Type)
+	}
+	if l.TLS != nil && !l.Cluster() {
+		selection, _ := cipherlist.Select(l.TLS.Ciphers) // the listener reports an invalid list
+		for _, text := range selection.Warnings {
+			b.warn(key+".ciphers", b.c.Origin(key+".ciphers"), key+".ciphers: "+text)
+		}
 	}
 	if l.Forwarded != nil && len(l.Forwarded.Trusted) == 0 {
 		b.report.add(l.Origin, "%s accepts X-Forwarded-For, but no proxy is trusted: set %s.proxy_xff_trusted_intermediate to the addresses "+

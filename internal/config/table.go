@@ -404,6 +404,11 @@ func protocolSettings() []Setting {
 				"The limit does not apply to MQTT 3 clients, because MQTT 3 does not let the broker override a client's keep-alive interval.",
 		},
 		{
+			Key: "min_upload_rate", Type: TypeInt, Min: 0, Max: 1 << 30, Default: "100",
+			Doc: "The rate, in bytes per second, at which an incomplete packet keeps its connection alive. A client cannot send PINGREQ within a packet. " +
+				"A slower upload can end with a keep-alive timeout. With the value 0, every byte counts, including those of WebSocket pings.",
+		},
+		{
 			Key: "topic_alias_max_client", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
 			Doc: "The maximum number of topic aliases that an MQTT 5 client may use when it publishes.",
 		},

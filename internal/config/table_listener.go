@@ -159,8 +159,8 @@ func listenerOptions() []option {
 		}, mqttTypes, perName},
 		{Setting{
 			Key: "proxy_protocol", Type: TypeFlag, Default: off,
-			Doc: "require a PROXY protocol header (version 1 or 2) at the start of each connection.",
-		}, []string{"tcp", "ws", "http"}, perName | perType},
+			Doc: "require a PROXY protocol header (version 1 or 2) at the start of each connection. With TLS, the header precedes the handshake.",
+		}, slices.Concat(mqttTypes, httpTypes), perName | perType},
 		{Setting{
 			Key: "proxy_protocol_use_cn_as_username", Type: TypeFlag, Default: on,
 			Doc: "use the certificate's common name from the PROXY version 2 header as the user name. " +
@@ -182,9 +182,13 @@ func listenerOptions() []option {
 			Doc: "the maximum length of an HTTP request line, in bytes. Longer requests get status 414.",
 		}, []string{"http", "https", "ws", "wss"}, perName},
 		{Setting{
-			Key: "max_header_value_length", Type: TypeInt, Min: 64, Max: 1 << 20, Default: "4096",
+			Key: "max_header_value_length", Type: TypeInt, Min: 64, Max: 1 << 20, Default: "16384",
 			Doc: "the maximum length of an HTTP header value, in bytes. Requests with a longer value get status 431.",
 		}, []string{"http", "https", "ws", "wss"}, perName},
+		{Setting{
+			Key: "websocket_paths", Type: TypeList, Default: "/mqtt,/", Form: "a comma-separated list of paths that begin with /", check: checkURLPaths,
+			Doc: "the URL paths at which clients can open a WebSocket. A slash at the end is ignored. Other paths get status 404.",
+		}, webTypes, perName | perType},
 		{Setting{
 			Key: "http_modules", Type: TypeList,
 			Doc: "the modules that the listener serves. If the list is empty, the global setting http_modules applies.",
@@ -253,7 +257,12 @@ func tlsOptions() []option {
 			Key: "keypasswd", Secret: true,
 			Doc: "the passphrase of the private key. PKCS #8 and the older PEM encryption are supported.",
 		}, tlsTypes, both},
-		{Setting{Key: "crlfile", Type: TypeFile, MustExist: true, Doc: "the certificate revocation list (PEM) for client certificates."}, tlsTypes, both},
+		{Setting{
+			Key: "crlfile", Type: TypeFile, MustExist: true,
+			Doc: "the certificate revocation lists (PEM, version 1 or 2) for client certificates. " +
+				"When the file changes, the broker closes the connections of revoked certificates, and does not publish their wills. " +
+				"An expired list stays in use, and `mqadmin tls check` reports it.",
+		}, tlsTypes, both},
 		{Setting{
 			Key: "depth", Type: TypeInt, Min: 0, Max: 100, Default: "1",
 			Doc: "the maximum number of intermediate certificates in a client's chain. " +
@@ -263,7 +272,10 @@ func tlsOptions() []option {
 			Key: "ciphers", Type: TypeList,
 			Doc: "the cipher suites for TLS 1.2, separated by commas or colons. " +
 				"If the list is empty, the default cipher suites are used. " +
-				"The broker ignores insecure cipher suites, and cipher suites that do not use elliptic curves. " +
+				"Use OpenSSL's or IANA's names, or OpenSSL's keywords and exclusions, as in `ECDHE+AESGCM:!aNULL`. The order has no effect. " +
+				"Unsupported suites, such as those with DHE, RC4 or 3DES, are skipped with a warning. " +
+				"Weak AES suites are enabled only by their names, and also cause a warning. " +
+				"One of them is `AES128-GCM-SHA256`, which serves devices without elliptic curves and needs an RSA certificate. " +
 				"The suites of TLS 1.3 cannot be configured.",
 		}, tlsTypes, both},
 		{Setting{

@@ -111,13 +111,14 @@ listener.http.f.http_modules = [vmq_metrics_http]
 	b.AllowAnonymousOverride, b.AllowedProtocolVersions, b.BufferSizes = true, []byte{4, 5}, BufferSizes{4096, 16384, 32768}
 	cc.Type, cc.Name, cc.Address, cc.MaxConnections = "tcp", "c", "127.0.0.1:3", 2
 	d.Type, d.Name, d.Address, d.MaxConnections, d.Mountpoint = "ws", "d", "127.0.0.1:4", Infinity, "m"
-	d.MaxConnectionLifetime, d.MaxRequestLineLength, d.MaxHeaderValueLength = time.Minute, 8000, 4096
+	d.WebSocketPaths = []string{"/mqtt", "/"}
+	d.MaxConnectionLifetime, d.MaxRequestLineLength, d.MaxHeaderValueLength = time.Minute, 8000, 16384
 	want := map[string]Listener{
 		"a": a, "b": b, "c": cc, "d": d,
 		"e": {Type: "vmq", Name: "e", Network: "tcp", Address: "127.0.0.1:5", MaxConnections: 1, NrOfAcceptors: 10},
 		"f": {
 			Type: "http", Name: "f", Network: "tcp", Address: "127.0.0.1:6", MaxConnections: 1, NrOfAcceptors: 10, ProxyProtocolUseCN: true,
-			HTTPModules: []string{"vmq_metrics_http"}, MaxRequestLineLength: 8000, MaxHeaderValueLength: 4096,
+			HTTPModules: []string{"vmq_metrics_http"}, MaxRequestLineLength: 8000, MaxHeaderValueLength: 16384,
 		},
 	}
 	if d := cmp.Diff(want, got); d != "" {
@@ -331,5 +332,16 @@ func TestMetricSettings(t *testing.T) {
 		if s.Status != Works && s.Key != "systree_reg_view" {
 			t.Errorf("%s is %v", s.Key, s.Status)
 		}
+	}
+}
+
+func TestSkippedCiphersCauseAWarning(t *testing.T) {
+	d := disk{"/c": "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"}
+	c, err := Parse("/x", []byte("listener.ssl.a = 127.0.0.1:8883\nlistener.ssl.certfile = /c\nlistener.ssl.keyfile = /c\nlistener.ssl.ciphers = HIGH:RC4-SHA"), d.options())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if w := c.Warnings(); len(w) != 1 || !strings.Contains(w[0].Text, "skipped: RC4-SHA") {
+		t.Error(w)
 	}
 }

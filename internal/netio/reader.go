@@ -23,7 +23,8 @@ type Handler interface {
 // Reader reads from a connection for its Handler. It has no buffer while nothing arrives, and on a plain
 // socket, also below TLS, no goroutine either.
 type Reader struct {
-	Share Share // limits how long the Reader runs without yielding
+	Share  Share // limits how long the Reader runs without yielding
+	Inflow Inflow
 
 	*socket
 	handler Handler
@@ -39,6 +40,7 @@ type Reader struct {
 	hasResult  bool  // n and err have a result that read has not returned
 	isBulky    bool  // large packets are arriving, so the next read gets a large buffer
 	isDrained  bool  // the last read has emptied the socket
+	isReported bool  // the connection fills Inflow
 	lively     uint8 // consecutive reads without a long gap, see livelyReads
 
 	readBuffer
@@ -71,6 +73,10 @@ func (r *Reader) Init(h Handler, w *Writer, g *Group) {
 		r.try = r.attempt
 	}
 	r.above, _ = r.nc.(tryReader)
+	if c, ok := r.nc.(inflowReporter); ok {
+		c.ReportInflow(&r.Inflow)
+		r.isReported = true
+	}
 }
 
 // SetTimeout ends the Reader after d, or never if d is 0. Only the Handler may call it, or the creator of the
@@ -146,6 +152,9 @@ func (r *Reader) Run() {
 			}
 			if r.r += size; size > 0 { // handling may have taken long, which must not count as silence
 				r.lastPacket.Store(monotonic.Now())
+				r.Inflow.reset()
+			} else if !r.isReported {
+				r.Inflow.Add(n)
 			}
 			r.releaseHandled()
 			r.Share.Use(1 + n>>8) // much data is more than one step

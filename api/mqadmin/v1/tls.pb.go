@@ -150,6 +150,79 @@ func (x *Certificate) GetSan() []string {
 	return nil
 }
 
+// RevocationList is one certificate revocation list in a file.
+type RevocationList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Path of the file.
+	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	// The issuer's name.
+	Issuer string `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// When the list was issued.
+	ThisUpdate *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=this_update,json=thisUpdate,proto3" json:"this_update,omitempty"`
+	// When the list expires; unset if it never does. An expired list stays in use.
+	NextUpdate    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_update,json=nextUpdate,proto3" json:"next_update,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevocationList) Reset() {
+	*x = RevocationList{}
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevocationList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevocationList) ProtoMessage() {}
+
+func (x *RevocationList) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevocationList.ProtoReflect.Descriptor instead.
+func (*RevocationList) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RevocationList) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *RevocationList) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *RevocationList) GetThisUpdate() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ThisUpdate
+	}
+	return nil
+}
+
+func (x *RevocationList) GetNextUpdate() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextUpdate
+	}
+	return nil
+}
+
 // FileFailure is a file that cannot be used.
 type FileFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -163,7 +236,7 @@ type FileFailure struct {
 
 func (x *FileFailure) Reset() {
 	*x = FileFailure{}
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +248,7 @@ func (x *FileFailure) String() string {
 func (*FileFailure) ProtoMessage() {}
 
 func (x *FileFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +261,7 @@ func (x *FileFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileFailure.ProtoReflect.Descriptor instead.
 func (*FileFailure) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FileFailure) GetFile() string {
@@ -213,14 +286,16 @@ type ShowCertificatesResponse struct {
 	// Files that cannot be loaded. The certificates that were loaded from them earlier stay in use.
 	Failures []*FileFailure `protobuf:"bytes,2,rep,name=failures,proto3" json:"failures,omitempty"`
 	// The current time on the broker.
-	Now           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Now *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
+	// The revocation lists that are in use, ordered by file.
+	RevocationLists []*RevocationList `protobuf:"bytes,4,rep,name=revocation_lists,json=revocationLists,proto3" json:"revocation_lists,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ShowCertificatesResponse) Reset() {
 	*x = ShowCertificatesResponse{}
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +307,7 @@ func (x *ShowCertificatesResponse) String() string {
 func (*ShowCertificatesResponse) ProtoMessage() {}
 
 func (x *ShowCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +320,7 @@ func (x *ShowCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ShowCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ShowCertificatesResponse) GetCertificates() []*Certificate {
@@ -269,6 +344,13 @@ func (x *ShowCertificatesResponse) GetNow() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ShowCertificatesResponse) GetRevocationLists() []*RevocationList {
+	if x != nil {
+		return x.RevocationLists
+	}
+	return nil
+}
+
 // ReloadCertificatesRequest has no arguments.
 type ReloadCertificatesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -280,7 +362,7 @@ type ReloadCertificatesRequest struct {
 
 func (x *ReloadCertificatesRequest) Reset() {
 	*x = ReloadCertificatesRequest{}
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +374,7 @@ func (x *ReloadCertificatesRequest) String() string {
 func (*ReloadCertificatesRequest) ProtoMessage() {}
 
 func (x *ReloadCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +387,7 @@ func (x *ReloadCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*ReloadCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReloadCertificatesRequest) GetDryRun() bool {
@@ -328,7 +410,7 @@ type ReloadCertificatesResponse struct {
 
 func (x *ReloadCertificatesResponse) Reset() {
 	*x = ReloadCertificatesResponse{}
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -340,7 +422,7 @@ func (x *ReloadCertificatesResponse) String() string {
 func (*ReloadCertificatesResponse) ProtoMessage() {}
 
 func (x *ReloadCertificatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_tls_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_tls_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -353,7 +435,7 @@ func (x *ReloadCertificatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadCertificatesResponse.ProtoReflect.Descriptor instead.
 func (*ReloadCertificatesResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_tls_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReloadCertificatesResponse) GetFailures() []*FileFailure {
@@ -384,14 +466,22 @@ const file_mqadmin_v1_tls_proto_rawDesc = "" +
 	"\tnot_after\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\x12\x0e\n" +
 	"\x02cn\x18\x04 \x01(\tR\x02cn\x12\x16\n" +
 	"\x06issuer\x18\x05 \x01(\tR\x06issuer\x12\x10\n" +
-	"\x03san\x18\x06 \x03(\tR\x03san\";\n" +
+	"\x03san\x18\x06 \x03(\tR\x03san\"\xb6\x01\n" +
+	"\x0eRevocationList\x12\x12\n" +
+	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12;\n" +
+	"\vthis_update\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"thisUpdate\x12;\n" +
+	"\vnext_update\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"nextUpdate\";\n" +
 	"\vFileFailure\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xba\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x81\x02\n" +
 	"\x18ShowCertificatesResponse\x12;\n" +
 	"\fcertificates\x18\x01 \x03(\v2\x17.mqadmin.v1.CertificateR\fcertificates\x123\n" +
 	"\bfailures\x18\x02 \x03(\v2\x17.mqadmin.v1.FileFailureR\bfailures\x12,\n" +
-	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\":\n" +
+	"\x03now\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12E\n" +
+	"\x10revocation_lists\x18\x04 \x03(\v2\x1a.mqadmin.v1.RevocationListR\x0frevocationLists\":\n" +
 	"\x19ReloadCertificatesRequest\x12\x1d\n" +
 	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"}\n" +
 	"\x1aReloadCertificatesResponse\x123\n" +
@@ -414,34 +504,38 @@ func file_mqadmin_v1_tls_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_tls_proto_rawDescData
 }
 
-var file_mqadmin_v1_tls_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_mqadmin_v1_tls_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_mqadmin_v1_tls_proto_goTypes = []any{
 	(*ShowCertificatesRequest)(nil),    // 0: mqadmin.v1.ShowCertificatesRequest
 	(*Certificate)(nil),                // 1: mqadmin.v1.Certificate
-	(*FileFailure)(nil),                // 2: mqadmin.v1.FileFailure
-	(*ShowCertificatesResponse)(nil),   // 3: mqadmin.v1.ShowCertificatesResponse
-	(*ReloadCertificatesRequest)(nil),  // 4: mqadmin.v1.ReloadCertificatesRequest
-	(*ReloadCertificatesResponse)(nil), // 5: mqadmin.v1.ReloadCertificatesResponse
-	(*timestamppb.Timestamp)(nil),      // 6: google.protobuf.Timestamp
-	(*Effect)(nil),                     // 7: mqadmin.v1.Effect
+	(*RevocationList)(nil),             // 2: mqadmin.v1.RevocationList
+	(*FileFailure)(nil),                // 3: mqadmin.v1.FileFailure
+	(*ShowCertificatesResponse)(nil),   // 4: mqadmin.v1.ShowCertificatesResponse
+	(*ReloadCertificatesRequest)(nil),  // 5: mqadmin.v1.ReloadCertificatesRequest
+	(*ReloadCertificatesResponse)(nil), // 6: mqadmin.v1.ReloadCertificatesResponse
+	(*timestamppb.Timestamp)(nil),      // 7: google.protobuf.Timestamp
+	(*Effect)(nil),                     // 8: mqadmin.v1.Effect
 }
 var file_mqadmin_v1_tls_proto_depIdxs = []int32{
-	6, // 0: mqadmin.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	6, // 1: mqadmin.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	1, // 2: mqadmin.v1.ShowCertificatesResponse.certificates:type_name -> mqadmin.v1.Certificate
-	2, // 3: mqadmin.v1.ShowCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
-	6, // 4: mqadmin.v1.ShowCertificatesResponse.now:type_name -> google.protobuf.Timestamp
-	2, // 5: mqadmin.v1.ReloadCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
-	7, // 6: mqadmin.v1.ReloadCertificatesResponse.effect:type_name -> mqadmin.v1.Effect
-	0, // 7: mqadmin.v1.TLSService.ShowCertificates:input_type -> mqadmin.v1.ShowCertificatesRequest
-	4, // 8: mqadmin.v1.TLSService.ReloadCertificates:input_type -> mqadmin.v1.ReloadCertificatesRequest
-	3, // 9: mqadmin.v1.TLSService.ShowCertificates:output_type -> mqadmin.v1.ShowCertificatesResponse
-	5, // 10: mqadmin.v1.TLSService.ReloadCertificates:output_type -> mqadmin.v1.ReloadCertificatesResponse
-	9, // [9:11] is the sub-list for method output_type
-	7, // [7:9] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	7,  // 0: mqadmin.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	7,  // 1: mqadmin.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	7,  // 2: mqadmin.v1.RevocationList.this_update:type_name -> google.protobuf.Timestamp
+	7,  // 3: mqadmin.v1.RevocationList.next_update:type_name -> google.protobuf.Timestamp
+	1,  // 4: mqadmin.v1.ShowCertificatesResponse.certificates:type_name -> mqadmin.v1.Certificate
+	3,  // 5: mqadmin.v1.ShowCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
+	7,  // 6: mqadmin.v1.ShowCertificatesResponse.now:type_name -> google.protobuf.Timestamp
+	2,  // 7: mqadmin.v1.ShowCertificatesResponse.revocation_lists:type_name -> mqadmin.v1.RevocationList
+	3,  // 8: mqadmin.v1.ReloadCertificatesResponse.failures:type_name -> mqadmin.v1.FileFailure
+	8,  // 9: mqadmin.v1.ReloadCertificatesResponse.effect:type_name -> mqadmin.v1.Effect
+	0,  // 10: mqadmin.v1.TLSService.ShowCertificates:input_type -> mqadmin.v1.ShowCertificatesRequest
+	5,  // 11: mqadmin.v1.TLSService.ReloadCertificates:input_type -> mqadmin.v1.ReloadCertificatesRequest
+	4,  // 12: mqadmin.v1.TLSService.ShowCertificates:output_type -> mqadmin.v1.ShowCertificatesResponse
+	6,  // 13: mqadmin.v1.TLSService.ReloadCertificates:output_type -> mqadmin.v1.ReloadCertificatesResponse
+	12, // [12:14] is the sub-list for method output_type
+	10, // [10:12] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_tls_proto_init() }
@@ -457,7 +551,7 @@ func file_mqadmin_v1_tls_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_tls_proto_rawDesc), len(file_mqadmin_v1_tls_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -46,6 +46,26 @@ func (a Certificates) ListInUse() (out []*pb.Certificate) {
 	return out
 }
 
+// ListRevocations implements admin.Certificates. A list that several ports use appears once.
+func (a Certificates) ListRevocations() (out []*pb.RevocationList) {
+	var lists []listener.RevocationList
+	for _, s := range a.Secrets() {
+		lists = append(lists, s.RevocationLists()...)
+	}
+	compare := func(x, y listener.RevocationList) int {
+		return cmp.Or(strings.Compare(x.Path, y.Path), strings.Compare(x.Issuer, y.Issuer), x.ThisUpdate.Compare(y.ThisUpdate), x.NextUpdate.Compare(y.NextUpdate))
+	}
+	slices.SortFunc(lists, compare)
+	for _, l := range slices.CompactFunc(lists, func(x, y listener.RevocationList) bool { return compare(x, y) == 0 }) {
+		list := &pb.RevocationList{File: l.Path, Issuer: l.Issuer, ThisUpdate: timestamppb.New(l.ThisUpdate)}
+		if !l.NextUpdate.IsZero() {
+			list.NextUpdate = timestamppb.New(l.NextUpdate)
+		}
+		out = append(out, list)
+	}
+	return out
+}
+
 // findFailures returns what prevents a reload: each file that is unusable in itself, and each other port whose files do not fit together.
 func (a Certificates) findFailures() (out []*pb.FileFailure) {
 	broken := map[string]bool{}

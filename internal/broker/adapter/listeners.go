@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/base/cipherlist"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -120,6 +121,12 @@ func (a Listeners) Start(_ context.Context, r admin.ListenerStart, dryRun bool) 
 		return listenerError(err, address)
 	}
 	a.Log.Info("a listener was started", "listener", c.Key.String(), "address", address)
+	if c.TLS != nil {
+		selection, _ := cipherlist.Select(c.TLS.Ciphers) // Start has accepted the list
+		for _, text := range selection.Warnings {
+			a.Log.Warn("check the option ciphers", "listener", c.Key.String(), "reason", text)
+		}
+	}
 	a.OnChange()
 	return nil
 }

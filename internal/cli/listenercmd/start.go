@@ -25,6 +25,7 @@ var startFlags = []struct {
 	{"proxy_xff_trusted_intermediate", "comma-separated addresses of the trusted proxies", false},
 	{"proxy_xff_use_cn_as_username", "take the user name from an HTTP header that the proxy sets", true},
 	{"proxy_xff_cn_header", "name of the HTTP header that contains the user name", false},
+	{"websocket_paths", "comma-separated URL paths of a WebSocket listener", false},
 	{"allowed_protocol_versions", "comma-separated MQTT protocol versions: 3,4,5,131,132", false},
 	{"max_connection_lifetime", "close each connection after this many seconds", false},
 	{"buffer_sizes", "socket buffer sizes: sndbuf,recbuf,buffer", false},

@@ -42,8 +42,8 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List the certificates in use",
-		Long: "Lists the certificates that the node has loaded. If their files cannot be loaded as they are now, the\n" +
-			"command also reports the reason and exits with code 3.",
+		Long: "Lists the certificates and revocation lists that the node has loaded. If their files cannot be loaded\n" +
+			"as they are now, the command also reports the reason and exits with code 3.",
 		Example: "  mqadmin tls show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -65,9 +65,19 @@ func show(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
-	t := f.Table("File", "Not_Before", "Not_After", "CN", "Issuer", "SAN")
+	t := f.Table("File", "Not_Before", "Not_After", "CN", "Issuer", "SAN", "Type")
 	for _, c := range resp.GetCertificates() {
-		if err := t.Row(c.GetFile(), c.GetNotBefore().AsTime(), c.GetNotAfter().AsTime(), c.GetCn(), c.GetIssuer(), strings.Join(c.GetSan(), ",")); err != nil {
+		names := strings.Join(c.GetSan(), ",")
+		if err := t.Row(c.GetFile(), c.GetNotBefore().AsTime(), c.GetNotAfter().AsTime(), c.GetCn(), c.GetIssuer(), names, "certificate"); err != nil {
+			return err
+		}
+	}
+	for _, l := range resp.GetRevocationLists() {
+		var expires any
+		if l.GetNextUpdate() != nil {
+			expires = l.GetNextUpdate().AsTime()
+		}
+		if err := t.Row(l.GetFile(), l.GetThisUpdate().AsTime(), expires, "", l.GetIssuer(), "", "crl"); err != nil {
 			return err
 		}
 	}
@@ -91,7 +101,7 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 		Long: "Prints \"All fine\" if every certificate is valid now and will stay valid for the period given with\n" +
 			"--validity. If any certificate fails this check, the command lists it and exits with code 8. For\n" +
 			"each listed certificate, the output shows two times in seconds: how long until the certificate\n" +
-			"expires, and how long until it becomes valid.\n\n" +
+			"expires, and how long until it becomes valid. A revocation list fails the check once it has expired.\n\n" +
 			"The command checks the certificates in use. If they pass, but their files cannot be loaded as they\n" +
 			"are now, it exits with code 3, because the broker could not start again.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
@@ -126,6 +136,16 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 			bad = append(bad, c)
 		}
 	}
+	var problems []string
+	if bad != nil {
+		problems = append(problems, "certificates expire soon, have expired, or are not valid yet")
+	}
+	for _, l := range resp.GetRevocationLists() { // validity does not apply, because many lists are issued for a single day
+		if l.GetNextUpdate() != nil && l.GetNextUpdate().AsTime().Before(now) {
+			bad = append(bad, &pb.Certificate{File: l.GetFile(), NotBefore: l.GetThisUpdate(), NotAfter: l.GetNextUpdate()})
+			problems = append(problems, "a revocation list in "+l.GetFile()+" has expired: get a current one from "+l.GetIssuer())
+		}
+	}
 	if err := failed(resp.GetFailures()); err != nil && bad == nil {
 		return err
 	}
@@ -142,11 +162,10 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 	if err := t.Close(); err != nil {
 		return err
 	}
-	problem := "certificates expire soon, have expired, or are not valid yet"
 	if err := failed(resp.GetFailures()); err != nil {
-		problem += "; the files cannot be loaded: " + err.Error()
+		problems = append(problems, "the files cannot be loaded: "+err.Error())
 	}
-	return command.CheckFailed(problem)
+	return command.CheckFailed(strings.Join(problems, "; "))
 }
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
@@ -158,7 +177,7 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Short:   "Reload the certificate files",
 		Long: "Reloads the certificates, keys and revocation lists of all listeners. New connections use the\n" +
 			"reloaded files. If a file is invalid, the broker keeps using the previous contents of that file. The\n" +
-			"command reports each invalid file and exits with code 3.",
+			"command reports each invalid file and exits with code 3. Connections with revoked certificates end.",
 		Example: "  mqadmin tls clear-pem-cache\n  mqadmin tls reload",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {

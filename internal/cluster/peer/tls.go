@@ -10,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
+	"maps"
 	"math/big"
 	"net"
 	"slices"
@@ -84,11 +85,7 @@ func (c *TLS) verifyChain(chain []*x509.Certificate, use x509.ExtKeyUsage) error
 	if len(chain) == 0 {
 		return ErrCertificate
 	}
-	inter := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		inter.AddCert(c)
-	}
-	chains, err := chain[0].Verify(x509.VerifyOptions{Roots: c.CA(), Intermediates: inter, KeyUsages: []x509.ExtKeyUsage{use}})
+	chains, err := c.buildChains(chain, use)
 	if err == nil && c.Check != nil {
 		err = c.Check(chains)
 	}
@@ -96,6 +93,37 @@ func (c *TLS) verifyChain(chain []*x509.Certificate, use x509.ExtKeyUsage) error
 		return fmt.Errorf("%w: %w", ErrCertificate, err)
 	}
 	return nil
+}
+
+// buildChains returns the paths from the first certificate to a CA.
+func (c *TLS) buildChains(sent []*x509.Certificate, use x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
+	inter := x509.NewCertPool()
+	for _, c := range sent[1:] {
+		inter.AddCert(c)
+	}
+	return sent[0].Verify(x509.VerifyOptions{Roots: c.CA(), Intermediates: inter, KeyUsages: []x509.ExtKeyUsage{use}})
+}
+
+// CloseRevoked closes the connections whose certificates TLS.Check refuses by now.
+func (p *Port) CloseRevoked() {
+	t := p.cfg.TLS
+	if t == nil || t.Check == nil {
+		return
+	}
+	p.mu.Lock()
+	conns := slices.Collect(maps.Keys(p.conns))
+	p.mu.Unlock()
+	for _, c := range conns {
+		sent := c.Conn.(*tls.Conn).ConnectionState().PeerCertificates
+		chains, err := t.buildChains(sent, x509.ExtKeyUsageAny)
+		if err != nil { // an expiry or a new CA alone must not split the cluster
+			chains = [][]*x509.Certificate{sent[:1]}
+		}
+		if err := t.Check(chains); err != nil {
+			p.log.Warn("closing a connection to another node", "address", c.peer.Address, "reason", err)
+			c.abort()
+		}
+	}
 }
 
 // isRemoteAlert reports whether the other node ended TLS with an alert. In TLS 1.3 a server

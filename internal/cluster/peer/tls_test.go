@@ -102,3 +102,24 @@ func (ca testCA) issue(t *testing.T) *TLS {
 	cert := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 	return &TLS{Certificate: func() (*tls.Certificate, error) { return cert, nil }, CA: ca.roots}
 }
+
+func TestRevocationClosesConnections(t *testing.T) {
+	ca := newCA(t)
+	_, addr := tcpPort(t, 2, func(cfg *testConfig) { cfg.TLS = ca.issue(t) })
+	var verdict error
+	own := ca.issue(t)
+	own.Check = func([][]*x509.Certificate) error { return verdict }
+	one, _ := tcpPort(t, 1, func(cfg *testConfig) { cfg.TLS = own })
+	c, err := one.dialNode(t.Context(), KindGRPC, addr, 2, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own.CA = newCA(t).roots
+	if one.CloseRevoked(); c.ctx.Err() != nil {
+		t.Error("a new CA has closed the connection")
+	}
+	verdict = errors.New("revoked")
+	if one.CloseRevoked(); c.ctx.Err() == nil {
+		t.Error("the connection is still open")
+	}
+}

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
@@ -104,11 +105,15 @@ type webConn struct {
 	spoke   atomic.Bool // the client has sent something
 	// end ends a refused connection when the client is known; nil for accepted ones.
 	end func()
+
+	inflow *netio.Inflow                       // nil until MQTT begins
+	state  atomic.Pointer[tls.ConnectionState] // of https, from the first request on
 }
 
 // Read notes that the client has sent something.
 func (c *webConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	c.inflow.Add(n)
 	if n > 0 && !c.spoke.Load() {
 		c.spoke.Store(true)
 	}

@@ -23,14 +23,14 @@ var (
 )
 
 // prepare brings a connection of a tcp or ssl listener to where MQTT begins.
-// For plain tcp it returns c itself.
+// For plain tcp it returns c itself. After an error, the connection only serves to name the client's address.
 func (e *entry) prepare(c net.Conn) (net.Conn, *Info, error) {
 	info := &Info{Config: &e.cfg}
 	conn := c
 	if e.cfg.ProxyProtocol {
 		pc := e.proxyConn(c)
 		if err := e.proxied(pc, info); err != nil {
-			return nil, nil, err
+			return c, nil, err
 		}
 		conn = pc
 	}
@@ -38,9 +38,9 @@ func (e *entry) prepare(c net.Conn) (net.Conn, *Info, error) {
 	if e.secrets != nil {
 		tc := e.secure(conn)
 		if err := e.handshake(tc, info); err != nil {
-			return nil, nil, err
+			return conn, nil, err
 		}
-		conn = withoutWaiting(tc)
+		conn = wrapTLS(tc)
 	}
 	return conn, info, nil
 }
@@ -80,7 +80,7 @@ func (e *entry) handshake(tc *tls.Conn, info *Info) error {
 	// A context that cannot end costs no goroutine; the deadline ends it.
 	if err := tc.HandshakeContext(context.Background()); err != nil {
 		tc.NetConn().Close() // and gives its place among the handshakes back
-		return fmt.Errorf("TLS handshake: %w", err)
+		return e.explainHandshake(err)
 	}
 	if err := tc.SetDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
@@ -91,8 +91,11 @@ func (e *entry) handshake(tc *tls.Conn, info *Info) error {
 
 // identify takes the verified client certificate from the TLS state.
 func (e *entry) identify(state *tls.ConnectionState, info *Info) error {
-	if len(state.VerifiedChains) > 0 {
+	if chains := state.VerifiedChains; len(chains) > 0 {
 		info.Certificate = state.PeerCertificates[0]
+		if e.cfg.TLS.CRLFile != "" {
+			info.CheckCertificate = func() error { return e.secrets.check(chains) }
+		}
 	}
 	if !e.cfg.TLS.UseIdentityAsUsername {
 		return nil

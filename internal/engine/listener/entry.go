@@ -269,7 +269,7 @@ func (e *entry) establish(c net.Conn) {
 	}
 	conn, info, err := e.prepare(c)
 	if err != nil {
-		e.reject(c.RemoteAddr(), err)
+		e.reject(conn.RemoteAddr(), err)
 		ended()
 		return
 	}

@@ -59,6 +59,10 @@ type pacedConn struct {
 	tries   bool          // Read does not wait; used by the reader
 	placed  atomic.Bool
 	raw     syscall.RawConn // of Conn; nil unless that is a plain socket
+
+	hello       []byte        // all bytes from the client until ClientHello is complete, then nil
+	recordLimit int           // see parseRecordLimit
+	inflow      *netio.Inflow // nil until MQTT begins
 }
 
 // helloSize is how much is read of a connection at first: ClientHello, as a rule.
@@ -89,7 +93,13 @@ func (c *pacedConn) readHello() error {
 		b = b[:len(b)+n]
 	}
 	c.first = bytes.Clone(b)
+	c.hello = c.first
 	return nil
+}
+
+// finishHello is called when crypto/tls has read ClientHello, whose size it limits.
+func (c *pacedConn) finishHello() {
+	c.recordLimit, c.hello = parseRecordLimit(c.hello), nil
 }
 
 // isWhole reports whether b has all of a TLS record with a part of a handshake, or
@@ -156,6 +166,15 @@ func (c *pacedConn) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	c.end()
+	n, err := c.readBelow(b)
+	c.inflow.Add(n)
+	if c.hello != nil {
+		c.hello = append(c.hello, b[:n]...)
+	}
+	return n, err
+}
+
+func (c *pacedConn) readBelow(b []byte) (int, error) {
 	if c.tries {
 		return netio.TryRead(c.raw, b)
 	}
@@ -192,19 +211,34 @@ func (e *entry) secure(c net.Conn) *tls.Conn {
 	return tls.Server(&pacedConn{Conn: c, h: e.shared.handshakes, timeout: e.cfg.HandshakeTimeout, raw: netio.Raw(c)}, e.secrets.server)
 }
 
-// secureConn is a TLS connection that can be read without waiting. So an idle one needs no
-// goroutine, whose stack would be half of its memory.
-type secureConn struct {
+// pacedConnOf returns the connection below one that secure has made.
+func pacedConnOf(c *tls.Conn) *pacedConn { return c.NetConn().(*pacedConn) }
+
+// tlsConn is a connection of an ssl listener after its handshake.
+type tlsConn struct {
 	*tls.Conn
 	below *pacedConn
 }
 
-// withoutWaiting returns a secureConn after the handshake, or c itself if there is no plain socket below.
-func withoutWaiting(c *tls.Conn) net.Conn {
-	if p, ok := c.NetConn().(*pacedConn); ok && p.raw != nil {
-		return &secureConn{c, p}
+// Write keeps to the record size that the client has asked for.
+func (c *tlsConn) Write(b []byte) (int, error) {
+	return recordWriter{c.Conn, c.below.recordLimit}.Write(b)
+}
+
+// ReportInflow counts the bytes that arrive from now on, including those of incomplete records.
+func (c *tlsConn) ReportInflow(to *netio.Inflow) { c.below.inflow = to }
+
+// secureConn is a TLS connection that can be read without waiting. So an idle one needs no
+// goroutine, whose stack would be half of its memory.
+type secureConn struct{ tlsConn }
+
+// wrapTLS returns a secureConn, or a tlsConn if there is no plain socket below.
+func wrapTLS(c *tls.Conn) net.Conn {
+	below := pacedConnOf(c)
+	if below.raw == nil {
+		return &tlsConn{c, below}
 	}
-	return c
+	return &secureConn{tlsConn{c, below}}
 }
 
 // TryRead is Read, but returns netio.ErrNoData instead of waiting.

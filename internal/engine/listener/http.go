@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -12,7 +13,7 @@ import (
 // Bounds of a request of ws, wss, http and https where none are configured.
 const (
 	defaultRequestLine = 8000
-	defaultHeaderValue = 4096
+	defaultHeaderValue = 16 << 10 // browsers send all cookies of a domain in one value
 	// headerRoom is for headers beside the longest one.
 	headerRoom = 16 << 10
 )
@@ -42,7 +43,20 @@ func (e *entry) newServer() *http.Server {
 		srv.ConnState = e.connState
 	}
 	e.limit(srv, handler)
+	if e.cfg.Type == HTTPS {
+		srv.Handler, srv.ConnState = e.refuseRevoked(srv.Handler), e.logFailedHandshake
+	}
 	return srv
+}
+
+// logFailedHandshake is the ConnState hook of https.
+func (e *entry) logFailedHandshake(c net.Conn, s http.ConnState) {
+	if s != http.StateClosed {
+		return
+	}
+	if err := e.findTransportError(c); err != nil {
+		e.logRejection(err, "peer", c.RemoteAddr().String())
+	}
 }
 
 // limit bounds requests: net/http knows one bound for all headers together, so
@@ -67,6 +81,7 @@ func (e *entry) limit(srv *http.Server, next http.Handler) {
 		if status == http.StatusRequestURITooLong {
 			text = fmt.Sprintf("the request line is longer than %d bytes (max_request_line_length of the listener)", line)
 		}
+		noteRefusal(r, errors.New(text))
 		if h, ok := next.(errorWriter); ok {
 			h.WriteError(w, r, status, text)
 		} else {

@@ -91,8 +91,10 @@ type Config struct {
 	// Forwarded is for ws and wss: X-Forwarded-For of a trusted proxy.
 	Forwarded *Forwarded
 	// MaxRequestLine and MaxHeaderValue bound the HTTP request of ws, wss, http
-	// and https in bytes; 0 for 8000 and 4096.
+	// and https in bytes; 0 for 8000 and 16384.
 	MaxRequestLine, MaxHeaderValue int
+	// WebSocketPaths are the URL paths of ws and wss; empty for /mqtt and /.
+	WebSocketPaths []string
 	// MaxFrame bounds a WebSocket message in bytes; 0 for no limit.
 	MaxFrame int64
 	// Modules of an http or https listener, for Options.Handler.
@@ -129,6 +131,9 @@ type Info struct {
 	Peer, Local netip.AddrPort
 	// Certificate is the client's, verified, nil without one.
 	Certificate *x509.Certificate
+	// CheckCertificate returns an error once Certificate is revoked. It is nil if there is no certificate or no
+	// revocation list. The owner of the connection calls it after Reload.
+	CheckCertificate func() error
 	// Identity replaces the user name of the CONNECT when it is not empty: the
 	// CN of the client certificate, if the listener is configured so.
 	Identity string

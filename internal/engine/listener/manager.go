@@ -180,12 +180,15 @@ func (m *Manager) ResumeAll() error {
 // Reload reads the certificate files of all listeners again. Those that cannot
 // be used leave the former ones in force, which is logged once for as long as
 // the reason is the same, and shown by the gauge listener_tls_error.
-// Connections are not touched.
+// It closes https connections with revoked certificates; for MQTT, see Info.CheckCertificate.
 func (m *Manager) Reload() error {
 	var errs []error
 	for _, e := range m.entries() {
 		if e.secrets != nil {
 			errs = append(errs, e.secrets.reload(e.log))
+		}
+		if e.cfg.Type == HTTPS {
+			e.closeRevoked()
 		}
 	}
 	return errors.Join(errs...)

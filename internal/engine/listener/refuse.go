@@ -76,7 +76,7 @@ func (e *entry) refuseSecured(c net.Conn) {
 		netio.Linger(conn, maxRefusedRequest)
 	}
 	if err != nil {
-		e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
+		e.logRejection(errNoRoom, "peer", conn.RemoteAddr().String())
 	}
 }
 

@@ -2,10 +2,13 @@ package listener
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -92,20 +95,47 @@ func noProxyHeader(pc *proxyproto.Conn) error {
 	return errors.Join(errNoProxyHeader, err)
 }
 
-// serverLog receives the log of net/http about connections without a request: failed handshakes.
+// explainHandshake adds the setting or the certificate to the error of a TLS handshake.
+func (e *entry) explainHandshake(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("TLS handshake: the client did not finish within %v; for slow devices, raise %s.tls_handshake_timeout", e.cfg.HandshakeTimeout, e.cfg.Key)
+	}
+	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(bad.UnverifiedCertificates) > 0 {
+		return fmt.Errorf("TLS handshake: %s: %w", describeCertificate(bad.UnverifiedCertificates[0]), bad.Err)
+	}
+	return fmt.Errorf("TLS handshake: %w", err)
+}
+
+// findTransportError returns why the PROXY header or the TLS handshake failed on a connection that net/http has closed, or nil.
+func (e *entry) findTransportError(c net.Conn) error {
+	tc, isTLS := c.(*tls.Conn)
+	if isTLS {
+		c = pacedConnOf(tc).Conn
+	}
+	if pc, ok := c.(*proxyproto.Conn); ok && pc.ProxyHeader() == nil {
+		if !webConnOf(c).spoke.Load() {
+			return errHungUp
+		}
+		return noProxyHeader(pc)
+	}
+	if isTLS {
+		if err := tc.Handshake(); err != nil { // repeats how the handshake ended
+			return e.explainHandshake(err)
+		}
+	}
+	return nil
+}
+
+// serverLog receives the log of net/http.
 type serverLog struct {
 	slog.Handler
 	e *entry
 }
 
-// Handle logs one line as the reason of a refusal.
+// Handle logs one line as the reason of a refusal. It leaves failed handshakes to findTransportError, which has more than their text.
 func (l serverLog) Handle(_ context.Context, r slog.Record) error {
-	err := errors.New(r.Message)
-	for _, end := range []error{io.EOF, neterr.Reset, errHandshakeGone} {
-		if strings.HasSuffix(r.Message, end.Error()) {
-			err = errors.Join(errHungUp, err)
-		}
+	if !strings.HasPrefix(r.Message, "http: TLS handshake error") {
+		l.e.logRejection(errors.New(r.Message))
 	}
-	l.e.logRejection(err)
 	return nil
 }

@@ -24,12 +24,7 @@ func (s *Secrets) Config() *tls.Config { return s.s.good.Load() }
 
 // Check returns an error unless one of the verified chains is short enough and free of revoked
 // certificates.
-func (s *Secrets) Check(chains [][]*x509.Certificate) error {
-	if check := s.Config().VerifyConnection; check != nil {
-		return check(tls.ConnectionState{VerifiedChains: chains})
-	}
-	return nil
-}
+func (s *Secrets) Check(chains [][]*x509.Certificate) error { return s.s.check(chains) }
 
 // Reload reads the files again. Those that cannot be used leave the former ones
 // in force, which is logged once for as long as the reason is the same.
@@ -48,7 +43,10 @@ type CertificateFile struct {
 }
 
 // InUse returns the files of the last loaded configuration, which are read-only.
-func (s *Secrets) InUse() []CertificateFile { return *s.s.inUse.Load() }
+func (s *Secrets) InUse() []CertificateFile { return s.s.inUse.Load().certificates }
+
+// RevocationLists returns the lists of the last loaded configuration, which are read-only.
+func (s *Secrets) RevocationLists() []RevocationList { return s.s.inUse.Load().lists }
 
 // TryReload returns the error that Reload would return now. It changes nothing.
 func (s *Secrets) TryReload() error {

@@ -3,14 +3,13 @@ package listener
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/base/cipherlist"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
@@ -47,8 +46,8 @@ type secrets struct {
 	cfg  TLS
 	read func(string) ([]byte, error)
 	good atomic.Pointer[tls.Config]
-	// inUse has the files with certificates from which good was made.
-	inUse atomic.Pointer[[]CertificateFile]
+	// inUse describes the files from which good was made.
+	inUse atomic.Pointer[loadedFiles]
 	// failed: the files cannot be used at present.
 	failed atomic.Bool
 
@@ -60,12 +59,23 @@ type secrets struct {
 	server *tls.Config
 }
 
+// loadedFiles describes the files of a configuration.
+type loadedFiles struct {
+	certificates []CertificateFile
+	lists        []RevocationList
+}
+
 // newSecrets loads the files for the first time.
 func newSecrets(name string, c TLS, read func(string) ([]byte, error)) (*secrets, error) {
 	s := &secrets{name: name, cfg: c, read: read}
 	s.server = &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.good.Load(), nil },
+		MinVersion: tls.VersionTLS12,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if c, ok := hello.Conn.(*pacedConn); ok {
+				c.finishHello()
+			}
+			return s.good.Load(), nil
+		},
 	}
 	return s, s.load()
 }
@@ -102,13 +112,13 @@ func (s *secrets) load() error {
 	if err != nil {
 		return err
 	}
-	s.inUse.Store(&files)
+	s.inUse.Store(files)
 	s.good.Store(c)
 	return nil
 }
 
-// parse makes a configuration from the files as they are now. It reads each file once, and also returns those with certificates.
-func (s *secrets) parse() (*tls.Config, []CertificateFile, error) {
+// parse makes a configuration from the files as they are now. It reads each file once.
+func (s *secrets) parse() (*tls.Config, *loadedFiles, error) {
 	contents := map[string][]byte{}
 	attempt := &secrets{name: s.name, cfg: s.cfg, read: func(path string) (content []byte, err error) {
 		content = contents[path]
@@ -119,16 +129,20 @@ func (s *secrets) parse() (*tls.Config, []CertificateFile, error) {
 		return content, err
 	}}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, CurvePreferences: s.cfg.Curves}
-	for _, step := range []func(*tls.Config) error{attempt.versions, attempt.ciphers, attempt.certificate, attempt.clients} {
+	for _, step := range []func(*tls.Config) error{attempt.versions, attempt.ciphers, attempt.certificate} {
 		if err := step(c); err != nil {
 			return nil, nil, err
 		}
+	}
+	lists, err := attempt.clients(c)
+	if err != nil {
+		return nil, nil, err
 	}
 	files := []CertificateFile{{s.cfg.CertFile, contents[s.cfg.CertFile]}}
 	if s.cfg.CAFile != "" {
 		files = append(files, CertificateFile{s.cfg.CAFile, contents[s.cfg.CAFile]})
 	}
-	return c, files, nil
+	return c, &loadedFiles{files, lists}, nil
 }
 
 // fail names the option that an error is about.
@@ -154,59 +168,31 @@ func (s *secrets) versions(c *tls.Config) error {
 	return nil
 }
 
-// ciphers sets the TLS 1.2 suites; those of 1.3 cannot be chosen in Go. Lists that are
-// recommended for servers also have suites that Go does not offer: they are left out.
+// ciphers sets the TLS 1.2 suites; those of 1.3 cannot be chosen in Go.
 func (s *secrets) ciphers(c *tls.Config) error {
-	for _, name := range s.cfg.Ciphers {
-		if id, ok := suiteOf(tls.CipherSuites(), name); ok {
-			c.CipherSuites = append(c.CipherSuites, id)
-			continue
-		}
-		_, insecure := suiteOf(tls.InsecureCipherSuites(), name)
-		if upper := strings.ToUpper(name); !insecure && !strings.HasPrefix(upper, "DHE-") && !strings.HasPrefix(upper, "TLS_DHE_") {
-			return s.fail("ciphers", fmt.Errorf("unknown cipher suite %q; use names such as ECDHE-RSA-AES128-GCM-SHA256: %w", name, ErrConfig))
-		}
+	selection, err := cipherlist.Select(s.cfg.Ciphers)
+	if err != nil {
+		return s.fail("ciphers", fmt.Errorf("%w: %w", err, ErrConfig))
 	}
-	if len(s.cfg.Ciphers) > 0 && len(c.CipherSuites) == 0 {
-		return s.fail("ciphers", fmt.Errorf("none of the listed cipher suites is supported; include one with ECDHE and either GCM or CHACHA20: %w", ErrConfig))
-	}
+	c.CipherSuites = selection.IDs
 	return nil
 }
 
-// suiteOf looks up a suite by its name in OpenSSL or in IANA's list.
-func suiteOf(suites []*tls.CipherSuite, name string) (uint16, bool) {
-	i := slices.IndexFunc(suites, func(cs *tls.CipherSuite) bool {
-		return strings.EqualFold(name, cs.Name) || strings.EqualFold(name, opensslName(cs.Name))
-	})
-	if i < 0 {
-		return 0, false
-	}
-	return suites[i].ID, true
-}
-
-// opensslName turns TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 into
-// ECDHE-RSA-AES128-GCM-SHA256.
-func opensslName(iana string) string {
-	s := strings.TrimPrefix(iana, "TLS_")
-	s = strings.NewReplacer("_WITH_", "-", "AES_", "AES", "CHACHA20_POLY1305_SHA256", "CHACHA20-POLY1305", "_", "-").Replace(s)
-	return s
-}
-
-// clients sets how client certificates are verified.
-func (s *secrets) clients(c *tls.Config) error {
+// clients sets how client certificates are verified, and returns the revocation lists that apply.
+func (s *secrets) clients(c *tls.Config) (lists []RevocationList, err error) {
 	if s.cfg.CAFile == "" {
 		if s.cfg.RequireCertificate {
-			return s.fail("cafile", fmt.Errorf("a CA file must be set when require_certificate is on: %w", ErrConfig))
+			return nil, s.fail("cafile", fmt.Errorf("a CA file must be set when require_certificate is on: %w", ErrConfig))
 		}
-		return nil
+		return nil, nil
 	}
 	data, err := s.read(s.cfg.CAFile)
 	if err != nil {
-		return s.fail("cafile", err)
+		return nil, s.fail("cafile", err)
 	}
 	cas, err := textfile.Certificates(data)
 	if err != nil {
-		return s.fail("cafile", fmt.Errorf("%s: %w", s.cfg.CAFile, err))
+		return nil, s.fail("cafile", fmt.Errorf("%s: %w", s.cfg.CAFile, err))
 	}
 	c.ClientCAs = x509.NewCertPool()
 	for _, ca := range cas {
@@ -221,74 +207,15 @@ func (s *secrets) clients(c *tls.Config) error {
 	if s.cfg.CRLFile != "" {
 		data, err = s.read(s.cfg.CRLFile)
 		if err != nil {
-			return s.fail("crlfile", err)
+			return nil, s.fail("crlfile", err)
 		}
-		revoked, err = parseCRL(data, cas)
+		revoked, lists, err = parseCRL(s.cfg.CRLFile, data, cas)
 		if err != nil {
-			return s.fail("crlfile", fmt.Errorf("%s: %w", s.cfg.CRLFile, err))
+			return nil, s.fail("crlfile", fmt.Errorf("%s: %w", s.cfg.CRLFile, err))
 		}
 	}
 	depth := s.cfg.Depth
 	// Called for resumed sessions too, unlike VerifyPeerCertificate.
 	c.VerifyConnection = func(cs tls.ConnectionState) error { return verifyChains(cs.VerifiedChains, revoked, depth) }
-	return nil
-}
-
-// revocations are the (issuer, serial number) pairs that CRLs name.
-type revocations map[[2]string]struct{}
-
-// has reports whether a certificate was revoked.
-func (r revocations) has(c *x509.Certificate) bool {
-	_, ok := r[[2]string{string(c.RawIssuer), c.SerialNumber.String()}]
-	return ok
-}
-
-// parseCRL reads revocation lists, each signed by one of the CAs.
-func parseCRL(data []byte, cas []*x509.Certificate) (revocations, error) {
-	blocks, err := textfile.Blocks(data)
-	if err != nil {
-		return nil, err
-	}
-	var lists [][]byte
-	for _, b := range blocks {
-		if b.Type == "X509 CRL" {
-			lists = append(lists, b.Bytes)
-		}
-	}
-	if len(lists) == 0 {
-		lists = [][]byte{data}
-	}
-	out := revocations{}
-	for _, der := range lists {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, err
-		}
-		if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
-			return nil, errors.New("revocation list is not signed by a CA in cafile")
-		}
-		for _, e := range list.RevokedCertificateEntries {
-			out[[2]string{string(list.RawIssuer), e.SerialNumber.String()}] = struct{}{}
-		}
-	}
-	return out, nil
-}
-
-// verifyChains returns an error unless one of the chains is short enough and free of revoked
-// certificates. Without chains no client certificate was required.
-func verifyChains(chains [][]*x509.Certificate, revoked revocations, depth int) error {
-	if len(chains) == 0 {
-		return nil
-	}
-	err := fmt.Errorf("client certificate has more than %d intermediate certificates (the listener option depth sets this limit)", depth)
-	for _, chain := range chains {
-		if depth >= 0 && len(chain)-2 > depth {
-			continue
-		}
-		if !slices.ContainsFunc(chain, revoked.has) {
-			return nil
-		}
-		err = errors.New("client certificate is revoked")
-	}
-	return err
+	return lists, nil
 }

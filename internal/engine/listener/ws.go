@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/pires/go-proxyproto"
+
+	"github.com/mqadmin/mqadmin/internal/netio"
 )
 
 // subprotocols that a client may offer [MQTT-6.0.0-3]: the registered one [MQTT-6.0.0-4] and that
@@ -29,7 +32,6 @@ type connKey struct{}
 
 var (
 	errNotHTTP     = errors.New("the client did not send a WebSocket handshake")
-	errPath        = errors.New("the WebSocket path must be /mqtt or /")
 	errMethod      = errors.New("a WebSocket handshake must use the GET method")
 	errSubprotocol = errors.New("the WebSocket subprotocol must be mqtt")
 	errUnknownConn = errors.New("the WebSocket request does not belong to a known connection")
@@ -51,17 +53,22 @@ func (e *entry) connState(c net.Conn, s http.ConnState) {
 			e.logRejection(errNoRoom, "peer", c.RemoteAddr().String())
 			return
 		}
-		e.reject(c.RemoteAddr(), cmp.Or(w.refusal, w.noRequest(c)))
+		e.reject(c.RemoteAddr(), cmp.Or(w.refusal, e.findTransportError(c), errHungUp))
 	default:
 	}
 }
 
-// noRequest says why there was no request on outer, which c is below.
-func (c *webConn) noRequest(outer net.Conn) error {
-	if pc, ok := outer.(*proxyproto.Conn); ok && pc.ProxyHeader() == nil && c.spoke.Load() {
-		return noProxyHeader(pc)
+// connOf returns the connection of a request, or nil.
+func connOf(r *http.Request) net.Conn {
+	c, _ := r.Context().Value(connKey{}).(net.Conn)
+	return c
+}
+
+// noteRefusal records for connState why a request was not upgraded.
+func noteRefusal(r *http.Request, err error) {
+	if c := webConnOf(connOf(r)); c != nil {
+		c.refusal = err
 	}
-	return errHungUp // or net/http has logged why TLS failed
 }
 
 // webConnOf returns the connection of net/http inside a wrapper.
@@ -82,18 +89,16 @@ func webConnOf(c net.Conn) *webConn {
 
 // upgrade makes a WebSocket of the request and serves it until it ends.
 func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
-	conn, _ := r.Context().Value(connKey{}).(net.Conn)
-	refuse := func(err error) {
-		if c := webConnOf(conn); c != nil {
-			c.refusal = err
-		}
-	}
+	conn := connOf(r)
 	w.Header().Set("Connection", "close") // unless it is upgraded
 	info, status, err := e.webInfo(r, conn)
 	if err != nil {
-		refuse(err)
+		noteRefusal(r, err)
 		http.Error(w, err.Error(), status)
 		return
+	}
+	if tc, ok := conn.(*tls.Conn); ok {
+		w = recordHijacker{w, pacedConnOf(tc).recordLimit}
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
 		Subprotocols: subprotocols,
@@ -103,7 +108,7 @@ func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
 		CompressionMode:    websocket.CompressionDisabled,
 	})
 	if err != nil {
-		refuse(err) // answered by Accept
+		noteRefusal(r, err) // answered by Accept
 		return
 	}
 	// The request's context ends with its server, which Suspend closes.
@@ -126,14 +131,13 @@ func (e *entry) upgrade(w http.ResponseWriter, r *http.Request) {
 }
 
 // webInfo returns the client of a request, or the status for a request that must not be upgraded.
-// The path is /mqtt as in VerneMQ, or / for clients that send none.
 func (e *entry) webInfo(r *http.Request, conn net.Conn) (info *Info, status int, err error) {
 	info = &Info{Config: &e.cfg}
 	switch {
 	case conn == nil:
 		return nil, http.StatusInternalServerError, errUnknownConn
-	case r.URL.Path != "/" && r.URL.Path != "/mqtt":
-		return nil, http.StatusNotFound, errPath
+	case !e.servesPath(r.URL.Path):
+		return nil, http.StatusNotFound, fmt.Errorf("the path %.64q is not in websocket_paths of the listener", r.URL.Path)
 	case r.Method != http.MethodGet:
 		return nil, http.StatusMethodNotAllowed, errMethod
 	case !offers(r, subprotocols):
@@ -145,10 +149,7 @@ func (e *entry) webInfo(r *http.Request, conn net.Conn) (info *Info, status int,
 		if err := e.identify(&state, info); err != nil {
 			return nil, http.StatusForbidden, err
 		}
-		inner = tc.NetConn()
-		if p, ok := inner.(*pacedConn); ok {
-			inner = p.Conn
-		}
+		inner = pacedConnOf(tc).Conn
 	}
 	if pc, ok := inner.(*proxyproto.Conn); ok {
 		if err := e.proxied(pc, info); err != nil {
@@ -162,6 +163,15 @@ func (e *entry) webInfo(r *http.Request, conn net.Conn) (info *Info, status int,
 		}
 	}
 	return info, 0, nil
+}
+
+// servesPath reports whether a path is one of the listener's, with or without a slash at the end.
+func (e *entry) servesPath(path string) bool {
+	paths := e.cfg.WebSocketPaths
+	if len(paths) == 0 {
+		paths = []string{"/mqtt", "/"} // as in VerneMQ, and for clients that send none
+	}
+	return slices.ContainsFunc(paths, func(p string) bool { return strings.TrimSuffix(p, "/") == strings.TrimSuffix(path, "/") })
 }
 
 // offers reports whether the client offers one of the subprotocols.
@@ -238,6 +248,9 @@ type wsConn struct {
 
 // NetConn returns the connection below.
 func (c *wsConn) NetConn() net.Conn { return c.raw }
+
+// ReportInflow counts the bytes that arrive from now on, including those of incomplete frames.
+func (c *wsConn) ReportInflow(to *netio.Inflow) { webConnOf(c.raw).inflow = to }
 
 // RemoteAddr returns the client's address.
 func (c *wsConn) RemoteAddr() net.Addr {

@@ -203,6 +203,8 @@ type ListenerInfo struct {
 	// Chain authorizes clients and packets. A nil Chain accepts only anonymous clients, where those
 	// are allowed, and authorizes nothing.
 	Chain *hook.Chain
+	// CheckCertificate returns an error once the client's certificate is revoked. It may be nil.
+	CheckCertificate func() error
 	// Identity replaces the user name of CONNECT unless it is empty (use_identity_as_username).
 	Identity string
 	isFull   bool // the listener has no room for the connection, see RefuseConnect

@@ -98,7 +98,7 @@ type sessionData struct {
 type closeReason struct {
 	code            packet.Reason
 	notify          bool // before closing, send CONNACK if it is due, else DISCONNECT (MQTT 5)
-	isRevoked       bool // the client was banned or its user deleted, so its will is not published
+	isRevoked       bool // the client was banned, or its user or certificate revoked, so its will is not published
 	text            string
 	cause           string // for the log only, never for the client
 	serverReference string

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -171,17 +172,36 @@ func (c *conn) setTimer(k timerKind, d time.Duration, fn func()) {
 // silenceLimit is the time without a packet after which the connection is closed [MQTT-3.1.2-22].
 func (c *conn) silenceLimit() time.Duration { return c.keepAlive * 3 / 2 }
 
-// checkKeepAlive closes the connection if no packet has come for silenceLimit. Otherwise it restarts
-// the timer for the remaining time, so that packets cost no timer operation.
+// checkKeepAlive closes the connection if no packet has come for silenceLimit, and none is on its way.
+// Otherwise it restarts the timer for the remaining time, so that packets cost no timer operation.
 func (c *conn) checkKeepAlive() {
 	left := c.silenceLimit() - time.Since(c.in.LastPacket().Time())
 	if c.busy.Load() {
 		left = c.silenceLimit()
+	}
+	var cause string
+	if left <= 0 {
+		left, cause = c.extendForUpload()
 	}
 	if left > 0 {
 		c.setTimer(keepAliveTimer, left, c.checkKeepAlive)
 		return
 	}
 	c.m.count.keepaliveExpired[c.versionIndex()].Inc()
-	c.terminate(closeReason{code: packet.KeepAliveTimeout, notify: true})
+	c.terminate(closeReason{code: packet.KeepAliveTimeout, notify: true, cause: cause})
+}
+
+// extendForUpload returns how much more time a client gets that is in the middle of a packet, where it cannot send PINGREQ.
+// A client that began the packet in time has had at least half of its keep-alive, so that period determines the required bytes.
+// Without a minimum, the pings of a WebSocket would keep a silent client connected. cause is for the log.
+func (c *conn) extendForUpload() (left time.Duration, cause string) {
+	bytes, last := c.in.Inflow.Take()
+	required := int64(c.settings.MinUploadRate) * int64(c.keepAlive/time.Second) / 2
+	switch {
+	case bytes == 0:
+		return 0, ""
+	case bytes < required:
+		return 0, fmt.Sprintf("keep-alive timeout: only %d bytes arrived, too few for min_upload_rate", bytes)
+	}
+	return c.silenceLimit() - time.Since(last.Time()), ""
 }

@@ -53,9 +53,13 @@ func (m *Manager) checkBan(id message.SessionID, user string, address netip.Addr
 	return hook.Allow()
 }
 
+// checkBan denies a client that is banned, or whose certificate was revoked after its handshake.
 func (c *conn) checkBan() hook.Result {
 	if c.listener.Internal != nil {
 		return hook.Allow()
+	}
+	if err := c.checkCertificate(); err != nil {
+		return hook.Deny(packet.NotAuthorized, "").Because(err.Error())
 	}
 	return c.m.checkBan(c.client.ID, c.client.Username, c.listener.Peer.Addr())
 }

@@ -40,6 +40,7 @@ type Settings struct {
 	PersistentExpiry    uint32        // persistent_client_expiration in seconds; message.NeverExpires
 	MaxSessionExpiry    uint32        // max_session_expiry in seconds; 0: no limit
 	ServerKeepAlive     uint16        // max_keepalive, for MQTT 5 clients; 0: no limit
+	MinUploadRate       int           // min_upload_rate, bytes per second
 	ResponseInformation string        // response_information, with the placeholders %c, %u and %m
 	AuthMethods         []string      // authentication_methods; others are refused with 0x8C
 	AuthMaxRounds       int           // authentication_max_rounds

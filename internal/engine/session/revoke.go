@@ -9,7 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
-// This file applies revoked users and permissions to clients that are connected.
+// This file applies revoked users, certificates and permissions to clients that are connected.
 
 // clientConns returns the connections that have joined a session, except for those of bridges.
 func (m *Manager) clientConns() []*conn {
@@ -29,6 +29,22 @@ func (m *Manager) CloseUsers(names map[string]bool, cause string) {
 			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: cause, isRevoked: true})
 		}
 	}
+}
+
+// CloseRevoked ends the connections whose certificates are revoked. A client that has not joined its session yet is refused by checkBan.
+func (m *Manager) CloseRevoked() {
+	for _, c := range m.clientConns() {
+		if err := c.checkCertificate(); err != nil {
+			c.terminate(closeReason{code: packet.AdministrativeAction, notify: true, cause: err.Error(), isRevoked: true})
+		}
+	}
+}
+
+func (c *conn) checkCertificate() error {
+	if check := c.listener.CheckCertificate; check != nil {
+		return check()
+	}
+	return nil
 }
 
 // ReauthorizeConnected authorizes those subscriptions of connected clients again that are suspended, or that isRevoked

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/textfile"
 )
 
 // revocations checks certificates against the lists that they name. A list is fetched
@@ -118,5 +120,5 @@ func (r *revocations) fetch(place string) (*x509.RevocationList, error) {
 	if err != nil {
 		return nil, fmt.Errorf("revocation list at %s: %w", place, err)
 	}
-	return x509.ParseRevocationList(data)
+	return textfile.ParseRevocationList(data)
 }

@@ -43,7 +43,7 @@ func many(t *testing.T, addr string, n int, open func(i int) (*raw, error), fn f
 }
 
 // TestSlowSenders: a client that sends its CONNECT byte by byte, or stops within it, is
-// disconnected after mqtt_connect_timeout; one that does so later, after one and a half
+// disconnected after mqtt_connect_timeout; one that later stays below min_upload_rate, after one and a half
 // keep-alives.
 func TestSlowSenders(t *testing.T) {
 	s := serve(t, "mqtt_connect_timeout = 1000")
