@@ -13,6 +13,8 @@ func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
 	case "AddUser":
 		return []string{"client_id"}
+	case "SetUser":
+		return []string{"client_id", "max_connections", "max_sessions", "max_message_rate"}
 	case "SetGroup":
 		return []string{"topic", "new_topic"}
 	case "DeleteGroup", "PurgeGroup", "ReleaseJobs", "ReplayDeadLetters", "DeleteDeadLetters", "SetSink", "DeleteSink":
