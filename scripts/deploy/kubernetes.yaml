@@ -112,6 +112,8 @@ spec:
               value: broker@$(POD_NAME).mqadmin-nodes
             - name: BROKER_CONFIG
               value: /etc/mqadmin/chart/broker.conf
+            - name: BROKER_CLUSTER__ZONE # empty unless Kubernetes copies this label from the node, as it does from 1.35 on
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: DOCKER_VERNEMQ_USER_ALICE
               valueFrom:
                 secretKeyRef:

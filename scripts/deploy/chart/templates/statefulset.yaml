@@ -67,6 +67,10 @@ spec:
               value: broker@$(POD_NAME).{{ $name }}-nodes
             - name: BROKER_CONFIG
               value: /etc/mqadmin/chart/broker.conf
+            {{- if not (regexMatch "cluster.zone|CLUSTER__ZONE" (print (include "mqadmin.conf" .) (toJson .Values.additionalEnv))) }}
+            - name: BROKER_CLUSTER__ZONE # empty unless Kubernetes copies this label from the node, as it does from 1.35 on
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
             {{- with .Values.additionalEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- with .Values.envFrom }}
           envFrom: {{- toYaml . | nindent 12 }}
