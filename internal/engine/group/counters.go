@@ -89,7 +89,7 @@ const ownTally = 0
 
 // linkKey is the key of an empty tally, which says that the store heir has the counters of another store too. All ids are random, so it
 // equals no other key, and older releases can add it up like any tally.
-func linkKey(store, heir message.NodeID) message.NodeID { return store ^ heir }
+func linkKey(store, heir message.NodeID) message.NodeID { return store - heir }
 
 // save adds the counters to the transaction, if they have changed.
 func (p *partition) save(tx *txn.Tx) {

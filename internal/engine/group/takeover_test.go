@@ -84,7 +84,7 @@ func TestReplicasOfTwoNodesAreIndependent(t *testing.T) {
 }
 
 func TestCountersThatHavePassedTwoNodesReturnWithTheirStore(t *testing.T) {
-	const firstStore, secondStore = 0x1100, 0x2200
+	const firstStore, secondStore = 0x51f3a7, 0x2c09e4d1
 	inherit := func(c *testCluster, heir, removed *node, store uint64) {
 		awaitTicks(2)
 		removed.crash()
