@@ -25,7 +25,7 @@ func TestNewMessagesWaitForASourceWithABadDisk(t *testing.T) {
 	}{
 		"until it answers":           {time.Second, []string{"new"}, []string{"old", "new"}},
 		"for remote_enqueue_timeout": {8 * time.Second, []string{"new"}, []string{"new", "old"}},
-		"while their queue has room": {time.Second, many, append(slices.Clone(many), "old")},
+		"while their queue has room": {8 * time.Second, many, append(slices.Clone(many), "old")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, pairWith("message_store.copies", "1", "max_online_messages", "20"), func(c *simulation.Cluster) {
