@@ -72,7 +72,7 @@ func TestStampsDecideBetweenOtherWrites(t *testing.T) {
 		level              uint32
 		client, registered string
 	}{
-		"another client":                          {LevelV06, "other", "none"},
+		"another client": {LevelV06, "other", "none"},
 		"the earlier connection kept the session": {LevelV06, "c", "c"},
 		"a member runs the previous release":      {LevelSinks, "c", "none"},
 	} {
