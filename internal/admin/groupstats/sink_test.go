@@ -35,3 +35,18 @@ func TestStateOfASink(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsWithoutADeclarationPointToALostSink(t *testing.T) {
+	f := Sum([]*pb.Group{{Name: "s", Topic: "t", Waiting: 3}}, false)[0].GetVerdict()[0]
+	if !f.GetIsProblem() || !strings.Contains(f.GetText(), "does not keep new messages") || !strings.Contains(f.GetHelp(), "sink add") {
+		t.Errorf("the finding is %v", f)
+	}
+}
+
+func TestOnlyNewDeadLettersAreAProblem(t *testing.T) {
+	for seconds, want := range map[float64]bool{0: true, recentSeconds: false} {
+		if f := judgeDeadLetters(&pb.Group{DeadLetters: 1, LastDeadSeconds: &seconds}); f.GetIsProblem() != want {
+			t.Errorf("after %v seconds the finding is %v", seconds, f)
+		}
+	}
+}

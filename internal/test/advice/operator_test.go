@@ -164,8 +164,8 @@ func (o *operator) inspectGroup() (*pb.Group, error) {
 
 // listFindings asks the command that reports the row's kind.
 func (o *operator) listFindings() (found []advice, err error) {
-	// The group billing has no sink, and a retired group ends with its finding.
-	if !o.kind.IsOfGroup() || o.kind == finding.GroupSinkUnavailable || o.kind == finding.GroupRetired {
+	// The group billing has no sink or shell worker, and a retired group ends with its finding.
+	if !o.kind.IsOfGroup() || slices.Contains([]finding.Kind{finding.GroupSinkUnavailable, finding.GroupFailing, finding.GroupRetired}, o.kind) {
 		return o.askDoctor()
 	}
 	g, err := o.inspectGroup()
