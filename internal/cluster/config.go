@@ -84,8 +84,8 @@ type Settings interface {
 
 // Replicas maintains the replica of this node's message store. Implemented by replica.Primary.
 type Replicas interface {
-	// IsAboutToCompare reports whether the holder can be reached, and has not compared the store yet.
-	IsAboutToCompare() bool
+	// ExpectsInbound reports whether the holder can be reached, and may have inbound packet identifiers that the store lacks.
+	ExpectsInbound() bool
 	failover.Primary
 	membership.Replica
 	// IsRecovering reports whether the store is about to be replaced, and answers no batch until then.

@@ -94,9 +94,9 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
 	var expectsInbound func(bool) bool
-	if id := r.ID; len(reg.Sources) > 0 || c.cfg.Replicas.IsAboutToCompare() {
+	if id := r.ID; len(reg.Sources) > 0 || c.cfg.Replicas.ExpectsInbound() {
 		expectsInbound = func(allowNetsplit bool) bool {
-			if c.cfg.Replicas.IsAboutToCompare() { // the holder may have identifiers that the store lacks
+			if c.cfg.Replicas.ExpectsInbound() {
 				return true
 			}
 			return c.receiver.ExpectsInbound(id, !allowNetsplit && c.cfg.Meta.Status().NetsplitSince.IsZero())

@@ -32,7 +32,8 @@ func (r *Receiver) ExpectsInbound(id message.SessionID, trustsMajority bool) boo
 		if hasInbound || lastStay(s, node).Copied {
 			return false
 		}
-		canBeRead := hasReplica && (isAnswering || !isRefused && r.cfg.isReachable(replica.Holder))
+		canAskHolder := !isRefused && r.cfg.isReachable(replica.Holder)
+		canBeRead := hasReplica && (isAnswering || canAskHolder)
 		hasExactReplica := hasReplica && replica.IsExact() && isUp(replica.Holder)
 		return t.hasRecentLink(node) || canBeRead || isUp(node) || hasExactReplica
 	})

@@ -33,6 +33,9 @@ type Primary struct {
 	isLeaving, isSealed atomic.Bool
 	reported            atomic.Pointer[Takeover]
 	clientsSince        atomic.Pointer[time.Time] // see ExpectClients
+	// hasAllInbound: the holder has answered, and has no tail left to rescue. With a failing disk, it rescues a tail only before it
+	// follows the next log.
+	hasAllInbound atomic.Bool
 	// firstPosition is that of the store when this process began.
 	firstPosition     msgstore.Position
 	pauses, snapshots *metrics.Counter
@@ -113,12 +116,21 @@ func (p *Primary) IsRecovering() bool { return p.state.Load().IsWithdrawn() }
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
 // late or refuses messages without one, and a store that may be outdated is about to be replaced.
 func (p *Primary) AcceptsMessages() bool {
-	return p.checked.IsClosed() && !p.IsRecovering() && !p.IsAboutToCompare() && !p.gate.isObstructing()
+	return p.checked.IsClosed() && !p.IsRecovering() && !p.isAboutToCompare() && !p.gate.isObstructing()
 }
 
-// IsAboutToCompare reports whether the holder can be reached, and has not compared the store yet.
-func (p *Primary) IsAboutToCompare() bool {
+// isAboutToCompare reports whether the holder can be reached, and has not compared the store yet.
+func (p *Primary) isAboutToCompare() bool {
 	if p.state.Load().IsVerified() {
+		return false
+	}
+	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)
+	return ok && p.cfg.Port.IsUp(r.Holder)
+}
+
+// ExpectsInbound reports whether the holder can be reached, and may have inbound packet identifiers that the store lacks.
+func (p *Primary) ExpectsInbound() bool {
+	if p.hasAllInbound.Load() || !p.state.Load().MayKeepStore() {
 		return false
 	}
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)

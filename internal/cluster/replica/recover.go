@@ -61,6 +61,10 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 	if err == nil {
 		err = p.cfg.Host.MergeInbound(resp.GetRescuedInbound())
 	}
+	if first := req.GetFirstPosition(); err == nil {
+		lacksTail := first != 0 && first < resp.GetFence().GetPosition()
+		p.hasAllInbound.Store(req.GetLog() != 0 || !lacksTail)
+	}
 	return resp, err
 }
 

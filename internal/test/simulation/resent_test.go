@@ -112,31 +112,79 @@ func TestResentPublishIsKnownFromTheLosingSideOfACut(t *testing.T) {
 	})
 }
 
-// Only the copy has the message and its identifier. The node starts alone, so it keeps its store, and the holder delivers the message.
+// startWithoutTail starts the first node behind a cut, so it keeps a store that lacks a message and its identifier. The holder has
+// delivered that message from the copy.
+func startWithoutTail(c *simulation.Cluster) (pub, worker *simulation.Client) {
+	home, holder := c.Nodes[0], c.Nodes[1]
+	awaitCopies(c)
+	declareJobs(c)
+	pub = connect(c, "pub", 5, true, home)
+	time.Sleep(2 * time.Second)
+	before, release := home.Backup(), home.HangDisk("messages")
+	pub.Publish("jobs", "once", 2, false)
+	time.Sleep(50 * time.Millisecond)
+	time.AfterFunc(time.Millisecond, release)
+	home.Kill()
+	home.Restore(before)
+	worker = newWorker(c, "worker", true, holder)
+	expect(c, worker, "once")
+
+	c.Split(c.Nodes[:1], c.Nodes[1:])
+	startNode(c, home)
+	time.Sleep(5 * time.Second)
+	return pub, worker
+}
+
 func TestResentPublishIsKnownFromARescuedTail(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
-		home, holder := c.Nodes[0], c.Nodes[1]
-		awaitCopies(c)
-		declareJobs(c)
-		pub := connect(c, "pub", 5, true, home)
-		time.Sleep(2 * time.Second)
-		before, release := home.Backup(), home.HangDisk("messages")
-		pub.Publish("jobs", "once", 2, false)
-		time.Sleep(50 * time.Millisecond)
-		time.AfterFunc(time.Millisecond, release)
-		home.Kill()
-		home.Restore(before)
-		worker := newWorker(c, "worker", true, holder)
-		expect(c, worker, "once")
-
-		c.Split(c.Nodes[:1], c.Nodes[1:])
-		startNode(c, home)
-		time.Sleep(5 * time.Second)
+		pub, worker := startWithoutTail(c)
 		c.Heal()
 		awaitCopies(c)
-		mustResume(c, pub, home)
+		mustResume(c, pub, c.Nodes[0])
 		publish(c, pub, "jobs", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}
+
+// The holder's disk fails when the link returns, so the comparison of the store brings no identifiers.
+func TestResentPublishWaitsForALateRescue(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		pub, worker := startWithoutTail(c)
+		holder := c.Nodes[1]
+		holder.FailStore(0, 100)
+		store := holder.Parts().Store
+		failing := store.NewBatch()
+		failing.PutMeta("test", []byte{1})
+		store.Commit(failing, nil)
+		c.Heal()
+		c.AwaitSettled()
+		mustResume(c, pub, c.Nodes[0])
+		time.Sleep(500 * time.Millisecond)
+		holder.FailStore(0, 0)
+		awaitCopies(c)
+		pub.Drop()
+		worker.Drop()
+		reconnectAll(c, c.Nodes[0], pub, worker)
+		expectOnly(c, worker, "once")
+	})
+}
+
+func TestResentPublishIsKnownAfterACrashDuringAStart(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		former, holder := c.Nodes[0], c.Nodes[1]
+		c.Net.SetDelay(20 * time.Millisecond)
+		pub, worker := connect(c, "pub", 4, true, former), connect(c, "worker", 4, true, holder)
+		subscribe(c, worker, "$share/g/t", 2)
+		leaveBeforePubrec(c, pub, worker)
+		former.PowerOff()
+		time.Sleep(3 * time.Second)
+		former.FailStart(simulation.StartKilled, time.Minute)
+		time.Sleep(5 * time.Second)
+		mustResume(c, pub, holder)
+		publish(c, pub, "t", "next", 2, false)
 		expectOnly(c, worker, "once", "next")
 	})
 }

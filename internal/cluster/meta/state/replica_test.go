@@ -23,7 +23,7 @@ func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
 		return s
 	}
 	register := &metapb.Register{Client: id.ClientID, Durable: true}
-	replica := Replica{Node: 1, Holder: 2, Store: 3, Log: 4, Copied: 5}
+	replica := Replica{Node: 1, Holder: 2, Store: 3, Log: 4, Copied: 5, MayGoAlone: true}
 	apply(1, register)
 	apply(1, &metapb.PutReplica{Replica: ReplicaToPB(replica)})
 	s := apply(2, register)

@@ -85,7 +85,8 @@ func (h Holder) State(v HolderView) State {
 func (v HolderView) isRecordedAsCurrent() bool {
 	r, record := v.Replica, v.Record
 	isResumed := Continues(record.Log, r.Log) && uint64(r.Position) >= record.Copied
-	return record.Store == uint64(r.Store) && (record.Log == r.Log || isResumed) && !record.Behind
+	hasLog := record.Log == r.Log || isResumed
+	return record.Store == uint64(r.Store) && hasLog && !record.Behind
 }
 
 // InForce returns the takeover of the replica, or the zero value.

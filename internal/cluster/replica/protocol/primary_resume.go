@@ -14,7 +14,8 @@ func (s *primaryStep) mayResume() bool {
 	isInStep := s.inStep.log != 0 && !s.round.hasWriteFailed && !s.round.hasLeft
 	isRecordedInStep := !record.Behind && record.Holder == s.round.holder && Continues(record.Log, s.inStep.log)
 	canWait := s.v.CanResume && s.v.CanAskHolder && !s.wasCurrent
-	return canWait && isInStep && (isRecordedInStep || !s.v.IsCurrent) // an outdated record says nothing
+	mayBeCurrent := isRecordedInStep || !s.v.IsCurrent // an outdated record says nothing
+	return canWait && isInStep && mayBeCurrent
 }
 
 // resumeLog takes the first step, once the holder has compared the store and there is a leader.
