@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"regexp"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,11 +44,11 @@ func TestWitnessFaults(t *testing.T) {
 		return
 	}
 	l := witnessLab{newLab(t, chooseSeed(t), 2, clustertest.Bin(), clustertest.PairSettings()...)}
-	results := table{columns: []string{"fault", "acked", "lost", "twice", "first job of the backlog", "its last job", "clients disconnected"}}
+	results := table{columns: []string{"fault", "acked", "lost", "twice", "backlog handed out", "clients disconnected"}}
 	defer func() { t.Log(results.text("")) }()
 	results.rows = append(results.rows, l.runWithJobs("the witness joins", func(ctx context.Context) []string {
 		l.addNode(ctx, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), "cluster.role = witness")))
-		return []string{"–", "–", "–"}
+		return []string{"–", "–"}
 	}))
 	selected := regexp.MustCompile(*witnessCases)
 	for _, fault := range l.listFaults() {
@@ -143,11 +142,6 @@ func (l witnessLab) measureFault(ctx context.Context, fault witnessFault) []stri
 
 	repair := fault.begin(ctx, nodes)
 	began := time.Now()
-	var firstWait, lastWait atomic.Int64
-	worker.progress = func() {
-		lastWait.Store(int64(time.Since(began)))
-		firstWait.CompareAndSwap(0, lastWait.Load())
-	}
 	online, leave := context.WithCancel(ctx)
 	backlog.leave = leave
 	backlog.receiving.Go(func() { backlog.report(worker.run(online, 0)) })
@@ -157,10 +151,7 @@ func (l witnessLab) measureFault(ctx context.Context, fault witnessFault) []stri
 		}
 		return nil
 	})
-	cells := []string{
-		l.checkWait(fault.name+": the first job", time.Duration(firstWait.Load()), maxBacklogWait),
-		l.checkWait(fault.name+": the backlog", time.Duration(lastWait.Load()), maxBacklogWait), "–",
-	}
+	cells := []string{l.checkWait(fault.name+": the backlog", time.Since(began), maxBacklogWait), "–"}
 	time.Sleep(time.Until(began.Add(fault.lasts)))
 	switch mustClose := fault.isCut && fault.loser != witness; {
 	case len(survivorClosed) > 0 || len(affectedClosed) > 0 && fault.loser == witness:
@@ -168,7 +159,7 @@ func (l witnessLab) measureFault(ctx context.Context, fault witnessFault) []stri
 	case mustClose && len(affectedClosed) == 0:
 		l.t.Errorf("%s: the node without a majority keeps its clients", fault.name)
 	case mustClose:
-		cells[2] = l.checkWait(fault.name+": the disconnect", (<-affectedClosed).Sub(began), maxDisconnectWait)
+		cells[1] = l.checkWait(fault.name+": the disconnect", (<-affectedClosed).Sub(began), maxDisconnectWait)
 	}
 	repair()
 	l.whole(ctx)
