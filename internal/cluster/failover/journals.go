@@ -108,7 +108,8 @@ func differs(resp, previous *clusterpb.DescribeJournalResponse) bool {
 
 // mayBeRunning reports whether another data node has a link, or at least has not been declared down.
 func (f *Failover) mayBeRunning(m *state.Member) bool {
-	return m.ID != f.cfg.Self && !m.Witness && (m.Up || f.cfg.Port.IsUp(m.ID))
+	isOtherDataNode := m.ID != f.cfg.Self && !m.Witness
+	return isOtherDataNode && (m.Up || f.cfg.Port.IsUp(m.ID))
 }
 
 // surveyMembers returns the inputs of phase.State.Judge, apart from the time.

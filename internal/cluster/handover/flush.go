@@ -20,7 +20,8 @@ func (r *Receiver) flushOutboxes(ctx context.Context, s *state.Session) (await f
 	r.mu.Lock()
 	flushed := r.flushed
 	nodes := slices.DeleteFunc(slices.Clone(r.cfg.Metadata.Members()), func(m *state.Member) bool {
-		return m.ID == r.cfg.Self || m.Witness || flushed[m.ID] && s.Previous == r.cfg.Self
+		isFlushed := flushed[m.ID] && s.Previous == r.cfg.Self
+		return m.ID == r.cfg.Self || m.Witness || isFlushed
 	})
 	r.mu.Unlock()
 	return func() {

@@ -212,7 +212,8 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 // isCaughtUp reports whether a member may become a voter. pr is nil for this node. The caller holds mu.
 func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
 	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
-	return pr != nil && pr.requested && (pr.applied >= l.caughtUpIndex || pr.isWitness) && pr.validUntil.After(now)
+	isNear := pr != nil && (pr.applied >= l.caughtUpIndex || pr.isWitness)
+	return isNear && pr.requested && pr.validUntil.After(now)
 }
 
 // updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
@@ -280,7 +281,8 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	pr.retainedStored = r.GetSettled()
 	pr.released = r.GetReleased()
 	hasValidLease := pr.reported && pr.validUntil.After(now)
-	holds := pr.requested && (pr.applied >= visible || hasValidLease || pr.isWitness)
+	mayHold := pr.applied >= visible || hasValidLease || pr.isWitness
+	holds := pr.requested && mayHold
 	pr.reported = true
 	switch {
 	case !holds:

@@ -25,7 +25,8 @@ func (c *conn) mayUnsubscribeAlone() bool {
 // RequireMajority returns a copy of the settings that permits nothing without a majority, even if a plugin does.
 func (s *Settings) RequireMajority() *Settings {
 	strict := *s
-	strict.AllowRegister, strict.AllowPublish, strict.AllowSubscribe, strict.AllowUnsubscribe = false, false, false, false
+	strict.AllowRegister, strict.AllowPublish = false, false
+	strict.AllowSubscribe, strict.AllowUnsubscribe = false, false
 	strict.needsMajority = true
 	return &strict
 }
