@@ -15,6 +15,9 @@ import (
 // serviceTime is the time after which a majority serves all clients again, although a cut continues.
 const serviceTime = 15 * time.Second
 
+// keepingClients is for tests of clients that stay on both sides of a cut.
+var keepingClients = map[string]string{"netsplit_disconnect_after": "0"}
+
 // cutKinds are the ways in which the link between two nodes fails.
 var cutKinds = map[string]func(net *simulation.Network, a, b string){
 	"drop": func(net *simulation.Network, a, b string) {

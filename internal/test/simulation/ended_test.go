@@ -191,7 +191,7 @@ func TestExpiredIsRemoved(t *testing.T) {
 // for it elsewhere arrive.
 func TestConnectedSessionDoesNotExpire(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 5, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 5, Nodes: 3, Settings: keepingClients}, func(c *simulation.Cluster) {
 		cl := c.Client("c", 5, true)
 		cl.Expiry = 60
 		if _, err := cl.Connect(c.Nodes[2]); err != nil {

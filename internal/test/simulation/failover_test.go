@@ -419,7 +419,7 @@ func TestCopiesChangeAtRunTime(t *testing.T) {
 // be used, because the holder still reaches it.
 func TestResentMessageWhileTheFormerNodeIsCutOff(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 14, Nodes: 5}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 14, Nodes: 5, Settings: keepingClients}, func(c *simulation.Cluster) {
 		followers := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *simulation.Node) bool { return n == c.Leader() })
 		former := followers[0]
 		holder, _ := holderOf(c, former)

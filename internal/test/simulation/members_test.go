@@ -128,7 +128,7 @@ func TestAllMembersHaveNewAddresses(t *testing.T) {
 // A node that was cut off closes the connections that the cluster has ended meanwhile. It must not claim a takeover.
 func TestCutOffNodeGivesTheTrueReason(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 57, Nodes: 3}, func(c *simulation.Cluster) {
+	bubble(t, simulation.Options{Seed: 57, Nodes: 3, Settings: keepingClients}, func(c *simulation.Cluster) {
 		alone := c.Nodes[2]
 		cl := connect(c, "stays", 5, true, alone)
 		c.Split([]*simulation.Node{alone}, c.Nodes[:2])
