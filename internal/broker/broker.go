@@ -398,7 +398,7 @@ func (b *Broker) openEngine() (err error) {
 		Settings: liveSettings{b}, Process: clusterProcess{b}, Copies: b.standIns, Stalls: &b.stalls,
 		TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"), DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), IsSeeking: b.id.seeking, Losses: b.losses, Events: b.events, Bans: b.bans,
-		Remnants: b.remnants, WasSealed: wasSealed,
+		Remnants: b.remnants, WasSealed: wasSealed, WasWiped: b.wasWiped(),
 		Clock: b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.members = b.cluster.Membership

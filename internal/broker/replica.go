@@ -86,6 +86,9 @@ func (b *Broker) replicaSettings() replica.Settings {
 	return s
 }
 
+// wasWiped reports whether the message store has had a replica, although this is the first start with this metadata.
+func (b *Broker) wasWiped() bool { return b.id.incarnation == 1 && b.store.Lineage().Copied != 0 }
+
 func (b *Broker) reassignAfter() time.Duration {
 	return b.live.Config().Duration("message_store.reassign_after")
 }

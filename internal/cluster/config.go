@@ -41,6 +41,8 @@ type Config struct {
 	StoreID uint64
 	// WasSealed reports that the previous process has sealed the message store.
 	WasSealed bool
+	// WasWiped is that of failover.Config.
+	WasWiped bool
 	// TransferBytes is handover.Config.MemoryBytes.
 	TransferBytes int64
 	// JoinTimeout (max_joining_time) limits a join.

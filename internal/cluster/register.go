@@ -26,6 +26,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		return session.Registration{}, session.ErrNotReady
 	}
 	wasServing := c.Failover.Phase().ServesClients()
+	c.Failover.OnClient()
 	if err := c.Failover.AwaitSessionKnown(ctx, r.ID); err != nil {
 		return session.Registration{}, err
 	}

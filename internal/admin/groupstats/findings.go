@@ -77,6 +77,9 @@ func judgeHeld(p *pb.GroupPartition) *pb.GroupFinding {
 	}
 	f.Text += ", for at most another " + FormatSeconds(p.GetHeldSeconds()) + "."
 	f.Help = "Start " + holder + ", or lower message_store.reassign_after. Without that node's answer, jobs may be done twice."
+	if p.GetHeldFor() == "" { // the node has lost its metadata
+		f.Help = "Join " + p.GetNode() + " to its former cluster. Its first client also ends the wait, but jobs may then be done twice."
+	}
 	return f
 }
 

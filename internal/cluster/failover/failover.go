@@ -5,6 +5,7 @@
 //	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
 //	                     journals.go           the changes that the members have made without a majority
 //	                     report.go             which of its jobs the holder has dispatched
+//	                     sealed.go, wiped.go   further reasons to wait for that report
 //	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
 //	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
 //	other packages ask   answers.go, copies.go
@@ -84,6 +85,8 @@ type Config struct {
 	StoreID uint64
 	// WasSealed reports that a former process has sealed the message store, and none has released its jobs since.
 	WasSealed bool
+	// WasWiped reports that the metadata is new, although the message store has had a replica.
+	WasWiped bool
 	// Grace is netsplit_grace.
 	Grace   time.Duration
 	Metrics *metrics.Registry
@@ -101,7 +104,9 @@ type Failover struct {
 	generation    atomic.Uint32
 	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
-	downs            *metrics.Counter
+	// expectsJoin is explained in wiped.go.
+	expectsJoin atomic.Bool
+	downs       *metrics.Counter
 }
 
 // New returns a Failover in the first phase. Start lets it proceed.
@@ -110,6 +115,7 @@ func New(cfg Config) *Failover {
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isSealed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
+	f.expectsJoin.Store(cfg.WasWiped && hasJobs)
 	if hasJobs || f.hasWorkers() { // other nodes may still offer jobs for those workers
 		f.ExpectWorkers()
 	}

@@ -52,6 +52,9 @@ func (f *Failover) releaseJobs() {
 }
 
 func (f *Failover) askHolder(s snapshot) {
+	if !f.awaitJoin(s.round) {
+		return
+	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	f.report.holder = cmp.Or(f.report.holder, r.Holder)
 	for {
@@ -153,7 +156,7 @@ func (f *Failover) DescribeHold() (holder string, until time.Time) {
 	if m, ok := f.cfg.Meta.Member(r.Holder); ok {
 		holder = m.Name
 	}
-	if r.MayGoAlone && f.Phase() == phase.Withholding {
+	if r.MayGoAlone && f.Phase() == phase.Withholding || f.expectsJoin.Load() {
 		until = f.findEndOfWithholding()
 	}
 	return holder, until

@@ -353,3 +353,20 @@ func TestMessagesDeletedOnTheSurvivorStayDeleted(t *testing.T) {
 		expect(s.Cluster, worker)
 	})
 }
+
+// Between its start and the join, the node is a cluster of one that cannot ask its former holder.
+func TestWipedNodeReleasesNoDelayedJobAgain(t *testing.T) {
+	runTimetable(t, func(s *timetable) {
+		worker := connect(s.Cluster, "worker", 5, true, s.a)
+		subscribe(s.Cluster, worker, "$share/g/jobs", 2)
+		s.delay(s.a, []string{"once"}, 5, 5)
+		s.a.Stop()
+		reconnectAll(s.Cluster, s.b, worker)
+		expect(s.Cluster, worker, "once")
+		s.Await("the recovery", func() error { return s.b.GiveUp(s.a.FullName()) })
+		s.must(errors.Join(s.a.WipeMetadata(), s.a.Start()))
+		time.Sleep(5 * time.Second)
+		s.must(s.a.Join(s.b))
+		s.expectOnce(worker)
+	})
+}
