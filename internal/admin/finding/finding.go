@@ -96,6 +96,7 @@ const (
 	NotReadyMemoryExhausted    Kind = "not_ready.memory_exhausted"
 	NotReadyUsersStale         Kind = "not_ready.users_stale"
 	NotReadyNoQuorum           Kind = "not_ready.no_quorum"
+	NotReadyCutOff             Kind = "not_ready.cut_off"
 	NotReadyMetadataBehind     Kind = "not_ready.metadata_behind"
 	NotReadyJournalFull        Kind = "not_ready.journal_full"
 	NotReadyRestoring          Kind = "not_ready.restoring"

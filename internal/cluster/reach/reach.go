@@ -95,7 +95,8 @@ func (m *Monitor) completeCuts(before map[message.NodeID]int) map[message.NodeID
 		if len(members) < 3 || !m.cfg.Port.IsOneWay(other.ID) {
 			continue
 		}
-		if polls[other.ID] = before[other.ID] + 1; polls[other.ID] == oneWayPolls {
+		polls[other.ID] = before[other.ID] + 1
+		if polls[other.ID] == oneWayPolls {
 			m.cfg.Log.Warn("a member can connect to this node, but this node cannot connect to it; check the firewall", "node", other.Name)
 			m.cfg.Port.CompleteCut(other.ID)
 		}
