@@ -38,7 +38,7 @@ func TestShowReportsSecondCopies(t *testing.T) {
 		f, out, stderr := clitest.Factory(t, clusterOf(&pb.Member{Node: "a", Running: tc.isRunning, CopyHolder: "b", CopyState: tc.state}))
 		f.Format = string(output.JSON)
 		err := clitest.Execute(t, newShow(f))
-		if err != nil || strings.TrimSpace(stderr.String()) != tc.note || !strings.Contains(out.String(), `"Holder":"b","Copy":"`+tc.cell+`"}`) {
+		if err != nil || strings.TrimSpace(stderr.String()) != tc.note || !strings.Contains(out.String(), `"Holder":"b","Copy":"`+tc.cell+`"`) {
 			t.Errorf("%+v: %v\n%s%s", tc, err, out, stderr)
 		}
 	}

@@ -305,6 +305,7 @@ func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEn
 // noReplica is a node that keeps one copy of its messages.
 type noReplica struct{}
 
+func (noReplica) ExpectsInbound() bool                    { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }

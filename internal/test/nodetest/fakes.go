@@ -194,6 +194,7 @@ func (l *late) Quorum(ok bool) {
 // noReplica is a node that keeps one copy. Package simulation tests nodes with two.
 type noReplica struct{}
 
+func (noReplica) ExpectsInbound() bool                    { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }

@@ -371,7 +371,8 @@ func TestInterruptedRestore(t *testing.T) {
 // The session is on a node that cannot reach its source, so both nodes have a part of its queue.
 func TestBackupKeepsTheOrderOfAMovingSession(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"message_store.copies": "1"}}, func(c *simulation.Cluster) {
+	settings := map[string]string{"message_store.copies": "1", "netsplit_disconnect_after": "0"}
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: settings}, func(c *simulation.Cluster) {
 		leader, followers := splitRoles(c)
 		for i, id := range []string{"sub", "other"} { // both directions, so that the order of the nodes does not decide
 			sub, pub := connect(c, id, 5, true, followers[i]), connect(c, "pub", 5, false, leader)

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
+
+var startSeeds = flag.Int("start-seeds", 2, "number of schedules of TestFailedStartsKeepADispatchedJob")
 
 // partFailedStarts is the name of plan.failedStarts.
 const partFailedStarts = "failed-starts"
@@ -87,6 +90,31 @@ func TestCrashAfterAStartRepeatsNoJob(t *testing.T) {
 				awaitCopies(c)
 				expectOnly(c, newWorker(c, "worker", true, holder), "last")
 			})
+		})
+	}
+}
+
+// The worker leaves while its first job is on the way, and returns just after the last failed start.
+func TestFailedStartsKeepADispatchedJob(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(*startSeeds) {
+		bubble(t, simulation.Options{Seed: seed, Nodes: 3, SyncTime: 20 * time.Millisecond, ShiftsTasks: true}, func(c *simulation.Cluster) {
+			home, rng := c.Nodes[1], rand.New(rand.NewPCG(seed, 0))
+			holder, _ := holderOf(c, home)
+			jobs := storeBacklog(c, home)
+			c.Net.SetDelay(10 * time.Millisecond)
+			worker := newWorker(c, "worker", true, holder)
+			pause(rng, 100*time.Millisecond)
+			worker.Disconnect()
+			pause(rng, 200*time.Millisecond)
+			home.Stop()
+			for range 3 {
+				pause(rng, 3*time.Second)
+				home.FailStart(simulation.StartPortInUse, time.Minute)
+			}
+			pause(rng, 500*time.Millisecond)
+			mustResume(c, worker, holder)
+			expect(c, worker, jobs...)
 		})
 	}
 }

@@ -12,6 +12,8 @@
   Spooled: 0
   Holder: null
   Copy: null
+  Witness: false
+  Zone: null
 - Node: n2
   Running: false
   Role: non-voter
@@ -26,6 +28,8 @@
   Spooled: 0
   Holder: null
   Copy: null
+  Witness: false
+  Zone: null
 - Node: n3
   Running: false
   Role: null
@@ -40,3 +44,5 @@
   Spooled: 4096
   Holder: null
   Copy: null
+  Witness: false
+  Zone: null
