@@ -23,8 +23,14 @@ func listNetsplitRows() []row {
 			s.expectJobsDone()
 			s.start(s.n2)
 		}},
-		{kind: finding.NotReadyCutOff, nodes: 3, settings: map[string]string{"message_store.copies": "1"}, run: func(s *site) {
+		{kind: finding.NotReadyCutOff, nodes: 3, run: func(s *site) {
 			s.cluster.Split([]*simulation.Node{s.n2}, []*simulation.Node{s.n3})
+			time.Sleep(15 * time.Second)
+			for _, n := range s.cluster.Nodes {
+				if n.Parts().Port.IsIsolated() { // the others see it as down
+					s.workOn(n)
+				}
+			}
 			s.find().do("Check the network between all nodes", s.cluster.Heal)
 		}},
 		{kind: finding.NetsplitSettingsOn, nodes: 3, settings: setNetsplit("on"), run: func(s *site) {
