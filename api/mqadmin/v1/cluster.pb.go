@@ -156,6 +156,8 @@ const (
 	LinkProblemKind_LINK_PROBLEM_KIND_REFUSED LinkProblemKind = 6
 	// The broker runs a release that is too old for a rolling upgrade to this one.
 	LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD LinkProblemKind = 7
+	// The broker is running, but has closed the link because it cannot connect to some member.
+	LinkProblemKind_LINK_PROBLEM_KIND_CUT_OFF LinkProblemKind = 8
 )
 
 // Enum value maps for LinkProblemKind.
@@ -169,6 +171,7 @@ var (
 		5: "LINK_PROBLEM_KIND_NEW_DISK",
 		6: "LINK_PROBLEM_KIND_REFUSED",
 		7: "LINK_PROBLEM_KIND_TOO_OLD",
+		8: "LINK_PROBLEM_KIND_CUT_OFF",
 	}
 	LinkProblemKind_value = map[string]int32{
 		"LINK_PROBLEM_KIND_UNSPECIFIED":   0,
@@ -179,6 +182,7 @@ var (
 		"LINK_PROBLEM_KIND_NEW_DISK":      5,
 		"LINK_PROBLEM_KIND_REFUSED":       6,
 		"LINK_PROBLEM_KIND_TOO_OLD":       7,
+		"LINK_PROBLEM_KIND_CUT_OFF":       8,
 	}
 )
 
@@ -2067,7 +2071,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x17MEMBER_ROLE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MEMBER_ROLE_LEADER\x10\x01\x12\x15\n" +
 	"\x11MEMBER_ROLE_VOTER\x10\x02\x12\x19\n" +
-	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\x99\x02\n" +
+	"\x15MEMBER_ROLE_NON_VOTER\x10\x03*\xb8\x02\n" +
 	"\x0fLinkProblemKind\x12!\n" +
 	"\x1dLINK_PROBLEM_KIND_UNSPECIFIED\x10\x00\x12#\n" +
 	"\x1fLINK_PROBLEM_KIND_NOT_LISTENING\x10\x01\x12\x1f\n" +
@@ -2076,7 +2080,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x1dLINK_PROBLEM_KIND_CERTIFICATE\x10\x04\x12\x1e\n" +
 	"\x1aLINK_PROBLEM_KIND_NEW_DISK\x10\x05\x12\x1d\n" +
 	"\x19LINK_PROBLEM_KIND_REFUSED\x10\x06\x12\x1d\n" +
-	"\x19LINK_PROBLEM_KIND_TOO_OLD\x10\a*w\n" +
+	"\x19LINK_PROBLEM_KIND_TOO_OLD\x10\a\x12\x1d\n" +
+	"\x19LINK_PROBLEM_KIND_CUT_OFF\x10\b*w\n" +
 	"\tCopyState\x12\x1a\n" +
 	"\x16COPY_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12COPY_STATE_CURRENT\x10\x01\x12\x1a\n" +

@@ -35,6 +35,12 @@ func findLinkProblem(m *pb.Member) (problem, bool) {
 			Text: m.GetNode() + " is running a release that is too old for a rolling upgrade",
 			Help: "It cannot connect to this node, and may serve clients on its own. The error was: " + link.GetText(),
 		}, true
+	case pb.LinkProblemKind_LINK_PROBLEM_KIND_CUT_OFF:
+		return problem{
+			kind: finding.NotReadyCutOff, Manual: remedy.FailedLink, severity: unavailable,
+			Text: m.GetNode() + " is running, but cannot connect to another member",
+			Help: "Check the network between all nodes, in both directions. The log of that node names the member. The node returns by itself.",
+		}, true
 	default:
 		var none problem
 		return none, false

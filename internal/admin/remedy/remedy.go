@@ -6,6 +6,7 @@ const (
 	NodeDown         = "docs/guides/recovery.md#a-node-is-down"
 	NodeReturned     = "docs/guides/recovery.md#if-a-lost-node-comes-back"
 	Diverged         = "docs/guides/recovery.md#if-both-sides-were-recovered"
+	FailedLink       = "docs/guides/clustering.md#when-one-link-fails"
 	Cookie           = "docs/guides/clustering.md#the-cookie"
 	LinkCertificates = "docs/guides/tls.md#certificates-between-nodes"
 	NewDisk          = "docs/guides/recovery.md#replace-a-lost-disk"

@@ -36,12 +36,14 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_REFUSED, "another node, %s, answers at %s", other.Name, address)
 	case isTooOld:
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD, "%v", err)
+	case errors.Is(err, peer.ErrWithdrawn):
+		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_CUT_OFF, "its broker is running, but cannot connect to all members")
 	case errors.Is(err, peer.ErrCookie):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE, "its broker is running with another cookie")
 	case errors.Is(err, peer.ErrCertificate):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE, "%v", err)
 	case errors.Is(err, peer.ErrVersion), errors.Is(err, peer.ErrCluster), errors.Is(err, peer.ErrGeneration),
-		errors.Is(err, peer.ErrNotMember), errors.Is(err, peer.ErrDuplicate), errors.Is(err, peer.ErrWithdrawn):
+		errors.Is(err, peer.ErrNotMember), errors.Is(err, peer.ErrDuplicate):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_REFUSED, "%v", err)
 	}
 	return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NO_ANSWER, "%v", err)

@@ -23,11 +23,16 @@ func listNetsplitRows() []row {
 			s.expectJobsDone()
 			s.start(s.n2)
 		}},
-		{kind: finding.NotReadyCutOff, nodes: 3, run: func(s *site) {
+		{kind: finding.NotReadyCutOff, way: "on the leader", nodes: 3, run: func(s *site) {
+			s.cluster.Split([]*simulation.Node{s.n2}, []*simulation.Node{s.n3})
+			time.Sleep(15 * time.Second)
+			s.find().do("Check the network between all nodes", s.cluster.Heal)
+		}},
+		{kind: finding.NotReadyCutOff, way: "on that node", nodes: 3, run: func(s *site) {
 			s.cluster.Split([]*simulation.Node{s.n2}, []*simulation.Node{s.n3})
 			time.Sleep(15 * time.Second)
 			for _, n := range s.cluster.Nodes {
-				if n.Parts().Port.IsIsolated() { // the others see it as down
+				if n.Parts().Port.IsIsolated() {
 					s.workOn(n)
 				}
 			}
