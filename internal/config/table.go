@@ -467,6 +467,12 @@ func protocolSettings() []Setting {
 				"dropping the message. Regardless of this setting, publishing to a forbidden topic always closes an MQTT 3.1.1 " +
 				"connection and never closes an MQTT 5 connection.",
 		},
+	}, sizeSettings()...)
+}
+
+// sizeSettings returns the limits for retained messages, sessions and frames.
+func sizeSettings() []Setting {
+	return append([]Setting{
 		{
 			Key: "max_retained_message_size", Type: TypeBytes, Default: "1MB", Runtime: true,
 			Doc: "The maximum payload size of a retained message. " +

@@ -43,7 +43,8 @@ func (k *Keeper) recordHit(h hit) {
 	if len(list) == maxHits {
 		list = slices.Delete(list, 0, 1)
 	}
-	k.hits.recent = append(list, timedHit{h, time.Now()})
+	list = append(list, timedHit{h, time.Now()})
+	k.hits.recent = list
 }
 
 // nameQuota returns the argument of "user set" if the user has an own value, and otherwise the setting.

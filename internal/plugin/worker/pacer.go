@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// firstPause and LongestPause limit the time between two tries during an outage, apart from jitter.
-	firstPause   = 100 * time.Millisecond
+	// firstPause is the shortest time between two tries during an outage, apart from jitter.
+	firstPause = 100 * time.Millisecond
+	// LongestPause is the longest such time.
 	LongestPause = 15 * time.Second
 	// longestWait limits the pause that a target can ask for.
 	longestWait = time.Hour

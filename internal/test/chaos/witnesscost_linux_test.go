@@ -29,7 +29,7 @@ func TestWitnessCost(t *testing.T) {
 		configs = append(configs, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), "cluster.role = "+role)))
 	}
 	for i, c := range configs {
-		configs[i].Settings = append(c.Settings, "cluster.announced_address = "+startDistanceRelay(t, c.Cluster, l.hosts[2].address))
+		configs[i].Settings = append(configs[i].Settings, "cluster.announced_address = "+startDistanceRelay(t, c.Cluster, l.hosts[2].address))
 	}
 	l.ring = formRing(ctx, t, chooseSeed(t), configs[:2])
 	plain := l.measureSteps(ctx)

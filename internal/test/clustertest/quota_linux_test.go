@@ -60,7 +60,7 @@ func TestGreedyUser(t *testing.T) {
 	}
 	await(t, func() error {
 		if list, err := nodes[0].Sessions(t.Context()); err != nil || len(list) > 2 {
-			return fmt.Errorf("%d sessions are left: %v", len(list), err)
+			return fmt.Errorf("%d sessions are left: %w", len(list), err)
 		}
 		return nil
 	})

@@ -77,8 +77,12 @@ func (t *table) buildInsert() *statement {
 		bulkSQL: insert + " SELECT id, received_at::timestamptz, topic, qos::smallint, client_id, payload" +
 			" FROM unnest($1, $2, $3, $4, $5, $6) AS job (id, received_at, topic, qos, client_id, payload) ON CONFLICT DO NOTHING",
 		parameters: []parameter{
-			{source: fromID, placeholder: "${id}"}, {source: fromTime, placeholder: "${received_at}"}, {source: fromTopic, placeholder: "${topic}"},
-			{source: fromQoS, placeholder: "${qos}"}, {source: fromClientID, placeholder: "${client_id}"}, {source: fromPayload, placeholder: "${payload}"},
+			{source: fromID, placeholder: "${id}"},
+			{source: fromTime, placeholder: "${received_at}"},
+			{source: fromTopic, placeholder: "${topic}"},
+			{source: fromQoS, placeholder: "${qos}"},
+			{source: fromClientID, placeholder: "${client_id}"},
+			{source: fromPayload, placeholder: "${payload}"},
 		},
 	}
 }

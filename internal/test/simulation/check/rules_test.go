@@ -145,7 +145,8 @@ func listDuplicateExamples() []example {
 			func(s story) {
 				other := &record.Subscriber{Client: newClient("other", "n1"), Group: "g"}
 				other.Connections = append(other.Connections, record.Connection{Interval: record.Interval{From: 102 * sec}, Node: "n2"})
-				s.redispatch().Subscribers = append(s.Subscribers, other)
+				s.Subscribers = append(s.Subscribers, other)
+				s.redispatch()
 			},
 			func(s story) { s.Settings["message_store.reassign_on_reconnect"] = "off" },
 		},
