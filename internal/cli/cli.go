@@ -163,8 +163,7 @@ func newRoot(f *command.Factory) *cobra.Command {
 
 func newTree(f *command.Factory) *cobra.Command {
 	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
-		"Inspects and manages a cluster of MQTT brokers. By default, mqadmin connects to the broker on this\n"+
-			"host. Use --address or --context to connect to another broker.",
+		"Inspects and manages a cluster of MQTT brokers. To reach another host, use --address or --context.",
 		"  mqadmin cluster show\n  mqadmin session show")
 	addCommands(f, root)
 	root.SilenceErrors, root.SilenceUsage = true, true

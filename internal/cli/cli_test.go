@@ -151,6 +151,12 @@ func TestExamplesWork(t *testing.T) {
 		for i, w := range words {
 			words[i] = strings.Trim(w, "'")
 		}
+		if words[1] == "bench" { // it would run for minutes, so it gets only as far as its first connection
+			if code, trace := traceCalls(t, strings.Join(words[1:], " ")); code != command.ExitUnreachable {
+				t.Errorf("%s: exit %d: %s", line, code, trace)
+			}
+			continue
+		}
 		f.Globals, f.IO.In = command.Globals{}, strings.NewReader("password\n")
 		if err := f.SaveProfiles(&command.Profiles{Current: "prod", Contexts: map[string]command.Profile{"prod": {Socket: "/s"}}}); err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/auditcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/backupcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/bancmd"
+	"github.com/mqadmin/mqadmin/internal/cli/benchcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/bridgecmd"
 	"github.com/mqadmin/mqadmin/internal/cli/clustercmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -60,7 +61,8 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add("Clients and messages", sessioncmd.New(f), legacycmd.NewSubscriptions(f), queuecmd.New(f), retaincmd.New(f), legacycmd.NewRoutes(f),
 		groupcmd.New(f), groupcmd.NewDeadLetter(f), groupcmd.NewDelayed(f), sinkcmd.New(f), messagecmd.NewPub(f), messagecmd.NewSub(f))
 	add("Access", append(usercmd.New(f), bancmd.New(f), apikeycmd.New(f), tlscmd.New(f), cookiecmd.New(f), auditcmd.New(f), apikeycmd.NewWhoami(f))...)
-	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f))
+	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f),
+		benchcmd.New(f))
 	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
 	add(programSection, profilecmd.New(f), newVersion(f))
 	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), usercmd.NewManifestVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)

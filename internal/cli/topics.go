@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/mqadmin/mqadmin/internal/cli/benchcmd"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
@@ -94,6 +95,7 @@ func newEnvironment() *cobra.Command {
 			"key, like --token-file\n  " + command.TokenEnv + "       an API key\n  " + command.ContextEnv + "     name of a context, " +
 			"like --context\n" +
 			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
+			"  " + benchcmd.PasswordEnv + "\n                      password of the MQTT user of \"bench\"\n" +
 			"  MQADMIN_COMPLETION_TIMEOUT\n                      time that shell completion waits for the broker (default 300ms)\n" +
 			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
 			"                      control whether --color=auto uses color",

@@ -5,12 +5,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/mqadmin/mqadmin/internal/test/scenario"
 )
 
 func TestThousands(t *testing.T) {
@@ -47,32 +43,6 @@ func TestPrintSums(t *testing.T) {
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)
 	}
-}
-
-func TestProgressGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var b strings.Builder
-		gaveUp := 0
-		progress := (&cluster{out: &b}).progress(func() { gaveUp++ })
-		progress(scenario.Progress{Acked: 1000, Received: 999})
-		progress(scenario.Progress{Acked: 1000, Received: 999})
-		time.Sleep(stallTimeout)
-		progress(scenario.Progress{Acked: 1000, Received: 1000})
-		time.Sleep(stallTimeout)
-		progress(scenario.Progress{Acked: 1000, Received: 1000})
-		if gaveUp != 0 {
-			t.Error("gave up although messages came")
-		}
-		time.Sleep(time.Second)
-		progress(scenario.Progress{Acked: 1000, Received: 1000})
-		if gaveUp != 1 {
-			t.Error("did not give up")
-		}
-		want := "  1,000 acknowledged, 999 received\n  1,000 acknowledged, 1,000 received\n"
-		if diff := cmp.Diff(want, b.String()); diff != "" {
-			t.Error(diff)
-		}
-	})
 }
 
 func TestMosquitto(t *testing.T) {

@@ -6,22 +6,17 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os/exec"
+	"path/filepath"
+	"strconv"
 	"text/tabwriter"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
-	"github.com/mqadmin/mqadmin/internal/test/scenario"
 )
 
-const (
-	// proofTimeout limits the run of the scenario, stallTimeout the time without any progress,
-	// after which the missing messages are lost.
-	proofTimeout = 3 * time.Minute
-	stallTimeout = 10 * time.Second
-	// settleTimeout is how long the last acknowledgements may be under way
-	// after the last message has arrived.
-	settleTimeout = 5 * time.Second
-)
+// settleTimeout is how long the counters may take to include the last acknowledgements.
+const settleTimeout = 5 * time.Second
 
 // check is a counter with the sum over all nodes that proves that nothing was
 // lost.
@@ -50,75 +45,27 @@ func checks(messages int64) []check {
 // counters are the metrics of one node.
 type counters map[string]int64
 
-// prove runs the scenario with real clients and compares the counters while
-// they are connected.
+// prove runs "mqadmin bench", and compares the brokers' counters with the number of its jobs.
 func (c *cluster) prove(ctx context.Context, messages int) error {
-	var brokers []string
+	fmt.Fprintf(c.out, "Publishing %s QoS 2 messages on all nodes to a shared group, which has workers on each node.\n\n", thousands(int64(messages)))
+	args := []string{"bench", "--count", strconv.Itoa(messages)}
 	for _, n := range c.nodes {
-		brokers = append(brokers, n.MQTT)
+		args = append(args, "mqtt://"+n.MQTT)
 	}
-	fmt.Fprintf(c.out, "Publishing %s QoS 2 messages on all nodes to the shared subscription $share/workers/demo/jobs, which has a consumer on each node.\n",
-		thousands(int64(messages)))
-	counted := false
-	bounded, cancel := context.WithTimeout(ctx, proofTimeout)
-	defer cancel()
-	rep, err := scenario.Run(bounded, scenario.Config{
-		Brokers: brokers, Name: "demo", Messages: messages,
-		BeforeEnd: func(ctx context.Context) error {
-			counted = true
-			return c.count(ctx, int64(messages))
-		},
-	}, c.progress(cancel))
-	if ctx.Err() != nil {
-		return errInterrupted
+	bench := exec.CommandContext(ctx, filepath.Join(c.bin, "mqadmin"), args...)
+	bench.Stdout, bench.Stderr = c.out, c.out
+	fmt.Fprintf(c.out, "$ %s\n", bench)
+	if err := bench.Run(); err != nil {
+		return fmt.Errorf("mqadmin bench: %w", err)
 	}
-	c.summarize(rep)
-	if !counted {
-		err = errors.Join(err, c.count(ctx, int64(messages)))
+	if err := c.count(ctx, int64(messages)); err != nil {
+		return err
 	}
-	if !rep.Perfect(messages) {
-		err = errors.Join(err, fmt.Errorf("of %d messages, %d were acknowledged, %d are missing, %d arrived twice and %d were never published",
-			messages, rep.Acked, rep.Missing, rep.Duplicates, rep.Wrong))
-	}
-	if err == nil {
-		fmt.Fprint(c.out, "No message was lost or delivered twice.\n\n")
-	}
-	return err
+	fmt.Fprint(c.out, "No message was lost or delivered twice.\n\n")
+	return nil
 }
 
-// errInterrupted is the error of a demo that was ended before its proof was
-// complete.
-var errInterrupted = errors.New("interrupted before the proof was complete")
-
-// progress prints how far the run is and gives it up when it stands still.
-func (c *cluster) progress(giveUp func()) func(scenario.Progress) {
-	var last scenario.Progress
-	moved := time.Now()
-	return func(p scenario.Progress) {
-		if p != last {
-			last, moved = p, time.Now()
-			fmt.Fprintf(c.out, "  %s acknowledged, %s received\n", thousands(int64(p.Acked)), thousands(int64(p.Received)))
-		} else if time.Since(moved) > stallTimeout {
-			giveUp()
-		}
-	}
-}
-
-// summarize prints the counts of the clients.
-func (c *cluster) summarize(r scenario.Report) {
-	fmt.Fprintf(c.out, "The clients counted %s acknowledged and", thousands(int64(r.Acked)))
-	for i, n := range r.Received {
-		sign := " +"
-		if i == 0 {
-			sign = ""
-		}
-		fmt.Fprintf(c.out, "%s %s", sign, thousands(int64(n)))
-	}
-	fmt.Fprintf(c.out, " = %s received in %s: %s missing, %s twice.\n",
-		thousands(int64(r.Sum())), seconds(r.Elapsed), thousands(int64(r.Missing)), thousands(int64(r.Duplicates)))
-}
-
-// count prints cluster, sessions and counters, and fails unless every sum is
+// count prints the cluster and its counters, and fails unless every sum is
 // right.
 func (c *cluster) count(ctx context.Context, messages int64) error {
 	fmt.Fprintln(c.out)
@@ -138,9 +85,6 @@ func (c *cluster) count(ctx context.Context, messages int64) error {
 	})
 	first := c.nodes[0]
 	if err := c.admin(ctx, first, "cluster", "show"); err != nil {
-		return err
-	}
-	if err := c.admin(ctx, first, "session", "show", "--node", "--client_id", "--is_online", "--topic", "--qos"); err != nil {
 		return err
 	}
 	var names []string

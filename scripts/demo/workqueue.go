@@ -17,6 +17,7 @@ const (
 	jobsPerNode = 500
 	workTime    = 20 * time.Millisecond
 	lateWorkers = 7
+	workTimeout = 3 * time.Minute
 )
 
 // workQueue is the second part of the demo.
@@ -30,7 +31,7 @@ type workQueue struct {
 
 // showWorkQueue builds up a backlog, and has it worked off while a node with a third of the jobs restarts.
 func (c *cluster) showWorkQueue(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, proofTimeout)
+	ctx, cancel := context.WithTimeout(ctx, workTimeout)
 	defer cancel()
 	q := &workQueue{cluster: c, finished: map[string]int{}}
 	defer func() {

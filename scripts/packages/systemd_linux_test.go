@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
-	"github.com/mqadmin/mqadmin/internal/test/scenario"
 )
 
 // TestSystemDebian runs the packages on Debian machines under qemu, with the service as it is shipped. Each of its three
@@ -143,17 +143,11 @@ func (p pair) countMessages(t *testing.T) {
 	const messages = 2000
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	report, err := scenario.Run(ctx, scenario.Config{
-		Brokers: []string{p[0].address + ":1883", p[1].address + ":1883"}, Messages: messages,
-		BeforeEnd: func(context.Context) error {
-			await(t, func() error { return p.checkSum(t, "mqtt_pubcomp_sent", messages) })
-			await(t, func() error { return p.checkSum(t, "mqtt_pubcomp_received", messages) })
-			return nil
-		},
-	}, nil)
-	if err != nil || !report.Perfect(messages) {
-		t.Fatalf("%+v: %v", report, err)
+	if err := clustertest.SendToCleanGroup(ctx, packet.V311, messages, p[0].address+":1883", p[1].address+":1883"); err != nil {
+		t.Fatal(err)
 	}
+	await(t, func() error { return p.checkSum(t, "mqtt_pubcomp_sent", messages) })
+	await(t, func() error { return p.checkSum(t, "mqtt_pubcomp_received", messages) })
 }
 
 func (p pair) checkSum(t *testing.T, counter string, want int64) error {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -41,9 +42,9 @@ func (c *Cluster) Admin(ctx context.Context, want func(name string) bool) ([]Clu
 	first := len(c.rows)
 	begin := time.Now()
 	err = parallel(ctx, 48, c.Sizes.Sessions, func(i int) error {
-		conn, err := dial(ctx, login{address: nodes[i%len(nodes)].MQTT, version: packet.V5, id: adminClient(i), persistent: true})
+		conn, err := dial(ctx, login{Address: nodes[i%len(nodes)].MQTT, Version: packet.V5, ID: adminClient(i), Durable: true})
 		if err == nil {
-			conn.abort()
+			conn.Abort()
 		}
 		return err
 	})
@@ -124,7 +125,7 @@ func (c *Cluster) lookUps(ctx context.Context, nodes []*clustertest.Node) error 
 		return err
 	}
 	defer conn.Close()
-	var h histogram
+	var h loadgen.Histogram
 	for i := range 300 {
 		id := adminClient(i * 7919 % c.Sizes.Sessions)
 		begin := time.Now()
@@ -144,10 +145,10 @@ func (c *Cluster) lookUps(ctx context.Context, nodes []*clustertest.Node) error 
 			return fmt.Errorf("looking up %s: %d rows, %w", id, rows, err)
 		}
 		if i >= 10 { // connections between nodes are made by then
-			h.add(uint64(time.Since(begin)))
+			h.Add(time.Since(begin))
 		}
 	}
-	c.atMost("session show of one client id, call to the broker, p99", millis(h.quantile(0.99)), 5, "%.2f ms")
+	c.atMost("session show of one client id, call to the broker, p99", millis(h.Quantile(0.99)), 5, "%.2f ms")
 	return nil
 }
 
@@ -173,7 +174,7 @@ func (c *Cluster) lists(ctx context.Context, nodes []*clustertest.Node) error {
 		brokers = append(brokers, peak)
 	}
 	if all.lines != c.Sizes.Sessions+1 {
-		return fmt.Errorf("%w: %d lines for %d sessions: %s", errBehaviour, all.lines, c.Sizes.Sessions, all.stderr)
+		return fmt.Errorf("%w: %d lines for %d sessions: %s", loadgen.ErrMisbehaved, all.lines, c.Sizes.Sessions, all.stderr)
 	}
 	c.note("session show --all, process", fmt.Sprintf("%.2f s", all.took.Seconds()))
 	c.atMost("memory of mqadmin for all sessions, of that for 1,000", float64(all.peak)/float64(some.peak), 1.5, "%.2f ×")
@@ -268,12 +269,12 @@ func (c *Cluster) batch(ctx context.Context, nodes []*clustertest.Node) error {
 	defer func() {
 		for _, conn := range conns {
 			if conn != nil {
-				conn.abort()
+				conn.Abort()
 			}
 		}
 	}()
 	err := parallel(ctx, 48, len(conns), func(i int) (err error) {
-		conns[i], err = dial(ctx, login{address: nodes[i%len(nodes)].MQTT, version: packet.V5, id: fmt.Sprintf("bench-batch-%d", i)})
+		conns[i], err = dial(ctx, login{Address: nodes[i%len(nodes)].MQTT, Version: packet.V5, ID: fmt.Sprintf("bench-batch-%d", i)})
 		return err
 	})
 	if err != nil {
@@ -284,8 +285,8 @@ func (c *Cluster) batch(ctx context.Context, nodes []*clustertest.Node) error {
 		return err
 	}
 	for i, conn := range conns {
-		conn.SetDeadline(time.Now().Add(handshakeTime))
-		if _, err := conn.expect(byte(packet.TypeDisconnect)); err != nil {
+		conn.SetDeadline(time.Now().Add(loadgen.HandshakeTime))
+		if _, err := conn.Expect(packet.TypeDisconnect); err != nil {
 			return fmt.Errorf("client %d of a batch was not disconnected: %w", i, err)
 		}
 	}

@@ -70,7 +70,7 @@ func (c *Cluster) compareCopies(ctx context.Context, pair copiesPair, s Spec) (c
 // other two, so they share their node with the second copy in every other round.
 func (c *Cluster) runCopies(ctx context.Context, pair copiesPair, s Spec, round int) (got [2]Result, err error) {
 	s.Shape, s.Version, s.Publishers, s.Subscribers, s.Window = Pair, packet.V5, 10, 10, 100
-	s.QoS, s.Persistent, s.TimeAcks = 1, true, true
+	s.QoS, s.Persistent = 1, true
 	s.Warmup, s.Measure, s.Patience = c.Sizes.Warmup, c.Sizes.Measure, 5*time.Second
 	if err := awaitCopies(ctx, pair[1], clustertest.CopyCurrent); err != nil {
 		return got, err

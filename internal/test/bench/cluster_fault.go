@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -120,11 +121,11 @@ type probe struct {
 func (p *probe) open(ctx context.Context, a, b *clustertest.Node) error {
 	p.ended = make(chan struct{})
 	for _, l := range []login{
-		{address: b.MQTT, id: "probe-receiver", filter: "probe/messages"},
-		{address: a.MQTT, id: "probe-publisher"},
-		{address: a.MQTT, id: "probe-subscriber"},
+		{Address: b.MQTT, ID: "probe-receiver", Filter: "probe/messages"},
+		{Address: a.MQTT, ID: "probe-publisher"},
+		{Address: a.MQTT, ID: "probe-subscriber"},
 	} {
-		l.version = packet.V5
+		l.Version = packet.V5
 		c, err := dial(ctx, l)
 		if err != nil {
 			return err
@@ -134,7 +135,7 @@ func (p *probe) open(ctx context.Context, a, b *clustertest.Node) error {
 	receiver, publisher, subscriber := p.conns[0], p.conns[1], p.conns[2]
 	p.wg.Go(func() {
 		for {
-			if _, err := receiver.expect(byte(packet.TypePublish)); err != nil {
+			if _, err := receiver.Expect(packet.TypePublish); err != nil {
 				return
 			}
 			p.arrived.add()
@@ -171,11 +172,11 @@ func (p *probe) subscribe(c *connection) {
 			return
 		default:
 		}
-		err := c.subscribe(0, fmt.Sprintf("probe/filter/%d", i))
-		switch {
+		err := c.Subscribe(0, fmt.Sprintf("probe/filter/%d", i))
+		switch _, isRefused := errors.AsType[*loadgen.RefusedError](err); {
 		case err == nil:
 			p.granted.add()
-		case !errors.Is(err, errBehaviour):
+		case !isRefused:
 			return
 		}
 	}
@@ -201,7 +202,7 @@ func (p *probe) close() {
 		close(p.ended)
 	}
 	for _, c := range p.conns {
-		c.abort()
+		c.Abort()
 	}
 	p.wg.Wait()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
@@ -105,7 +106,7 @@ func (c *Cluster) runSink(ctx context.Context, db *pgx.Conn, rows int) (r sinkRe
 		return r, err
 	}
 	if stored != rows {
-		return r, fmt.Errorf("%w: the sink has stored %d of %d rows", errBehaviour, stored, rows)
+		return r, fmt.Errorf("%w: the sink has stored %d of %d rows", loadgen.ErrMisbehaved, stored, rows)
 	}
 	for _, n := range nodes {
 		peak, err := highWaterBytes(n.PID())
@@ -138,18 +139,18 @@ func fillSink(ctx context.Context, nodes []*clustertest.Node, rows, devices int,
 			return err
 		}
 	}
-	conn, err := dial(ctx, login{address: nodes[0].MQTT, version: packet.V311, id: "sensor"})
+	conn, err := dial(ctx, login{Address: nodes[0].MQTT, Version: packet.V311, ID: "sensor"})
 	if err != nil {
 		return err
 	}
-	defer conn.abort()
+	defer conn.Abort()
 	const underWay = 1000
 	for sent := 0; sent < rows; sent += underWay {
 		count := min(underWay, rows-sent)
 		var packets []byte
 		for i := range count {
 			topic := fmt.Sprint("plant/", (sent+i)%devices+1)
-			packets = packet.Append(packets, conn.version, &packet.Publish{Topic: topic, Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i + 1)})
+			packets = packet.Append(packets, conn.Version, &packet.Publish{Topic: topic, Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i + 1)})
 		}
 		if err := conn.publishBatch(packets, count); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -61,7 +62,7 @@ func (c *Cluster) large(ctx context.Context) error {
 	}
 	c.note("make "+size, time.Since(begin).Round(time.Millisecond).String())
 	if n := snaps.seen.Load(); n > 0 {
-		c.atMost(fmt.Sprintf("SUBACK p99 during %d snapshots, of that without", n), float64(busy.quantile(0.99))/float64(quiet.quantile(0.99)), 2, "%.2f ×")
+		c.atMost(fmt.Sprintf("SUBACK p99 during %d snapshots, of that without", n), float64(busy.Quantile(0.99))/float64(quiet.Quantile(0.99)), 2, "%.2f ×")
 	} else {
 		c.note("SUBACK p99 during a snapshot", "no snapshot was due")
 	}
@@ -79,31 +80,31 @@ func (c *Cluster) large(ctx context.Context) error {
 
 // fill makes the sessions with numbers from first to below end. The histograms have
 // the SUBACKs of times without and with a snapshot on some node.
-func (c *Cluster) fill(ctx context.Context, nodes []*clustertest.Node, snaps *snapshots, first, end int) (quiet, busy *histogram, err error) {
-	quiet, busy = new(histogram), new(histogram)
+func (c *Cluster) fill(ctx context.Context, nodes []*clustertest.Node, snaps *snapshots, first, end int) (quiet, busy *loadgen.Histogram, err error) {
+	quiet, busy = new(loadgen.Histogram), new(loadgen.Histogram)
 	var mu sync.Mutex
 	err = parallel(ctx, 48, end-first, func(i int) error {
 		i += first
-		conn, err := dial(ctx, login{address: nodes[i%len(nodes)].MQTT, version: packet.V5, id: fmt.Sprintf("bench-durable-%d", i), persistent: true})
+		conn, err := dial(ctx, login{Address: nodes[i%len(nodes)].MQTT, Version: packet.V5, ID: fmt.Sprintf("bench-durable-%d", i), Durable: true})
 		if err != nil {
 			return err
 		}
-		defer conn.abort()
+		defer conn.Abort()
 		filters := make([]string, filtersEach)
 		for k := range filters {
 			filters[k] = fmt.Sprintf("bench/large/%d/+/value", (i*filtersEach+k)%(c.Sizes.Sessions*4))
 		}
 		before := snaps.running.Load()
 		begin := time.Now()
-		if err := conn.subscribe(1, filters...); err != nil {
+		if err := conn.Subscribe(1, filters...); err != nil {
 			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		if before+snaps.running.Load() > 0 {
-			busy.add(uint64(time.Since(begin)))
+			busy.Add(time.Since(begin))
 		} else {
-			quiet.add(uint64(time.Since(begin)))
+			quiet.Add(time.Since(begin))
 		}
 		return nil
 	})
@@ -156,21 +157,21 @@ func (c *Cluster) restart(ctx context.Context, nodes []*clustertest.Node, size s
 // takeover queues messages for a durable session on one node and lets its
 // client come to the other.
 func (c *Cluster) takeover(ctx context.Context, from, to *clustertest.Node) error {
-	l := login{address: from.MQTT, version: packet.V5, id: "bench-mover", persistent: true, filter: "bench/mover", qos: 1, buffer: 64 << 10}
+	l := login{Address: from.MQTT, Version: packet.V5, ID: "bench-mover", Durable: true, Filter: "bench/mover", QoS: 1, Buffer: 64 << 10}
 	mover, err := dial(ctx, l)
 	if err != nil {
 		return err
 	}
-	mover.abort()
-	if err := c.queue(ctx, from, l.filter); err != nil {
+	mover.Abort()
+	if err := c.queue(ctx, from, l.Filter); err != nil {
 		return err
 	}
-	l.address, l.filter = to.MQTT, ""
+	l.Address, l.Filter = to.MQTT, ""
 	begin := time.Now()
 	if mover, err = dial(ctx, l); err != nil {
 		return err
 	}
-	defer mover.abort()
+	defer mover.Abort()
 	mover.SetDeadline(time.Now().Add(clusterTime))
 	for i := range c.Sizes.Queued {
 		got, pid, err := mover.message()
@@ -178,9 +179,9 @@ func (c *Cluster) takeover(ctx context.Context, from, to *clustertest.Node) erro
 			return fmt.Errorf("message %d of a queue that moves: %w", i, err)
 		}
 		if n := binary.BigEndian.Uint64(got); n != uint64(i) {
-			return fmt.Errorf("%w: message %d came instead of %d", errBehaviour, n, i)
+			return fmt.Errorf("%w: message %d came instead of %d", loadgen.ErrMisbehaved, n, i)
 		}
-		if _, err := mover.Write(appendAck(nil, packet.TypePuback, pid)); err != nil {
+		if _, err := mover.Write(loadgen.AppendAck(nil, packet.TypePuback, pid)); err != nil {
 			return err
 		}
 	}
@@ -190,11 +191,11 @@ func (c *Cluster) takeover(ctx context.Context, from, to *clustertest.Node) erro
 
 // queue publishes numbered messages; all are acknowledged when it returns.
 func (c *Cluster) queue(ctx context.Context, n *clustertest.Node, topic string) error {
-	conn, err := dial(ctx, login{address: n.MQTT, version: packet.V5, id: "bench-queue", buffer: 16 << 10})
+	conn, err := dial(ctx, login{Address: n.MQTT, Version: packet.V5, ID: "bench-queue", Buffer: 16 << 10})
 	if err != nil {
 		return err
 	}
-	defer conn.abort()
+	defer conn.Abort()
 	conn.SetDeadline(time.Now().Add(clusterTime))
 	const window = 500
 	for sent := 0; sent < c.Sizes.Queued; {
@@ -283,6 +284,6 @@ func (c *Cluster) costs(ctx context.Context, what string, nodes []*clustertest.N
 		return err
 	}
 	c.note(what+": idle, SUBACK p50, pair QoS 1 from first to last", fmt.Sprintf("%.1f %% CPU, %.2f ms, %.2f s/100k",
-		100*share, millis(h.quantile(0.5)), r.PerUnits()))
+		100*share, millis(h.Quantile(0.5)), r.PerUnits()))
 	return nil
 }

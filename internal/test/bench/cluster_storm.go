@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -42,16 +43,16 @@ func (c *Cluster) storm(ctx context.Context) error {
 	var ids atomic.Int64
 	connect := func(patience time.Duration) error {
 		id := ids.Add(1)
-		conn, err := dial(ctx, login{address: nodes[id%2].MQTT, version: packet.V311, id: fmt.Sprint("bench-storm-", id), persistent: true, patience: patience})
+		conn, err := dial(ctx, login{Address: nodes[id%2].MQTT, Version: packet.V311, ID: fmt.Sprint("bench-storm-", id), Durable: true, Patience: patience})
 		if err == nil {
-			conn.abort()
+			conn.Abort()
 		}
 		return err
 	}
 	var refused atomic.Int64
 	began := time.Now()
 	attempts, err := each(ctx, patientClients, c.Sizes.Storm, func(int, int) error {
-		if connect(handshakeTime) != nil {
+		if connect(loadgen.HandshakeTime) != nil {
 			refused.Add(1)
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -29,7 +30,7 @@ func (c *Cluster) subacks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.atMost("SUBSCRIBE → SUBACK idle, p50 (3 fsyncs and 2 ms)", millis(idle.quantile(0.5)), 3*millis(sync)+2, "%.2f ms")
+	c.atMost("SUBSCRIBE → SUBACK idle, p50 (3 fsyncs and 2 ms)", millis(idle.Quantile(0.5)), 3*millis(sync)+2, "%.2f ms")
 	return nil
 }
 
@@ -117,7 +118,7 @@ func fsync(dir string) (time.Duration, error) {
 		return 0, err
 	}
 	defer f.Close()
-	var h histogram
+	var h loadgen.Histogram
 	for range 100 {
 		begin := time.Now()
 		if _, err := f.Write(make([]byte, 4<<10)); err != nil {
@@ -126,26 +127,26 @@ func fsync(dir string) (time.Duration, error) {
 		if err := f.Sync(); err != nil {
 			return 0, err
 		}
-		h.add(uint64(time.Since(begin)))
+		h.Add(time.Since(begin))
 	}
-	return h.quantile(0.5), nil
+	return h.Quantile(0.5), nil
 }
 
 // oneByOne subscribes n times, one after the other, on all nodes in turn.
-func oneByOne(ctx context.Context, nodes []*clustertest.Node, n int) (*histogram, error) {
-	var h histogram
+func oneByOne(ctx context.Context, nodes []*clustertest.Node, n int) (*loadgen.Histogram, error) {
+	var h loadgen.Histogram
 	for i, node := range nodes {
-		conn, err := dial(ctx, login{address: node.MQTT, version: packet.V5, id: fmt.Sprintf("bench-suback-%d", i)})
+		conn, err := dial(ctx, login{Address: node.MQTT, Version: packet.V5, ID: fmt.Sprintf("bench-suback-%d", i)})
 		if err != nil {
 			return nil, err
 		}
-		defer conn.abort()
+		defer conn.Abort()
 		for k := range n / len(nodes) {
 			begin := time.Now()
-			if err := conn.subscribe(1, fmt.Sprintf("bench/idle/%d/%d", i, k)); err != nil {
+			if err := conn.Subscribe(1, fmt.Sprintf("bench/idle/%d/%d", i, k)); err != nil {
 				return nil, err
 			}
-			h.add(uint64(time.Since(begin)))
+			h.Add(time.Since(begin))
 		}
 	}
 	return &h, nil
@@ -200,7 +201,7 @@ func manyPings(ctx context.Context, nodes []*clustertest.Node, d time.Duration) 
 		if _, err := c.Write(ping); err != nil {
 			return err
 		}
-		_, err := c.expect(byte(packet.TypePingresp))
+		_, err := c.Expect(packet.TypePingresp)
 		return err
 	})
 }
@@ -212,13 +213,13 @@ func exchanges(ctx context.Context, nodes []*clustertest.Node, d time.Duration, 
 	defer func() {
 		for _, c := range conns {
 			if c != nil {
-				c.abort()
+				c.Abort()
 			}
 		}
 	}()
 	for i := range conns {
 		var err error
-		conns[i], err = dial(ctx, login{address: nodes[i%len(nodes)].MQTT, version: packet.V5, id: fmt.Sprintf("bench-many-%d", i)})
+		conns[i], err = dial(ctx, login{Address: nodes[i%len(nodes)].MQTT, Version: packet.V5, ID: fmt.Sprintf("bench-many-%d", i)})
 		if err != nil {
 			return 0, err
 		}
@@ -232,9 +233,9 @@ const connecting = 256
 // manyConnects counts connections of clean sessions, each with an id of its own.
 func manyConnects(ctx context.Context, nodes []*clustertest.Node, d time.Duration) (float64, error) {
 	return each(ctx, connecting, d, func(i, k int) error {
-		c, err := dial(ctx, login{address: nodes[(i+k)%len(nodes)].MQTT, version: packet.V5, id: fmt.Sprintf("bench-connect-%d-%d", i, k)})
+		c, err := dial(ctx, login{Address: nodes[(i+k)%len(nodes)].MQTT, Version: packet.V5, ID: fmt.Sprintf("bench-connect-%d-%d", i, k)})
 		if err == nil {
-			c.abort()
+			c.Abort()
 		}
 		return err
 	})

@@ -38,11 +38,11 @@ func (s Spec) readCounts(ctx context.Context) (map[string]float64, error) {
 	return sums, nil
 }
 
-// countPerDelivery returns the work since the first message, divided by the deliveries.
-func (f *flow) countPerDelivery(ctx context.Context) (map[string]float64, error) {
-	counts, err := f.readCounts(ctx)
+// countPerDelivery returns the work since an earlier reading, divided by the deliveries.
+func (s Spec) countPerDelivery(ctx context.Context, before map[string]float64, deliveries int64) (map[string]float64, error) {
+	counts, err := s.readCounts(ctx)
 	for title, n := range counts {
-		counts[title] = (n - f.countsBefore[title]) / float64(f.delivered.Load())
+		counts[title] = (n - before[title]) / float64(deliveries)
 	}
 	return counts, err
 }

@@ -23,22 +23,23 @@ func runFlood(ctx context.Context, s Spec) (Result, error) {
 	if err := runWhenIdle(); err != nil {
 		return Result{}, err
 	}
-	sub, err := dial(ctx, login{address: s.Address, version: s.Version, id: "bench-flood-sub", filter: floodTopic, buffer: 256 << 10})
+	sub, err := dial(ctx, login{Address: s.Address, Version: s.Version, ID: "bench-flood-sub", Filter: floodTopic})
 	if err != nil {
 		return Result{}, err
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	defer sub.abort()
-	pub, err := dial(ctx, login{address: s.Address, version: s.Version, id: "bench-flood-pub"})
+	defer sub.Abort()
+	pub, err := dial(ctx, login{Address: s.Address, Version: s.Version, ID: "bench-flood-pub"})
 	if err != nil {
 		return Result{}, err
 	}
-	defer pub.abort()
+	defer pub.Abort()
 	var received atomic.Int64
 	wg.Go(func() {
+		buf := make([]byte, 256<<10)
 		for {
-			n, err := sub.Read(sub.buf)
+			n, err := sub.Read(buf)
 			if received.Add(int64(n)); err != nil {
 				return
 			}

@@ -145,7 +145,7 @@ func restarts(ctx context.Context, bin, dir string, s Sizes, add func(GrowthRow)
 }
 
 func growthLogin(addr string, i int) login {
-	return login{address: addr, version: packet.V5, id: fmt.Sprintf("growth-%d", i), persistent: true}
+	return login{Address: addr, Version: packet.V5, ID: fmt.Sprintf("growth-%d", i), Durable: true}
 }
 
 // fill makes the sessions and then publishes to all of them.
@@ -153,10 +153,10 @@ func fill(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) error 
 	begin := time.Now()
 	err := parallel(ctx, 32, s.Sessions, func(i int) error {
 		l := growthLogin(addr, i)
-		l.filter, l.qos = "bench/growth", 1
+		l.Filter, l.QoS = "bench/growth", 1
 		c, err := dial(ctx, l)
 		if err == nil {
-			c.abort()
+			c.Abort()
 		}
 		return err
 	})
@@ -164,11 +164,11 @@ func fill(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) error 
 		return err
 	}
 	add(GrowthRow{What: "make persistent sessions", Size: fmt.Sprintf("%d sessions", s.Sessions), Time: time.Since(begin).Round(time.Millisecond).String()})
-	c, err := dial(ctx, login{address: addr, version: packet.V5, id: "growth-publisher"})
+	c, err := dial(ctx, login{Address: addr, Version: packet.V5, ID: "growth-publisher"})
 	if err != nil {
 		return err
 	}
-	defer c.abort()
+	defer c.Abort()
 	begin = time.Now()
 	for i := range s.Queued {
 		p := &packet.Publish{Topic: "bench/growth", Payload: make([]byte, 64), QoS: 1, PacketID: uint16(i + 1)}
@@ -176,7 +176,7 @@ func fill(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) error 
 		if _, err := c.Write(packet.Append(nil, packet.V5, p)); err != nil {
 			return err
 		}
-		if _, err := c.expect(byte(packet.TypePuback)); err != nil {
+		if _, err := c.Expect(packet.TypePuback); err != nil {
 			return fmt.Errorf("publishing to %d offline sessions: %w", s.Sessions, err)
 		}
 	}
@@ -191,10 +191,10 @@ func resume(ctx context.Context, addr string, s Sizes, add func(GrowthRow)) erro
 	if err != nil {
 		return err
 	}
-	defer c.abort()
+	defer c.Abort()
 	c.SetDeadline(time.Now().Add(growthTime))
 	for range s.Queued {
-		if _, err := c.expect(byte(packet.TypePublish)); err != nil {
+		if _, err := c.Expect(packet.TypePublish); err != nil {
 			return fmt.Errorf("taking a queue after the start: %w", err)
 		}
 	}

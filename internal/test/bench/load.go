@@ -1,15 +1,14 @@
-// Package bench measures brokers for scripts/bench. It has a load generator that runs in its own
-// process, launchers for the brokers, and the report. The load is a closed loop, so that no broker
+// Package bench measures brokers for scripts/bench. It runs package loadgen in a process of its
+// own, starts the brokers, and writes the report. The load is a closed loop, so that no broker
 // has to drop messages.
 package bench
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -31,23 +30,17 @@ const (
 	Idle Kind = "idle"
 )
 
-// Shape assigns publishers to subscribers.
-type Shape string
-
-// The shapes.
+// The shapes of flows.
 const (
-	// Pair: publisher i to subscriber i.
-	Pair Shape = "pair"
-	// All: every subscriber gets every message.
-	All Shape = "all"
-	// Shared: each message to one of the subscribers.
-	Shared Shape = "shared"
+	Pair   = loadgen.Pair
+	All    = loadgen.All
+	Shared = loadgen.Shared
 )
 
 // Spec is one run against one broker. It travels to the load process as JSON.
 type Spec struct {
 	Kind    Kind
-	Shape   Shape
+	Shape   loadgen.Shape
 	Address string
 	// PublishAt is where the publishers connect, if not to Address.
 	PublishAt string
@@ -63,8 +56,6 @@ type Spec struct {
 	Window int
 	// AtSocket: latencies end where messages reach the subscriber's socket, not where it reads them.
 	AtSocket bool
-	// TimeAcks: a run also measures the time from PUBLISH to PUBACK or PUBCOMP.
-	TimeAcks bool
 	// Persistent: the subscribers have durable sessions, which the run deletes at its end.
 	Persistent bool
 	// KeepsSessions leaves those sessions for an inspection.
@@ -88,10 +79,8 @@ type Spec struct {
 	Counted []clustertest.Config
 }
 
-// Payload is the usual size of a payload. It contains a time, the publisher, a sequence number and padding.
+// Payload is the usual size of a payload.
 const Payload = 64
-
-func (s Spec) payloadBytes() int { return cmp.Or(s.PayloadBytes, Payload) }
 
 // Result has the measurements of a run.
 type Result struct {
@@ -102,7 +91,7 @@ type Result struct {
 	Seconds, CPU float64
 	// P50 and P99 are from publisher to subscriber.
 	P50, P99 time.Duration
-	// AckP50 is from PUBLISH to PUBACK or PUBCOMP, with Spec.TimeAcks.
+	// AckP50 is from PUBLISH to PUBACK or PUBCOMP.
 	AckP50 time.Duration
 	// Counts has the work of Spec.Counted for one delivery, by the titles of jobCounts.
 	Counts map[string]float64
@@ -125,9 +114,6 @@ func (r Result) PerConnection() float64 {
 	}
 	return float64(r.RSS-r.RSSBefore) / float64(r.Units)
 }
-
-// errBehaviour is wrapped by errors of the broker's behaviour.
-var errBehaviour = errors.New("the broker misbehaved")
 
 // Run makes one run. It returns when everything that was published has
 // arrived exactly as often and in the order that it should, or with an error.
@@ -165,27 +151,4 @@ func (s Spec) sumPeakBytes() (sum int64, err error) {
 		sum += n
 	}
 	return sum, nil
-}
-
-// copies is how often each message is delivered.
-func (s Spec) copies() int64 {
-	if s.Shape == All {
-		return int64(s.Subscribers)
-	}
-	return 1
-}
-
-// topic returns the topic of publisher i.
-func (s Spec) topic(i int) string { return fmt.Sprintf("bench/%d", i) }
-
-// filter returns the filter of subscriber i.
-func (s Spec) filter(i int) string {
-	switch s.Shape {
-	case Shared:
-		return "$share/g/bench/+"
-	case All:
-		return "bench/+"
-	default:
-		return s.topic(i)
-	}
 }

@@ -1,19 +1,18 @@
 package bench
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	mqtt "github.com/mochi-mqtt/server/v2"
 	"github.com/mochi-mqtt/server/v2/packets"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -29,9 +28,9 @@ func serve(t *testing.T, hooks ...mqtt.Hook) string {
 	ctx := t.Context()
 	go func() { ended <- RunMochi(ctx, addr, hooks...) }()
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		c, err := dial(ctx, login{address: addr, version: packet.V311, id: "await"})
+		c, err := dial(ctx, login{Address: addr, Version: packet.V311, ID: "await"})
 		if err == nil {
-			c.abort()
+			c.Abort()
 			return addr
 		}
 		if time.Now().After(deadline) {
@@ -88,7 +87,7 @@ func short(t *testing.T, addr string, s Spec) Spec {
 
 func TestFlows(t *testing.T) {
 	_, server := startOurs(t)
-	for _, shape := range []Shape{Pair, All, Shared} {
+	for _, shape := range []loadgen.Shape{Pair, All, Shared} {
 		for qos := range byte(3) {
 			t.Run(fmt.Sprintf("%s QoS %d", shape, qos), func(t *testing.T) {
 				s := short(t, server.Address, Spec{
@@ -166,9 +165,9 @@ func TestWrongBrokersAreFound(t *testing.T) {
 			}
 			return pk, nil
 		},
-		"changes the order": func(n int, pk packets.Packet) (packets.Packet, error) {
+		"changes a payload": func(n int, pk packets.Packet) (packets.Packet, error) {
 			if n == 5 {
-				pk.Payload[19] ^= 0x02
+				pk.Payload[Payload-1] ^= 0x02
 			}
 			return pk, nil
 		},
@@ -183,28 +182,11 @@ func TestWrongBrokersAreFound(t *testing.T) {
 			s := short(t, serve(t, &tamper{fn: fn}), Spec{
 				Kind: Flow, Shape: Pair, Version: packet.V311, Publishers: 1, Subscribers: 1, Window: 10,
 			})
-			s.Patience, s.First = 300*time.Millisecond, 20
-			if _, err := Run(t.Context(), s); !errors.Is(err, errBehaviour) {
+			s.First = 20
+			if _, err := Run(t.Context(), s); !errors.Is(err, loadgen.ErrMisbehaved) {
 				t.Errorf("error %v", err)
 			}
 		})
-	}
-}
-
-func TestGroupMayReorderButNotRepeat(t *testing.T) {
-	f := &flow{Spec: Spec{Shape: Shared}, pubs: []*publisher{{}}}
-	f.pubs[0].sent.Store(100)
-	members := []*subscriber{{f: f, sources: make([]source, 1)}, {f: f, sources: make([]source, 1)}}
-	for _, step := range []struct {
-		member int
-		seq    uint64
-		want   error
-	}{{0, 70, nil}, {0, 6, nil}, {1, 100, nil}, {1, 6, errBehaviour}, {1, 101, errBehaviour}} {
-		payload := make([]byte, Payload)
-		binary.BigEndian.PutUint64(payload[12:], step.seq)
-		if err := members[step.member].take(frame{kind: byte(packet.TypePublish), body: payload}, 0); !errors.Is(err, step.want) {
-			t.Errorf("message %d at member %d: error %v, want %v", step.seq, step.member, err, step.want)
-		}
 	}
 }
 
@@ -222,27 +204,5 @@ func TestSilentBroker(t *testing.T) {
 	_, err = Run(t.Context(), short(t, ln.Addr().String(), Spec{Kind: Flow, Shape: Pair, Version: packet.V311, Publishers: 1, Subscribers: 1, Window: 1}))
 	if err == nil {
 		t.Error("a connection that ends is no error")
-	}
-}
-
-func TestNextReadsWhatPacketWrites(t *testing.T) {
-	for _, v := range []byte{packet.V311, packet.V5} {
-		for qos := range byte(3) {
-			b := packet.AppendPublish(nil, v, &packet.Publish{
-				QoS: qos, PacketID: 513, Topic: strings.Repeat("t", 60), Payload: make([]byte, Payload), SubscriptionIDs: []uint32{7},
-			})
-			for cut := range b {
-				if _, n, err := next(b[:cut], v); n != 0 || err != nil {
-					t.Fatalf("v%d QoS %d, %d of %d bytes: %d, %v", v, qos, cut, len(b), n, err)
-				}
-			}
-			f, n, err := next(b, v)
-			if err != nil || n != len(b) || f.qos != qos || len(f.body) != Payload || qos > 0 && f.pid != 513 {
-				t.Errorf("v%d QoS %d: %+v, %d, %v", v, qos, f, n, err)
-			}
-		}
-	}
-	if _, _, err := next([]byte{0x30, 0xFF, 0xFF, 0xFF, 0xFF, 1}, packet.V5); !errors.Is(err, errBehaviour) {
-		t.Errorf("a remaining length of five bytes: %v", err)
 	}
 }

@@ -214,11 +214,11 @@ func (m *loginMeter) run(ctx context.Context, users int, span time.Duration) (lo
 					return nil
 				}
 				user := fmt.Sprint("user", offset+n%users)
-				c, err := dial(ctx, login{address: m.address, version: packet.V5, id: user, user: user, password: "pw"})
+				c, err := dial(ctx, login{Address: m.address, Version: packet.V5, ID: user, User: user, Password: "pw"})
 				if err != nil {
 					return err
 				}
-				c.abort()
+				c.Abort()
 			}
 		})
 	}

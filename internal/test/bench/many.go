@@ -24,7 +24,7 @@ func runMany(ctx context.Context, s Spec) (r Result, err error) {
 	defer func() {
 		for _, c := range conns {
 			if c != nil {
-				c.abort()
+				c.Abort()
 			}
 		}
 	}()
@@ -48,9 +48,9 @@ func runMany(ctx context.Context, s Spec) (r Result, err error) {
 func openMany(ctx context.Context, s Spec) ([]*connection, error) {
 	conns := make([]*connection, s.Connections)
 	return conns, parallel(ctx, s.Parallel, len(conns), func(i int) (err error) {
-		l := login{address: s.Address, version: s.Version, id: fmt.Sprintf("bench-idle-%d", i)}
+		l := login{Address: s.Address, Version: s.Version, ID: fmt.Sprintf("bench-idle-%d", i)}
 		if s.Kind == Idle {
-			l.filter, l.qos = fmt.Sprintf("bench/idle/%d", i), s.QoS
+			l.Filter, l.QoS = fmt.Sprintf("bench/idle/%d", i), s.QoS
 		}
 		c, err := dial(ctx, l)
 		if err == nil {

@@ -58,16 +58,23 @@ func peakBytes(p *os.ProcessState) int64 {
 	return 0
 }
 
-// sleepUntil is more exact than time.Sleep, which wakes at whole milliseconds.
-func sleepUntil(t time.Time) {
-	for {
-		d := time.Until(t)
-		if d <= 0 {
-			return
-		}
-		ts := unix.NsecToTimespec(int64(d))
-		_ = unix.Nanosleep(&ts, nil) // a signal wakes early: look again
+// runWhenIdle lets this process use only the processors that other processes leave free.
+func runWhenIdle() error {
+	threads, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		return err
 	}
+	for _, t := range threads { // threads that start later inherit it
+		id, err := strconv.Atoi(t.Name())
+		if err != nil {
+			return err
+		}
+		attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}
+		if err := unix.SchedSetAttr(id, &attr, 0); err != nil {
+			return os.NewSyscallError("sched_setattr", err)
+		}
+	}
+	return nil
 }
 
 // dieWithUs makes the kernel end the child if this process is killed.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -109,7 +110,7 @@ func (s *subject) measure(ctx context.Context, bin, dir string, size int) (secon
 }
 
 func ratioLogin(n *clustertest.Node, id string, persistent bool) login {
-	return login{address: n.MQTT, version: packet.V311, id: id, persistent: persistent}
+	return login{Address: n.MQTT, Version: packet.V311, ID: id, Durable: persistent}
 }
 
 // subscribeOneByOne subscribes to filters in SUBSCRIBEs of one filter, fifty under way.
@@ -118,7 +119,7 @@ func subscribeOneByOne(ctx context.Context, n *clustertest.Node, size int) error
 	if err != nil {
 		return err
 	}
-	defer c.abort()
+	defer c.Abort()
 	const underWay = 50
 	for from := 0; from < size; from += underWay {
 		if err := c.subscribeEach(1, min(underWay, size-from), func(i int) string { return fmt.Sprint("ratio/", from+i) }); err != nil {
@@ -135,13 +136,13 @@ func (c *connection) publishMany(count int, retain bool, topic func(i int) strin
 		var b []byte
 		to := min(from+underWay, count)
 		for i := from; i < to; i++ {
-			b = packet.Append(b, c.version, &packet.Publish{Topic: topic(i), Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i-from) + 1, Retain: retain})
+			b = packet.Append(b, c.Version, &packet.Publish{Topic: topic(i), Payload: make([]byte, Payload), QoS: 1, PacketID: uint16(i-from) + 1, Retain: retain})
 		}
 		if _, err := c.Write(b); err != nil {
 			return err
 		}
 		for range to - from {
-			if _, err := c.expect(byte(packet.TypePuback)); err != nil {
+			if _, err := c.Expect(packet.TypePuback); err != nil {
 				return err
 			}
 		}
@@ -159,7 +160,7 @@ func (c *connection) receiveMany(count int) error {
 		if pid == 0 {
 			continue
 		}
-		if _, err := c.Write(appendAck(nil, packet.TypePuback, pid)); err != nil {
+		if _, err := c.Write(loadgen.AppendAck(nil, packet.TypePuback, pid)); err != nil {
 			return err
 		}
 	}
@@ -171,41 +172,41 @@ func retainMany(ctx context.Context, n *clustertest.Node, size int) error {
 	if err != nil {
 		return err
 	}
-	defer p.abort()
+	defer p.Abort()
 	if err := p.publishMany(size, true, func(i int) string { return fmt.Sprint("ratio/", i) }); err != nil {
 		return err
 	}
 	l := ratioLogin(n, "subscriber", false)
-	l.filter, l.qos = "ratio/#", 1
+	l.Filter, l.QoS = "ratio/#", 1
 	s, err := dial(ctx, l)
 	if err != nil {
 		return err
 	}
-	defer s.abort()
+	defer s.Abort()
 	return s.receiveMany(size)
 }
 
 func queueMany(ctx context.Context, n *clustertest.Node, size int) error {
 	l := ratioLogin(n, "subscriber", true)
-	l.filter, l.qos = "ratio", 1
+	l.Filter, l.QoS = "ratio", 1
 	s, err := dial(ctx, l)
 	if err != nil {
 		return err
 	}
-	s.abort()
+	s.Abort()
 	p, err := dial(ctx, ratioLogin(n, "publisher", false))
 	if err != nil {
 		return err
 	}
-	defer p.abort()
+	defer p.Abort()
 	if err := p.publishMany(size, false, func(int) string { return "ratio" }); err != nil {
 		return err
 	}
-	l.filter = ""
+	l.Filter = ""
 	if s, err = dial(ctx, l); err != nil {
 		return err
 	}
-	defer s.abort()
+	defer s.Abort()
 	return s.receiveMany(size)
 }
 
@@ -213,10 +214,10 @@ func connectTwice(ctx context.Context, n *clustertest.Node, size int) error {
 	for range 2 {
 		err := parallel(ctx, 16, size, func(i int) error {
 			l := ratioLogin(n, fmt.Sprint("session-", i), true)
-			l.filter, l.qos = fmt.Sprint("ratio/", i), 1
+			l.Filter, l.QoS = fmt.Sprint("ratio/", i), 1
 			c, err := dial(ctx, l)
 			if err == nil {
-				c.abort()
+				c.Abort()
 			}
 			return err
 		})
@@ -234,13 +235,13 @@ func fillGroup(ctx context.Context, n *clustertest.Node, size int) error {
 	defer func() {
 		for _, c := range members {
 			if c != nil {
-				c.abort()
+				c.Abort()
 			}
 		}
 	}()
 	err := parallel(ctx, 16, size, func(i int) error {
 		l := ratioLogin(n, fmt.Sprint("member-", i), false)
-		l.filter = "$share/ratio/t"
+		l.Filter = "$share/ratio/t"
 		c, err := dial(ctx, l)
 		if err != nil {
 			return err
@@ -264,14 +265,14 @@ func fillGroup(ctx context.Context, n *clustertest.Node, size int) error {
 	if err != nil {
 		return err
 	}
-	defer p.abort()
-	one := packet.Append(nil, p.version, &packet.Publish{Topic: "t", Payload: make([]byte, Payload)})
-	batch := append(slices.Repeat(one, 100), packet.Append(nil, p.version, &packet.Pingreq{})...)
+	defer p.Abort()
+	one := packet.Append(nil, p.Version, &packet.Publish{Topic: "t", Payload: make([]byte, Payload)})
+	batch := append(slices.Repeat(one, 100), packet.Append(nil, p.Version, &packet.Pingreq{})...)
 	for range size {
 		if _, err := p.Write(batch); err != nil {
 			return err
 		}
-		if _, err := p.expect(byte(packet.TypePingresp)); err != nil {
+		if _, err := p.Expect(packet.TypePingresp); err != nil {
 			return err
 		}
 	}
@@ -294,9 +295,9 @@ func makeRoutes(ctx context.Context, n *clustertest.Node, size int) error {
 		for i := from; i < min(from+filtersEach, size); i++ {
 			filters = append(filters, fmt.Sprintf("ratio/%d/value", i))
 		}
-		err = c.subscribe(0, filters...)
+		err = c.Subscribe(0, filters...)
 	}
-	context.AfterFunc(ctx, c.abort) // the routes end with the connection
+	context.AfterFunc(ctx, c.Abort) // the routes end with the connection
 	return err
 }
 

@@ -121,7 +121,7 @@ func (r *Replicated) measure(ctx context.Context, c contestant) (ReplicatedResul
 	defer cluster.stop()
 	result.broker = cluster.describe()
 	s, nodes := c.spec, cluster.listNodes()
-	s.Whole, s.TimeAcks = true, true
+	s.Whole = true
 	s.PublishAt, s.Address, s.PID = nodes[0].Address, nodes[1].Address, nodes[0].PID
 	for _, n := range nodes[1:] {
 		s.Also = append(s.Also, n.PID)

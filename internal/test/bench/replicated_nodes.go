@@ -85,7 +85,7 @@ func (p processes) stop() {
 // await returns when every node accepts clients.
 func (p processes) await(ctx context.Context) error {
 	for _, s := range p {
-		if err := s.await(ctx, peerStartTime, login{version: packet.V311, id: "bench-await-" + s.Name}); err != nil {
+		if err := s.await(ctx, peerStartTime, login{Version: packet.V311, ID: "bench-await-" + s.Name}); err != nil {
 			return err
 		}
 	}

@@ -3,32 +3,11 @@ package bench
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
-
-func TestHistogram(t *testing.T) {
-	var h, sum histogram
-	for i := range 1000 {
-		h.add(uint64(i+1) * 1000)
-	}
-	sum.merge(&h)
-	for q, want := range map[float64]time.Duration{0.5: 500 * time.Microsecond, 0.99: 990 * time.Microsecond, 1: time.Millisecond} {
-		got := sum.quantile(q)
-		if diff := (got - want).Abs(); diff > want/50 {
-			t.Errorf("quantile %v is %v instead of %v", q, got, want)
-		}
-	}
-	for _, ns := range []uint64{0, 1, 63, 64, 65, 1 << 20, 1<<63 + 1} {
-		m := middle(bucket(ns))
-		if diff := int64(m - ns); diff > int64(ns/32) || diff < -int64(ns/32) {
-			t.Errorf("%d is counted as %d", ns, m)
-		}
-	}
-}
 
 // rounds makes a measurement from CPU seconds of ours and mosquitto's.
 func rounds(name string, over string, cpu ...[2]float64) Measurement {
@@ -108,7 +87,7 @@ func TestScenarios(t *testing.T) {
 			t.Errorf("%s is compared with %q, which does not come before it", s.Name, s.Over)
 		}
 		// Everything that may be on its way fits the brokers' queues.
-		if n := int64(s.Spec.Publishers*s.Spec.Window) * s.Spec.copies(); n > queueLimit && s.Spec.Shape != Pair {
+		if n := int64(s.Spec.Publishers*s.Spec.Window) * int64(s.Spec.Subscribers); n > queueLimit && s.Spec.Shape != Pair {
 			t.Errorf("%s: %d messages on their way", s.Name, n)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
 
@@ -52,7 +53,7 @@ var (
 // shapes are the scenarios that run at every QoS and in both versions.
 var shapes = []struct {
 	name       string
-	shape      Shape
+	shape      loadgen.Shape
 	pubs, subs int
 	window     int
 	targets    [3]float64 // by QoS, 0 none

@@ -101,7 +101,7 @@ func (l *Launcher) Start(ctx context.Context, name string) (*Server, error) {
 		return nil, err
 	}
 	// The user is one of Logins. Without logins the broker ignores it.
-	if err := s.await(ctx, startTime, login{version: packet.V311, id: "bench-await", user: "user0", password: "pw"}); err != nil {
+	if err := s.await(ctx, startTime, login{Version: packet.V311, ID: "bench-await", User: "user0", Password: "pw"}); err != nil {
 		s.Stop()
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func startServer(name, addr string, cmd *exec.Cmd) (*Server, error) {
 func (s *Server) await(ctx context.Context, limit time.Duration, l login) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	l.address = s.Address
+	l.Address = s.Address
 	err := clustertest.Await(ctx, func() error {
 		select {
 		case <-s.exited:
@@ -137,7 +137,7 @@ func (s *Server) await(ctx context.Context, limit time.Duration, l login) error 
 		}
 		c, err := dial(ctx, l)
 		if err == nil {
-			c.abort()
+			c.Abort()
 		}
 		return err
 	})

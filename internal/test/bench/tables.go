@@ -89,11 +89,11 @@ func (t largeTable) measure(ctx context.Context, bin, dir string, items int, add
 // retainMessages returns a largeTable.fill that retains messages with payloads of a size.
 func retainMessages(size int) func(context.Context, string, int) error {
 	return func(ctx context.Context, addr string, items int) error {
-		c, err := dial(ctx, login{address: addr, version: packet.V5, id: "tables", buffer: 16 << 10})
+		c, err := dial(ctx, login{Address: addr, Version: packet.V5, ID: "tables", Buffer: 16 << 10})
 		if err != nil {
 			return err
 		}
-		defer c.abort()
+		defer c.Abort()
 		c.SetDeadline(time.Now().Add(growthTime))
 		payload, window := make([]byte, size), min(500, 2<<20/size)
 		_, _ = rand.Read(payload) // never fails; random bytes do not compress
@@ -115,9 +115,9 @@ func retainMessages(size int) func(context.Context, string, int) error {
 // leaveSessions is a largeTable.fill that leaves durable sessions with one subscription each.
 func leaveSessions(ctx context.Context, addr string, items int) error {
 	return parallel(ctx, 100, items, func(i int) error {
-		c, err := dial(ctx, login{address: addr, version: packet.V5, id: fmt.Sprint("device", i), persistent: true, filter: fmt.Sprintf("fleet/device%d/cmd", i), qos: 1})
+		c, err := dial(ctx, login{Address: addr, Version: packet.V5, ID: fmt.Sprint("device", i), Durable: true, Filter: fmt.Sprintf("fleet/device%d/cmd", i), QoS: 1})
 		if err == nil {
-			c.abort()
+			c.Abort()
 		}
 		return err
 	})

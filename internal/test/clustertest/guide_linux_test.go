@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
-	"github.com/mqadmin/mqadmin/internal/test/scenario"
 )
 
 // TestSeedUnchanged: the guide's test runs on the same files as the parser's.
@@ -173,31 +171,19 @@ func (g *guide) count(t *testing.T, version byte, messages int) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	rep, err := scenario.Run(ctx, scenario.Config{
-		Brokers: []string{g.a.MQTT, g.b.MQTT}, Name: fmt.Sprintf("guide%d", version), Messages: messages, Version: version,
-		BeforeEnd: func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
-			defer cancel()
-			return clustertest.Await(ctx, func() error { return g.sums(ctx, messages) })
-		},
-	}, nil)
-	t.Logf("acked %d, received %v in %v: %.0f messages/s; missing %d, duplicates %d, wrong %d", rep.Acked, rep.Received,
-		rep.Elapsed.Round(time.Millisecond), float64(rep.Acked)/rep.Elapsed.Seconds(), rep.Missing, rep.Duplicates, rep.Wrong)
-	if err != nil {
+	if err := clustertest.SendToCleanGroup(ctx, version, messages, g.a.MQTT, g.b.MQTT); err != nil {
 		t.Fatal(err)
 	}
-	if !rep.Perfect(messages) || rep.Sum() != messages {
-		t.Errorf("not every payload arrived exactly once: %+v", rep)
-	}
-	if slices.Min(rep.Received) == 0 {
-		t.Errorf("a consumer got nothing: %v", rep.Received)
-	}
+	await(t, func() error { return g.sums(ctx, messages) })
 	sent, received := 0, 0
 	for _, h := range g.hosts() {
 		text := h.ok(t, "sudo vmq-admin metrics show | grep -E '^counter.mqtt_pubcomp_(sent|received) '")
 		m, err := clustertest.ParseMetrics(text)
 		if err != nil {
 			t.Fatal(err)
+		}
+		if m["mqtt_pubcomp_received"] == 0 {
+			t.Errorf("the consumer on %s got nothing", h.Name)
 		}
 		sent += int(m["mqtt_pubcomp_sent"])
 		received += int(m["mqtt_pubcomp_received"])

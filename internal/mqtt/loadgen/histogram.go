@@ -1,18 +1,19 @@
-package bench
+package loadgen
 
 import (
 	"math/bits"
 	"time"
 )
 
-// histogram counts durations with an error of at most 1/64.
-type histogram struct {
+// Histogram counts durations with an error of at most 1/64.
+type Histogram struct {
 	count [64 << histogramBits]uint32
 }
 
 const histogramBits = 5
 
-func (h *histogram) add(ns uint64) { h.count[bucket(ns)]++ }
+// Add counts a duration. A negative one counts as zero.
+func (h *Histogram) Add(d time.Duration) { h.count[bucket(uint64(max(d, 0)))]++ }
 
 // bucket keeps the highest histogramBits+1 bits of ns.
 func bucket(ns uint64) int {
@@ -29,13 +30,14 @@ func middle(b int) uint64 {
 	return uint64(b-shift<<histogramBits)<<shift + 1<<shift/2
 }
 
-func (h *histogram) merge(o *histogram) {
+func (h *Histogram) merge(o *Histogram) {
 	for i, n := range o.count {
 		h.count[i] += n
 	}
 }
 
-func (h *histogram) quantile(q float64) time.Duration {
+// Quantile returns the duration that the share q of all durations does not exceed, or 0 if there are none.
+func (h *Histogram) Quantile(q float64) time.Duration {
 	var sum, seen uint64
 	for _, n := range h.count {
 		sum += uint64(n)

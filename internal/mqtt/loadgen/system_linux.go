@@ -1,12 +1,10 @@
-package bench
+package loadgen
 
 import (
 	"encoding/binary"
 	"errors"
 	"io"
 	"net"
-	"os"
-	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,7 +12,7 @@ import (
 
 // stampArrivals makes fill note when its data reached the socket, which the kernel knows, instead of when
 // this process came to read it.
-func (c *connection) stampArrivals() error {
+func (c *Conn) stampArrivals() error {
 	raw, err := c.Conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return err
@@ -59,21 +57,14 @@ func arrival(control []byte) (time.Time, error) {
 	return time.Time{}, errors.New("the kernel did not say when data arrived")
 }
 
-// runWhenIdle lets this process use only the processors that other processes leave free.
-func runWhenIdle() error {
-	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return err
-	}
-	for _, t := range threads { // threads that start later inherit it
-		id, err := strconv.Atoi(t.Name())
-		if err != nil {
-			return err
+// sleepUntil is more exact than time.Sleep, which wakes at whole milliseconds.
+func sleepUntil(t time.Time) {
+	for {
+		d := time.Until(t)
+		if d <= 0 {
+			return
 		}
-		attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}
-		if err := unix.SchedSetAttr(id, &attr, 0); err != nil {
-			return os.NewSyscallError("sched_setattr", err)
-		}
+		ts := unix.NsecToTimespec(int64(d))
+		_ = unix.Nanosleep(&ts, nil) // a signal wakes early: look again
 	}
-	return nil
 }

@@ -1,0 +1,14 @@
+//go:build !linux
+
+package loadgen
+
+import (
+	"errors"
+	"time"
+)
+
+func (*Conn) stampArrivals() error {
+	return errors.New("only Linux reports when data reached a socket")
+}
+
+func sleepUntil(t time.Time) { time.Sleep(time.Until(t)) }
