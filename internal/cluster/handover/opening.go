@@ -72,13 +72,12 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	return err
 }
 
-// awaitSources waits until a transfer has asked every source, or limit fires.
+// awaitSources waits until a transfer has asked every source or is settled, or limit fires.
 func (r *Receiver) awaitSources(ctx context.Context, t *transfer, limit <-chan time.Time) (answers firstAnswers, err error) {
 	select {
 	case answers = <-t.asked:
-		if answers.ended {
-			err = ErrEnded
-		}
+		err = answers.err()
+	case <-t.settled.Done():
 	case <-limit:
 		t.updateMissing() // a silent source must not hold back what the others have handed over
 		answers.missing = t.listMissing()

@@ -68,11 +68,16 @@ func (r *Receiver) FetchOffline(ctx context.Context, id message.SessionID) error
 	if err := r.openOffline(s); err != nil {
 		return err
 	}
-	answers, err := r.awaitSources(ctx, r.Start(id, s.Epoch), nil)
+	var answers firstAnswers
+	select {
+	case answers = <-r.Start(id, s.Epoch).asked: // unlike a client, a node that leaves has to wait until it is no source any more
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	if i := slices.IndexFunc(answers.missing, r.cfg.isReachable); i >= 0 {
 		return fmt.Errorf("node %s has not handed over all messages of session %s", r.cfg.Metadata.NameOf(answers.missing[i]), id)
 	}
-	return err
+	return answers.err()
 }
 
 // FetchFrom starts the transfers of all sessions of this node that have the given node as a source.

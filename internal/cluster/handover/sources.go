@@ -145,6 +145,21 @@ func (t *transfer) markDrained(node message.NodeID) {
 	}
 }
 
+// markSettled follows the deletion of a source's queue. If the session has no other source, its client is served while the metadata
+// records that, which saves it two fsyncs in a row. If that command is lost, the source is asked again and has nothing.
+func (t *transfer) markSettled(node message.NodeID) {
+	s, ok := t.findKnownSession()
+	if !ok || len(s.Sources) != 1 || !s.HasSource(node) {
+		return
+	}
+	t.updateMissing()
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	if !t.isOutdated {
+		t.settled.Close()
+	}
+}
+
 // undrained returns the sources of a session that have not handed over all their messages. Those of this node
 // are here already.
 func (t *transfer) undrained(s *state.Session) (missing []message.NodeID) {

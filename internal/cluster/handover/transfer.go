@@ -35,6 +35,8 @@ type transfer struct {
 	began time.Time
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
+	// settled is closed if the only step left is to remove the last source from the metadata; see markSettled.
+	settled latch.Latch
 	// progress is woken when listMissing may have another result.
 	progress latch.Changes
 
@@ -64,6 +66,14 @@ type firstAnswers struct {
 	onlyRemoved bool
 	// onlyCopied: all sources that are left were fetched from their replicas.
 	onlyCopied bool
+}
+
+// err returns ErrEnded if the session has ended, and otherwise nil.
+func (a firstAnswers) err() error {
+	if a.ended {
+		return ErrEnded
+	}
+	return nil
 }
 
 // The pause before failed sources are asked again. It doubles each time, and ends early when a node

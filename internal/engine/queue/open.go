@@ -3,6 +3,7 @@ package queue
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -105,6 +106,7 @@ func (q *Queue) createRecord(listSubscriptions func() []message.Subscription) er
 		subs = listSubscriptions()
 	}
 	err := q.commitAndWait(context.Background(), func(tx *txn.Tx) error {
+		q.subs.inGroups = slices.ContainsFunc(subs, isInGroup) // saves updateSubscriptions a batch
 		q.putRecord(tx.Batch())
 		tx.Batch().PutSubscriptions(q.id, subs)
 		return nil
