@@ -26,6 +26,7 @@ const (
 	Witnesses          Feature = "witnesses"
 	MessageOrigins     Feature = "the placeholders ${username}, ${peerhost} and ${flags.retain}"
 	UnwantedJobs       Feature = "skip, dead_overflow=drop_old, and purging jobs by topic"
+	DeferredGroups     Feature = "deletions that share a later sync of the second copy"
 	Quotas             Feature = "quotas of users"
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"

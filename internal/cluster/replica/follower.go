@@ -26,6 +26,8 @@ type follower struct {
 	turn *semaphore.Weighted
 	// last is the index of the last entry in the replica, or 0 if the replica is of another log.
 	last atomic.Uint64
+	// deferred is the group that follows the last entry and is only in memory, or nil.
+	deferred atomic.Pointer[msgstore.Changes]
 }
 
 func newFollower(h *held, id, last uint64, copied msgstore.Position) *follower {
@@ -44,6 +46,7 @@ func (f *follower) stop() {
 // serve answers the requests on a connection, until it ends or the follower stops.
 func (f *follower) serve(c net.Conn) {
 	bound := bind(f.ctx, c)
+	defer f.storeDeferred()
 	defer bound.Close()
 	if peer.HasReplicaFrames(c) {
 		serveFrames(bound, f)
@@ -67,6 +70,7 @@ func (f *follower) applyEntries(after uint64, list []msgstore.Changes) error {
 		return err
 	}
 	f.last.Store(end)
+	f.deferred.Store(nil)
 	return nil
 }
 

@@ -18,12 +18,14 @@ import (
 //
 //	kindEntries   the index that the entries follow, the size of the body; then each entry after its size
 //	kindSnapshot  the index of the last entry in the archive, the size of the body; then the archive
+//	kindDeferred  0, the size of the body; then a deferred group. It is answered only if it fails
 //
 // An answer is one byte, so a read that is interrupted leaves no part of it. After answerFailed, the holder
 // sends the reason and closes the connection.
 const (
 	kindEntries  = 1
 	kindSnapshot = 2
+	kindDeferred = 3
 
 	answerStored = 1
 	answerGap    = 2
@@ -70,6 +72,12 @@ func (s *frameSender) writeEntries(after uint64, list []msgstore.Changes) error 
 		s.writeNumber(uint64(len(c)))
 		_, _ = s.w.Write(c)
 	}
+	return s.w.Flush()
+}
+
+func (s *frameSender) writeDeferred(c msgstore.Changes) error {
+	s.writeHeader(kindDeferred, 0, int64(len(c)))
+	_, _ = s.w.Write(c)
 	return s.w.Flush()
 }
 
@@ -133,7 +141,11 @@ func serveFrames(c io.ReadWriter, to receiver) {
 		if _, err := io.ReadFull(s.r, header[:]); err != nil {
 			return
 		}
-		answer := encodeAnswer(s.handleRequest(header))
+		result := s.handleRequest(header)
+		if header[0] == kindDeferred && result == nil {
+			continue
+		}
+		answer := encodeAnswer(result)
 		if _, err := c.Write(answer); err != nil || answer[0] == answerFailed {
 			return
 		}
@@ -157,6 +169,13 @@ func (s *frameServer) handleRequest(header [headerBytes]byte) error {
 	case size < 0:
 	case kind == kindEntries:
 		return s.receiveEntries(index, size)
+	case kind == kindDeferred && size <= maxLoanBytes:
+		c := make(msgstore.Changes, size)
+		_, err := io.ReadFull(s.r, c)
+		if err == nil {
+			s.to.keepDeferred(c)
+		}
+		return err
 	case kind == kindSnapshot:
 		archive := &io.LimitedReader{R: s.r, N: size}
 		defer io.Copy(io.Discard, archive) //nolint:errcheck // the primary reads the answer only when it has sent everything

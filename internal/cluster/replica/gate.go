@@ -29,6 +29,8 @@ type gate struct {
 	stream   *stream           // receives the changes; nil between two logs
 	appended msgstore.Position // of the last group
 	accepted msgstore.Position // the holder has the groups up to it
+	deferred msgstore.Changes  // follows appended; nil if there is no deferred group
+	canDefer bool              // the holder understands deferred groups
 	isOpen   bool
 	// isLate: the present group has waited for longer than the timeout.
 	isLate bool
@@ -51,11 +53,15 @@ func (g *gate) Begin() (copied msgstore.Position, refuses bool) {
 // Append implements msgstore.Log.
 func (g *gate) Append(c msgstore.Changes) {
 	g.mu.Lock()
-	g.appended = c.Position()
+	deferred := g.deferred
+	g.appended, g.deferred = c.Position(), nil
 	s, isOpen, limit := g.stream, g.isOpen, g.timeout
 	g.mu.Unlock()
 	began := time.Now()
 	if s != nil {
+		if deferred != nil && deferred.Position() == c.Previous() { // otherwise the store has failed since
+			s.append(deferred)
+		}
 		s.append(c)
 		if isOpen || !s.trySend(began.Add(limit)) { // a group does not wait at an open gate, not even for a socket
 			latch.Signal(s.appended)

@@ -173,7 +173,11 @@ func (p *Primary) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		linksChanged, before := p.cfg.Port.Changes().Next(), p.readMetadata()
 		settings, isWanted := p.cfg.Host.Settings(), p.isCopyWanted()
-		p.gate.update(func() { p.gate.refuses, p.gate.timeout = isWanted && settings.Refuses, settings.Timeout })
+		canDefer := p.cfg.Metadata.Supports(feature.DeferredGroups)
+		p.gate.update(func() {
+			p.gate.refuses, p.gate.timeout = isWanted && settings.Refuses, settings.Timeout
+			p.gate.canDefer = canDefer
+		})
 		p.noticeStall()
 		p.runRound(ctx)
 		p.awaitEvent(ctx, linksChanged, before)
@@ -250,7 +254,7 @@ func (p *Primary) flushPosition() {
 		p.writeEmptyGroup() // the store was unavailable when the log began
 	case g.accepted < g.appended:
 	case g.appended == p.idleAt && g.appended != p.flushedAt:
-		p.flushedAt = g.appended + 1
+		p.flushedAt = p.gate.findNextPosition()
 		p.writeEmptyGroup()
 	}
 	p.idleAt = g.appended

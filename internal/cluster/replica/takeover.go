@@ -44,6 +44,9 @@ func (h *Holder) TakeOver(req TakeoverRequest) (Takeover, error) {
 	}
 	replica := h.find(req.Node)
 	defer lock(replica.control)()
+	if f := replica.follower.Load(); f != nil {
+		f.storeDeferred() // the connection of a node that has lost its power is still open
+	}
 	answer, err := replica.handle(protocol.TakeoverRequested{Purpose: purpose})
 	return answer.Takeover, err
 }

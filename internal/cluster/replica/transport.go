@@ -31,6 +31,8 @@ type sender interface {
 type receiver interface {
 	// applyEntries returns nil if the replica has the entries that follow an index, and all before them. It does not keep the list.
 	applyEntries(after uint64, list []msgstore.Changes) error
+	// keepDeferred keeps a deferred group in memory.
+	keepDeferred(c msgstore.Changes)
 	// installSnapshot replaces the replica with an archive that has the entries up to index.
 	installSnapshot(index uint64, archive *io.LimitedReader) error
 }

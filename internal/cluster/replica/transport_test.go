@@ -21,12 +21,17 @@ import (
 // recorder is a receiver that describes its requests, and answers all of them with result. A snapshot that fails is not read.
 type recorder struct {
 	requests []string
+	deferred string // is not among the requests, because it has no answer
 	result   error
 }
 
 func (r *recorder) applyEntries(after uint64, list []msgstore.Changes) error {
 	r.requests = append(r.requests, fmt.Sprintf("entries after %d: %s", after, list))
 	return r.result
+}
+
+func (r *recorder) keepDeferred(c msgstore.Changes) {
+	r.deferred = string(c)
 }
 
 func (r *recorder) installSnapshot(index uint64, archive *io.LimitedReader) error {
@@ -64,6 +69,19 @@ func forBothReleases(t *testing.T, test func(*testing.T, sender, *recorder)) {
 			test(t, to, r)
 		})
 	})
+}
+
+func TestDeferredGroupHasNoAnswer(t *testing.T) {
+	primary, holder := net.Pipe()
+	to, r := newFrameSender(primary), &recorder{result: errGap}
+	defer to.close()
+	go serveFrames(holder, r)
+	if err := to.writeDeferred(msgstore.Changes("ab")); err != nil {
+		t.Fatal(err)
+	}
+	if err := to.sendEntries(1, nil); !errors.Is(err, errGap) || r.deferred != "ab" {
+		t.Errorf("the next request has the answer %v, and the holder keeps %q", err, r.deferred)
+	}
 }
 
 func TestRequestsArrive(t *testing.T) {
@@ -137,7 +155,8 @@ func TestFrameFormat(t *testing.T) {
 // The holder confirms only what it has passed to its receiver.
 func FuzzServeFrames(f *testing.F) {
 	for _, seed := range []string{
-		entriesFrame + snapshotFrame, entriesFrame[:40], "03" + entriesFrame[2:], "0100000000000000017fffffffffffffff", "010000000000000001ffffffffffffffff",
+		entriesFrame + snapshotFrame, entriesFrame[:40], "03" + entriesFrame[2:], "04" + entriesFrame[2:],
+		"0100000000000000017fffffffffffffff", "010000000000000001ffffffffffffffff",
 		strings.Replace(entriesFrame, "00026162", "ff026162", 1),
 	} {
 		data, _ := hex.DecodeString(seed)

@@ -99,6 +99,7 @@ type copying struct {
 	previous Position      // see Changes.Previous
 	changes  *pebble.Batch // the writes since previous; nil without a Log
 	refuses  bool          // see Log.Begin
+	deferred int           // the number of waiting batches that a deferred group has written already
 	// isMarked: storeChanged names lastGroup.
 	isMarked  bool
 	lastGroup groupEnd
@@ -121,9 +122,9 @@ func (in *instance) loadLineage() error {
 	return in.resumeChanges()
 }
 
-// firstPosition skips the group after the stored one, which may have been written in part. The clock keeps a store
+// firstPosition skips a deferred group and the one after it, which only the replica may have. The clock keeps a store
 // that was restored from an old image from using positions again.
-func firstPosition(stored Position) Position { return max(stored+2, Position(time.Now().UnixMicro())) }
+func firstPosition(stored Position) Position { return max(stored+3, Position(time.Now().UnixMicro())) }
 
 // beginGroup returns the Log of the next group, or nil, and the position that its replica has.
 func (in *instance) beginGroup() (log Log, copied Position) {
@@ -146,26 +147,46 @@ func (in *instance) beginGroup() (log Log, copied Position) {
 }
 
 // copyGroup ends a group whose batches are applied. It writes to the local disk while the replica does the same.
-func (in *instance) copyGroup(log Log, copied Position) error {
+//
+// A deferred group leaves Store.Lineage as it is, because that describes the disk. It does not raise Lineage.Copied either. The next
+// group has to raise it, or the holder could not tell that a restored store lacks that group.
+func (in *instance) copyGroup(log Log, copied Position, mayDefer bool) (isDeferred bool, err error) {
+	deferring, canDefer := log.(DeferringLog)
+	mayDefer = mayDefer && canDefer
 	stored := in.s.Lineage()
-	next := Lineage{Store: stored.Store, Position: in.position, Copied: max(copied, stored.Copied)}
-	pb := in.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	err := pb.Set(appendName(nil, keyStore, storeLineage), next.appendBinary(nil), nil)
-	if err = firstError(err, in.writeBatch(pb, false)); err != nil {
-		in.db.Fail(err)
-		return err
+	next := Lineage{Store: stored.Store, Position: in.position, Copied: stored.Copied}
+	if !mayDefer {
+		next.Copied = max(copied, stored.Copied)
 	}
-	log.Append(appendNumbers(in.changes.Repr(), uint64(in.position), uint64(in.previous), uint64(stored.Copied)))
+	if err := in.writeGroupEnd(next, mayDefer); err != nil {
+		in.db.Fail(err)
+		return false, err
+	}
+	changes := appendNumbers(in.changes.Repr(), uint64(in.position), uint64(in.previous), uint64(stored.Copied))
 	in.changes, in.previous = new(pebble.Batch), in.position
 	in.lastGroup, in.isMarked = groupEnd{in.position, in.records.LastRedo()}, false
 	in.position++
+	if mayDefer && deferring.Defer(changes) {
+		return true, in.db.PassWrites()
+	}
+	log.Append(changes)
 	if err := in.syncLog(); err != nil {
-		return err
+		return false, err
 	}
 	in.s.lineage.Store(&next)
 	defer in.s.pending.setStalled(false)
-	return log.Await(next.Position, func() { in.s.pending.setStalled(true) })
+	return false, log.Await(next.Position, func() { in.s.pending.setStalled(true) })
+}
+
+// writeGroupEnd makes the last write of a group.
+func (in *instance) writeGroupEnd(l Lineage, mayDefer bool) error {
+	pb := in.db.NewBatch()
+	defer func() { _ = pb.Close() }()
+	err := pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil)
+	if mayDefer {
+		err = firstError(err, setGroupEnd(pb, storeDeferred, in.lastGroup))
+	}
+	return firstError(err, in.writeBatch(pb, false))
 }
 
 // refuseUncopied applies the result of copyGroup to the results of the batches.

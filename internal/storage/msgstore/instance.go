@@ -159,39 +159,51 @@ func (in *instance) takeGroup() (g *group, more bool) {
 	return g, more
 }
 
-// commit writes a group, and answers its batches unless the keeper has done so.
+// commit writes a group, and answers its batches unless the group is deferred or the keeper has answered them.
 func (in *instance) commit(g *group) {
 	errs := make([]error, len(g.batches))
-	err := in.writeGroup(g.batches, errs)
+	isDeferred, err := in.writeGroup(g.batches, errs)
 	in.mu.Lock() // until the answers are in line, or the keeper could answer later batches first
 	defer in.mu.Unlock()
-	if !in.disowned {
-		in.s.finish(g.batches, err, errs)
-		in.current = nil
-		g.free()
+	if in.disowned {
+		return
 	}
+	in.current = nil
+	if isDeferred {
+		in.deferred = len(g.batches)
+		in.s.pending.putBack(g)
+		return
+	}
+	in.deferred = 0
+	in.s.finish(g.batches, err, errs)
+	g.free()
 }
 
-// writeGroup makes batches durable with one wait for the disk. Its error applies to all of them, and errs gets those of single ones.
-func (in *instance) writeGroup(batches []Batch, errs []error) error {
+// writeGroup makes batches durable with one wait for the disk, or defers them. Its error applies to all of them, and errs gets
+// those of single ones.
+func (in *instance) writeGroup(batches []Batch, errs []error) (isDeferred bool, err error) {
 	if len(batches) == 0 { // the last group has taken them
-		return nil
+		return false, nil
 	}
 	if in.s.isSealed.Load() {
-		return ErrClosed
+		return false, ErrClosed
 	}
 	if err := in.s.halted.Load(); err != nil {
-		return *err
+		return false, *err
 	}
 	began := time.Now()
 	log, copied := in.beginGroup()
 	in.updateFormat()
-	in.applyGroup(batches, errs, log == nil)
+	in.applyGroup(batches[in.deferred:], errs[in.deferred:], log == nil)
 	in.sealIfRequested(batches)
 	switch {
 	case in.db.Err() != nil:
 	case log != nil:
-		refuseUncopied(batches, errs, in.copyGroup(log, copied))
+		isDeferred, err = in.copyGroup(log, copied, in.mayDefer(batches, errs))
+		if isDeferred && err == nil {
+			return true, nil
+		}
+		refuseUncopied(batches, errs, err)
 	case !in.isSynced:
 		_ = in.syncLog() // db.Err has the error
 	}
@@ -199,9 +211,9 @@ func (in *instance) writeGroup(batches []Batch, errs []error) error {
 	in.s.n.sync.Since(began)
 	in.s.n.together.Observe(int64(len(batches)))
 	if cause := in.db.Err(); cause != nil {
-		return unavailable(cause)
+		return false, unavailable(cause)
 	}
-	return nil
+	return false, nil
 }
 
 // syncLog waits until all applied batches are on the disk.

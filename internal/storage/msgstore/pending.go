@@ -28,6 +28,10 @@ type pending struct {
 	urgent int
 	// expected is the number of urgent batches for which gather waits, 0 while it does not.
 	expected int
+	// blocked is the number of writers that wait for space.
+	blocked int
+	// hasLazy: a lazy batch has arrived since the last take.
+	hasLazy bool
 	// lazyTimer wakes the committer. It runs while the oldest batch is a lazy one.
 	lazyTimer *time.Timer
 }
@@ -48,8 +52,7 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 	defer p.mu.Unlock()
 	for !b.isSubmitted && p.isFull(b.bytes) {
 		blocked = true
-		latch.Signal(p.wake) // lazy batches may hold the space
-		p.space.Wait()
+		p.awaitSpace()
 	}
 	if p.closed {
 		return blocked, false
@@ -61,10 +64,19 @@ func (p *pending) put(b *Batch) (blocked, ok bool) {
 		p.urgent++
 		latch.Signal(p.wake)
 		p.checkGathered()
-	case len(p.next.batches) == 1:
+	case p.urgent == 0 && !p.hasLazy:
+		p.hasLazy = true
 		p.lazyTimer.Reset(lazyDelay)
 	}
 	return blocked, true
+}
+
+// awaitSpace waits until there may be more space. p.mu is held.
+func (p *pending) awaitSpace() {
+	latch.Signal(p.wake) // lazy batches may hold the space
+	p.blocked++
+	p.space.Wait()
+	p.blocked--
 }
 
 // addBytes changes p.bytes. p.mu is held.
@@ -128,7 +140,8 @@ func (p *pending) gather(answered int, syncTime time.Duration) {
 func (p *pending) take() (g *group, more bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g, p.next, p.urgent = p.next, newGroup(), 0
+	g, p.next = p.next, newGroup()
+	p.urgent, p.hasLazy = 0, false
 	p.lazyTimer.Stop()
 	if p.closed {
 		latch.Signal(p.wake) // the next caller finds the end again

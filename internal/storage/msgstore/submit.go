@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
 // Submit is Commit for a caller that has already made the same changes in its memory. It never blocks, and the store never
@@ -53,8 +51,7 @@ func (s *Store) AwaitRoom() {
 		s.n.blocked.Inc()
 	}
 	for p.isFull(1) {
-		latch.Signal(p.wake) // lazy batches may hold the space
-		p.space.Wait()
+		p.awaitSpace()
 	}
 }
 

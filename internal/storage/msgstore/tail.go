@@ -39,13 +39,13 @@ type groupEnd struct {
 
 const groupEndSize = 16
 
-func setChanged(pb *pebble.Batch, after groupEnd) error {
-	return pb.Set(appendName(nil, keyStore, storeChanged), appendNumbers(nil, uint64(after.position), after.lastRedo), nil)
+func setGroupEnd(pb *pebble.Batch, name string, after groupEnd) error {
+	return pb.Set(appendName(nil, keyStore, name), appendNumbers(nil, uint64(after.position), after.lastRedo), nil)
 }
 
-// readChanged returns false for a store that only older versions have written.
-func readChanged(db writebuf.Reader) (after groupEnd, exists bool, err error) {
-	v, err := value(db, appendName(nil, keyStore, storeChanged))
+// readGroupEnd returns false for a store that only older versions have written.
+func readGroupEnd(db writebuf.Reader, name string) (after groupEnd, exists bool, err error) {
+	v, err := value(db, appendName(nil, keyStore, name))
 	if len(v) != groupEndSize {
 		return groupEnd{}, false, err
 	}
@@ -58,7 +58,7 @@ func (in *instance) markChanged(pb *pebble.Batch) error {
 		return nil
 	}
 	in.isMarked = true
-	return setChanged(pb, in.lastGroup)
+	return setGroupEnd(pb, storeChanged, in.lastGroup)
 }
 
 // isAwaitingLog reports whether the store has just been opened, and may get a Log that continues the previous one.
@@ -67,7 +67,7 @@ func (s *Store) isAwaitingLog() bool { return s.c.ContinuesLog && s.changeLog.Lo
 // resumeChanges begins to collect the changes of a store whose last write was the end of a group.
 func (in *instance) resumeChanges() error {
 	last := in.s.Lineage().Position
-	after, exists, err := readChanged(in.records)
+	after, exists, err := readGroupEnd(in.records, storeChanged)
 	in.changedAtOpening, in.lastGroup = after, groupEnd{last, in.records.LastRedo()}
 	in.isMarked = exists && after.position == last
 	if exists && !in.isMarked && in.s.isAwaitingLog() && !in.s.isOpen.Load() {
@@ -92,7 +92,7 @@ func (t Tail) fits(db writebuf.Reader) (bool, error) {
 
 // newTail completes a batch that changes the redo records.
 func newTail(pb *pebble.Batch, base writebuf.Base, l Lineage) (Tail, error) {
-	err := firstError(pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setChanged(pb, groupEnd{}))
+	err := firstError(pb.Set(appendName(nil, keyStore, storeLineage), l.appendBinary(nil), nil), setGroupEnd(pb, storeChanged, groupEnd{}))
 	t := Tail(append(appendNumbers(nil, 0, uint64(base)), pb.Repr()...))
 	binary.BigEndian.PutUint64(t, t.checksum())
 	return t, err
@@ -113,7 +113,7 @@ func (r *Replica) ReadTail() (Tail, error) {
 
 // IsComplete reports whether the replica is known to have no write after its position. A checkpoint may have some.
 func (r *Replica) IsComplete() bool {
-	after, exists, _ := readChanged(writebuf.Direct{Reader: r.db})
+	after, exists, _ := readGroupEnd(writebuf.Direct{Reader: r.db}, storeChanged)
 	return exists && after.position != r.lineage.Position
 }
 
@@ -121,7 +121,7 @@ func (r *Replica) IsComplete() bool {
 func (r *Replica) MarkComplete() error {
 	pb := r.db.NewBatch()
 	defer func() { _ = pb.Close() }()
-	return firstError(setChanged(pb, groupEnd{}), r.db.Write(pb, pebble.Sync))
+	return firstError(setGroupEnd(pb, storeChanged, groupEnd{}), r.db.Write(pb, pebble.Sync))
 }
 
 // ErrOtherBase means that a store and its replica differ in more than their tails.
@@ -142,11 +142,14 @@ func (s *Store) ReplaceTail(t Tail) error {
 }
 
 // DropTail is ReplaceTail for a replica at an earlier position, and needs nothing from that replica. It returns ErrOtherBase
-// unless the position is that before the last write of this process or of the previous one.
+// unless the position is that before the last write of this process or of the previous one, or before the last deferred group.
 func (s *Store) DropTail(after Position) error {
 	var t Tail
 	err := s.read("reading the last writes of the message store", func(db writebuf.Reader) error {
-		end, _, err := readChanged(db)
+		end, _, err := readGroupEnd(db, storeChanged)
+		if end.position != after && err == nil {
+			end, _, err = readGroupEnd(db, storeDeferred)
+		}
 		if end.position != after {
 			end = s.in.changedAtOpening
 		}

@@ -42,7 +42,9 @@ type barrier struct {
 	extend  int  // bytes by which a log grows at once
 	tripped chan struct{}
 	opening atomic.Bool
-	synced  syncRecorder
+	// isPassing postpones fsyncs like defers, during DB.PassWrites.
+	isPassing atomic.Bool
+	synced    syncRecorder
 
 	mu    sync.RWMutex // held for reading during each write; trip excludes none
 	once  sync.Once
@@ -395,7 +397,8 @@ func (w *barrierFile) Preallocate(offset, length int64) error {
 // deferred reports whether an fsync of this file is left to syncLogs, and notes
 // that it is due.
 func (w *barrierFile) deferred() bool {
-	if w.kind != kindLog || !w.f.defers {
+	isPostponed := w.f.defers || w.f.isPassing.Load()
+	if w.kind != kindLog || !isPostponed {
 		return false
 	}
 	w.f.logMu.Lock()

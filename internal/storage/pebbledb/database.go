@@ -164,6 +164,17 @@ func (db *DB) Fail(err error) { db.barrier.trip(err) }
 // SyncLogs syncs all earlier writes, with Options.DeferSync.
 func (db *DB) SyncLogs() error { return db.barrier.syncLogs() }
 
+// PassWrites waits until the operating system has all earlier writes, so that they outlive the process. The next synced write makes
+// them durable, and must not run at the same time. The error is as for Write.
+func (db *DB) PassWrites() error {
+	db.barrier.isPassing.Store(true)
+	defer db.barrier.isPassing.Store(false)
+	if err := db.LogData(nil, pebble.Sync); err != nil {
+		db.Fail(err)
+	}
+	return db.Err()
+}
+
 // Write applies a batch. Its error is the first failed write of the database, which
 // may have been another one: whether the batch is on the disk is not known then.
 func (db *DB) Write(b *pebble.Batch, o *pebble.WriteOptions) (err error) {

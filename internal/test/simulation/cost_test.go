@@ -40,6 +40,7 @@ type costWorkload struct {
 	name                string
 	payloadBytes        int
 	steps, jobsEachStep int
+	interval            time.Duration
 }
 
 // TestJobCosts notices a slowdown without timing anything. UPDATE_GOLDEN=1 records the present counts.
@@ -51,10 +52,11 @@ func TestJobCosts(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // goroutines then form the same batches on every machine
 	got := map[string]jobCost{}
 	for _, w := range []costWorkload{
-		{"single jobs of 64 bytes", 64, 100, 1},
-		{"single jobs of 1 KB", 1 << 10, 100, 1},
-		{"bursts of 64 bytes", 64, 5, 200},
-		{"bursts of 1 KB", 1 << 10, 5, 200},
+		{"single jobs of 64 bytes", 64, 100, 1, 25 * time.Millisecond},
+		{"single jobs of 1 KB", 1 << 10, 100, 1, 25 * time.Millisecond},
+		{"lone jobs of 256 bytes", 256, 50, 1, 200 * time.Millisecond},
+		{"bursts of 64 bytes", 64, 5, 200, 25 * time.Millisecond},
+		{"bursts of 1 KB", 1 << 10, 5, 200, 25 * time.Millisecond},
 	} {
 		o := simulation.Options{Seed: 1, Nodes: 2, SyncTime: time.Millisecond, Settings: map[string]string{"max_inflight_messages": "100"}}
 		bubble(t, o, func(c *simulation.Cluster) { got[w.name] = w.measure(c) })
@@ -77,6 +79,29 @@ func TestJobCosts(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestMoveCosts counts the syncs for which the client of an empty session waits when it changes nodes.
+func TestMoveCosts(t *testing.T) {
+	t.Parallel()
+	const syncTime, maxSyncs = 50 * time.Millisecond, 6
+	bubble(t, simulation.Options{Seed: 1, Nodes: 2, SyncTime: syncTime, HasSteadySyncs: true}, func(c *simulation.Cluster) {
+		awaitCopies(c)
+		c.Net.SetDelay(0)
+		worker := connect(c, "worker", 4, true, c.Nodes[0])
+		subscribe(c, worker, "$share/g/jobs", 2)
+		for _, n := range []*simulation.Node{c.Nodes[1], c.Nodes[0]} { // one of them is the leader
+			worker.Disconnect()
+			time.Sleep(3 * time.Second)
+			began := time.Now()
+			if _, err := worker.Connect(n); err != nil {
+				c.T.Fatal(err)
+			}
+			if syncs := int(time.Since(began) / syncTime); syncs > maxSyncs {
+				c.T.Errorf("the move to %s has waited for %d syncs, want at most %d", n.Name, syncs, maxSyncs)
+			}
+		}
+	})
 }
 
 func readCosts(t *testing.T) (costs map[string]jobCost) {
@@ -117,7 +142,7 @@ func (w costWorkload) measure(c *simulation.Cluster) jobCost {
 				publishers[sent%len(publishers)].Publish("jobs", fmt.Sprintf("%0*d", w.payloadBytes, sent), 2, false)
 				sent++
 			}
-			time.Sleep(25 * time.Millisecond)
+			time.Sleep(w.interval)
 		}
 		time.Sleep(1500 * time.Millisecond) // the lazy deletions belong to the cost
 	}

@@ -40,6 +40,7 @@ type defects struct {
 	schedule *schedule
 	name     string
 	syncTime time.Duration // see Options.SyncTime
+	isSteady bool          // see Options.HasSteadySyncs
 
 	full atomic.Bool
 	// badReads and badWrites are the percentages of the message store's reads and writes that fail. The
@@ -70,7 +71,8 @@ var _ pebbledb.SlowFS = slowSyncs{}
 // exchanges over the network.
 func (fs slowSyncs) Delay(dir string) {
 	d := fs.defects
-	if d.syncTime == 0 {
+	if d.syncTime == 0 || d.isSteady {
+		time.Sleep(d.syncTime / 2)
 		return
 	}
 	g := d.schedule.find(d.name + dir)

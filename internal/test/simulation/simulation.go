@@ -35,6 +35,8 @@ type Options struct {
 	Loss int
 	// SyncTime is the longest time that a synced write to a database ordinarily takes; 0 for no time.
 	SyncTime time.Duration
+	// HasSteadySyncs makes every such write take exactly SyncTime.
+	HasSteadySyncs bool
 	// ShiftsTasks gives the periodic tasks of each node an offset of up to a second.
 	ShiftsTasks bool
 	// Apart leaves the nodes clusters of one each.

@@ -19,7 +19,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelRetries
 	case feature.FineLimits:
 		return LevelFineLimits
-	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs:
+	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs, feature.DeferredGroups:
 		return LevelV06
 	case feature.Sinks:
 		return LevelSinks

@@ -1,0 +1,51 @@
+package msgstore
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// A group of lazy batches is deferred if the Log can pass it to the memory of another node. It is written without an fsync, and
+// its batches are answered with the next group, which is never deferred. To everybody else, it is a group whose write takes long.
+
+// maxDeferral is the longest time for which a deferred group waits for the next one.
+const maxDeferral = time.Second
+
+// storeDeferred has the groupEnd that precedes the last deferred group. The next group overwrites that in storeChanged, although
+// the replica may lack both groups.
+const storeDeferred = "deferred"
+
+// DeferringLog is a Log that can protect a group without an fsync.
+type DeferringLog interface {
+	Log
+	// Defer replaces Append and Await, unless it returns false. It sends the changes, and does not wait for an answer. The
+	// next Append makes them durable too.
+	Defer(c Changes) bool
+}
+
+// mayDefer reports whether a group that has been applied can do without its own fsync.
+func (in *instance) mayDefer(batches []Batch, errs []error) bool {
+	isAwaited := slices.ContainsFunc(batches, func(b Batch) bool { return !b.isLazy || b.grows })
+	return in.deferred == 0 && !isAwaited && firstError(errs...) == nil
+}
+
+// putBack returns the batches of a deferred group to the front. They keep their room, and if the instance fails, its successor
+// writes them like any other waiting batch.
+func (p *pending) putBack(g *group) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	later := p.next
+	for i := range later.batches {
+		g.add(&later.batches[i])
+	}
+	if len(later.batches) == 0 {
+		p.lazyTimer.Reset(maxDeferral)
+	}
+	if p.blocked > 0 {
+		latch.Signal(p.wake)
+	}
+	p.next = g
+	later.free()
+}
