@@ -174,6 +174,7 @@ func TestInterruptedQoS2JobIsUnconfirmed(t *testing.T) {
 				q.join(w, b)
 				q.expectFigures(want)
 				q.restart(b)
+				q.expectFigures(want) // a answers for b until b has asked what it has taken
 				if n := b.Parts().Groups.Reports()[0].Unconfirmed; n != 1 || len(w.Done()) != 4 {
 					q.T.Errorf("%d jobs are unconfirmed, and %v are done", n, w.Done())
 				}
