@@ -20,10 +20,21 @@ func (f *Failover) OnLink(node message.NodeID, isUp bool) {
 
 // OnHolderLinked follows OnLink for the holder of this node's replica, which may have dispatched jobs while the link was down.
 // It can wait for the disk.
-func (f *Failover) OnHolderLinked() { f.holdJobs() }
+//
+// A node that needs a majority commits nothing between a new takeover and OnTakeover, so it holds its jobs here only while an earlier
+// takeover is in force. Otherwise they would wait for a holder whose start fails before it has reported.
+func (f *Failover) OnHolderLinked() {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	isTakenOver := r.Fenced != 0 || r.Log == f.report.takenLog.Load()
+	if r.MayGoAlone || isTakenOver {
+		f.holdJobs()
+	}
+}
 
 // OnTakeover is called when this node learns that its replica has been used.
 func (f *Failover) OnTakeover() {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	f.report.takenLog.Store(r.Log)
 	f.cfg.Outboxes.DoubtEntries()
 	f.holdJobs()
 }

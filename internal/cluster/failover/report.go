@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -30,6 +31,8 @@ type collector struct {
 	holder         message.NodeID
 	logWithholding sync.Once
 	forgetSeal     sync.Once
+	// takenLog is the log of the replica at the last takeover, which the holder may report before the metadata does.
+	takenLog atomic.Uint64
 }
 
 // holdJobs stops dispatching the jobs that are stored now.

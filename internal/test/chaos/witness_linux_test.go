@@ -147,8 +147,8 @@ func (l witnessLab) measureFault(ctx context.Context, fault witnessFault) []stri
 	backlog.receiving.Go(func() { backlog.report(worker.run(online, 0)) })
 	l.await(ctx, func(context.Context) error {
 		if got := worker.count(); got < backlogSize {
-			g, _ := survivor.Group(ctx, backlog.name) // it shows where the other jobs are
-			return fmt.Errorf("%s: the survivor has handed out %d of %d jobs: %v", fault.name, got, backlogSize, g)
+			shown := survivor.Admin(ctx, "group", "show", "name="+backlog.name) // it says where the other jobs are
+			return fmt.Errorf("%s: the survivor has handed out %d of %d jobs:\n%s", fault.name, got, backlogSize, shown.Stdout)
 		}
 		return nil
 	})

@@ -118,3 +118,28 @@ func TestFailedStartsKeepADispatchedJob(t *testing.T) {
 		})
 	}
 }
+
+// The holder ends after it has linked with the survivor, and before it has answered any call.
+func TestFailedStartLeavesTheSurvivorItsOwnBacklog(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		survivor := c.Nodes[0]
+		jobs := storeBacklog(c, survivor)
+		holder, _ := holderOf(c, survivor)
+		id := holder.Parts().Node
+		c.Net.SetDelay(20 * time.Millisecond)
+		holder.Stop()
+		time.Sleep(time.Second)
+		go func() {
+			port := survivor.Parts().Port
+			port.Changes().Await(c.T.Context(), func() bool { return port.IsUp(id) })
+			c.Split([]*simulation.Node{holder}, []*simulation.Node{survivor})
+		}()
+		holder.FailStart(simulation.StartKilled, time.Second)
+		worker := newWorker(c, "worker", true, survivor)
+		time.Sleep(5 * time.Second)
+		if got := worker.Got(); len(got) != len(jobs) {
+			c.T.Errorf("the worker has %d of the jobs %v", len(got), jobs)
+		}
+	})
+}

@@ -130,6 +130,8 @@ type world struct {
 	// What the promises refer to.
 	isFromSeal, hasMovedWhileDown, isSurvivorServing bool
 	isRepeated                                       bool
+	// hasKeptMajority: A needs a majority, and has run and had one all the time.
+	hasKeptMajority bool
 }
 
 type model struct {
@@ -150,6 +152,7 @@ func (m *model) begin(faults uint8) world {
 	healthy := node{state: s, contact: phase.Current, isLinked: true, hasMajority: true}
 	w := world{nodes: [3]node{healthy, healthy, {}}, faults: faults, inquiry: knownMerged, isRecent: true}
 	w.inStore, w.inCopy = m.subject == theJob, m.subject == theJob
+	w.hasKeptMajority = m.subject == theJob && !m.mayGoAlone()
 	if m.layout == pair {
 		w.nodes[c].process = down
 	}
@@ -229,7 +232,7 @@ func (m *model) noticeLinks(w *world, n int, isLinked, hasMajority bool) {
 		}
 		m.changeContact(w, n, phase.MajorityLost)
 	}
-	if isHolderBack && !m.flaw.ignoresHoldersLink {
+	if isHolderBack && (m.mayGoAlone() || w.takeover == knownToA) && !m.flaw.ignoresHoldersLink {
 		m.holdJobs(w)
 	}
 }
@@ -289,6 +292,7 @@ func (m *model) react(w *world) {
 			m.noticeLinks(w, n, w.areLinked(), w.hasMajority(n))
 		}
 	}
+	w.hasKeptMajority = w.hasKeptMajority && w.hasMajority(a)
 	if w.areLinked() {
 		w.isDispatching = false
 		if m.subject == theJob { // a slow answer does not concern it
@@ -358,6 +362,8 @@ func (m *model) FindFault(w world) string {
 	switch {
 	case w.isRepeated:
 		return repeatedJob
+	case w.isJobHeld && w.hasKeptMajority:
+		return needlessHold
 	case w.isOutdated && permits("HandsOverQueues", phase.Phase.HandsOverQueues):
 		return emptyHandover
 	case w.isSurvivorServing && !w.nodes[b].state.Phase.ServesOwnSessions():
@@ -381,6 +387,7 @@ func (m *model) FindFault(w world) string {
 // The faults of the model.
 const (
 	repeatedJob     = "the job is dispatched twice"
+	needlessHold    = "A's job waits for B, although only B has failed"
 	emptyHandover   = "A hands over the queues of an outdated store"
 	survivorWaits   = "the survivor stops serving its own sessions"
 	repeatedMessage = "A sends a QoS 2 message that B has delivered since the seal"
