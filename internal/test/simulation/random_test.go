@@ -35,6 +35,7 @@ var (
 	without      = flag.String("without", "", "faults, actions, kinds of them, and settings that are removed from each plan, separated by commas")
 	histories    = flag.String("history", filepath.Join(os.TempDir(), "mqadmin-simulation"), "directory for the histories of failed seeds")
 	savesAll     = flag.Bool("save-all", false, "also save the histories of seeds that pass")
+	residue      = flag.Bool("residue", true, "wait for the retention times after each seed, and check what is left")
 	logLevel     = flag.String("logs", "info", "level of the brokers' logs in a history: warn, info or debug")
 )
 
