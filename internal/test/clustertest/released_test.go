@@ -36,6 +36,7 @@ func TestReleasedData(t *testing.T) {
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
+				t.Parallel()
 				nodes := startCluster(t, 3)
 				mustAdmin(t, nodes[0], "restore", filepath.Join(dir, "backup"), "--yes")
 				checkReleased(t, nodes, format, dir, false)
