@@ -25,6 +25,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // memoryKeys is a store of keys of one process.
@@ -82,7 +83,7 @@ func (m *memoryKeys) Drop(_ context.Context, h apikey.Hash, scope string) (bool,
 // with an API key, "" for none.
 func tokenServer(t *testing.T, keys *apikey.Keyring, change func(*Config)) func(token string) *grpc.ClientConn {
 	t.Helper()
-	ca := admintest.New(t)
+	ca := certtest.NewCA()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +98,7 @@ func tokenServer(t *testing.T, keys *apikey.Keyring, change func(*Config)) func(
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(l, TLSTransport(ServerTLS(ca.Server(false)))) }()
+	go func() { done <- s.Serve(l, TLSTransport(ServerTLS(admintest.ServerConfig(t, ca, false)))) }()
 	t.Cleanup(func() {
 		s.Shutdown(t.Context())
 		if err := <-done; err != nil {
@@ -105,7 +106,7 @@ func tokenServer(t *testing.T, keys *apikey.Keyring, change func(*Config)) func(
 		}
 	})
 	return func(token string) *grpc.ClientConn {
-		opts := []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: ca.Pool, ServerName: "localhost"}))}
+		opts := []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{RootCAs: ca.Pool(), ServerName: "localhost"}))}
 		if token != "" {
 			opts = append(opts, grpc.WithPerRPCCredentials(bearerToken(token)))
 		}

@@ -19,10 +19,11 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 func TestMutualTLSGivesRolesByCertificate(t *testing.T) {
-	ca := admintest.New(t)
+	ca := certtest.NewCA()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -30,10 +31,10 @@ func TestMutualTLSGivesRolesByCertificate(t *testing.T) {
 	f := &fake{}
 	s := newServer(t, f)
 	done := make(chan error, 1)
-	go func() { done <- s.Serve(l, TLSTransport(ServerTLS(ca.Server(true)))) }()
-	stranger := admintest.New(t)
+	go func() { done <- s.Serve(l, TLSTransport(ServerTLS(admintest.ServerConfig(t, ca, true)))) }()
+	stranger := certtest.NewCA()
 	for name, tc := range map[string]struct {
-		from *admintest.Authority
+		from *certtest.CA
 		unit string
 		want codes.Code
 	}{
@@ -44,12 +45,9 @@ func TestMutualTLSGivesRolesByCertificate(t *testing.T) {
 		"stranger":   {stranger, "admin", codes.Unavailable},
 		"none":       {nil, "", codes.Unauthenticated},
 	} {
-		cfg := &tls.Config{RootCAs: ca.Pool, ServerName: "localhost", MinVersion: tls.VersionTLS13}
+		cfg := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS13}
 		if tc.from != nil {
-			cert, err := tls.LoadX509KeyPair(tc.from.Issue("client", tc.unit))
-			if err != nil {
-				t.Fatal(err)
-			}
+			cert := tc.from.Issue("client", certtest.Unit(tc.unit)).TLS()
 			cfg.Certificates = []tls.Certificate{cert}
 		}
 		err := show(t, l.Addr().String(), credentials.NewTLS(cfg))

@@ -19,10 +19,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestKeysOpenEveryMember makes a key on one of two members and uses it on the
@@ -31,8 +32,8 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	ca := admintest.New(t)
-	certFile, keyFile := ca.Issue("broker", "")
+	ca := certtest.NewCA()
+	certFile, keyFile := ca.Issue("broker").Files(t)
 	address, err := clustertest.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
@@ -67,10 +68,10 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	if _, err := a.meta.PutKey(ctx, &state.Key{Hash: hash[:], Scope: apikey.Management, Role: "admin", Expires: 1}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the keys on the other member", func() bool { return len(b.meta.View().Keys()) == 3 })
+	poll.Until(t, "the keys on the other member", func() bool { return len(b.meta.View().Keys()) == 3 })
 
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{
-		RootCAs: ca.Pool, ServerName: "localhost", MinVersion: tls.VersionTLS13,
+		RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS13,
 	})))
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +108,7 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	}
 	plaintext(t, address)
 	limited := func() bool { return strings.Contains(reset("y").Error(), "too many failed logins") }
-	await(t, "the limit of failed logins", limited)
+	poll.Until(t, "the limit of failed logins", limited)
 	if b.metrics.Counter("api_key_limited", "").Value() == 0 {
 		t.Error("the refusals are not counted")
 	}

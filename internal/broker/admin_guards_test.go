@@ -23,12 +23,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // everyModule makes the default HTTP listener serve all APIs and the console.
@@ -96,8 +97,8 @@ func logIn(t *testing.T, b *Broker, secret string) httpCaller {
 // serveTwoMembers returns a cluster, and a connection to the admin.listener of its first member.
 func serveTwoMembers(t *testing.T, lines ...string) (a, b *Broker, conn *grpc.ClientConn) {
 	t.Helper()
-	ca := admintest.New(t)
-	certFile, keyFile := ca.Issue("broker", "")
+	ca := certtest.NewCA()
+	certFile, keyFile := ca.Issue("broker").Files(t)
 	address, err := clustertest.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +109,7 @@ func serveTwoMembers(t *testing.T, lines ...string) (a, b *Broker, conn *grpc.Cl
 	if _, err := b.members.Joiner.Join(t.Context(), "a@"+a.address, func(pb.JoinPhase, string) {}); err != nil {
 		t.Fatal(err)
 	}
-	return a, b, dialAdmin(t, "passthrough:///"+address, credentials.NewTLS(&tls.Config{RootCAs: ca.Pool, ServerName: "localhost", MinVersion: tls.VersionTLS13}))
+	return a, b, dialAdmin(t, "passthrough:///"+address, credentials.NewTLS(&tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS13}))
 }
 
 func dialAdmin(t *testing.T, target string, creds credentials.TransportCredentials) *grpc.ClientConn {
@@ -178,7 +179,7 @@ func TestStreamsEndWithTheirKey(t *testing.T) {
 			overHTTP <- resp.StatusCode
 		}
 	}()
-	await(t, "the stream over HTTP", func() bool { return metric(a, "admin_calls") > calls })
+	poll.Until(t, "the stream over HTTP", func() bool { return metric(a, "admin_calls") > calls })
 	if err := b.keys.Delete(t.Context(), deleted, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +216,7 @@ func TestViewersCannotLockOutAdministrators(t *testing.T) {
 			}
 		}()
 	}
-	await(t, "the viewer's calls", func() bool { return metric(a, "admin_calls") >= calls+4 })
+	poll.Until(t, "the viewer's calls", func() bool { return metric(a, "admin_calls") >= calls+4 })
 	socket := dialAdmin(t, "unix://"+a.cfg.String("admin.socket"), insecure.NewCredentials())
 	for name, c := range map[string]*grpc.ClientConn{"socket": socket, "admin.listener": conn} {
 		ctx, cancel := context.WithTimeout(withKey(t, boss), 8*time.Second)
@@ -237,7 +238,7 @@ func TestLogoutEndsTheLoginOnEveryMember(t *testing.T) {
 	form := regexp.MustCompile(`name="token" value="(\w+)"`).FindStringSubmatch(browser.expect("GET", "/console/bans", "", 200, ""))
 	browser.expect("POST", "/console/logout", "token="+form[1], http.StatusSeeOther, "")
 	browser.expect("GET", "/console/bans", "", http.StatusSeeOther, "")
-	await(t, "the other member", func() bool { return len(b.meta.View().Keys()) == len(a.meta.View().Keys()) })
+	poll.Until(t, "the other member", func() bool { return len(b.meta.View().Keys()) == len(a.meta.View().Keys()) })
 	browser.url = newHTTPCaller(t, b, "").url
 	browser.expect("GET", "/console/bans", "", http.StatusSeeOther, "")
 	colleague.expect("GET", "/console/bans", "", 200, "")

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // isRisingGauge reports whether a gauge keeps rising while its cause continues.
@@ -26,7 +27,7 @@ func (l *alertLab) fillGroup() {
 	for range d.MaxMessages {
 		publisher.publish("jobs")
 	}
-	await(l.t, "the backlog", func() bool { return metric(l.Broker, "group_jobs_accepted") == d.MaxMessages })
+	poll.Until(l.t, "the backlog", func() bool { return metric(l.Broker, "group_jobs_accepted") == d.MaxMessages })
 }
 
 // hangWorker gives a job of a backlog to a worker that does not acknowledge it.

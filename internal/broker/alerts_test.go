@@ -27,6 +27,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // alertCase brings a real broker into a condition.
@@ -41,7 +43,7 @@ type alertCase struct {
 }
 
 func listAlertCases(t *testing.T) []alertCase {
-	cert, key := pemFiles(t) // valid for an hour
+	cert, key := certtest.SelfSigned("broker", certtest.ValidFor(time.Hour)).Files(t)
 	acl := tempFile(t, "acl", "topic #\n")
 	hangUp := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	t.Cleanup(hangUp.Close)
@@ -238,11 +240,7 @@ func newAlertLab(t *testing.T, settings []string) *alertLab {
 	sys.Disk = adjustableDisk{sys.Disk, l.disk}
 	cfg, err := config.Parse("test.conf", []byte(testConfig(t.TempDir())+strings.Join(l.settings, "\n")+"\n"), config.Options{})
 	l.check(err)
-	log, err := logging.New(logging.Options{})
-	l.check(err)
-	t.Cleanup(func() { log.Close() })
-	l.Broker, err = New(Options{Config: cfg, Logger: log, System: sys})
-	l.check(err)
+	l.Broker = newBroker(t, logging.Options{}, Options{Config: cfg, System: sys})
 	l.url = "http://" + addressOf(t, runBroker(t, l.Broker), "listener.http.default")
 	l.awaitMetric("node_ready")
 	return l
@@ -272,13 +270,13 @@ func (l *alertLab) dial() *client {
 }
 
 func (l *alertLab) awaitMetric(name string) {
-	await(l.t, name, func() bool { return metric(l.Broker, name) > 0 })
+	poll.Until(l.t, name, func() bool { return metric(l.Broker, name) > 0 })
 }
 
 func (l *alertLab) stopAndWait(b *Broker) {
 	address := addressOf(l.t, b, "listener.http.default")
 	b.stop.Do(func() { close(b.stopped) })
-	await(l.t, "the stop", func() bool {
+	poll.Until(l.t, "the stop", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err != nil || conn.Close() != nil
 	})
@@ -287,12 +285,11 @@ func (l *alertLab) stopAndWait(b *Broker) {
 // queueMessages publishes to an offline session on the node owner, and returns the publisher.
 func (l *alertLab) queueMessages(owner *Broker, n int) *client {
 	c := dialClient(l.t, "tcp", addressOf(l.t, owner, "listener.tcp.default"))
-	c.v = packet.V311
-	c.write(&packet.Connect{Version: c.v, ClientID: "away"})
+	c.write(&packet.Connect{Version: packet.V311, ClientID: "away"})
 	c.read()
 	c.subscribe("jobs")
 	c.nc.Close()
-	await(l.t, "the disconnect", func() bool {
+	poll.Until(l.t, "the disconnect", func() bool {
 		info, _ := owner.queues.Info(message.SessionID{ClientID: "away"})
 		return !info.OfflineSince.IsZero()
 	})
@@ -326,11 +323,11 @@ func (l *alertLab) addPeer(settings ...string) *Broker {
 	name, _, _ := strings.Cut(l.name, "@")
 	_, err := other.members.Joiner.Join(l.t.Context(), name+"@"+l.address, func(pb.JoinPhase, string) {})
 	l.check(err)
-	await(l.t, "the second node", func() bool { return metric(other, "node_ready") == 1 })
+	poll.Until(l.t, "the second node", func() bool { return metric(other, "node_ready") == 1 })
 	return other
 }
 
 func (l *alertLab) stopPeer(other *Broker) {
 	l.stopAndWait(other)
-	await(l.t, "the netsplit", func() bool { return metric(l.Broker, "netsplit_detected") > metric(l.Broker, "netsplit_resolved") })
+	poll.Until(l.t, "the netsplit", func() bool { return metric(l.Broker, "netsplit_detected") > metric(l.Broker, "netsplit_resolved") })
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"net"
 	"os"
 	"path/filepath"
@@ -51,20 +50,7 @@ func TestAuthenticationMethods(t *testing.T) {
 		t.Run(strings.ReplaceAll(c.methods, "\n", " ")+" "+c.password, func(t *testing.T) {
 			b := testBroker(t, t.TempDir(), "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+users,
 				"listener.tcp.allowed_protocol_versions = 5", "response_information = answers/%u/%c", c.methods)
-			ctx, cancel := context.WithCancel(t.Context())
-			serving, done := make(chan struct{}), make(chan error, 1)
-			go func() { done <- b.Run(ctx, func(string) { close(serving) }) }()
-			select {
-			case <-serving:
-			case err := <-done:
-				t.Fatal(err)
-			}
-			defer func() {
-				cancel()
-				if err := <-done; err != nil {
-					t.Error(err)
-				}
-			}()
+			runBroker(t, b)
 			conn, err := net.Dial("tcp", b.mqttAddresses())
 			if err != nil {
 				t.Fatal(err)

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // browse returns a page of the console, behind its redirects.
@@ -35,19 +35,16 @@ func browse(t *testing.T, c *http.Client, address string) (path, text string) {
 // TestConsoleWithCertificates: a client certificate with a role opens the console, one without
 // does not, and an API key does on the same listener.
 func TestConsoleWithCertificates(t *testing.T) {
-	ca := admintest.New(t)
-	cert, keyFile := ca.Issue("broker", "")
+	ca := certtest.NewCA()
+	cert, keyFile := ca.Issue("broker").Files(t)
 	b := serveBroker(t, "log.audit = on", "listener.https.console = 127.0.0.1:0", "listener.https.console.http_modules = [console]",
-		"listener.https.console.certfile = "+cert, "listener.https.console.keyfile = "+keyFile, "listener.https.console.cafile = "+ca.File)
+		"listener.https.console.certfile = "+cert, "listener.https.console.keyfile = "+keyFile, "listener.https.console.cafile = "+ca.File(t))
 	enter(t, b, "c1", packet.Connect{CleanStart: true})
 	base := "https://" + addressOf(t, b, "listener.https.console") + "/console"
 	browser := func(name, unit string) *http.Client {
-		cfg := &tls.Config{RootCAs: ca.Pool, ServerName: "localhost", MinVersion: tls.VersionTLS12}
+		cfg := &tls.Config{RootCAs: ca.Pool(), ServerName: "localhost", MinVersion: tls.VersionTLS12}
 		if name != "" {
-			certificate, err := tls.LoadX509KeyPair(ca.Issue(name, unit))
-			if err != nil {
-				t.Fatal(err)
-			}
+			certificate := ca.Issue(name, certtest.Unit(unit)).TLS()
 			cfg.Certificates = []tls.Certificate{certificate}
 		}
 		jar, err := cookiejar.New(nil)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // applyDenyRules returns when the queues of the connected clients have the current deny rules.
@@ -29,7 +30,7 @@ func TestNewDenyRuleAppliesToWaitingMessages(t *testing.T) {
 		b.applyDenyRules()
 		own.consume("open", "open")
 		member.consume("open", "open")
-		await(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
+		poll.Until(t, "the denied jobs are dropped, as no member may read them", func() bool { return b.groups.Reports()[0].Dropped == 2 })
 		eve, _ := b.join("eve", "eve", expiry)
 		eve.write(&packet.Subscribe{PacketID: 1, Subscriptions: b.router.Subscriptions(message.SessionID{ClientID: "member"})})
 		eve.read() // SUBACK
@@ -125,7 +126,6 @@ func TestClientIDPatternAppliesToAllUsers(t *testing.T) {
 		{"backend", "backend:1", packet.ClientIdentifierNotValid},
 	} {
 		conn := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-		conn.v = 5
 		conn.write(&packet.Connect{Version: 5, ClientID: c.id, Username: c.user, HasUsername: c.user != "", ReceiveMaximum: 1})
 		if ack, ok := conn.read().(*packet.Connack); !ok || ack.Reason != c.want {
 			t.Errorf("%+v: got %+v", c, ack)

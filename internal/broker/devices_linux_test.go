@@ -13,6 +13,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // BearSSL, the TLS library of the ESP8266, ends a connection at the first record that exceeds its buffer.
@@ -24,7 +25,7 @@ func TestSystemSmallTLSDevice(t *testing.T) {
 	if out, err := exec.Command("gcc", "-o", program, "testdata/bearssl_device.c", "-lbearssl").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	b := serveBroker(t, append(openACL(t),
 		"listener.ssl.default = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key)...)
 	publisher := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
@@ -46,7 +47,7 @@ func TestSystemSmallTLSDevice(t *testing.T) {
 	input, _ := pair.Leaf.PublicKey.(*ecdsa.PublicKey).Bytes()
 	input = packet.Append(input, 4, &packet.Connect{Version: 4, ClientID: "device", CleanStart: true})
 	input = packet.Append(input, 4, &packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "state/#"}}})
-	socket, err := dialClient(t, "tcp", addressOf(t, b, "listener.ssl.default")).nc.(*net.TCPConn).File()
+	socket, err := dialClient(t, "tcp", addressOf(t, b, "listener.ssl.default")).nc.Conn.(*net.TCPConn).File()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func TestSystemSmallTLSDevice(t *testing.T) {
 	}()
 	t.Cleanup(func() { <-ended })
 	device := newClient(t, received)
-	for device.v = 4; len(missing) > 0; {
+	for device.nc.Version = 4; len(missing) > 0; {
 		switch p := device.read().(type) {
 		case nil:
 			t.Fatalf("the connection ended, and %d messages are missing", len(missing))

@@ -14,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // watch subscribes at QoS 1.
@@ -102,7 +103,7 @@ func TestSysTopicsSettings(t *testing.T) {
 	if p, ok := ops.read().(*packet.Publish); !ok || p.Topic != topic {
 		t.Errorf("got %#v", p)
 	}
-	await(t, "retained values", func() bool {
+	poll.Until(t, "retained values", func() bool {
 		_, ok := b.meta.View().Retained("ops", topic)
 		return ok
 	})
@@ -148,7 +149,7 @@ func TestGraphite(t *testing.T) {
 	conn := receive(ln, "key.site.mqtt.puback.sent.mqtt_version_5.reason_code_success")
 	ln.Close()
 	conn.Close()
-	await(t, "a push that fails", func() bool { return metric(b, "graphite_push_errors") > 0 })
+	poll.Until(t, "a push that fails", func() bool { return metric(b, "graphite_push_errors") > 0 })
 	again, err := net.Listen("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)

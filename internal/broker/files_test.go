@@ -40,17 +40,9 @@ func TestClientsLeaveFilesToOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	console := filepath.Join(dir, "console.log")
-	log, err := logging.New(logging.Options{Console: "file", ConsoleFile: logging.File{Path: console}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = log.Close() })
 	sys := operatingSystem()
 	sys.OpenFiles = 20
-	b, err := New(Options{Config: cfg, Logger: log, System: sys})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := newBroker(t, logging.Options{Console: "file", ConsoleFile: logging.File{Path: console}}, Options{Config: cfg, System: sys})
 	runBroker(t, b)
 	text, err := os.ReadFile(console)
 	if err != nil || strings.Count(string(text), "max_connections exceeds what the open file limit allows") != 1 {

@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // recorder is a plugin that has every hook, allows everything, and records all calls.
@@ -105,7 +106,6 @@ func (r *recorder) OnTopicUnsubscribed(id message.SessionID, filters []string) {
 func enter(t *testing.T, b *Broker, id string, p packet.Connect) *client {
 	t.Helper()
 	c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-	c.v = 5
 	p.Version, p.ClientID = 5, id
 	c.write(&p)
 	if ack, ok := c.read().(*packet.Connack); !ok || ack.Reason.Failed() {
@@ -124,7 +124,7 @@ func TestEveryHookIsCalled(t *testing.T) {
 	want := func(lines ...string) {
 		t.Helper()
 		for _, line := range lines {
-			await(t, line, func() bool { return r.has(line) })
+			poll.Until(t, line, func() bool { return r.has(line) })
 		}
 	}
 	a := enter(t, b, "a", packet.Connect{CleanStart: true, Will: &packet.Will{Topic: "will", Payload: []byte("x")}, MaximumPacketSize: 200})

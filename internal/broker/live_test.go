@@ -24,6 +24,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // probe has another value of a setting, and the value that its user has.
@@ -263,7 +264,7 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 		"plugins.vmq_jwt = on", "vmq_jwt.secret_file = " + filepath.Join(dir, "secret"), "vmq_jwt.secret_encoding = base64",
 	}
 	writeFile(t, filepath.Join(dir, "other"), "")
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	writeFile(t, filepath.Join(dir, "pair.pem"), readFile(t, cert)+readFile(t, key))
 	writeFile(t, filepath.Join(dir, "secret"), "c2VjcmV0")
 	lines = append(lines, loginLines(dir)...)

@@ -14,6 +14,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // update makes the tests write docs/reference/metrics.md.
@@ -70,12 +72,12 @@ func expandLabels(text string) []string {
 // parts, an encrypted listener, another member, the auth plugins.
 func metricsBroker(t *testing.T) *Broker {
 	t.Helper()
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	b := serveBroker(t, "listener.ssl.s = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
 		"plugins.vmq_passwd = on", "plugins.vmq_acl = on", "plugins.vmq_webhooks = on", "plugins.vmq_jwt = on", "vmq_jwt.key_file = none", "plugins.vmq_diversity = on",
 		"plugins.vmq_bridge = on", "vmq_bridge.tcp.hq = 127.0.0.1:1")
 	addBrokenSink(t, b)
-	await(t, "the link to another member", func() bool {
+	poll.Until(t, "the link to another member", func() bool {
 		b.port.SetMembers([]peer.Member{{ID: message.NodeID(7), Name: "other@127.0.0.1", Address: "127.0.0.1:1"}})
 		return slices.ContainsFunc(b.metrics.Samples(), func(s metrics.Sample) bool { return s.Name == "cluster_link_buffered_bytes" })
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // leaveOffline gives ann a durable session without a connection.
@@ -18,7 +19,7 @@ func (b ruledBroker) leaveOffline(filters ...string) {
 
 func (b ruledBroker) leave(c *client) {
 	c.write(&packet.Disconnect{})
-	await(b.t, "the session is offline", func() bool {
+	poll.Until(b.t, "the session is offline", func() bool {
 		info, _ := b.queues.Info(message.SessionID{ClientID: "ann"})
 		return !info.OfflineSince.IsZero()
 	})
@@ -26,7 +27,7 @@ func (b ruledBroker) leave(c *client) {
 
 func (b ruledBroker) awaitWaiting(n int) {
 	b.t.Helper()
-	await(b.t, fmt.Sprint(n, " messages wait"), func() bool { return b.queues.Get(message.SessionID{ClientID: "ann"}).Waiting() == n })
+	poll.Until(b.t, fmt.Sprint(n, " messages wait"), func() bool { return b.queues.Get(message.SessionID{ClientID: "ann"}).Waiting() == n })
 }
 
 func repeatTopic(name string, n int) []string { return slices.Repeat([]string{name}, n) }

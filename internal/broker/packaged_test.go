@@ -39,17 +39,9 @@ func startsWith(t *testing.T, file string) *config.Config {
 	if err := CheckConfig(cfg); err != nil {
 		t.Fatal(err)
 	}
-	log, err := logging.New(logging.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = log.Close() })
 	sys := operatingSystem()
 	sys.Listen = func(string, string) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") }
-	b, err := New(Options{Config: cfg, Logger: log, System: sys})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := newBroker(t, logging.Options{}, Options{Config: cfg, System: sys})
 	runBroker(t, b)
 	if got, want := len(b.listeners.List())+len(b.clusterPorts), len(cfg.Listeners()); got != want {
 		t.Errorf("%d listeners of %d", got, want)

@@ -13,6 +13,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 const tokenSecret = "a secret of thirty-two characters, at least"
@@ -34,7 +36,7 @@ func tokenProbes(t *testing.T, dir string) map[string]probe {
 	writeFile(t, other, "b3RoZXI=")
 	key := filepath.Join(dir, "key.json")
 	writeFile(t, key, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
-	ca, _, _ := newAuthority(t).keyPair(dir, "jwks")
+	ca := certtest.NewCA().File(t)
 	out := map[string]probe{}
 	for name, value := range map[string]string{
 		"key_file KeyFile": key, "secret_file SecretFile": other, "secret_encoding SecretEncoding": "text", "reload_interval Interval": "77s",
@@ -112,7 +114,6 @@ func TestTokens(t *testing.T) {
 	}
 	// Without a client id of its own, the client gets that of the token.
 	c := dialClient(t, "tcp", address)
-	c.v = 5
 	c.write(&packet.Connect{Version: 5, CleanStart: true, Password: []byte(token(t, claims)), HasPassword: true})
 	if ack, ok := c.read().(*packet.Connack); !ok || ack.Reason != 0 || ack.AssignedClientID != "thermo-1" {
 		t.Errorf("%+v", ack)
@@ -131,7 +132,7 @@ func TestTokens(t *testing.T) {
 		if r := dialClient(t, "tcp", address).connect(4, id, "u", token(t, wrong.claims)); r != packet.BadUserNameOrPassword && r != 4 {
 			t.Errorf("%s: %v", id, r)
 		}
-		await(t, "the line of "+id, logged(`msg="client refused"`, "client_id="+id, `reason="vmq_jwt: `, wrong.cause))
+		poll.Until(t, "the line of "+id, logged(`msg="client refused"`, "client_id="+id, `reason="vmq_jwt: `, wrong.cause))
 	}
 	// An expired token ends the connection.
 	c = dialClient(t, "tcp", address)
@@ -142,7 +143,7 @@ func TestTokens(t *testing.T) {
 	if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
 		t.Errorf("%+v", d)
 	}
-	await(t, "the line of brief", logged(`msg="client disconnected by the broker"`, "client_id=brief", "vmq_jwt: the token has expired"))
+	poll.Until(t, "the line of brief", logged(`msg="client disconnected by the broker"`, "client_id=brief", "vmq_jwt: the token has expired"))
 	if logged("eyJ")() {
 		t.Error("a token is in the log")
 	}
@@ -157,7 +158,6 @@ func TestTokenIsRenewed(t *testing.T) {
 	writeFile(t, secret, tokenSecret)
 	b := serveBroker(t, "allow_anonymous = off", "authentication_methods = OAUTH2-JWT", "plugins.vmq_jwt = on", "vmq_jwt.secret_file = "+secret, "vmq_jwt.leeway = 0")
 	c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-	c.v = 5
 	claims := func(user, topic string, life time.Duration) []byte {
 		return []byte(token(t, jwtlib.MapClaims{"sub": user, "exp": float64(time.Now().Add(life).UnixMilli()) / 1000, "publish_acl": []string{topic}}))
 	}
@@ -183,7 +183,6 @@ func TestTokenIsRenewed(t *testing.T) {
 		t.Errorf("%+v after %v", d, time.Since(begin))
 	}
 	c = dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
-	c.v = 5
 	c.write(&packet.Connect{Version: 5, ClientID: "c", CleanStart: true, HasAuthMethod: true, AuthMethod: "OAUTH2-JWT", AuthData: claims("ann", "a", time.Minute)})
 	c.read()
 	c.write(&packet.Auth{Reason: packet.ReAuthenticate, Method: "OAUTH2-JWT", Data: claims("bob", "b", time.Minute)})

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestSystemLoginsThroughARestart kills PostgreSQL under clients that publish: they go on, new ones
@@ -79,9 +80,9 @@ func TestSystemLoginsThroughARestart(t *testing.T) {
 		})
 	}
 	server.Kill(t)
-	await(t, "a refusal", func() bool { _, reason := connect("new", "pw"); return reason == packet.ServerUnavailable })
+	poll.Until(t, "a refusal", func() bool { _, reason := connect("new", "pw"); return reason == packet.ServerUnavailable })
 	server.Start(t)
-	await(t, "a login", func() bool { _, reason := connect("new", "pw"); return reason == packet.Success })
+	poll.Until(t, "a login", func() bool { _, reason := connect("new", "pw"); return reason == packet.Success })
 	close(stop)
 	sent.Wait()
 	text, err := os.ReadFile(log)

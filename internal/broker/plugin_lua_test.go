@@ -19,7 +19,6 @@ import (
 func loginToScript(t *testing.T, b *Broker, version byte, id, user, password string) (*client, packet.Reason) {
 	t.Helper()
 	c := dialClient(t, "tcp", b.mqttAddresses())
-	c.v = version
 	c.write(&packet.Connect{
 		Version: version, ClientID: id, CleanStart: true, KeepAlive: 60, HasUsername: true, Username: user,
 		HasPassword: true, Password: []byte(password),

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/plugin/jwt"
 	"github.com/mqadmin/mqadmin/internal/plugin/lua"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // Each plugin can be turned on and off while clients connect and publish. Clients of other plugins
@@ -78,7 +79,7 @@ func TestPluginsAreTurnedUnderLoad(t *testing.T) {
 			if r := dialClient(t, "tcp", address).connect(5, "new", p.user, p.password); !r.Failed() {
 				t.Errorf("%s off, round %d: its client is let in", p.name, i)
 			}
-			await(t, "messages of the others", func() bool { return published() > before })
+			poll.Until(t, "messages of the others", func() bool { return published() > before })
 		}
 	}
 }

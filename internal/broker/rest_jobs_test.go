@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/audit"
 	"github.com/mqadmin/mqadmin/internal/admin/rest"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // callREST sends a request such as "GET /whoami" with a bearer token, and returns the status and the body of the response.
@@ -97,7 +98,7 @@ func TestJobsOverREST(t *testing.T) {
 			if status, answer := callREST(t, b, secrets[role], c.request, c.body); status != wantStatus || !strings.Contains(answer, want) {
 				t.Errorf("%s as %s: want %d with %s, got %d: %s", c.request, role, wantStatus, want, status, answer)
 			}
-			await(t, "the audit log has "+method+" by "+role, func() bool {
+			poll.Until(t, "the audit log has "+method+" by "+role, func() bool {
 				entries, _ := b.audit.Read(audit.Query{Limit: 100, Method: method, Caller: "(the-" + role + ")"})
 				return slices.ContainsFunc(entries, func(e audit.Entry) bool {
 					return e.Method == method && e.Code == code && !strings.Contains(e.Arguments, "-secret")
@@ -183,7 +184,7 @@ func TestWatchingMessagesLosesNone(t *testing.T) {
 	if _, answer := callREST(t, b, admin, "POST /messages/watch", `{"topic":"a/#","count":1}`); strings.Count(answer, "aGk=") != 1 {
 		t.Fatal(answer)
 	}
-	await(t, "the session has ended", func() bool { return metric(b, "queue_teardown") == 1 })
+	poll.Until(t, "the session has ended", func() bool { return metric(b, "queue_teardown") == 1 })
 	if _, answer := callREST(t, b, admin, "GET /losses", ""); strings.Contains(answer, "session_ended") || metric(b, "queue_message_unhandled") != 0 {
 		t.Error(answer)
 	}

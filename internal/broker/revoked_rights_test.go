@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // ruledBroker is a broker on which ann and eve may use the topic jobs, and all clients the topic open.
@@ -40,7 +41,6 @@ func (b ruledBroker) setRule(user, topic, access string) {
 func (b ruledBroker) join(id, user string, expiry uint32, filters ...string) (c *client, isPresent bool) {
 	b.t.Helper()
 	c = dialClient(b.t, "tcp", addressOf(b.t, b.Broker, "listener.tcp.default"))
-	c.v = 5
 	c.write(&packet.Connect{Version: 5, ClientID: id, Username: user, HasUsername: true, SessionExpiry: expiry, HasSessionExpiry: true, ReceiveMaximum: 1})
 	ack, ok := c.read().(*packet.Connack)
 	if !ok || ack.Reason.Failed() {
@@ -130,7 +130,7 @@ func TestUnsubscribingExposesNoMessages(t *testing.T) {
 			c, _ = b.join("c", next, 60)
 			b.produce("open")
 			c.consume("open")
-			await(t, "the user is recorded", func() bool { s, _ := b.meta.Session(message.SessionID{ClientID: "c"}); return s.User != nil })
+			poll.Until(t, "the user is recorded", func() bool { s, _ := b.meta.Session(message.SessionID{ClientID: "c"}); return s.User != nil })
 			c.hangUp()
 		}
 		b.setRule("ann", "jobs", "read")
@@ -181,7 +181,7 @@ func TestWillNeedsCurrentRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"revoked", "banned"} {
-		await(t, "the will is finished", func() bool { _, ok := b.meta.Will(message.SessionID{ClientID: id}); return !ok })
+		poll.Until(t, "the will is finished", func() bool { _, ok := b.meta.Will(message.SessionID{ClientID: id}); return !ok })
 	}
 	allowed.nc.Close()
 	watcher.consume("open")

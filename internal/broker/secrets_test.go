@@ -3,36 +3,23 @@ package broker
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
-
-// keyPair writes a certificate of the authority and its key to dir.
-func (a *authority) keyPair(dir, name string) (certFile, keyFile string, c tls.Certificate) {
-	a.t.Helper()
-	cert, key := a.sign(&x509.Certificate{DNSNames: []string{name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}})
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	writeFile(a.t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})))
-	writeFile(a.t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
-	return certFile, keyFile, tls.Certificate{Certificate: [][]byte{cert.Raw}, Leaf: cert}
-}
 
 // The certificates of the admin listener are read again as those of listeners
 // are: a new one is served, a broken file leaves the former one.
 func TestAdminCertificatesAreReadAgain(t *testing.T) {
-	a, dir := newAuthority(t), t.TempDir()
-	cert, key, first := a.keyPair(dir, "one")
-	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+a.file("CERTIFICATE", a.cert.Raw))
+	a, dir := certtest.NewCA(), t.TempDir()
+	first := a.Issue("one")
+	cert, key := first.FilesIn(t, dir, "broker")
+	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+a.File(t))
 	defer b.close()
 	server, err := b.adminTLS()
 	if err != nil {
@@ -45,17 +32,18 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 		}
 		return c.Certificates[0].Certificate[0]
 	}
-	if string(served()) != string(first.Certificate[0]) {
+	if string(served()) != string(first.X509.Raw) {
 		t.Error("another certificate is served than that of the file")
 	}
-	_, _, second := a.keyPair(dir, "two")
-	if err := b.reloadSecrets(); err != nil || string(served()) != string(second.Certificate[0]) {
+	second := a.Issue("two")
+	second.FilesIn(t, dir, "broker")
+	if err := b.reloadSecrets(); err != nil || string(served()) != string(second.X509.Raw) {
 		t.Errorf("the new certificate is not served: %v", err)
 	}
 	if err := os.WriteFile(cert, []byte("nonsense"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.reloadSecrets(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.Certificate[0]) {
+	if err := b.reloadSecrets(); err == nil || !strings.Contains(err.Error(), "admin.certfile") || string(served()) != string(second.X509.Raw) {
 		t.Errorf("a broken file: %v", err)
 	}
 	_, failures, err := b.adminConfig(nil).Certificates.Reload(t.Context(), false)
@@ -66,8 +54,8 @@ func TestAdminCertificatesAreReadAgain(t *testing.T) {
 
 // A renewal that forgets the key leaves the former certificate in use. The list must show that one, and the failure.
 func TestCertificatesInUseAreListed(t *testing.T) {
-	a, dir := newAuthority(t), t.TempDir()
-	cert, key, _ := a.keyPair(dir, "former")
+	a := certtest.NewCA()
+	cert, key := a.Issue("", certtest.Hosts("former")).Files(t)
 	b := testBroker(t, t.TempDir(), "admin.certfile = "+cert, "admin.keyfile = "+key)
 	defer b.close()
 	if _, err := b.adminTLS(); err != nil {
@@ -80,7 +68,7 @@ func TestCertificatesInUseAreListed(t *testing.T) {
 			t.Errorf("%s: certificates %v, failures %v, %v", when, list, failed, err)
 		}
 	}
-	newCert, newKey, _ := a.keyPair(t.TempDir(), "renewed")
+	newCert, newKey := a.Issue("", certtest.Hosts("renewed")).Files(t)
 	for _, step := range []struct {
 		from, to, inUse string
 		failures        int
@@ -98,20 +86,21 @@ func TestCertificatesInUseAreListed(t *testing.T) {
 
 // listener.vmqs.*.crlfile: a node with a revoked certificate is refused as soon as the list has it.
 func TestRevokedNodesAreRefused(t *testing.T) {
-	a, dir := newAuthority(t), t.TempDir()
-	cert, key, own := a.keyPair(dir, "node")
+	a, dir := certtest.NewCA(), t.TempDir()
+	own := a.Issue("node")
+	cert, key := own.FilesIn(t, dir, "broker")
 	crl := filepath.Join(dir, "crl.pem")
-	list := func(revoked ...tls.Certificate) {
-		writeFile(t, crl, string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(revoked...)})))
+	list := func(revoked ...*certtest.Certificate) {
+		writeFile(t, crl, string(a.CRL(revoked...)))
 	}
 	list()
 	b := testBroker(t, t.TempDir())
 	defer b.close()
-	p, err := b.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.file("CERTIFICATE", a.cert.Raw), CRLFile: crl}})
+	p, err := b.peerTLS(config.Listener{Type: "vmqs", Name: "a", TLS: &config.TLS{CertFile: cert, KeyFile: key, CAFile: a.File(t), CRLFile: crl}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	chains := [][]*x509.Certificate{{own.Leaf, a.cert}}
+	chains := [][]*x509.Certificate{{own.X509, a.X509}}
 	if err := p.Check(chains); err != nil {
 		t.Error(err)
 	}
@@ -122,27 +111,19 @@ func TestRevokedNodesAreRefused(t *testing.T) {
 	if err := p.Check(chains); err == nil || !strings.Contains(err.Error(), "revoked") {
 		t.Error(err)
 	}
-	if _, err := own.Leaf.Verify(x509.VerifyOptions{Roots: p.CA(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+	if _, err := own.X509.Verify(x509.VerifyOptions{Roots: p.CA(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestListenerSendsIntermediatesOfCAFile(t *testing.T) {
-	root := newAuthority(t)
-	middle := *root
-	middle.cert, middle.key = root.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "middle"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	})
-	cert, key, _ := middle.keyPair(t.TempDir(), "broker")
-	var bundle []byte
-	for _, c := range []*x509.Certificate{root.cert, newAuthority(t).cert, middle.cert} {
-		bundle = append(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
-	}
+	root := certtest.NewCA()
+	middle := root.NewIntermediate("middle")
+	cert, key := middle.Issue("broker", certtest.Hosts("broker")).Files(t)
+	bundle := slices.Concat(root.PEM, certtest.NewCA().PEM, middle.PEM)
 	b := serveBroker(t, "listener.ssl.a = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
 		"listener.ssl.cafile = "+tempFile(t, "ca.pem", string(bundle)))
-	roots := x509.NewCertPool()
-	roots.AddCert(root.cert)
-	conn, err := tls.Dial("tcp", addressOf(t, b, "listener.ssl.a"), &tls.Config{RootCAs: roots, ServerName: "broker"})
+	conn, err := tls.Dial("tcp", addressOf(t, b, "listener.ssl.a"), &tls.Config{RootCAs: root.Pool(), ServerName: "broker"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,6 @@ package broker
 import (
 	"flag"
 	"fmt"
-	"net"
 	"runtime"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 var manySessions = flag.Int("sessions", 0, "list that many sessions and say how long it takes")
@@ -106,20 +106,13 @@ func endMany(t *testing.T, b *Broker, c pb.SessionServiceClient) {
 	for w := range 32 {
 		wg.Go(func() {
 			for i := w; i < n; i += 32 {
-				nc, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", addressOf(t, b, "listener.tcp.default"))
+				hello := &packet.Connect{Version: packet.V5, ClientID: fmt.Sprintf("live-%05d", i), CleanStart: true}
+				nc, _, err := mqtttest.Join(t.Context(), addressOf(t, b, "listener.tcp.default"), hello)
 				if err != nil {
 					t.Error(err)
 					return
 				}
 				t.Cleanup(func() { nc.Close() })
-				_, err = nc.Write(packet.Append(nil, packet.V5, &packet.Connect{Version: packet.V5, ClientID: fmt.Sprintf("live-%05d", i), CleanStart: true}))
-				if err == nil {
-					_, err = nc.Read(make([]byte, 64))
-				}
-				if err != nil {
-					t.Error(err)
-					return
-				}
 			}
 		})
 	}

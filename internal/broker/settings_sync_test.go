@@ -11,6 +11,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // A setting that was set everywhere holds on members that come later and after
@@ -42,7 +43,7 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 	holds := func(n *Broker, value string) func() bool {
 		return func() bool { return n.live.Config().String(key) == value && n.settings.load().MaxInflight == 7 }
 	}
-	await(t, "the cluster's value on the member that joined", holds(b, "7"))
+	poll.Until(t, "the cluster's value on the member that joined", holds(b, "7"))
 
 	if _, err := b.adminConfig(nil).Settings.Set(ctx, admin.SetRequest{Changes: []admin.Change{{Key: key, Value: "9"}}}); err != nil {
 		t.Fatal(err)
@@ -50,7 +51,7 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 	if err := a.meta.ChangeSettings(ctx, map[string]string{"max_client_id_size": "30"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "another setting", func() bool { return b.live.Config().Int("max_client_id_size") == 30 })
+	poll.Until(t, "another setting", func() bool { return b.live.Config().Int("max_client_id_size") == 30 })
 	if got := b.live.Config().Int(key); got != 9 {
 		t.Errorf("a change of another setting made %d of what was set on this member alone", got)
 	}
@@ -60,7 +61,7 @@ func TestSetEverywhereReachesWhoComesLater(t *testing.T) {
 	if got := a.live.Config().Overrides(); len(got) != 0 {
 		t.Errorf("after a reset: %v", got)
 	}
-	await(t, "only what was set on the other member alone is left there", func() bool {
+	poll.Until(t, "only what was set on the other member alone is left there", func() bool {
 		return slices.Equal(b.live.Config().Overrides(), []config.Override{{Key: key, Value: "9"}})
 	})
 }
@@ -106,7 +107,7 @@ func TestResetOfOneMemberKeepsTheClusters(t *testing.T) {
 		}
 	}
 	set("60", true)
-	await(t, "the cluster's value", func() bool { return b.meta.View().Settings()[key] == "60" })
+	poll.Until(t, "the cluster's value", func() bool { return b.meta.View().Settings()[key] == "60" })
 	set("70", false)
 	for _, tc := range []struct {
 		all  bool

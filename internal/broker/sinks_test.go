@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // startHangingUp returns the address of a server that closes every connection after the request.
@@ -27,7 +28,7 @@ func addBrokenSink(t *testing.T, b *Broker) {
 		t.Fatal(out, notes)
 	}
 	runAdmin(t, b, "", "pub", "topic=sink", "message=job")
-	await(t, "the outage", func() bool { return metric(b, "sink_unavailable") == 1 })
+	poll.Until(t, "the outage", func() bool { return metric(b, "sink_unavailable") == 1 })
 }
 
 func TestClientsGetNoJobsOfASink(t *testing.T) {
@@ -58,7 +59,7 @@ func TestClientsGetNoJobsOfASink(t *testing.T) {
 	for range jobs {
 		publisher.publish("jobs")
 	}
-	await(t, "all jobs at the target", func() bool { return len(bodies) == jobs })
+	poll.Until(t, "all jobs at the target", func() bool { return len(bodies) == jobs })
 }
 
 func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
@@ -84,7 +85,7 @@ func TestSecretsOfSinksAreInNoOutput(t *testing.T) {
 	for _, mistake := range []string{"host=db password=" + secretMarker, "postgres://ann:" + secretMarker + "%zz@" + address, "ann:" + secretMarker + "@" + address} {
 		run(mistake, "sink set name=db url-file=-", "sink set name=web url-file=-", "sink set name=web secret-file=-", "sink set name=web headers-file=- --dry-run")
 	}
-	await(t, "both outages", func() bool { return metric(b, "sink_unavailable") == 2 })
+	poll.Until(t, "both outages", func() bool { return metric(b, "sink_unavailable") == 2 })
 	report := filepath.Join(dir, "report.tar.gz")
 	run("sinks: []", "sink show --wide", "sink show -o api", "sink inspect web", "sink inspect db -o json", "sink test web", "sink test db",
 		"group inspect web -o api", "doctor", "events", "audit show -o json", "metrics show", "export --omit-secrets", "diff -f - --prune",

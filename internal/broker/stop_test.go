@@ -3,8 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +12,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest/runner"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // testBroker makes a broker in dir that listens on free ports of loopback, with
@@ -33,12 +33,19 @@ func testBrokerWith(t testing.TB, logs logging.Options, lines func() []string, d
 	if err != nil {
 		t.Fatal(err)
 	}
+	return newBroker(t, logs, Options{Config: cfg, Reread: read, Commands: cli.Answer})
+}
+
+// newBroker makes a broker with a log that is closed at the end of the test.
+func newBroker(t testing.TB, logs logging.Options, o Options) *Broker {
+	t.Helper()
 	log, err := logging.New(logs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = log.Close() })
-	b, err := New(Options{Config: cfg, Logger: log, Reread: read, Commands: cli.Answer})
+	o.Logger = log
+	b, err := New(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,18 +61,13 @@ func testConfig(dir string) string {
 // connect sends CONNECT and waits for its answer.
 func connect(t testing.TB, address, client string, clean bool) {
 	t.Helper()
-	c, err := net.Dial("tcp", address)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c, _, err := mqtttest.Join(ctx, address, &packet.Connect{Version: 4, ClientID: client, CleanStart: clean, KeepAlive: 60})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	if _, err := c.Write(packet.Append(nil, 4, &packet.Connect{Version: 4, ClientID: client, CleanStart: clean, KeepAlive: 60})); err != nil {
-		t.Fatal(err)
-	}
-	_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
-	if _, err := io.ReadFull(c, make([]byte, 4)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // The ends of connections that a stop closes are registered in the cluster before the node has
@@ -73,22 +75,13 @@ func connect(t testing.TB, address, client string, clean bool) {
 func TestStopNotesTheEndsOfConnections(t *testing.T) {
 	dir := t.TempDir()
 	b := testBroker(t, dir)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	serving, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- b.Run(ctx, func(string) { close(serving) }) }()
-	select {
-	case <-serving:
-	case err := <-done:
-		t.Fatal(err)
-	}
+	running := runner.Start(t, b)
 	const clients = 20
 	for i := range clients {
 		connect(t, b.mqttAddresses(), fmt.Sprint("clean", i), true)
 		connect(t, b.mqttAddresses(), fmt.Sprint("kept", i), false)
 	}
-	cancel()
-	if err := <-done; err != nil {
+	if err := running.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	again := testBroker(t, dir)

@@ -1,20 +1,12 @@
 package broker
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
 	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coder/websocket"
 	"github.com/google/go-cmp/cmp"
@@ -23,76 +15,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
-
-// authority signs certificates for tests.
-type authority struct {
-	t    *testing.T
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	next int64
-}
-
-func newAuthority(t *testing.T) *authority {
-	t.Helper()
-	a := &authority{t: t}
-	a.cert, a.key = a.sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	})
-	return a
-}
-
-func (a *authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
-	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	a.next++
-	c.SerialNumber, c.NotBefore, c.NotAfter = big.NewInt(a.next), time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := a.cert, a.key
-	if parent == nil {
-		parent, signer = c, key
-	}
-	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	out, err := x509.ParseCertificate(der)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return out, key
-}
-
-// client returns a client certificate.
-func (a *authority) client(name string) tls.Certificate {
-	a.t.Helper()
-	cert, key := a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
-}
-
-// file writes a file for a listener.
-func (a *authority) file(kind string, der []byte) string {
-	a.t.Helper()
-	path := filepath.Join(a.t.TempDir(), "file.pem")
-	writeFile(a.t, path, string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
-	return path
-}
-
-func (a *authority) revoke(certs ...tls.Certificate) []byte {
-	a.t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
-	for _, c := range certs {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
-			x509.RevocationListEntry{SerialNumber: c.Leaf.SerialNumber, RevocationTime: time.Now()})
-	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return der
-}
 
 // sessionsOf lists user, mountpoint and address of each client id.
 func sessionsOf(b *Broker) map[message.SessionID]string {
@@ -108,13 +34,13 @@ func sessionsOf(b *Broker) map[message.SessionID]string {
 // Certificates, revocation lists (also one that changes), versions, ciphers,
 // identities and mountpoints of TLS listeners.
 func TestTLSListeners(t *testing.T) {
-	a := newAuthority(t)
-	alice, mallory, late := a.client("alice"), a.client("mallory"), a.client("late")
-	cert, key := pemFiles(t)
-	crl := a.file("X509 CRL", a.revoke(mallory))
+	a, forClient := certtest.NewCA(), certtest.OnlyFor(x509.ExtKeyUsageClientAuth)
+	alice, mallory, late := a.Issue("alice", forClient), a.Issue("mallory", forClient), a.Issue("late", forClient)
+	cert, key := certtest.SelfSigned("broker").Files(t)
+	crl := tempFile(t, "crl.pem", string(a.CRL(mallory)))
 	b := serveBroker(
 		t, "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key, "crl_refresh_interval = 0",
-		"listener.ssl.own = 127.0.0.1:0", "listener.ssl.own.cafile = "+a.file("CERTIFICATE", a.cert.Raw), "listener.ssl.own.crlfile = "+crl,
+		"listener.ssl.own = 127.0.0.1:0", "listener.ssl.own.cafile = "+a.File(t), "listener.ssl.own.crlfile = "+crl,
 		"listener.ssl.own.require_certificate = on", "listener.ssl.own.use_identity_as_username = on", "listener.ssl.own.mountpoint = m",
 		"listener.ssl.own.tls_version = tlsv1.3",
 		"listener.ssl.old = 127.0.0.1:0", "listener.ssl.old.tls_version = tlsv1.2", "listener.ssl.old.ciphers = ECDHE-ECDSA-AES256-GCM-SHA384",
@@ -123,15 +49,12 @@ func TestTLSListeners(t *testing.T) {
 		t.Helper()
 		c.InsecureSkipVerify = true
 		conn := tls.Client(dialClient(t, "tcp", addressOf(t, b, "listener.ssl."+name)).nc, c)
-		if _, err := conn.Write(packet.Append(nil, 5, &packet.Connect{Version: 5, ClientID: id, CleanStart: true})); err != nil {
-			return nil, err
-		}
-		if _, err := conn.Read(make([]byte, 100)); err != nil { // of TLS 1.3 the refusal comes here
-			return nil, err
-		}
-		return newClient(t, conn), nil
+		secured := newClient(t, conn)
+		// In TLS 1.3, the client learns of a refused certificate only when it reads.
+		_, err := mqtttest.Ask[*packet.Connack](secured.nc, &packet.Connect{Version: 5, ClientID: id, CleanStart: true})
+		return secured, err
 	}
-	if _, err := connect("own", "same", &tls.Config{Certificates: []tls.Certificate{alice}}); err != nil {
+	if _, err := connect("own", "same", &tls.Config{Certificates: []tls.Certificate{alice.TLS()}}); err != nil {
 		t.Fatal(err)
 	}
 	plain := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.default"))
@@ -145,26 +68,26 @@ func TestTLSListeners(t *testing.T) {
 		t.Error(d)
 	}
 	for name, c := range map[string]*tls.Config{
-		"none": {}, "revoked": {Certificates: []tls.Certificate{mallory}},
-		"TLS 1.2": {Certificates: []tls.Certificate{alice}, MaxVersion: tls.VersionTLS12},
+		"none": {}, "revoked": {Certificates: []tls.Certificate{mallory.TLS()}},
+		"TLS 1.2": {Certificates: []tls.Certificate{alice.TLS()}, MaxVersion: tls.VersionTLS12},
 	} {
 		if _, err := connect("own", "x", c); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if _, err := connect("own", "late", &tls.Config{Certificates: []tls.Certificate{late}}); err != nil {
+	if _, err := connect("own", "late", &tls.Config{Certificates: []tls.Certificate{late.TLS()}}); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, crl, string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(mallory, late)})))
-	await(t, "the new revocation list", func() bool {
-		_, err := connect("own", "late", &tls.Config{Certificates: []tls.Certificate{late}})
+	writeFile(t, crl, string(a.CRL(mallory, late)))
+	poll.Until(t, "the new revocation list", func() bool {
+		_, err := connect("own", "late", &tls.Config{Certificates: []tls.Certificate{late.TLS()}})
 		return err != nil
 	})
 	c, err := connect("old", "old", &tls.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s := c.nc.(*tls.Conn).ConnectionState(); s.Version != tls.VersionTLS12 || s.CipherSuite != tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384 {
+	if s := c.nc.Conn.(*tls.Conn).ConnectionState(); s.Version != tls.VersionTLS12 || s.CipherSuite != tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384 {
 		t.Errorf("version %x, suite %s", s.Version, tls.CipherSuiteName(s.CipherSuite))
 	}
 }
@@ -207,18 +130,18 @@ func TestPlainListeners(t *testing.T) {
 
 // A revocation ends connections before and after their CONNECT, without a will. The listener is behind a proxy.
 func TestRevokedCertificateEndsItsConnections(t *testing.T) {
-	a := newAuthority(t)
-	alice, mallory := a.client("alice"), a.client("mallory")
-	cert, key := pemFiles(t)
-	crl := a.file("X509 CRL", a.revoke())
+	a, forClient := certtest.NewCA(), certtest.OnlyFor(x509.ExtKeyUsageClientAuth)
+	alice, mallory := a.Issue("alice", forClient), a.Issue("mallory", forClient)
+	cert, key := certtest.SelfSigned("broker").Files(t)
+	crl := tempFile(t, "crl.pem", string(a.CRL()))
 	b := serveBroker(t, append(openACL(t),
 		"listener.ssl.default = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key, "listener.ssl.proxy_protocol = on",
-		"listener.ssl.cafile = "+a.file("CERTIFICATE", a.cert.Raw), "listener.ssl.crlfile = "+crl, "listener.ssl.require_certificate = on")...)
-	dial := func(own tls.Certificate) *client {
+		"listener.ssl.cafile = "+a.File(t), "listener.ssl.crlfile = "+crl, "listener.ssl.require_certificate = on")...)
+	dial := func(own *certtest.Certificate) *client {
 		socket := dialClient(t, "tcp", addressOf(t, b, "listener.ssl.default")).nc
 		socket.Write([]byte("PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n"))
 		// In TLS 1.2 the server has verified the certificate when the handshake returns.
-		c := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{own}, MaxVersion: tls.VersionTLS12})
+		c := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{own.TLS()}, MaxVersion: tls.VersionTLS12})
 		if err := c.Handshake(); err != nil {
 			t.Fatal(err)
 		}
@@ -227,12 +150,11 @@ func TestRevokedCertificateEndsItsConnections(t *testing.T) {
 	reader, device := dial(alice), dial(mallory)
 	reader.connect(5, "reader", "", "")
 	reader.subscribe("valve")
-	device.v = 5
 	device.write(&packet.Connect{Version: 5, ClientID: "device", Will: &packet.Will{Topic: "valve", Payload: []byte("will")}})
 	device.read()
 	waiting := dial(mallory)
 
-	writeFile(t, crl, string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(mallory)})))
+	writeFile(t, crl, string(a.CRL(mallory)))
 	if err := b.reloadSecrets(); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // tokenBroker is a broker with tokens, whose client "dev" has a durable session.
@@ -44,7 +45,7 @@ func (b tokenBroker) tokenFor(filters ...string) []byte {
 func (b tokenBroker) resume(p packet.Connect) (*client, *packet.Connack) {
 	b.t.Helper()
 	c := dialClient(b.t, "tcp", addressOf(b.t, b.Broker, "listener.tcp.default"))
-	c.v, p.Version, p.ClientID, p.SessionExpiry, p.HasSessionExpiry = 5, 5, devSession.ClientID, 3600, true
+	p.Version, p.ClientID, p.SessionExpiry, p.HasSessionExpiry = 5, devSession.ClientID, 3600, true
 	c.write(&p)
 	ack, ok := c.read().(*packet.Connack)
 	if !ok {
@@ -67,7 +68,7 @@ func (b tokenBroker) subscribeAndLeave(c *client, filters ...string) {
 		}
 	}
 	c.nc.Close()
-	await(b.t, "the session is offline", func() (isOffline bool) {
+	poll.Until(b.t, "the session is offline", func() (isOffline bool) {
 		b.sessions.Each(func(i session.Info) bool {
 			isOffline = isOffline || i.ID == devSession && len(i.Connections) == 0
 			return true

@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/trace"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // tracing collects the lines of a trace.
@@ -33,7 +34,7 @@ func startTrace(t *testing.T, b *Broker, o trace.Options) *tracing {
 			return nil
 		})
 	}()
-	await(t, "the trace", func() bool { return x.has("sessions") })
+	poll.Until(t, "the trace", func() bool { return x.has("sessions") })
 	return x
 }
 
@@ -73,7 +74,7 @@ func TestTraceOfAClient(t *testing.T) {
 		`SENT PUBLISH(d0, q1, r0, m1, "a/traced") with payload: paylo`,
 		"SENT PUBACK(m2)",
 	} {
-		await(t, want, func() bool { return x.has(want) })
+		poll.Until(t, want, func() bool { return x.has(want) })
 	}
 	if x.has("secret") || x.has("other") || x.has("payload: payload") {
 		t.Error(x.lines)

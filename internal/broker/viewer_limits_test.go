@@ -12,6 +12,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // allocatedBy returns how many megabytes the process allocates while a request is answered, and the
@@ -107,8 +108,8 @@ func TestRequestsOfViewersAreBounded(t *testing.T) {
 		ctx, hangUp := context.WithCancel(t.Context())
 		defer hangUp()
 		go viewer.open(ctx, "GET", "/api/v3/retained?topic_filter=r/0&filters=payload=~"+strings.Repeat(".{1000}", 30)+"x", "")
-		await(t, "the search", isMatching)
+		poll.Until(t, "the search", isMatching)
 		hangUp()
-		await(t, "the end of the search", func() bool { return !isMatching() })
+		poll.Until(t, "the end of the search", func() bool { return !isMatching() })
 	})
 }

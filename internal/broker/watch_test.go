@@ -12,6 +12,8 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // Files of a running broker take effect when they are written. An invalid one leaves the last valid
@@ -21,7 +23,7 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 		t.Skip("slow; not with -short")
 	}
 	acl, passwd := filepath.Join(t.TempDir(), "vmq.acl"), passwordFile(t, "alice", "first")
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	writeFile(t, acl, "topic a\n")
 	b := serveBroker(
 		t, "allow_anonymous = off", "plugins.vmq_passwd = on", "vmq_passwd.password_file = "+passwd, "vmq_passwd.password_reload_interval = 0",
@@ -48,9 +50,9 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 		}
 	}
 	writeFile(t, acl, "topic a\ntopic b\n")
-	await(t, "the new ACL", func() bool { return !c.publish("b").Failed() })
+	poll.Until(t, "the new ACL", func() bool { return !c.publish("b").Failed() })
 	writeFile(t, acl, "topic a\nno such line\n")
-	await(t, "the gauge of the ACL", func() bool { return failed(authfile.ACLName) })
+	poll.Until(t, "the gauge of the ACL", func() bool { return failed(authfile.ACLName) })
 	if r := c.publish("b"); r.Failed() {
 		t.Errorf("a broken ACL is in force: %s", r)
 	}
@@ -62,31 +64,31 @@ func TestFilesAreReadWhenTheyChange(t *testing.T) {
 		t.Errorf("which line is broken: %v", err)
 	}
 	writeFile(t, acl, "topic b\n")
-	await(t, "the good ACL", func() bool { return !failed(authfile.ACLName) })
+	poll.Until(t, "the good ACL", func() bool { return !failed(authfile.ACLName) })
 	if r := c.publish("a"); r != packet.NotAuthorized {
 		t.Errorf("an ACL that is gone is in force: %s", r)
 	}
 
 	replace(passwd, passwordFile(t, "alice", "second"))
-	await(t, "the new password", func() bool { return !dialClient(t, "tcp", tcp).connect(5, "d", "alice", "second").Failed() })
+	poll.Until(t, "the new password", func() bool { return !dialClient(t, "tcp", tcp).connect(5, "d", "alice", "second").Failed() })
 	if r := dialClient(t, "tcp", tcp).connect(5, "d", "alice", "first"); r != packet.BadUserNameOrPassword {
 		t.Errorf("the old password: %s", r)
 	}
 	writeFile(t, passwd, "alice:not a hash\n")
-	await(t, "the gauge of the passwords", func() bool { return failed(authfile.PasswdName) })
+	poll.Until(t, "the gauge of the passwords", func() bool { return failed(authfile.PasswdName) })
 	if r := dialClient(t, "tcp", tcp).connect(5, "d", "alice", "second"); r.Failed() {
 		t.Errorf("a broken password file is in force: %s", r)
 	}
 
 	former := serial()
-	newCert, newKey := pemFiles(t)
+	newCert, newKey := certtest.SelfSigned("broker").Files(t)
 	replace(cert, newCert) // without its key it cannot be used
-	await(t, "the gauge of the certificates", func() bool { return metric(b, "listener_tls_error", "listener=ssl.s") == 1 })
+	poll.Until(t, "the gauge of the certificates", func() bool { return metric(b, "listener_tls_error", "listener=ssl.s") == 1 })
 	if got := serial(); got != former {
 		t.Errorf("certificate %s without its key is shown", got)
 	}
 	replace(key, newKey)
-	await(t, "the new certificate", func() bool { return metric(b, "listener_tls_error") == 0 && serial() != former })
+	poll.Until(t, "the new certificate", func() bool { return metric(b, "listener_tls_error") == 0 && serial() != former })
 }
 
 // servedSerial identifies the certificate that a listener shows.

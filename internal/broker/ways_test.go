@@ -22,6 +22,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest/runner"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // serveBroker runs a broker until the end of the test.
@@ -33,21 +37,9 @@ func serveBroker(t testing.TB, lines ...string) *Broker {
 // runBroker serves until the end of the test.
 func runBroker(t testing.TB, b *Broker) *Broker {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	serving, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- b.Run(ctx, func(string) { close(serving) }) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-serving:
-	case err := <-done:
-		done <- nil
-		t.Fatal(err)
-	}
+	running := runner.Start(t, b)
+	// The nodes of a cluster stop together, so that the last one does not wait for a majority.
+	context.AfterFunc(t.Context(), func() { running.Stop() })
 	return b
 }
 
@@ -67,13 +59,10 @@ func addressOf(t testing.TB, b *Broker, key string) string {
 	return ""
 }
 
-// client is an MQTT client of a test.
+// client is a raw MQTT client whose methods end the test on an error.
 type client struct {
-	t   *testing.T
-	nc  net.Conn
-	v   byte
-	dec packet.Decoder
-	buf []byte
+	t  *testing.T
+	nc *mqtttest.Conn
 }
 
 func dialClient(t *testing.T, network, address string) *client {
@@ -89,12 +78,12 @@ func newClient(t *testing.T, nc net.Conn) *client {
 	t.Helper()
 	t.Cleanup(func() { nc.Close() })
 	_ = nc.SetDeadline(time.Now().Add(20 * time.Second))
-	return &client{t: t, nc: nc, dec: packet.Decoder{Client: true}}
+	return &client{t: t, nc: &mqtttest.Conn{Conn: nc}}
 }
 
 func (c *client) write(p packet.Packet) {
 	c.t.Helper()
-	if _, err := c.nc.Write(packet.Append(nil, c.v, p)); err != nil {
+	if err := c.nc.Send(p); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -102,32 +91,19 @@ func (c *client) write(p packet.Packet) {
 // read returns the next packet, or nil when the broker has closed.
 func (c *client) read() packet.Packet {
 	c.t.Helper()
-	b := make([]byte, 4096)
-	for {
-		c.dec.Version = c.v
-		p, n, err := c.dec.Decode(c.buf)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		if p != nil {
-			c.buf = c.buf[n:]
-			return p
-		}
-		n, err = c.nc.Read(b)
-		c.buf = append(c.buf, b[:n]...)
-		if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
-			c.t.Fatal("the broker says nothing")
-		}
-		if n == 0 && err != nil {
-			return nil
-		}
+	p, err := c.nc.Receive()
+	if errors.Is(err, mqtttest.ErrMalformed) {
+		c.t.Fatal(err)
 	}
+	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
+		c.t.Fatal("the broker says nothing")
+	}
+	return p
 }
 
 // connect sends CONNECT and returns the reason of the answer.
 func (c *client) connect(v byte, id, user, password string) packet.Reason {
 	c.t.Helper()
-	c.v = v
 	c.write(&packet.Connect{
 		Version: v, ClientID: id, CleanStart: true, Username: user, HasUsername: user != "",
 		Password: []byte(password), HasPassword: password != "",
@@ -193,22 +169,6 @@ next:
 	return sum
 }
 
-// await waits for the effect of an action of the test.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("waiting for %s", what)
-		}
-	}
-}
-
 // passwordFile is a file in which alice has the password.
 func passwordFile(t *testing.T, user, password string) string {
 	t.Helper()
@@ -270,7 +230,7 @@ func TestMaxConnectionsIsAnswered(t *testing.T) {
 		t.Skip("slow; not with -short")
 	}
 	socket := filepath.Join(t.TempDir(), "mqtt.sock")
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	b := serveBroker(
 		t, "listener.max_connections = 1", "listener.tcp.unix = local:"+socket+":0", "listener.ws.w = 127.0.0.1:0",
 		"listener.ssl.s = 127.0.0.1:0", "listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key,
@@ -283,7 +243,7 @@ func TestMaxConnectionsIsAnswered(t *testing.T) {
 	}
 	for _, full := range []struct{ network, address, listener string }{{"unix", socket, "tcp.unix"}, {"tcp", ws, "ws.w"}, {"tcp", ssl, "ssl.s"}} {
 		dialClient(t, full.network, full.address)
-		await(t, "a connection", func() bool { return connectionsOf(b, full.listener) == 1 })
+		poll.Until(t, "a connection", func() bool { return connectionsOf(b, full.listener) == 1 })
 	}
 	connect := func(v byte) string {
 		return string(packet.Append(nil, v, &packet.Connect{Version: v, ClientID: "more", CleanStart: true}))
@@ -310,7 +270,7 @@ func TestMaxConnectionsIsAnswered(t *testing.T) {
 		}
 	}
 	first.nc.Close()
-	await(t, "room", func() bool { return connectionsOf(b, "tcp.default") == 0 })
+	poll.Until(t, "room", func() bool { return connectionsOf(b, "tcp.default") == 0 })
 	if n := metric(b, "active_mqtt_connections"); n != 1 {
 		t.Errorf("%d connections in which MQTT may begin, want that of the unix socket", n)
 	}
@@ -332,7 +292,7 @@ func connectionsOf(b *Broker, key string) int64 {
 
 // HTTPS serves the pages of http_modules; a listener's own list precedes it.
 func TestHTTPSListener(t *testing.T) {
-	cert, key := pemFiles(t)
+	cert, key := certtest.SelfSigned("broker").Files(t)
 	b := serveBroker(
 		t, "listener.https.s = 127.0.0.1:0", "listener.https.certfile = "+cert, "listener.https.keyfile = "+key,
 		"listener.https.s.http_modules = [vmq_health_http]", "http_modules = [vmq_metrics_http]",
@@ -419,10 +379,12 @@ func TestForwardedFor(t *testing.T) {
 // A connection ends after the listener's max_connection_lifetime, with 0x98.
 func TestMaxConnectionLifetime(t *testing.T) {
 	b := serveBroker(t, "listener.tcp.short = 127.0.0.1:0", "listener.tcp.short.max_connection_lifetime = 50ms")
-	c := dialClient(t, "tcp", addressOf(t, b, "listener.tcp.short"))
-	if r := c.connect(5, "short", "", ""); r.Failed() {
-		t.Fatal(r)
-	}
+	var c *client
+	poll.Until(t, "a login", func() bool { // on a busy machine, the lifetime can end before CONNACK
+		c = dialClient(t, "tcp", addressOf(t, b, "listener.tcp.short"))
+		_, err := c.nc.Connect(&packet.Connect{Version: 5, ClientID: "short", CleanStart: true})
+		return err == nil
+	})
 	if d, ok := c.read().(*packet.Disconnect); !ok || d.Reason != packet.AdministrativeAction {
 		t.Errorf("%+v", d)
 	}
@@ -440,7 +402,6 @@ func TestSuspendedListenersKeepSessions(t *testing.T) {
 	k := listener.Key{Type: listener.TCP, Name: "default"}
 	address := addressOf(t, b, k.String())
 	kept := dialClient(t, "tcp", address)
-	kept.v = 4
 	kept.write(&packet.Connect{Version: 4, ClientID: "kept"}) // a durable session
 	if ack, ok := kept.read().(*packet.Connack); !ok || ack.Reason.Failed() {
 		t.Fatalf("%+v", ack)
@@ -479,7 +440,6 @@ func TestSuspendedListenersKeepSessions(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := dialClient(t, "tcp", addressOf(t, b, k.String()))
-	again.v = 4
 	again.write(&packet.Connect{Version: 4, ClientID: "kept"})
 	if ack, ok := again.read().(*packet.Connack); !ok || !ack.SessionPresent {
 		t.Fatalf("%+v", ack)

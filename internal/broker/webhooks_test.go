@@ -24,6 +24,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/webhooks"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // webhookLines are the settings that let an endpoint decide about clients of MQTT 3.
@@ -102,7 +103,7 @@ func TestWebhookRestarts(t *testing.T) {
 	}
 	for range 3 {
 		n := sent.Load()
-		await(t, "messages while the endpoint is there", func() bool { return sent.Load() > n+20 })
+		poll.Until(t, "messages while the endpoint is there", func() bool { return sent.Load() > n+20 })
 		server.CloseClientConnections()
 		server.Close()
 		if _, err := pahoClient(t, b, "new", "u", "p", func() {}); err == nil {
@@ -112,7 +113,7 @@ func TestWebhookRestarts(t *testing.T) {
 			t.Fatal(err)
 		}
 		start(l)
-		await(t, "a new client", func() bool {
+		poll.Until(t, "a new client", func() bool {
 			c, err := pahoClient(t, b, "new", "u", "p", func() {})
 			if err == nil {
 				c.Disconnect(0)
@@ -122,7 +123,7 @@ func TestWebhookRestarts(t *testing.T) {
 	}
 	stop()
 	group.Wait()
-	await(t, "all messages", func() bool { return received.Load() >= sent.Load() })
+	poll.Until(t, "all messages", func() bool { return received.Load() >= sent.Load() })
 	if lost.Load() != 0 {
 		t.Errorf("%d clients lost their connection", lost.Load())
 	}
@@ -218,7 +219,7 @@ func TestWebhookProperties(t *testing.T) {
 		"on_deliver_m5":        `"properties":{"p_message_expiry_interval":100,"p_subscription_id":[5]}`,
 	} {
 		body := func() string { mu.Lock(); defer mu.Unlock(); return bodies[h] }
-		await(t, h, func() bool { return body() != "" })
+		poll.Until(t, h, func() bool { return body() != "" })
 		if !strings.Contains(body(), want) {
 			t.Errorf("%s: %s, want %s", h, body(), want)
 		}

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -14,9 +13,11 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func freeAddress(t *testing.T) string {
@@ -30,17 +31,16 @@ func freeAddress(t *testing.T) string {
 
 // TestClientFailsOver stops the broker that a connection of package client uses.
 func TestClientFailsOver(t *testing.T) {
-	ca := admintest.New(t)
-	certFile, keyFile := ca.Issue("broker", "")
-	config := client.Config{CACert: ca.File, ServerName: "localhost"}
-	config.Cert, config.Key = ca.Issue("viewer", "viewer")
+	ca := certtest.NewCA()
+	certFile, keyFile := ca.Issue("broker").Files(t)
+	config := client.Config{CACert: ca.File(t), ServerName: "localhost"}
+	config.Cert, config.Key = ca.Issue("viewer", certtest.Unit("viewer")).Files(t)
 	var nodes []*realNode
 	var addresses []string
 	for i := range 2 {
 		addresses = append(addresses, freeAddress(t))
-		n := newRealNode(t, i+1, "admin.listener = "+addresses[i], "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+ca.File)
+		n := newRealNode(t, i+1, "admin.listener = "+addresses[i], "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+ca.File(t))
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 		nodes = append(nodes, n)
 	}
 	config.Address = strings.Join(addresses, ", ")
@@ -53,7 +53,7 @@ func TestClientFailsOver(t *testing.T) {
 	defer conn.Close()
 	for _, n := range nodes {
 		var pong *pb.PingNodeResponse
-		err := clustertest.Await(ctx, func() (err error) { // a call fails if it starts before the client notices the stop
+		err := poll.Await(ctx, func() (err error) { // a call fails if it starts before the client notices the stop
 			pong, err = pb.NewNodeServiceClient(conn).PingNode(ctx, &pb.PingNodeRequest{}, grpc.WaitForReady(true))
 			return err
 		})
@@ -73,17 +73,12 @@ func TestClientExample(t *testing.T) {
 	mqtt := freeAddress(t)
 	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt)
 	n.start(t)
-	t.Cleanup(func() { n.end(t) })
 	run(t, n, "cluster", "wait")
-	nc, err := net.Dial("tcp", mqtt)
+	nc, _, err := mqtttest.Join(t.Context(), mqtt, &packet.Connect{Version: packet.V311, ClientID: "sensor-17", CleanStart: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	nc.Write(packet.Append(nil, packet.V311, &packet.Connect{Version: packet.V311, ClientID: "sensor-17", CleanStart: true}))
-	if _, err := nc.Read(make([]byte, 4)); err != nil {
-		t.Fatal(err)
-	}
 	home := t.TempDir()
 	getenv := func(name string) string { return map[string]string{"XDG_CONFIG_HOME": home}[name] }
 	var out strings.Builder

@@ -22,12 +22,15 @@ import (
 
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // contractCluster is a cluster of the real brokers n1 and n2, and the standalone brokers n3 to n5.
@@ -49,8 +52,8 @@ func startContractCluster(t *testing.T) *contractCluster {
 		Sessions: []vernemqtest.Session{{ClientID: "old-1", Subscriptions: []message.Subscription{{Filter: "older/#", QoS: 1}}}},
 		Retained: map[string]string{"old/1": "one"}, Username: "admin", Password: "secret", APIKey: "key",
 	}).Start(t)
-	ca := admintest.New(t)
-	cert, key := ca.Issue("broker", "")
+	ca := certtest.NewCA()
+	cert, key := ca.Issue("broker").Files(t)
 	c := &contractCluster{t: t, variables: map[string]string{"dir": t.TempDir(), "vernemq": old.Address, "vernemq-api": old.API, "cert": cert, "key": key}}
 	c.variables["web"] = startWebService(t).URL
 	c.restURLs, c.walkedRoutes = map[string]string{}, map[protoreflect.FullName]bool{}
@@ -65,17 +68,16 @@ func startContractCluster(t *testing.T) *contractCluster {
 		c.check(err)
 		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
 			"listener.http.default.http_modules = [rest_api,console]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
-			"admin.listener = "+admin, "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+ca.File, "netsplit_grace = 500ms")
+			"admin.listener = "+admin, "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+ca.File(t), "netsplit_grace = 500ms")
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 		c.nodes, c.variables[fmt.Sprint("n", i)], c.variables[fmt.Sprint("socket", i)] = append(c.nodes, n), n.name, n.socket()
 		c.variables[fmt.Sprint("mqtt", i)], c.variables[fmt.Sprint("admin", i)] = mqtt, admin
 		c.restURLs[n.socket()] = "http://127.0.0.1:" + strings.TrimSpace(run(t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "http").port`))
 	}
 	c.callers = map[string]*grpc.ClientConn{}
 	for _, role := range []string{"", "viewer"} {
-		config := client.Config{Address: c.variables["admin1"], CACert: ca.File, ServerName: "localhost"}
-		config.Cert, config.Key = ca.Issue("caller"+role, role)
+		config := client.Config{Address: c.variables["admin1"], CACert: ca.File(t), ServerName: "localhost"}
+		config.Cert, config.Key = ca.Issue("caller"+role, certtest.Unit(role)).Files(t)
 		conn, err := client.Dial(t.Context(), config)
 		c.check(err)
 		t.Cleanup(func() { conn.Close() })
@@ -100,14 +102,13 @@ func (c *contractCluster) check(err error) {
 // await waits until isDone reports true. If that never happens, it ends the test and prints the details.
 func (c *contractCluster) await(what string, isDone func() bool, details ...any) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
-	defer cancel()
-	if err := clustertest.Await(ctx, func() error {
+	err := poll.Within(time.Minute, func() error {
 		if !isDone() {
 			return errors.New("timed out")
 		}
 		return nil
-	}); err != nil {
+	})
+	if err != nil {
 		c.t.Fatalf("waiting for %s: %v %s", what, err, fmt.Sprint(details...))
 	}
 }
@@ -231,18 +232,11 @@ func (c *contractCluster) prepare(step string) {
 
 // connect connects an MQTT 3.1.1 client, which stays silent until the test ends. listener is the name of a variable.
 func (c *contractCluster) connect(listener, id string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", c.variables[listener])
+	conn, _, err := mqtttest.Join(c.t.Context(), c.variables[listener], &packet.Connect{Version: packet.V311, ClientID: id})
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(c.t.Context(), func() { conn.Close() })
-	if _, err := conn.Write(append([]byte{0x10, byte(12 + len(id)), 0, 4, 'M', 'Q', 'T', 'T', 4, 0, 0, 0, 0, byte(len(id))}, id...)); err != nil {
-		return nil, err
-	}
-	connack := make([]byte, 4)
-	if _, err := io.ReadFull(conn, connack); err != nil || connack[3] != 0 {
-		return nil, errors.Join(fmt.Errorf("connecting %s: CONNACK % x", id, connack), err)
-	}
 	return conn, nil
 }
 

@@ -34,7 +34,6 @@ func TestEveryKindSurvives(t *testing.T) {
 	for i := 1; i <= 5; i++ {
 		n := newRealNode(t, i)
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 		nodes = append(nodes, n)
 	}
 	source, restored, applied, empty, used := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]

@@ -27,7 +27,6 @@ func TestMigrationWithinLimits(t *testing.T) {
 	topicOf := func(i int) string { return fmt.Sprintf("devices/00000000-0000-0000-0000-%012d/state", i) }
 	n := newRealNode(t, 1)
 	n.start(t)
-	t.Cleanup(func() { n.end(t) })
 	var running sync.WaitGroup // the cases mostly wait
 	defer running.Wait()
 	for name, c := range map[string]struct {
@@ -80,7 +79,6 @@ func TestMigrationSkipsOwnBridges(t *testing.T) {
 		"vmq_bridge.tcp.old = "+old.Address, "vmq_bridge.tcp.old.topic.1 = a/+ both 1",
 		"vmq_bridge.tcp.named = "+old.Address, "vmq_bridge.tcp.named.topic.1 = b/+ both 1", "vmq_bridge.tcp.named.client_id = link")
 	n.start(t)
-	t.Cleanup(func() { n.end(t) })
 	conn, err := grpc.NewClient("unix://"+n.socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)

@@ -68,7 +68,6 @@ func TestMigration(t *testing.T) {
 	old.Start(t)
 	n := newRealNode(t, 1)
 	n.start(t)
-	t.Cleanup(func() { n.end(t) })
 
 	all := []migrated{{Kind: "retained messages", Created: retained}, {Kind: "sessions", Created: sessions}}
 	for _, more := range [][]string{{"--dry-run"}, nil} { // the first one changes nothing
@@ -152,7 +151,6 @@ func TestMigrationWithoutAPI(t *testing.T) {
 	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"a/1": "x", "a/2": "y", "b": "z"}, Old: true}).Start(t)
 	n := newRealNode(t, 1)
 	n.start(t)
-	t.Cleanup(func() { n.end(t) })
 	rows, _ := runMigrate(t, n, old, "--only=retained", "--topic=a/#")
 	if diff := cmp.Diff([]migrated{{Kind: "retained messages", Created: 2}}, rows); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)

@@ -1,16 +1,7 @@
 package cli
 
 import (
-	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,66 +13,34 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
-	realbroker "github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // realNode is a broker of this process.
 type realNode struct {
 	dir, name string
 
-	stop context.CancelFunc
-	done chan error
+	running *brokertest.Running
 }
 
 func (n *realNode) socket() string { return filepath.Join(n.dir, "run", "s") }
 
 func (n *realNode) file() string { return filepath.Join(n.dir, "broker.conf") }
 
-// start runs the broker and returns when it serves.
+// start runs the broker until the end of the test, and returns when it serves.
 func (n *realNode) start(t *testing.T) {
 	t.Helper()
-	read := func() (*config.Config, error) { return config.Load(n.file(), config.Options{}) }
-	cfg, err := read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	o, err := cfg.Logging()
-	if err != nil {
-		t.Fatal(err)
-	}
-	log, err := logging.New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := realbroker.New(realbroker.Options{Config: cfg, Logger: log, Reread: read})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	serving := make(chan struct{})
-	n.stop, n.done = stop, make(chan error, 1)
-	go func() { n.done <- b.Run(ctx, func(string) { close(serving) }); log.Close() }()
-	select {
-	case <-serving:
-	case err := <-n.done:
-		t.Fatal(err)
-	}
+	n.running = brokertest.Start(t, brokertest.File(n.file(), nil))
 }
 
-// end stops the broker, once.
+// end stops the broker before the end of the test.
 func (n *realNode) end(t *testing.T) {
-	if n.stop == nil {
-		return
-	}
-	n.stop()
-	n.stop = nil
-	if err := <-n.done; err != nil {
+	if err := n.running.Stop(); err != nil {
 		t.Error(n.name, err)
 	}
 }
@@ -117,19 +76,20 @@ func TestRealScript(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")
 	}
-	ca := admintest.New(t)
+	ca, certs := certtest.NewCA(), t.TempDir()
+	caFile, _ := ca.FilesIn(t, certs, "ca")
 	for _, role := range []string{"viewer", "operator"} {
-		ca.Issue(role, role)
+		ca.Issue(role, certtest.Unit(role)).FilesIn(t, certs, role)
 	}
-	ca.Issue("nobody", "")
-	certFile, keyFile := ca.Issue("broker", "")
+	ca.Issue("nobody").FilesIn(t, certs, "nobody")
+	certFile, keyFile := ca.Issue("broker").Files(t)
 	address, err := clustertest.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
 	const grace = "netsplit_grace = 500ms"
 	nodes := []*realNode{
-		newRealNode(t, 1, grace, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+ca.File),
+		newRealNode(t, 1, grace, "admin.listener = "+address, "admin.certfile = "+certFile, "admin.keyfile = "+keyFile, "admin.cafile = "+caFile),
 		newRealNode(t, 2, grace), newRealNode(t, 3, grace),
 	}
 	old := (&vernemqtest.VerneMQ{
@@ -139,13 +99,12 @@ func TestRealScript(t *testing.T) {
 			{ClientID: "too-deep", Subscriptions: []message.Subscription{{Filter: strings.Repeat("a/", 20) + "#"}}},
 		},
 	}).Start(t)
-	env := map[string]string{"ADMIN": address, "CERTS": filepath.Dir(ca.File), "VERNEMQ": old.Address, "VERNEMQ_API": old.API}
+	env := map[string]string{"ADMIN": address, "CERTS": certs, "VERNEMQ": old.Address, "VERNEMQ_API": old.API}
 	if env["CLOSED"], err = clustertest.FreeAddress(); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 	}
 	env["CLUSTER"] = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
 	for _, group := range []string{"join_", "", "stop_", "alone_"} {
@@ -180,9 +139,7 @@ func scripts(t *testing.T, nodes []*realNode, vars map[string]string, list []str
 			"ended": func(ts *testscript.TestScript, _ bool, args []string) { // waits until a broker has stopped
 				for _, n := range nodes {
 					if n.name == args[0] {
-						ts.Check(<-n.done)
-						n.stop()
-						n.stop = nil
+						ts.Check(n.running.Wait())
 						return
 					}
 				}
@@ -198,9 +155,7 @@ func repeatUntil(ts *testscript.TestScript, _ bool, args []string) {
 	if matched {
 		args = args[1:]
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	ts.Check(clustertest.Await(ctx, func() error {
+	ts.Check(poll.Within(time.Minute, func() error {
 		if err := ts.Exec(args[0], args[1:]...); err != nil || !matched {
 			return err
 		}
@@ -238,18 +193,6 @@ func run(t *testing.T, n *realNode, words ...string) string {
 // makeCertificate writes a certificate for 127.0.0.1 and its key: makecert
 // cert.pem key.pem.
 func makeCertificate(ts *testscript.TestScript, _ bool, args []string) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	ts.Check(err)
-	name := pkix.Name{CommonName: "test"}
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: name, Issuer: name, DNSNames: []string{"localhost"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(100, 0, 0),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
-	ts.Check(err)
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	ts.Check(err)
-	for i, block := range []*pem.Block{{Type: "CERTIFICATE", Bytes: der}, {Type: "PRIVATE KEY", Bytes: keyDER}} {
-		ts.Check(os.WriteFile(ts.MkAbs(args[i]), pem.EncodeToMemory(block), 0o600))
-	}
+	c := certtest.SelfSigned("test", certtest.Hosts("localhost", "127.0.0.1"), certtest.ValidFor(100*365*24*time.Hour))
+	ts.Check(c.Save(ts.MkAbs(args[0]), ts.MkAbs(args[1])))
 }

@@ -81,7 +81,6 @@ func TestSinkScript(t *testing.T) {
 		}
 		n := newRealNode(t, i, append(settings, "listener.vmq.clustering = "+address)...)
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 		nodes[strconv.Itoa(i)], vars[fmt.Sprint("SOCKET", i)] = n, n.socket()
 	}
 	vars["MQADMIN_SOCKET"] = vars["SOCKET1"]

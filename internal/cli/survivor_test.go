@@ -30,7 +30,6 @@ func runPairScript(t *testing.T, file string) {
 	nodes := []*realNode{newRealNode(t, 1, settings...), newRealNode(t, 2, settings...)}
 	for _, n := range nodes {
 		n.start(t)
-		t.Cleanup(func() { n.end(t) })
 	}
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(run(t, nodes[0], "cluster", "show", "--wide"))
 	run(t, nodes[1], "cluster", "join", "discovery-node=n1@"+address)

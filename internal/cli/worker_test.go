@@ -10,58 +10,24 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
-// scriptClient is an MQTT 5 client of a script. Its connection ends with the script.
-type scriptClient struct {
-	conn    net.Conn
-	decoder packet.Decoder
-	buffer  []byte
-}
-
-// connectScriptClient connects a client to the node with this number. Its session is durable, unless its id begins with "clean".
-func connectScriptClient(ts *testscript.TestScript, node, id string) *scriptClient {
+// connectScriptClient connects an MQTT 5 client to the node with this number, until the script ends.
+// Its session is durable, unless its id begins with "clean".
+func connectScriptClient(ts *testscript.TestScript, node, id string) *mqtttest.Conn {
 	ts.Check(ts.Exec("mqadmin", "listener", "show", "--socket", ts.Getenv("SOCKET"+node), "--jq", `.listeners[] | select(.type == "mqtt").port`))
 	conn, err := net.DialTimeout("tcp", "127.0.0.1:"+strings.TrimSpace(ts.ReadFile("stdout")), time.Minute)
 	ts.Check(err)
 	ts.Defer(func() { conn.Close() })
-	c := &scriptClient{conn: conn, decoder: packet.Decoder{Client: true, Version: 5}}
+	c := &mqtttest.Conn{Conn: conn, Timeout: time.Minute}
 	connect := &packet.Connect{Version: 5, ClientID: id, CleanStart: true}
 	if !strings.HasPrefix(id, "clean") {
 		connect.SessionExpiry, connect.HasSessionExpiry = 3600, true
 	}
-	ts.Check(c.write(connect))
-	c.expectAnswer(ts)
+	_, err = c.Connect(connect)
+	ts.Check(err)
 	return c
-}
-
-func (c *scriptClient) write(p packet.Packet) error {
-	_, err := c.conn.Write(packet.Append(nil, 5, p))
-	return err
-}
-
-// read returns nil when the connection has ended.
-func (c *scriptClient) read() packet.Packet {
-	part := make([]byte, 4096)
-	for {
-		p, n, err := c.decoder.Decode(c.buffer)
-		if p != nil || err != nil {
-			c.buffer = c.buffer[n:]
-			return p
-		}
-		if n, err = c.conn.Read(part); err != nil {
-			return nil
-		}
-		c.buffer = append(c.buffer, part[:n]...)
-	}
-}
-
-func (c *scriptClient) expectAnswer(ts *testscript.TestScript) {
-	c.conn.SetReadDeadline(time.Now().Add(time.Minute))
-	if c.read() == nil {
-		ts.Fatalf("the broker did not answer")
-	}
-	c.conn.SetReadDeadline(time.Time{})
 }
 
 // startWorker is the script command "worker NODE ID FILTER QOS hang|accept|reject". Only QoS 1 jobs can be accepted or rejected.
@@ -69,13 +35,14 @@ func startWorker(ts *testscript.TestScript, _ bool, args []string) {
 	qos, err := strconv.Atoi(args[3])
 	ts.Check(err)
 	c := connectScriptClient(ts, args[0], args[1])
-	ts.Check(c.write(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: args[2], QoS: byte(qos)}}}))
-	c.expectAnswer(ts)
+	ts.Check(c.Subscribe(args[2], byte(qos)))
+	c.Timeout = 0 // a worker waits for jobs as long as the script runs
+	ts.Check(c.SetReadDeadline(time.Time{}))
 	reason, isAnswered := map[string]packet.Reason{"accept": 0, "reject": 0x83}[args[4]]
 	go func() { // ends with the connection
-		for p := c.read(); p != nil; p = c.read() {
+		for p, err := c.Receive(); err == nil; p, err = c.Receive() {
 			if job, ok := p.(*packet.Publish); ok && isAnswered {
-				_ = c.write(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID, Reason: reason}) // the next read fails too
+				_ = c.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: job.PacketID, Reason: reason}) // the next read fails too
 			}
 		}
 	}()
@@ -86,12 +53,12 @@ func publishRequest(ts *testscript.TestScript, _ bool, args []string) {
 	expiry, err := strconv.Atoi(args[1])
 	ts.Check(err)
 	c := connectScriptClient(ts, "1", "requester")
-	ts.Check(c.write(&packet.Publish{
+	_, err = mqtttest.Ask[*packet.Ack](c, &packet.Publish{
 		QoS: 1, PacketID: 1, Topic: args[0], Payload: []byte("request"), Expiry: uint32(expiry), HasExpiry: true,
 		Properties: &message.Properties{
 			ContentType: "text/plain", ResponseTopic: "answers", HasCorrelation: true, CorrelationData: []byte("c-17"),
 			User: []message.UserProperty{{Name: "tenant", Value: "ann"}},
 		},
-	}))
-	c.expectAnswer(ts)
+	})
+	ts.Check(err)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
 
@@ -44,7 +45,7 @@ func TestSessionMovesWithItsQueue(t *testing.T) {
 	if got := a.Sessions.Reason(r.ID); got != cluster.TakenOver {
 		t.Errorf("the old connection ended with %v", got)
 	}
-	nodetest.Await(t, "the source forgets the queue", func() error {
+	poll.UntilNil(t, "the source forgets the queue", func() error {
 		if _, there := a.Queues.Info(r.ID); there {
 			return errors.New("it is still there")
 		}
@@ -96,7 +97,7 @@ func TestDisconnectOnTheOwner(t *testing.T) {
 		t.Errorf("the connection ended with %v", got)
 	}
 	a.Stop()
-	nodetest.Await(t, "the link is down", func() error {
+	poll.UntilNil(t, "the link is down", func() error {
 		if b.Port.IsUp(a.ID) {
 			return errors.New("it is up")
 		}
@@ -116,7 +117,7 @@ func TestDisconnectWithCleanupRemovesTheSessionEverywhere(t *testing.T) {
 	if res, err := b.Disconnect(context.Background(), &pb.DisconnectSessionRequest{ClientId: "c", Cleanup: true}); err != nil || !res.GetCleaned() {
 		t.Fatalf("%v %v", res, err)
 	}
-	nodetest.Await(t, "the queue is gone", func() error {
+	poll.UntilNil(t, "the queue is gone", func() error {
 		if _, there := a.Queues.Info(r.ID); there {
 			return errors.New("it is still there")
 		}
@@ -199,7 +200,7 @@ func TestReconcileAfterReadError(t *testing.T) {
 		t.Errorf("joining without the session: %v", err)
 	}
 	a.Queues.IsUnreadable.Store(false)
-	nodetest.Await(t, "the session is registered again", func() error {
+	poll.UntilNil(t, "the session is registered again", func() error {
 		if _, ok := a.Meta.Session(id); !ok {
 			return errors.New("it is not")
 		}
@@ -223,7 +224,7 @@ func TestStoredSessionBecomesASource(t *testing.T) {
 	a.Receiver().FetchAll()
 	b.Queues.Put(&message.SessionRecord{ID: id, Epoch: message.Epoch{Cluster: a.Meta.Cluster() + 1, Index: 7}, Expiry: 600}, 2)
 	b.Reconcile()
-	nodetest.Await(t, "the owner has fetched the messages", func() error {
+	poll.UntilNil(t, "the owner has fetched the messages", func() error {
 		if n := a.Queues.Len(id); n != 2 {
 			return fmt.Errorf("it has %d", n)
 		}
@@ -269,7 +270,7 @@ func TestForgottenDiskHandsItsMessagesOver(t *testing.T) {
 	if err := b.JoinTo(t, a); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Await(t, "the owner has all messages", func() error {
+	poll.UntilNil(t, "the owner has all messages", func() error {
 		if n := a.Queues.Len(r.ID); n != 6 {
 			return fmt.Errorf("it has %d", n)
 		}
@@ -325,7 +326,7 @@ func TestMoveDoesNotWaitForAnAbsentMember(t *testing.T) {
 	a.Connect(t, r)
 	a.Queues.Add(r.ID, 7)
 	c.Stop()
-	nodetest.Await(t, "the dead node's links are down", func() error {
+	poll.UntilNil(t, "the dead node's links are down", func() error {
 		if a.Port.IsUp(c.ID) || b.Port.IsUp(c.ID) {
 			return errors.New("one is up")
 		}
@@ -355,7 +356,7 @@ func TestArrivalWithoutItsClient(t *testing.T) {
 	if _, err := b.Meta.Register(t.Context(), meta.RegisterRequest{ID: r.ID, Durable: true, Expiry: message.NeverExpires}, meta.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Await(t, "the queue has moved", func() error {
+	poll.UntilNil(t, "the queue has moved", func() error {
 		if b.Queues.Len(r.ID) != 3 || a.Queues.HasQueue(r.ID) {
 			return fmt.Errorf("%d messages, old queue there %v", b.Queues.Len(r.ID), a.Queues.HasQueue(r.ID))
 		}

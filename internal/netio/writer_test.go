@@ -6,7 +6,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/wake"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // source is a Source with data from the test.
@@ -85,11 +85,9 @@ func newSource(t *testing.T, name string, log *calls) (*source, net.Conn) {
 // awaitIdle returns when no goroutine writes.
 func awaitIdle(t *testing.T, list ...*source) {
 	t.Helper()
-	for begin := time.Now(); slices.ContainsFunc(list, func(s *source) bool { return s.state.Load() != 0 }); runtime.Gosched() {
-		if time.Since(begin) > 10*time.Second {
-			t.Fatal("a writer does not become idle")
-		}
-	}
+	poll.Until(t, "all writers are idle", func() bool {
+		return !slices.ContainsFunc(list, func(s *source) bool { return s.state.Load() != 0 })
+	})
 }
 
 // sleeper is a Consumer without a connection.

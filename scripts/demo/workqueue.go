@@ -11,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 const (
@@ -121,7 +122,7 @@ func (q *workQueue) restartNode(ctx context.Context) error {
 	if err := n.Start(ctx); err != nil {
 		return err
 	}
-	return clustertest.AwaitCommand(ctx, func() error { return q.nodes[0].AllRunning(ctx, q.nodes...) })
+	return poll.Await(ctx, func() error { return q.nodes[0].AllRunning(ctx, q.nodes...) })
 }
 
 func (q *workQueue) countJobs(ctx context.Context) error {

@@ -11,8 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestSystemChartOnAPIServer uses an API server without controllers, which validates and stores objects, but starts no pod.
@@ -85,8 +86,8 @@ func testManifestReplacesReleasedOne(t *testing.T) {
 
 // startAPIServer starts etcd and an API server on loopback, and points kubectl and helm at it.
 func startAPIServer(t *testing.T) {
-	dir, ca, token := t.TempDir(), admintest.New(t), rand.Text()
-	cert, key := ca.Issue("apiserver", "")
+	dir, ca, token := t.TempDir(), certtest.NewCA(), rand.Text()
+	cert, key := ca.Issue("apiserver").Files(t)
 	store, peers, server := "http://"+reserveAddress(t), "http://"+reserveAddress(t), reserveAddress(t)
 	host, port, _ := net.SplitHostPort(server)
 	writeFile(t, filepath.Join(dir, "tokens"), token+",admin,1,system:masters\n")
@@ -95,7 +96,7 @@ func startAPIServer(t *testing.T) {
   "clusters": [{"name": "test", "cluster": {"server": "https://%s", "certificate-authority": %q, "tls-server-name": "localhost"}}],
   "users": [{"name": "test", "user": {"token": %q}}],
   "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]
-}`, server, ca.File, token))
+}`, server, ca.File(t), token))
 	t.Setenv("KUBECONFIG", filepath.Join(dir, "config"))
 	t.Setenv("KUBECACHEDIR", filepath.Join(dir, "cache"))
 
@@ -105,7 +106,7 @@ func startAPIServer(t *testing.T) {
 		"--advertise-address="+host, "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
 		"--tls-cert-file="+cert, "--tls-private-key-file="+key, "--token-auth-file="+filepath.Join(dir, "tokens"), "--authorization-mode=RBAC",
 		"--service-account-issuer=https://localhost", "--service-account-key-file="+cert, "--service-account-signing-key-file="+key)
-	err := clustertest.AwaitCommand(limitTime(t), func() error {
+	err := poll.Await(limitTime(t), func() error {
 		if r := clustertest.Run(t.Context(), "kubectl", "get", "--raw=/readyz"); r.Code != 0 {
 			return errors.New(r.Stderr)
 		}

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // kubelet runs the containers of the StatefulSet mqadmin as ordinary processes. Each pod has a loopback address, which replaces
@@ -229,7 +230,7 @@ func (p *pod) check(pr probe) error {
 
 func (k *kubelet) await(ok func() error) {
 	k.t.Helper()
-	if err := clustertest.AwaitCommand(k.ctx, ok); err != nil {
+	if err := poll.Await(k.ctx, ok); err != nil {
 		k.t.Fatal(err)
 	}
 }

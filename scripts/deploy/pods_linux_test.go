@@ -17,8 +17,8 @@ import (
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 const password = "sesame"
@@ -27,7 +27,7 @@ const password = "sesame"
 type release struct {
 	*kubelet
 	pods []*pod
-	ca   *admintest.Authority
+	ca   *certtest.CA
 	hash string
 }
 
@@ -117,8 +117,8 @@ func limitTime(t *testing.T) context.Context {
 }
 
 func installRelease(t *testing.T, replicas int) *release {
-	r := &release{kubelet: newKubelet(limitTime(t), t, objects{}), ca: admintest.New(t)}
-	cert, key := r.ca.Issue("broker", "")
+	r := &release{kubelet: newKubelet(limitTime(t), t, objects{}), ca: certtest.NewCA()}
+	cert, key := r.ca.Issue("broker").Files(t)
 	r.addSecret("certificate", map[string]string{"tls.crt": readFile(t, cert), "tls.key": readFile(t, key)})
 
 	file := filepath.Join(t.TempDir(), "passwords")
@@ -251,7 +251,7 @@ func (r *release) connect(p *pod, user string) (mqtt.Client, error) {
 	if r.ca == nil {
 		options.AddBroker("tcp://" + p.resolveService("mqadmin", "mqtt"))
 	} else {
-		options.AddBroker("ssl://" + p.resolveService("mqadmin", "mqtts")).SetTLSConfig(&tls.Config{RootCAs: r.ca.Pool, ServerName: "localhost"})
+		options.AddBroker("ssl://" + p.resolveService("mqadmin", "mqtts")).SetTLSConfig(&tls.Config{RootCAs: r.ca.Pool(), ServerName: "localhost"})
 	}
 	client := mqtt.NewClient(options)
 	r.t.Cleanup(func() { client.Disconnect(0) })

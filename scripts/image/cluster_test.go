@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 var starts = flag.Int("starts", 1, "how often three containers start at the same moment")
@@ -218,7 +219,7 @@ func (n *network) startCluster(variables func(i int) []string, names ...string) 
 func (n *network) awaitCluster(members []*member, names []string) {
 	n.t.Helper()
 	for _, m := range members {
-		if err := clustertest.Await(n.ctx, func() error { return m.checkCluster(names) }); err != nil {
+		if err := poll.Await(n.ctx, func() error { return m.checkCluster(names) }); err != nil {
 			n.t.Fatalf("%v\n%s", err, m.printed.text())
 		}
 	}
@@ -268,7 +269,7 @@ func (m *member) expectRetained() {
 // awaitNamespace waits until a process has left the network namespace of this one.
 func awaitNamespace(ctx context.Context, t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
-	err := clustertest.Await(ctx, func() error {
+	err := poll.Await(ctx, func() error {
 		own, err := os.Readlink("/proc/self/ns/net")
 		if err != nil {
 			return err

@@ -24,6 +24,7 @@ import (
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // archive is an OCI archive as an engine reads it.
@@ -278,7 +279,7 @@ func serve(t *testing.T, image installed, volumes, runAs string) {
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	defer func() { _ = cmd.Process.Kill() }()
-	err := clustertest.Await(ctx, func() error {
+	err := poll.Await(ctx, func() error {
 		select {
 		case err := <-ended:
 			t.Fatalf("the container ended: %v\n%s", err, printed.text())

@@ -1,7 +1,6 @@
 package packages
 
 import (
-	"context"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -14,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 var (
@@ -153,9 +152,7 @@ func buildOldPackages(t *testing.T) string {
 // await repeats check until it returns nil.
 func await(t *testing.T, check func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := clustertest.AwaitCommand(ctx, check); err != nil {
+	if err := poll.Within(patience, check); err != nil {
 		t.Fatal(err)
 	}
 }

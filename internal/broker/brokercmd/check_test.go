@@ -10,16 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // chkconfig refuses what the start refuses, in the same words, and the start has made
 // nothing by then.
 func TestChkconfigRefusesWhatTheStartRefuses(t *testing.T) {
 	dir := t.TempDir()
-	ca := admintest.New(t)
-	cert, key := ca.Issue("a", "")
-	_, foreign := ca.Issue("b", "")
+	ca := certtest.NewCA()
+	cert, key := ca.Issue("a").Files(t)
+	_, foreign := ca.Issue("b").Files(t)
 	ssl := "listener.ssl.a = 127.0.0.1:0\nlistener.ssl.a.certfile = " + cert + "\nlistener.ssl.a.keyfile = "
 	admin := "admin.listener = 127.0.0.1:0\nadmin.certfile = " + cert + "\nadmin.keyfile = "
 	const bridge = "plugins.vmq_bridge = on\nvmq_bridge.tcp.far = 127.0.0.1:1\n"

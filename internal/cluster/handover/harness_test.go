@@ -28,6 +28,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -364,11 +365,12 @@ const complete transferState = -1
 // await polls until the session is in a state on the node.
 func (n *node) await(want transferState) {
 	n.t.Helper()
-	for end := time.Now().Add(10 * time.Second); n.state() != want; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			n.t.Fatalf("state %v, want %v", n.state(), want)
+	poll.UntilNil(n.t, "the state of the transfer", func() error {
+		if got := n.state(); got != want {
+			return fmt.Errorf("got %v, want %v", got, want)
 		}
-	}
+		return nil
+	})
 }
 
 func (n *node) state() transferState {

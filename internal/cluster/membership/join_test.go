@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
 
@@ -30,7 +31,7 @@ func TestJoinMakesOneCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range []*nodetest.Node{a, b, c} {
-		nodetest.Await(t, "three members", nodetest.HasSize(n, 3))
+		poll.UntilNil(t, "three members", nodetest.HasSize(n, 3))
 		if s, ok := n.Meta.Session(message.SessionID{ClientID: "from-b"}); !ok || s.Owner != b.ID {
 			t.Errorf("%s: the session that b had before is %+v", n.Name, s)
 		}
@@ -70,7 +71,7 @@ func TestJoinIsRefused(t *testing.T) {
 		}
 	}
 	for _, n := range []*nodetest.Node{a, b} {
-		nodetest.Await(t, "two members", nodetest.HasSize(n, 2))
+		poll.UntilNil(t, "two members", nodetest.HasSize(n, 2))
 	}
 }
 
@@ -141,7 +142,7 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 		}
 	}
 	for _, n := range []*nodetest.Node{a, b} {
-		nodetest.Await(t, "two members", nodetest.HasSize(n, 2))
+		poll.UntilNil(t, "two members", nodetest.HasSize(n, 2))
 	}
 	if m, _ := a.Meta.Member(b.ID); m.Address != b.Address {
 		t.Errorf("b's address is %s now", m.Address)
@@ -161,8 +162,8 @@ func TestJoinThatIsCancelledChangesNothing(t *testing.T) {
 	if err == nil {
 		t.Skip("the node had caught up before the cancellation was seen")
 	}
-	nodetest.Await(t, "the admission is taken back", nodetest.HasSize(a, 1))
-	nodetest.Await(t, "the node is as before", nodetest.HasSize(b, 1))
+	poll.UntilNil(t, "the admission is taken back", nodetest.HasSize(a, 1))
+	poll.UntilNil(t, "the node is as before", nodetest.HasSize(b, 1))
 	if now, _ := b.Meta.View().Cluster(); now != own {
 		t.Errorf("cluster %v, was %v", now, own)
 	}
@@ -223,7 +224,7 @@ func TestInterruptedMergeIsFinished(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("the join ended with %v", err)
 	}
-	nodetest.Await(t, "the session is merged", func() error {
+	poll.UntilNil(t, "the session is merged", func() error {
 		if _, ok := a.Meta.Session(r.ID); !ok || b.Meta.Status().Merging {
 			return errors.New("it is not")
 		}

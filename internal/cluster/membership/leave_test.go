@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 	"github.com/mqadmin/mqadmin/internal/test/nodetest"
 )
 
@@ -47,7 +48,7 @@ func TestLeaveMovesQueuesAndRemovesTheNode(t *testing.T) {
 	}
 	<-c.Left
 	for _, n := range []*nodetest.Node{a, b} {
-		nodetest.Await(t, "two members", nodetest.HasSize(n, 2))
+		poll.UntilNil(t, "two members", nodetest.HasSize(n, 2))
 		moved := 0
 		for i := range 6 {
 			moved += n.Queues.Len(message.SessionID{ClientID: fmt.Sprint("s", i)})
@@ -120,7 +121,7 @@ func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
 	c.Connect(t, clean)
 	c.Connect(t, kept)
 	c.Stop()
-	nodetest.Await(t, "the dead node's clean session is gone", func() error {
+	poll.UntilNil(t, "the dead node's clean session is gone", func() error {
 		if _, ok := a.Meta.Session(clean.ID); ok {
 			return errors.New("it is still registered")
 		}
@@ -137,20 +138,20 @@ func TestDeadNodeIsDeclaredDownAndCanBeForgotten(t *testing.T) {
 	if !ok || s.Owner != a.ID && s.Owner != b.ID || len(s.Sources) != 1 {
 		t.Errorf("the dead node's durable session is %+v", s)
 	}
-	nodetest.Await(t, "two members", nodetest.HasSize(a, 2))
+	poll.UntilNil(t, "two members", nodetest.HasSize(a, 2))
 }
 
 // A failed leader can be removed at once: the call waits for the next leader.
 func TestForgetLeader(t *testing.T) {
 	a, b, c := nodetest.StartThree(t)
-	nodetest.Await(t, "all vote", func() error {
+	poll.UntilNil(t, "all vote", func() error {
 		if n := len(b.Meta.Status().Voters); n != 3 {
 			return fmt.Errorf("%d do", n)
 		}
 		return nil
 	})
 	a.Stop()
-	nodetest.Await(t, "the leader is gone", func() error { // another may be there already, or not
+	poll.UntilNil(t, "the leader is gone", func() error { // another may be there already, or not
 		if b.Port.IsUp(a.ID) {
 			return errors.New("it is there")
 		}
@@ -160,7 +161,7 @@ func TestForgetLeader(t *testing.T) {
 	if outcome != pb.LeaveOutcome_LEAVE_OUTCOME_FORGOTTEN || err != nil {
 		t.Fatalf("%v %v", outcome, err)
 	}
-	nodetest.Await(t, "two members", nodetest.HasSize(c, 2))
+	poll.UntilNil(t, "two members", nodetest.HasSize(c, 2))
 }
 
 // The sessions of a removed member are taken over even if the node that removed it fails first.
@@ -170,8 +171,8 @@ func TestUnownedSessionsAreTakenOver(t *testing.T) {
 	b.Connect(t, r)
 	gone := b.ID
 	b.Stop()
-	nodetest.Await(t, "it is removed", func() error { return a.Meta.RemoveMember(t.Context(), gone) })
-	nodetest.Await(t, "the leader takes the session", func() error {
+	poll.UntilNil(t, "it is removed", func() error { return a.Meta.RemoveMember(t.Context(), gone) })
+	poll.UntilNil(t, "the leader takes the session", func() error {
 		a.Membership.Remover.ReassignUnowned()
 		c.Membership.Remover.ReassignUnowned()
 		if s, ok := a.Meta.Session(r.ID); !ok || s.Owner == gone {
@@ -187,7 +188,7 @@ func TestTwoNodesCannotForgetEachOther(t *testing.T) {
 	}
 	a, b := nodetest.StartTwo(t)
 	b.Stop()
-	nodetest.Await(t, "the quorum is lost", func() error {
+	poll.UntilNil(t, "the quorum is lost", func() error {
 		if a.Meta.Status().Quorum {
 			return errors.New("it is there")
 		}

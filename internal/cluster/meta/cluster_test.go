@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func mustRegister(t *testing.T, n *testNode, r RegisterRequest, o Options) state.Registration {
@@ -174,12 +175,12 @@ func TestLeaderKilled(t *testing.T) {
 			continue
 		}
 		done.Range(func(k, _ any) bool {
-			await(t, "every node has "+k.(string), func() bool { _, ok := n.store.Session(sid(k.(string))); return ok })
+			poll.Until(t, "every node has "+k.(string), func() bool { _, ok := n.store.Session(sid(k.(string))); return ok })
 			return true
 		})
 	}
 	lead.start()
-	await(t, "the killed node has caught up", func() bool {
+	poll.Until(t, "the killed node has caught up", func() bool {
 		all := true
 		done.Range(func(k, _ any) bool { _, ok := lead.store.Session(sid(k.(string))); all = all && ok; return all })
 		return all
@@ -194,7 +195,7 @@ func testTwoNodesOneStoppedAndBack(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	before := mustRegister(t, a, durable("old"), Options{})
 	b.crash()
-	await(t, "a is cut off", func() bool { return !a.store.Status().NetsplitSince.IsZero() })
+	poll.Until(t, "a is cut off", func() bool { return !a.store.Status().NetsplitSince.IsZero() })
 	begin := time.Now()
 	if _, err := a.store.Register(t.Context(), durable("no"), Options{}); !errors.Is(err, ErrNoQuorum) || time.Since(begin) > time.Second {
 		t.Fatalf("register without overlay: %v after %v", err, time.Since(begin))
@@ -222,14 +223,14 @@ func testTwoNodesOneStoppedAndBack(t *testing.T) {
 	if s, ok := a.store.Session(sid("c")); !ok || s.IsConnected() {
 		t.Fatalf("session of the former process: %+v", s)
 	}
-	await(t, "a is cut off again", func() bool { return !a.store.Status().NetsplitSince.IsZero() })
+	poll.Until(t, "a is cut off again", func() bool { return !a.store.Status().NetsplitSince.IsZero() })
 	reg2 := mustRegister(t, a, durable("c"), o)
 	if !reg2.Present || len(a.store.Subscriptions(sid("c"))) != 1 {
 		t.Fatalf("resumed without quorum: %+v", reg2)
 	}
 	b.start(quick)
 	for _, n := range nodes {
-		await(t, "both agree", func() bool {
+		poll.Until(t, "both agree", func() bool {
 			st := n.store.Status()
 			_, retained := n.store.View().Retained("", "t")
 			s, ok := n.store.Session(sid("c"))
@@ -317,7 +318,7 @@ func TestFailedSuccessorIsSkipped(t *testing.T) {
 		nodes := cluster(t, 2)
 		lead := leaderOf(t, nodes)
 		n := lead.store.runningNode()
-		await(t, "there is a successor", func() bool { return len(n.listSuccessors()) == 1 })
+		poll.Until(t, "there is a successor", func() bool { return len(n.listSuccessors()) == 1 })
 		synctest.Wait()
 		lead.trans.DisconnectAll()
 		if err := lead.store.TransferLeadership(t.Context()); err == nil {
@@ -330,7 +331,7 @@ func TestFailedSuccessorIsSkipped(t *testing.T) {
 		if _, err := lead.store.Register(t.Context(), durable("c"), Options{}); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the member is a successor again", func() bool { return len(n.listSuccessors()) == 1 })
+		poll.Until(t, "the member is a successor again", func() bool { return len(n.listSuccessors()) == 1 })
 	})
 }
 
@@ -374,7 +375,7 @@ func TestAbandonedRegistrationIsEnded(t *testing.T) {
 	}
 	b.start()
 	mustRegister(t, a, durable("d"), Options{}) // after c, which may have been lost with its leader
-	await(t, "the session is offline", func() bool { s, ok := a.store.Session(sid("c")); return !ok || !s.IsConnected() })
+	poll.Until(t, "the session is offline", func() bool { s, ok := a.store.Session(sid("c")); return !ok || !s.IsConnected() })
 }
 
 func TestSnapshotsReachFollowersAndRestarts(t *testing.T) {
@@ -389,11 +390,11 @@ func TestSnapshotsReachFollowersAndRestarts(t *testing.T) {
 		mustSubscribe(t, lead, c, mustRegister(t, lead, durable(c), Options{}).Epoch, Options{}, "f/"+c)
 	}
 	for _, n := range nodes {
-		await(t, "a snapshot is there", func() bool { l, err := n.store.node.snaps.List(); return err == nil && len(l) > 0 && l[0].Index > 20 })
+		poll.Until(t, "a snapshot is there", func() bool { l, err := n.store.node.snaps.List(); return err == nil && len(l) > 0 && l[0].Index > 20 })
 		before := n.rec.resets
 		n.crash()
 		n.start(small)
-		await(t, "the restarted node has all", func() bool {
+		poll.Until(t, "the restarted node has all", func() bool {
 			st := n.store.Status()
 			return st.Quorum && !st.Provisional && n.store.View().SessionCount() == 200 && n.rec.hasRoute("f/c199", lead.id)
 		})

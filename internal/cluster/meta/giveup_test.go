@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // recoverWithoutSecond starts two nodes, stops the second, and recovers the cluster without it.
@@ -16,7 +17,7 @@ func recoverWithoutSecond(t *testing.T) (a, b *testNode) {
 	nodes := cluster(t, 2, func(c *Config) { c.NetsplitGrace = time.Second })
 	a, b = nodes[0], nodes[1]
 	alone(t, b, a)
-	await(t, "it is cut off", a.store.isNetsplit)
+	poll.Until(t, "it is cut off", a.store.isNetsplit)
 	if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func TestGivenUpViewEndsLast(t *testing.T) {
 		}
 		isJoining.Store(true)
 		b.join(t, a)
-		await(t, "the former view has ended", func() bool { return !b.store.Stage().HasGivenUpView() })
+		poll.Until(t, "the former view has ended", func() bool { return !b.store.Stage().HasGivenUpView() })
 		if !wasReported.Load() {
 			t.Error("the former view ended before the observer had the new one")
 		}

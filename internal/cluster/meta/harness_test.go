@@ -20,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -296,22 +297,6 @@ func (tn *testNode) join(t testing.TB, via *testNode) MergeResult {
 	return r
 }
 
-// await waits until cond holds. It polls, because cond reads the state of several nodes.
-func await(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
-
 func cluster(t testing.TB, n int, tune ...func(*Config)) []*testNode {
 	t.Helper()
 	net := newNetwork(t)
@@ -324,7 +309,7 @@ func cluster(t testing.TB, n int, tune ...func(*Config)) []*testNode {
 		}
 	}
 	for _, tn := range out { // the configuration of the leader may not be committed yet
-		await(t, "all vote", func() bool {
+		poll.Until(t, "all vote", func() bool {
 			r := tn.store.node.raft
 			return len(tn.store.Status().Voters) == min(n, MaxVoters) && r.CommitIndex() == r.LastIndex()
 		})
@@ -334,7 +319,7 @@ func cluster(t testing.TB, n int, tune ...func(*Config)) []*testNode {
 
 func leaderOf(t *testing.T, nodes []*testNode) (lead *testNode) {
 	t.Helper()
-	await(t, "somebody leads", func() bool {
+	poll.Until(t, "somebody leads", func() bool {
 		for _, n := range nodes {
 			if n.store != nil && n.store.leading.Load() != nil {
 				lead = n

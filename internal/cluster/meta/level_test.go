@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func older(c *Config) { c.level = state.LevelFirst }
@@ -53,20 +54,20 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 			n.stop()
 			n.start()
-			await(t, "it is back", func() bool { return n.store.Status().Quorum && !n.store.Status().Provisional })
+			poll.Until(t, "it is back", func() bool { return n.store.Status().Quorum && !n.store.Status().Provisional })
 			mustRegister(t, n, durable("c"), Options{})
 			setRoutes(n)
 			time.Sleep(2 * trimEvery) // the leader has compared the levels
 		}
 		for _, n := range nodes {
-			await(t, "the level is raised", func() bool { return n.store.View().Level() == state.Level })
+			poll.Until(t, "the level is raised", func() bool { return n.store.View().Level() == state.Level })
 		}
 		if err := change(nodes[1], "20"); err != nil {
 			t.Fatal(err)
 		}
 		setRoutes(nodes[1])
 		for _, n := range nodes {
-			await(t, "every node has the ban", func() bool { return len(n.store.View().Bans()) == 1 })
+			poll.Until(t, "every node has the ban", func() bool { return len(n.store.View().Bans()) == 1 })
 			select {
 			case err := <-n.fatal:
 				t.Errorf("node %d: %v", n.id, err)
@@ -114,14 +115,14 @@ func TestDroppedCommandsFreeTheirPlaces(t *testing.T) {
 		nodes := cluster(t, 2, func(c *Config) { c.MaxPending = 1 })
 		a, b := nodes[0], nodes[1]
 		b.crash()
-		await(t, "nobody leads", func() bool { return !a.store.Status().Quorum })
+		poll.Until(t, "nobody leads", func() bool { return !a.store.Status().Quorum })
 		for range 2 {
 			if _, err := a.store.PutKey(t.Context(), &state.Key{Scope: "s"}); !errors.Is(err, ErrNoQuorum) {
 				t.Fatal(err)
 			}
 		}
 		b.start()
-		await(t, "quorum is back", func() bool { return a.store.Status().Quorum })
+		poll.Until(t, "quorum is back", func() bool { return a.store.Status().Quorum })
 		if _, err := a.store.PutKey(t.Context(), &state.Key{Scope: "s"}); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestLogBehindSnapshotIsLimitedInBytes(t *testing.T) {
@@ -30,7 +31,7 @@ func TestLogBehindSnapshotIsLimitedInBytes(t *testing.T) {
 			t.Errorf("the log has %d entries", kept)
 		}
 		absent.net.rejoin(absent)
-		await(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
+		poll.Until(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
 		for _, n := range nodes {
 			n.stop()
 		}
@@ -57,7 +58,7 @@ func TestLargeEntriesAreReadOnlyWhenNeeded(t *testing.T) {
 			t.Errorf("Raft gets %d bytes: %v", len(e.Data), err)
 		}
 		absent.net.rejoin(absent)
-		await(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
+		poll.Until(t, "the absent member catches up", func() bool { return absent.store.Applied() >= last })
 		for i := range count {
 			if m, ok := absent.store.View().Retained("", fmt.Sprint(i)); !ok || m.Size() < size {
 				t.Errorf("message %d is missing", i)

@@ -20,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // fullDisk is the disk of the operating system, without free space while full is set.
@@ -70,7 +71,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		n.crash()
 		n.start()
-		await(t, "the node leads again", func() bool { return n.store.Status().Quorum && !n.store.Status().Provisional })
+		poll.Until(t, "the node leads again", func() bool { return n.store.Status().Quorum && !n.store.Status().Provisional })
 		for _, i := range answered {
 			if _, ok := n.store.Session(sid(fmt.Sprint("c", i))); !ok {
 				t.Errorf("registration %d was answered and is lost", i)

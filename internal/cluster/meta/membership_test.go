@@ -20,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestJoinMergesAndAbortRestores(t *testing.T) {
@@ -40,7 +41,7 @@ func TestJoinMergesAndAbortRestores(t *testing.T) {
 	if err := b.store.AbortJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "b leads its own cluster again", func() bool { st := b.store.Status(); return st.Quorum && st.Cluster == former && !st.Provisional })
+	poll.Until(t, "b leads its own cluster again", func() bool { st := b.store.Status(); return st.Quorum && st.Cluster == former && !st.Provisional })
 	mustRegister(t, b, durable("later"), Options{})
 
 	// A crash during a join restores the old cluster too.
@@ -58,13 +59,13 @@ func TestJoinMergesAndAbortRestores(t *testing.T) {
 		t.Errorf("merged %+v", r)
 	}
 	for _, n := range []*testNode{a, b} {
-		await(t, "both have the merged session", func() bool {
+		poll.Until(t, "both have the merged session", func() bool {
 			s, ok := n.store.Session(sid("mine"))
 			both, ok2 := n.store.Session(sid("both"))
 			return ok && s.Owner == 2 && ok2 && both.Owner == 1 && len(both.Sources) == 1 && n.rec.hasRoute("m/#", 2)
 		})
 	}
-	await(t, "b votes", func() bool { return len(a.store.Status().Voters) == 2 })
+	poll.Until(t, "b votes", func() bool { return len(a.store.Status().Voters) == 2 })
 	if err := b.store.beginAndPrepareJoin(t.Context()); !errors.Is(err, ErrOtherMembers) {
 		t.Errorf("join with other members: %v", err)
 	}
@@ -87,7 +88,7 @@ func TestJoinIsCommittedOrNot(t *testing.T) {
 	if err := b.store.CommitJoin(ctx, info); err != nil || ctx.Err() == nil {
 		t.Errorf("cluster %v, joining %v: %v", b.store.Cluster() == a.store.Cluster(), b.store.Stage().IsCopying(), err)
 	}
-	await(t, "b is a member", func() bool { return !b.store.readStatus().Provisional && len(b.store.Members()) == 2 })
+	poll.Until(t, "b is a member", func() bool { return !b.store.readStatus().Provisional && len(b.store.Members()) == 2 })
 }
 
 // TestDuringAMerge: clients stay connected while their node joins a cluster. Their requests, and
@@ -147,7 +148,7 @@ func TestRemoveMember(t *testing.T) {
 	if rest == lead {
 		rest = nodes[2]
 	}
-	await(t, "two are left", func() bool { return len(rest.store.Members()) == 2 })
+	poll.Until(t, "two are left", func() bool { return len(rest.store.Members()) == 2 })
 	mustRegister(t, rest, durable("c"), Options{})
 	if err := rest.store.RemoveMember(t.Context(), 99); !errors.Is(err, state.ErrNoMember) {
 		t.Errorf("removing a stranger: %v", err)
@@ -167,7 +168,7 @@ func TestFencedNodeTakesNewIncarnation(t *testing.T) {
 	if _, ok := a.store.Session(sid("clean")); ok {
 		t.Error("a clean session of a dead node is still there")
 	}
-	await(t, "b is up", func() bool { m, _ := a.store.Member(2); return m.Up && m.Incarnation > inc })
+	poll.Until(t, "b is up", func() bool { m, _ := a.store.Member(2); return m.Up && m.Incarnation > inc })
 	mustRegister(t, b, durable("c"), Options{})
 }
 
@@ -265,7 +266,7 @@ func TestJoinNeedsTheLeader(t *testing.T) {
 	if err := b.store.AbortJoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the node to lead itself again", func() bool { return b.store.Status().Quorum })
+	poll.Until(t, "the node to lead itself again", func() bool { return b.store.Status().Quorum })
 	mustRegister(t, b, durable("c"), Options{})
 }
 
@@ -280,7 +281,7 @@ func TestNameTakenMeanwhile(t *testing.T) {
 	away.stop()
 	other.stop()
 	other.start(func(c *Config) { c.Name = "new" })
-	await(t, "the name is known", func() bool { m, ok := nodes[0].store.Member(other.id); return ok && m.Name == "new" })
+	poll.Until(t, "the name is known", func() bool { m, ok := nodes[0].store.Member(other.id); return ok && m.Name == "new" })
 	away.start(func(c *Config) { c.Name = "new" })
 	select {
 	case err := <-away.fatal:

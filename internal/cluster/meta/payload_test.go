@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 const largeMessages = 8
@@ -44,7 +45,7 @@ func TestLargeRetainedMessagesSurviveJoinAndRestart(t *testing.T) {
 	first, second := net.node(1).start(), net.node(2).start()
 	retainLargeMessages(t, second)
 	second.join(t, first)
-	await(t, "the merged messages", func() bool { return first.store.Applied() >= second.store.Applied() })
+	poll.Until(t, "the merged messages", func() bool { return first.store.Applied() >= second.store.Applied() })
 	checkLargeMessages(t, first)
 	second.crash()
 	checkLargeMessages(t, second.start())

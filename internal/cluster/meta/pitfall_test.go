@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestPitfalls has one test for each known way in which a cluster on hashicorp/raft loses its
@@ -131,7 +132,7 @@ func removedFollower(t *testing.T) {
 func oneOfTwo(t *testing.T) {
 	nodes := cluster(t, 2)
 	nodes[1].crash()
-	await(t, "it is cut off", func() bool { return !nodes[0].store.Status().NetsplitSince.IsZero() })
+	poll.Until(t, "it is cut off", func() bool { return !nodes[0].store.Status().NetsplitSince.IsZero() })
 	if err := nodes[0].store.RemoveMember(t.Context(), 2); !errors.Is(err, ErrNoQuorum) {
 		t.Errorf("removing the dead one of two: %v", err)
 	}
@@ -159,7 +160,7 @@ func wipedDisk(t *testing.T) {
 	}
 	wiped.stop()
 	lead.start()
-	await(t, "the two that have a disk agree", func() bool { return behind.store.Status().Quorum })
+	poll.Until(t, "the two that have a disk agree", func() bool { return behind.store.Status().Quorum })
 	if _, ok := behind.store.Session(sid("x")); !ok {
 		t.Error("what was acknowledged is lost")
 	}
@@ -176,7 +177,7 @@ func addressTaken(t *testing.T) {
 	b.crash()
 	b.moved = "elsewhere:1"
 	b.start()
-	await(t, "the member is known at its new address", func() bool {
+	poll.Until(t, "the member is known at its new address", func() bool {
 		m, ok := nodes[0].store.Member(2)
 		return ok && m.Address == "elsewhere:1" && b.store.Status().Quorum
 	})
@@ -306,7 +307,7 @@ func divergentFollower(t *testing.T) {
 		t.Fatalf("the log still has an entry that a snapshot has replaced: %v", err)
 	}
 	old.net.rejoin(old)
-	await(t, "the former leader has all", func() bool {
+	poll.Until(t, "the former leader has all", func() bool {
 		_, ok := old.store.Session(sid("last"))
 		return ok && old.store.Status().Quorum
 	})
@@ -382,7 +383,7 @@ func newLeaderIsCurrent(t *testing.T) {
 			}
 		}
 		lead.start()
-		await(t, "three again", func() bool { return lead.store.Status().Quorum && !lead.store.Status().Provisional })
+		poll.Until(t, "three again", func() bool { return lead.store.Status().Quorum && !lead.store.Status().Provisional })
 	}
 }
 
@@ -414,7 +415,7 @@ func formerLeases(t *testing.T) {
 		}
 		lead.crash()
 		lead.start()
-		await(t, "three again", func() bool { return lead.store.HasLease() && !lead.store.Status().Provisional })
+		poll.Until(t, "three again", func() bool { return lead.store.HasLease() && !lead.store.Status().Provisional })
 	}
 }
 
@@ -476,7 +477,7 @@ func votersAreBounded(t *testing.T) {
 	if err := lead.store.RemoveMember(t.Context(), gone.id); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "five vote again", func() bool { return len(lead.store.Status().Voters) == MaxVoters })
+	poll.Until(t, "five vote again", func() bool { return len(lead.store.Status().Voters) == MaxVoters })
 	for _, n := range except(nodes, gone) {
 		mustRegister(t, n, durable(fmt.Sprint("c", n.id)), Options{})
 	}

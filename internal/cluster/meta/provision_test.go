@@ -7,6 +7,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func addAnn() *metapb.Provision {
@@ -18,7 +19,7 @@ func TestProvisionIsRefusedWithOlderMembers(t *testing.T) {
 		nodes := cluster(t, 2, func(c *Config) { c.level = state.LevelAccounts - 1 })
 		nodes[0].stop()
 		nodes[0].start()
-		await(t, "it is back", func() bool { _, isCurrent := nodes[0].store.Accounts(); return isCurrent })
+		poll.Until(t, "it is back", func() bool { _, isCurrent := nodes[0].store.Accounts(); return isCurrent })
 		if _, err := nodes[0].store.Provision(t.Context(), addAnn()); !errors.Is(err, state.ErrOldMember) {
 			t.Fatal(err)
 		}
@@ -34,19 +35,19 @@ func TestAccountsAreStaleUntilTheNodeHasCaughtUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		late.crash()
-		await(t, "ann is deleted", func() bool {
+		poll.Until(t, "ann is deleted", func() bool {
 			_, err := nodes[0].store.Provision(t.Context(), &metapb.Provision{DropAccounts: []string{"ann"}})
 			return err == nil
 		})
 		nodes[0].stop()
 		nodes[1].stop()
 		late.start()
-		await(t, "it is isolated", late.store.IsIsolated)
+		poll.Until(t, "it is isolated", late.store.IsIsolated)
 		if table, isCurrent := late.store.Accounts(); isCurrent || table.Hash("ann") == "" {
 			t.Fatalf("alone: current %v, %d users", isCurrent, table.UserCount())
 		}
 		nodes[0].start()
-		await(t, "it has caught up", func() bool {
+		poll.Until(t, "it has caught up", func() bool {
 			table, isCurrent := late.store.Accounts()
 			if isCurrent && table.Hash("ann") != "" {
 				t.Error("a deleted user is current")

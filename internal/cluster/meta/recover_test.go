@@ -8,6 +8,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // alone stops the second of two nodes and waits until the first has detected the loss of the
@@ -15,7 +16,7 @@ import (
 func alone(t *testing.T, dead, survivor *testNode) {
 	t.Helper()
 	dead.crash()
-	await(t, "the quorum is lost", func() bool { return !survivor.store.Status().Quorum })
+	poll.Until(t, "the quorum is lost", func() bool { return !survivor.store.Status().Quorum })
 }
 
 // TestRecover: one of two nodes continues in its process, with all changes that both had committed
@@ -27,7 +28,7 @@ func TestRecover(t *testing.T) {
 		mustRegister(t, a, durable("before"), Options{})
 		mustRegister(t, b, durable("theirs"), Options{})
 		alone(t, b, a)
-		await(t, "it is cut off", func() bool { return a.store.isNetsplit() })
+		poll.Until(t, "it is cut off", func() bool { return a.store.isNetsplit() })
 		mustRegister(t, a, durable("overlay"), Options{WithoutQuorum: true})
 		if _, err := a.store.Recover(t.Context(), []message.NodeID{b.id}); err != nil {
 			t.Fatal(err)
@@ -59,7 +60,7 @@ func TestRecover(t *testing.T) {
 		}
 		fresh := a.net.node(3).start()
 		fresh.join(t, a)
-		await(t, "the fresh node votes", func() bool { return len(a.store.Status().Voters) == 2 })
+		poll.Until(t, "the fresh node votes", func() bool { return len(a.store.Status().Voters) == 2 })
 		for _, n := range []*testNode{a, fresh} {
 			if _, ok := n.store.Session(sid("after")); !ok || n.store.Status().Generation != first {
 				t.Errorf("node %d: %+v", n.id, n.store.Status())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestSilenceWithoutOwnPauses: time in which this process did not run does not count as silence of
@@ -71,7 +72,7 @@ func TestEndedLeaderIsReplacedAtOnce(t *testing.T) {
 			n.store.OnLinkChange(id, false)
 			n.store.OnMemberEnded(id)
 		}
-		await(t, "another leads", func() bool { return rest[0].store.leading.Load() != nil || rest[1].store.leading.Load() != nil })
+		poll.Until(t, "another leads", func() bool { return rest[0].store.leading.Load() != nil || rest[1].store.leading.Load() != nil })
 		if d := time.Since(began); d > 600*time.Millisecond {
 			t.Errorf("the leader was replaced after %v", d)
 		}
@@ -115,11 +116,11 @@ func TestSurvivorGoesOn(t *testing.T) {
 			goes.start()
 			link(true)
 			began = time.Now()
-			await(t, "there is a leader again", func() bool { return stays.store.Status().Quorum && goes.store.Status().Quorum })
+			poll.Until(t, "there is a leader again", func() bool { return stays.store.Status().Quorum && goes.store.Status().Quorum })
 			if d := time.Since(began); d > 500*time.Millisecond {
 				t.Errorf("a leader was there %v after the other was back", d)
 			}
-			await(t, "both know the session", func() bool {
+			poll.Until(t, "both know the session", func() bool {
 				s, ok := goes.store.Session(message.SessionID{ClientID: "c"})
 				return ok && s.HasEpoch(r.Epoch)
 			})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestTombstonesAreBounded: while a member is away, possibly for ever, each client with a new name
@@ -30,7 +32,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	await(t, "the oldest tombstones are forgotten", func() bool { return lead.store.View().CountTombstones() <= 20 })
+	poll.Until(t, "the oldest tombstones are forgotten", func() bool { return lead.store.View().CountTombstones() <= 20 })
 	if n := lead.store.View().CountTombstones(); n < 15 {
 		t.Errorf("%d are left, want those that may stay", n)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestRestartTellsOnlyWhatChanged: a member that was stopped in order builds its tables once from
@@ -23,9 +24,9 @@ func TestRestartTellsOnlyWhatChanged(t *testing.T) {
 		back.stop()
 		subscribe("b", "meanwhile")
 		back.start()
-		await(t, "it is back", func() bool { return !back.store.Status().Provisional })
+		poll.Until(t, "it is back", func() bool { return !back.store.Status().Provisional })
 		subscribe("c", "after")
-		await(t, "it has all routes", func() bool {
+		poll.Until(t, "it has all routes", func() bool {
 			return back.rec.hasRoute("before", 1) && back.rec.hasRoute("meanwhile", 1) && back.rec.hasRoute("after", 1)
 		})
 		back.rec.mu.Lock()

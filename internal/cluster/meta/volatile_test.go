@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // memoryDisk has its files in memory, except for the snapshots.
@@ -83,7 +84,7 @@ func TestWhatACrashMayTakeAlong(t *testing.T) {
 	left := newNetwork(t).node(1)
 	left.incarnation, left.dir = n.incarnation, n.dir
 	left.start(func(c *Config) { c.Disk = memoryDisk{SystemDisk(), disk.mem.CrashClone(vfs.CrashCloneCfg{})} })
-	await(t, "the node reads its log", func() bool { return left.store.Status().Quorum })
+	poll.Until(t, "the node reads its log", func() bool { return left.store.Status().Quorum })
 	for id, want := range map[string]bool{"kept": true, "wiped": false, "ended": false, "passing": false} {
 		if s, ok := left.store.Session(sid(id)); ok && s.Durable != want || !ok && want {
 			t.Errorf("session %q after the crash: there %v, want a durable one %v", id, ok, want)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func reason(r string) metrics.Label { return metrics.Label{Name: "reason", Value: r} }
@@ -108,29 +109,13 @@ func TestRefusals(t *testing.T) {
 					t.Errorf("%q does not say %q", err, s)
 				}
 			}
-			if err := waitFor(t, func() bool { return counted(two, "cluster_peer_refused", reason(c.reason)) > 0 }); err != nil {
-				t.Errorf("refusal of reason %s was not counted", c.reason)
-			}
+			poll.Until(t, "a refusal for "+c.reason, func() bool { return counted(two, "cluster_peer_refused", reason(c.reason)) > 0 })
 		})
 	}
 }
 
 func isOtherGeneration(p *Port, node message.NodeID) bool {
 	return slices.Contains(p.OtherGeneration(), node)
-}
-
-// waitFor polls without a clock: it yields until ok or the test's deadline.
-func waitFor(t *testing.T, ok func() bool) error {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for range 5000 {
-		if ok() {
-			return nil
-		}
-		<-tick.C
-	}
-	return context.DeadlineExceeded
 }
 
 // Connections that do not speak the protocol are closed and counted, without an answer that
@@ -173,9 +158,7 @@ func TestStrangers(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.talk(raw)
-			if err := waitFor(t, func() bool { return counted(two, "cluster_peer_refused", reason(c.reason)) == 1 }); err != nil {
-				t.Errorf("not refused for %s: %v", c.reason, two.cfg.Metrics.Samples())
-			}
+			poll.Until(t, "a refusal for "+c.reason, func() bool { return counted(two, "cluster_peer_refused", reason(c.reason)) == 1 })
 			raw.Close()
 		})
 	}
@@ -244,9 +227,7 @@ func TestRelay(t *testing.T) {
 	if _, _, err := one.DialAddress(t.Context(), "relay:1"); !errors.Is(err, ErrCookie) {
 		t.Errorf("error %v", err)
 	}
-	if err := waitFor(t, func() bool { return counted(two, "cluster_peer_refused", reason("cookie")) == 1 }); err != nil {
-		t.Errorf("the refusal was not counted: %v", err)
-	}
+	poll.Until(t, "the refusal is counted", func() bool { return counted(two, "cluster_peer_refused", reason("cookie")) == 1 })
 }
 
 func TestSlowStrangersAreLimited(t *testing.T) {

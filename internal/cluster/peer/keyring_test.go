@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 func TestSecretChangesWithoutCuttingLinks(t *testing.T) {
@@ -58,22 +60,22 @@ func TestSecretChangesWithoutCuttingLinks(t *testing.T) {
 }
 
 func TestTryCertificates(t *testing.T) {
-	ours, theirs := newCA(t), newCA(t)
-	_, address := tcpPort(t, 2, func(c *testConfig) { c.TLS = ours.issue(t) })
-	one, _ := tcpPort(t, 1, func(c *testConfig) { c.TLS = ours.issue(t) })
+	ours, theirs := certtest.NewCA(), certtest.NewCA()
+	_, address := tcpPort(t, 2, func(c *testConfig) { c.TLS = nodeTLS(ours) })
+	one, _ := tcpPort(t, 1, func(c *testConfig) { c.TLS = nodeTLS(ours) })
 	one.AllowCalls(Member{ID: 2, Address: address})
-	foreign := &TLS{Certificate: theirs.issue(t).Certificate, CA: ours.roots}
+	foreign := &TLS{Certificate: nodeTLS(theirs).Certificate, CA: ours.Pool}
 	for name, tt := range map[string]struct {
 		certs *TLS
 		want  error
 	}{
-		"renewed": {ours.issue(t), nil}, "none": {nil, ErrCertificate}, "other CA": {theirs.issue(t), ErrCertificate}, "foreign": {foreign, ErrCertificate},
+		"renewed": {nodeTLS(ours), nil}, "none": {nil, ErrCertificate}, "other CA": {nodeTLS(theirs), ErrCertificate}, "foreign": {foreign, ErrCertificate},
 	} {
 		if err := one.TryCertificates(t.Context(), 2, tt.certs); !errors.Is(err, tt.want) {
 			t.Errorf("%s: got %v, want %v", name, err, tt.want)
 		}
 	}
-	if good, bad := ours.issue(t).CheckOwn(), foreign.CheckOwn(); good != nil || !errors.Is(bad, ErrCertificate) {
+	if good, bad := nodeTLS(ours).CheckOwn(), foreign.CheckOwn(); good != nil || !errors.Is(bad, ErrCertificate) {
 		t.Errorf("CheckOwn: %v and %v", good, bad)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // countFSM counts the commands that it applied.
@@ -170,13 +171,11 @@ func TestDiscoveryLeavesNothing(t *testing.T) {
 		c.Close()
 	}
 	for _, p := range []*Port{one, two} {
-		if err := waitFor(t, func() bool {
+		poll.Until(t, p.Identity().Name+" has no connections", func() bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return len(p.conns) == 0
-		}); err != nil {
-			t.Errorf("%s keeps connections: %v", p.Identity().Name, err)
-		}
+		})
 	}
 }
 

@@ -3,7 +3,6 @@ package listener
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,6 +14,8 @@ import (
 	"github.com/coder/websocket"
 	"github.com/pires/go-proxyproto"
 	"github.com/pires/go-proxyproto/tlvparse"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 func TestProxyProtocol(t *testing.T) {
@@ -86,35 +87,29 @@ func TestProxyProtocolIsRequired(t *testing.T) {
 	}
 	wantClosed(t, c)
 	wantClosed(t, silent)
-	await(t, m, "two failures", func(s Status) bool { return s.Failed == 2 && s.Active == 0 })
+	awaitStatus(t, m, "two failures", func(s Status) bool { return s.Failed == 2 && s.Active == 0 })
 	if len(e.infos) != 0 {
 		t.Error("served without PROXY header")
 	}
 }
 
 // secure returns the files and options of a TLS listener, and its CA.
-func secure(t *testing.T) (*files, *TLS, *ca) {
+func secure(t *testing.T) (*files, *TLS, *certtest.CA) {
 	t.Helper()
-	a := newCA(t)
+	a := certtest.NewCA()
 	f := &files{}
-	cert, key, _ := a.issue(t, "server")
-	f.set("cert", cert)
-	f.set("key", key)
-	f.set("ca", pemOf("CERTIFICATE", a.cert.Raw))
+	cert := a.Issue("server", certtest.Hosts("127.0.0.1"))
+	f.set("cert", cert.PEM)
+	f.set("key", cert.KeyPEM)
+	f.set("ca", a.PEM)
 	return f, &TLS{CertFile: "cert", KeyFile: "key"}, a
 }
 
-// trust returns a client configuration.
-func trust(t *testing.T, a *ca, cert, key []byte) *tls.Config {
-	t.Helper()
-	c := &tls.Config{RootCAs: x509.NewCertPool()}
-	c.RootCAs.AddCert(a.cert)
-	if cert != nil {
-		pair, err := tls.X509KeyPair(cert, key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Certificates = []tls.Certificate{pair}
+// trust returns the configuration of a client that trusts ca, and may have a certificate of its own.
+func trust(ca *certtest.CA, own ...*certtest.Certificate) *tls.Config {
+	c := &tls.Config{RootCAs: ca.Pool()}
+	for _, cert := range own {
+		c.Certificates = append(c.Certificates, cert.TLS())
 	}
 	return c
 }
@@ -131,7 +126,7 @@ func TestTLS(t *testing.T) {
 	e := newEcho()
 	m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{SSL, "s"}, TLS: o})
 	for _, v := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		cfg := trust(t, a, nil, nil)
+		cfg := trust(a)
 		cfg.MinVersion, cfg.MaxVersion = v, v
 		c := dialTLS(t, addr, cfg)
 		roundTrip(t, c)
@@ -149,7 +144,7 @@ func TestTLS(t *testing.T) {
 		c.Read(b) // the alert
 		return c
 	}())
-	await(t, m, "the failure", func(s Status) bool { return s.Failed == 1 })
+	awaitStatus(t, m, "the failure", func(s Status) bool { return s.Failed == 1 })
 }
 
 func TestTLSHandshakeTimeout(t *testing.T) {
@@ -158,24 +153,24 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 	m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read},
 		Config{Key: Key{SSL, "s"}, TLS: o, HandshakeTimeout: 50 * time.Millisecond})
 	wantClosed(t, dial(t, "tcp", addr))
-	await(t, m, "the failure", func(s Status) bool { return s.Failed == 1 && s.Active == 0 })
+	awaitStatus(t, m, "the failure", func(s Status) bool { return s.Failed == 1 && s.Active == 0 })
 }
 
 func TestClientCertificates(t *testing.T) {
 	f, o, a := secure(t)
-	good, goodKey, _ := a.issue(t, "alice")
-	bad, badKey, badCert := a.issue(t, "mallory")
-	nameless, namelessKey, _ := a.issue(t, "")
-	foreign, foreignKey, _ := newCA(t).issue(t, "alice")
-	f.set("crl", a.crl(t, badCert))
+	good := a.Issue("alice")
+	bad := a.Issue("mallory")
+	nameless := a.Issue("")
+	foreign := certtest.NewCA().Issue("alice")
+	f.set("crl", a.CRL(bad))
 	o.CAFile, o.CRLFile, o.RequireCertificate, o.UseIdentityAsUsername = "ca", "crl", true, true
 	for _, typ := range []Type{SSL, WSS} {
 		t.Run(string(typ), func(t *testing.T) {
 			e := newEcho()
 			_, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{typ, "s"}, TLS: o})
 			for name, c := range map[string]*tls.Config{
-				"none": trust(t, a, nil, nil), "revoked": trust(t, a, bad, badKey),
-				"nameless": trust(t, a, nameless, namelessKey), "foreign": trust(t, a, foreign, foreignKey),
+				"none": trust(a), "revoked": trust(a, bad),
+				"nameless": trust(a, nameless), "foreign": trust(a, foreign),
 			} {
 				conn := dialTLS(t, addr, c)
 				conn.Write([]byte("GET /mqtt HTTP/1.0\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")) // the answer shows the result
@@ -184,7 +179,7 @@ func TestClientCertificates(t *testing.T) {
 					t.Errorf("%s: %q", name, b[:n])
 				}
 			}
-			conn := net.Conn(dialTLS(t, addr, trust(t, a, good, goodKey)))
+			conn := net.Conn(dialTLS(t, addr, trust(a, good)))
 			if typ == WSS {
 				conn = dialWS(t, "ws://"+addr+"/mqtt", conn) // TLS is on already
 			}
@@ -204,22 +199,22 @@ func TestCertificateReload(t *testing.T) {
 	e := newEcho()
 	m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{SSL, "s"}, TLS: o})
 	serverName := func() string {
-		c := dialTLS(t, addr, trust(t, a, nil, nil))
+		c := dialTLS(t, addr, trust(a))
 		roundTrip(t, c)
 		return c.ConnectionState().PeerCertificates[0].Subject.CommonName
 	}
 	if got := serverName(); got != "server" {
 		t.Fatal(got)
 	}
-	cert, key, _ := a.issue(t, "renewed")
-	f.set("cert", cert)
+	cert := a.Issue("renewed", certtest.Hosts("127.0.0.1"))
+	f.set("cert", cert.PEM)
 	if err := m.Reload(); err == nil || !strings.Contains(err.Error(), "listener.ssl.s.certfile") {
 		t.Errorf("certificate without its key: %v", err)
 	}
 	if got := serverName(); got != "server" {
 		t.Errorf("after a failed reload: %s", got)
 	}
-	f.set("key", key)
+	f.set("key", cert.KeyPEM)
 	if err := m.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -231,9 +226,9 @@ func TestCertificateReload(t *testing.T) {
 func TestTLSConfigErrors(t *testing.T) {
 	f, base, a := secure(t)
 	f.set("junk", []byte("junk"))
-	other := newCA(t)
-	f.set("othercrl", other.crl(t))
-	f.set("pkcs8", pemOf("ENCRYPTED PRIVATE KEY", []byte("x")))
+	other := certtest.NewCA()
+	f.set("othercrl", other.CRL())
+	f.set("pkcs8", certtest.EncodePEM("ENCRYPTED PRIVATE KEY", []byte("x")))
 	_ = a
 	for name, c := range map[string]struct {
 		change func(*TLS)
@@ -312,7 +307,7 @@ func TestWebSocket(t *testing.T) {
 		}
 		c.Close()
 	}
-	await(t, m, "the end of both", func(s Status) bool { return s.Active == 0 && s.All == 2 })
+	awaitStatus(t, m, "the end of both", func(s Status) bool { return s.Active == 0 && s.All == 2 })
 	for _, r := range []struct{ request, want string }{
 		{"GET /other HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "404"},
 		{"POST /mqtt HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", "405"},
@@ -330,7 +325,7 @@ func TestWebSocket(t *testing.T) {
 		}
 		c.Close()
 	}
-	await(t, m, "the end of all", func(s Status) bool { return s.Active == 0 && s.Failed == 6 })
+	awaitStatus(t, m, "the end of all", func(s Status) bool { return s.Active == 0 && s.Failed == 6 })
 }
 
 func TestWebSocketTextIsRefused(t *testing.T) { // [MQTT-6.0.0-1]
@@ -359,7 +354,7 @@ func TestWebSocketCloseByServer(t *testing.T) {
 	if _, _, err := ws.Read(t.Context()); websocket.CloseStatus(err) != websocket.StatusNormalClosure {
 		t.Errorf("%v", err)
 	}
-	await(t, m, "the end", func(s Status) bool { return s.Active == 0 })
+	awaitStatus(t, m, "the end", func(s Status) bool { return s.Active == 0 })
 }
 
 func TestForwarded(t *testing.T) {

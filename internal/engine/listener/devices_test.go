@@ -3,8 +3,6 @@ package listener
 import (
 	"bytes"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"io"
 	"log/slog"
 	"net"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 func TestParseRecordLimit(t *testing.T) {
@@ -92,10 +91,10 @@ func TestIncompleteRecordsAndFramesAreInflow(t *testing.T) {
 			newEcho().serve(c, i, ended)
 		}}, cfg)
 		socket := dial(t, "tcp", addr)
-		roundTrip(t, openTransport(t, typ, socket, trust(t, a, nil, nil)))
+		roundTrip(t, openTransport(t, typ, socket, trust(a)))
 		inflow.Take()
 		io.WriteString(socket, part)
-		await(t, m, "the bytes on "+string(typ), func(Status) bool { n, _ := inflow.Take(); return n > 0 })
+		awaitStatus(t, m, "the bytes on "+string(typ), func(Status) bool { n, _ := inflow.Take(); return n > 0 })
 	}
 }
 
@@ -117,19 +116,19 @@ const proxyHeader = "PROXY TCP4 10.1.2.3 10.1.2.4 5 6\r\n"
 func TestCertificateBehindProxyIsRevoked(t *testing.T) {
 	for _, typ := range []Type{SSL, WSS} {
 		f, o, a := secure(t)
-		cert, key, parsed := a.issue(t, "alice")
-		f.set("crl", a.crl(t))
+		cert := a.Issue("alice")
+		f.set("crl", a.CRL())
 		o.CAFile, o.CRLFile, o.RequireCertificate, o.UseIdentityAsUsername = "ca", "crl", true, true
 		e := newEcho()
 		m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{typ, "s"}, TLS: o, ProxyProtocol: true})
 		socket := dial(t, "tcp", addr)
 		io.WriteString(socket, proxyHeader)
-		roundTrip(t, openTransport(t, typ, socket, trust(t, a, cert, key)))
+		roundTrip(t, openTransport(t, typ, socket, trust(a, cert)))
 		info := <-e.infos
 		if info.Peer.String() != "10.1.2.3:5" || info.Identity != "alice" || info.CheckCertificate() != nil {
 			t.Errorf("%s: %+v", typ, info)
 		}
-		f.set("crl", a.crl(t, parsed))
+		f.set("crl", a.CRL(cert))
 		if err := m.Reload(); err != nil || info.CheckCertificate() == nil {
 			t.Errorf("%s: the certificate is still accepted; reload: %v", typ, err)
 		}
@@ -138,16 +137,16 @@ func TestCertificateBehindProxyIsRevoked(t *testing.T) {
 
 func TestRevocationEndsHTTPSRequest(t *testing.T) {
 	f, o, a := secure(t)
-	cert, key, parsed := a.issue(t, "alice")
-	f.set("crl", a.crl(t))
+	cert := a.Issue("alice")
+	f.set("crl", a.CRL())
 	o.CAFile, o.CRLFile, o.RequestCertificate = "ca", "crl", true
 	begun := make(chan struct{})
 	stream := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { close(begun); <-r.Context().Done() })
 	m, addr := start(t, Options{ReadFile: f.read, Handler: func(*Config) (http.Handler, error) { return stream, nil }}, Config{Key: Key{HTTPS, "s"}, TLS: o})
-	c := dialTLS(t, addr, trust(t, a, cert, key))
+	c := dialTLS(t, addr, trust(a, cert))
 	io.WriteString(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
 	<-begun
-	f.set("crl", a.crl(t, parsed))
+	f.set("crl", a.CRL(cert))
 	if err := m.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -156,29 +155,25 @@ func TestRevocationEndsHTTPSRequest(t *testing.T) {
 
 func TestFailedHandshakeNamesItsCause(t *testing.T) {
 	f, o, a := secure(t)
-	cert, key, revoked := a.issue(t, "mallory")
-	f.set("crl", a.crl(t, revoked))
+	revoked := a.Issue("mallory")
+	f.set("crl", a.CRL(revoked))
 	o.CAFile, o.CRLFile, o.RequireCertificate = "ca", "crl", true
-	old := &x509.Certificate{Subject: pkix.Name{CommonName: "old"}, SerialNumber: revoked.SerialNumber, NotAfter: time.Unix(1e9, 0)}
-	expired, err := x509.CreateCertificate(nil, old, a.cert, revoked.PublicKey, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	expired := a.Issue("old", certtest.ValidFor(-time.Hour))
 	for _, typ := range []Type{SSL, WSS, HTTPS} {
 		log := &lines{}
 		options := Options{Serve: newEcho().serve, Handler: hello, ReadFile: f.read, Logger: slog.New(slog.NewTextHandler(log, nil))}
 		m, addr := start(t, options, Config{Key: Key{typ, "s"}, TLS: o, ProxyProtocol: true})
 		awaitLine := func(pattern string) {
 			t.Helper()
-			await(t, m, pattern, func(Status) bool { return regexp.MustCompile(pattern).MatchString(log.String()) })
+			awaitStatus(t, m, pattern, func(Status) bool { return regexp.MustCompile(pattern).MatchString(log.String()) })
 		}
-		for want, cert := range map[string][]byte{`mallory.*number 03\) is revoked`: cert, `old.*number 03\).*has expired`: pemOf("CERTIFICATE", expired)} {
-			c := dialTLS(t, addr, trust(t, a, cert, key))
+		for want, cert := range map[string]*certtest.Certificate{`mallory.*number 03\) is revoked`: revoked, `old.*number 04\).*has expired`: expired} {
+			c := dialTLS(t, addr, trust(a, cert))
 			io.WriteString(c.NetConn(), proxyHeader)
 			wantClosed(t, c)
 			awaitLine("peer=10.1.2.3:5 .*" + want)
 		}
-		wantClosed(t, dialTLS(t, addr, trust(t, a, cert, key)))
+		wantClosed(t, dialTLS(t, addr, trust(a, revoked)))
 		awaitLine("no valid PROXY header")
 		_, addr = start(t, options, Config{Key: Key{typ, "slow"}, TLS: o, HandshakeTimeout: 10 * time.Millisecond})
 		dial(t, "tcp", addr)

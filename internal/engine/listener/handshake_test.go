@@ -37,7 +37,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			e := newEcho()
 			reg := metrics.New()
 			m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read, Metrics: reg, MaxHandshakes: 1}, Config{Key: Key{typ, "s"}, TLS: o})
-			client := trust(t, a, nil, nil)
+			client := trust(a)
 			client.ServerName = "127.0.0.1"
 			silent := dial(t, "tcp", addr)
 			if _, err := silent.Write(clientHello(t, client)); err != nil {
@@ -55,7 +55,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			before, done := h.waited.Value(), make(chan error, 1)
 			c := dialTLS(t, addr, client)
 			go func() { done <- c.HandshakeContext(t.Context()) }()
-			await(t, m, "a handshake that waits", func(Status) bool { return h.waited.Value() > before })
+			awaitStatus(t, m, "a handshake that waits", func(Status) bool { return h.waited.Value() > before })
 			select {
 			case err := <-done:
 				t.Fatalf("a handshake did not wait: %v", err)
@@ -65,7 +65,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
-			await(t, m, "the place", func(Status) bool { return len(h.places) == 0 })
+			awaitStatus(t, m, "the place", func(Status) bool { return len(h.places) == 0 })
 		})
 	}
 }
@@ -79,20 +79,20 @@ func TestHandshakesThatWaitInVain(t *testing.T) {
 		Config{Key: Key{SSL, "s"}, TLS: o})
 	h := m.shared.handshakes
 	h.places <- struct{}{}
-	client := trust(t, a, nil, nil)
+	client := trust(a)
 	client.ServerName = "127.0.0.1"
 	if err := dialTLS(t, addr, client).HandshakeContext(t.Context()); err == nil {
 		t.Error("a handshake was made without a place")
 	}
-	await(t, m, "the failure", func(s Status) bool { return s.Failed == 1 && h.dropped.Value() == 1 })
+	awaitStatus(t, m, "the failure", func(s Status) bool { return s.Failed == 1 && h.dropped.Value() == 1 })
 
 	h.patience = time.Minute
 	gone := dial(t, "tcp", addr)
 	if _, err := gone.Write(clientHello(t, client)); err != nil {
 		t.Fatal(err)
 	}
-	await(t, m, "a handshake that waits", func(Status) bool { return h.waited.Value() == 2 })
+	awaitStatus(t, m, "a handshake that waits", func(Status) bool { return h.waited.Value() == 2 })
 	gone.Close()
 	<-h.places
-	await(t, m, "the failure", func(s Status) bool { return s.Failed == 2 && h.dropped.Value() == 2 && len(h.places) == 0 })
+	awaitStatus(t, m, "the failure", func(s Status) bool { return s.Failed == 2 && h.dropped.Value() == 2 && len(h.places) == 0 })
 }

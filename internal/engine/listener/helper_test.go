@@ -2,16 +2,10 @@ package listener
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
-	"math/big"
 	"net"
 	"sync"
 	"syscall"
@@ -19,6 +13,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -112,20 +108,15 @@ func wantClosed(t *testing.T, c net.Conn) {
 	}
 }
 
-// await polls a status that follows an event which the test has caused.
-func await(t *testing.T, m *Manager, what string, ok func(Status) bool) {
+// awaitStatus polls a status that follows an event which the test has caused.
+func awaitStatus(t *testing.T, m *Manager, what string, ok func(Status) bool) {
 	t.Helper()
-	deadline := time.NewTimer(10 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok(m.List()[0]) {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("waiting for %s: %+v", what, m.List()[0])
+	poll.UntilNil(t, what, func() error {
+		if status := m.List()[0]; !ok(status) {
+			return fmt.Errorf("the status is %+v", status)
 		}
-	}
+		return nil
+	})
 }
 
 // files is a ReadFile over memory.
@@ -150,84 +141,4 @@ func (f *files) read(name string) ([]byte, error) {
 		return b, nil
 	}
 	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
-}
-
-// ca signs certificates for tests.
-type ca struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	next int64
-}
-
-func newCA(t *testing.T) *ca {
-	t.Helper()
-	a := &ca{key: newKey(t), next: 1}
-	a.cert = a.sign(t, &x509.Certificate{
-		Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	}, a.key)
-	return a
-}
-
-func newKey(t *testing.T) *ecdsa.PrivateKey {
-	t.Helper()
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
-}
-
-func (a *ca) sign(t *testing.T, template *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
-	t.Helper()
-	template.SerialNumber = big.NewInt(a.next)
-	a.next++
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent := a.cert
-	if parent == nil {
-		parent = template
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// issue returns a leaf in PEM, and parsed.
-func (a *ca) issue(t *testing.T, cn string) (certPEM, keyPEM []byte, cert *x509.Certificate) {
-	t.Helper()
-	key := newKey(t)
-	cert = a.sign(t, &x509.Certificate{
-		Subject: pkix.Name{CommonName: cn}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}, key)
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pemOf("CERTIFICATE", cert.Raw), pemOf("PRIVATE KEY", der), cert
-}
-
-// crl revokes certificates.
-func (a *ca) crl(t *testing.T, revoked ...*x509.Certificate) []byte {
-	t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
-	for _, c := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
-			x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: time.Now()})
-	}
-	der, err := x509.CreateRevocationList(rand.Reader, list, a.cert, a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return pemOf("X509 CRL", der)
-}
-
-func pemOf(kind string, der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/pires/go-proxyproto"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // hello serves HTTP with the address of the caller.
@@ -41,7 +43,7 @@ func TestHTTP(t *testing.T) {
 			t.Errorf("%.60q: %.40q, want %s", request, got, want)
 		}
 	}
-	await(t, m, "the end of all", func(s Status) bool { return s.Active == 0 && s.All == 5 && s.Failed == 0 })
+	awaitStatus(t, m, "the end of all", func(s Status) bool { return s.Active == 0 && s.All == 5 && s.Failed == 0 })
 	m.SuspendAll()
 	if s := m.List()[0]; s.State != Running {
 		t.Errorf("HTTP is %s when the cluster is left", s.State)
@@ -76,11 +78,11 @@ func TestHTTPSilence(t *testing.T) {
 
 func TestHTTPS(t *testing.T) {
 	f, o, a := secure(t)
-	client, clientKey, _ := a.issue(t, "scraper")
+	client := a.Issue("scraper")
 	o.CAFile, o.RequireCertificate = "ca", true
 	m, addr := start(t, Options{Handler: hello, ReadFile: f.read}, Config{Key: Key{HTTPS, "h"}, TLS: o})
 	server := func() string {
-		c := dialTLS(t, addr, trust(t, a, client, clientKey))
+		c := dialTLS(t, addr, trust(a, client))
 		if got := ask(c, get+"\r\n"); !strings.Contains(got, "hello") {
 			t.Errorf("%q", got)
 		}
@@ -89,12 +91,12 @@ func TestHTTPS(t *testing.T) {
 	if got := server(); got != "server" {
 		t.Error(got)
 	}
-	if got := ask(dialTLS(t, addr, trust(t, a, nil, nil)), get+"\r\n"); strings.Contains(got, "hello") {
+	if got := ask(dialTLS(t, addr, trust(a)), get+"\r\n"); strings.Contains(got, "hello") {
 		t.Error("served without a client certificate")
 	}
-	cert, key, _ := a.issue(t, "renewed")
-	f.set("cert", cert)
-	f.set("key", key)
+	cert := a.Issue("renewed", certtest.Hosts("127.0.0.1"))
+	f.set("cert", cert.PEM)
+	f.set("key", cert.KeyPEM)
 	if err := m.Reload(); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +132,7 @@ func TestRefusalBehindProxyProtocol(t *testing.T) {
 		return err == nil
 	}}, Config{Key: tcpKey, ProxyProtocol: true, MaxConnections: 1, MaxRefusals: 1})
 	held := dial(t, "tcp", addr)
-	await(t, m, "the connection", func(s Status) bool { return s.Active == 1 })
+	awaitStatus(t, m, "the connection", func(s Status) bool { return s.Active == 1 })
 	h := proxyproto.HeaderProxyFromAddrs(1, &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 4567}, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 80})
 	c := dial(t, "tcp", addr)
 	if _, err := h.WriteTo(c); err != nil {
@@ -191,7 +193,7 @@ func TestCurves(t *testing.T) {
 	e := newEcho()
 	_, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{SSL, "s"}, TLS: o})
 	for curve, ok := range map[tls.CurveID]bool{tls.CurveP384: true, tls.X25519: false} {
-		cfg := trust(t, a, nil, nil)
+		cfg := trust(a)
 		cfg.CurvePreferences = []tls.CurveID{curve}
 		if err := dialTLS(t, addr, cfg).Handshake(); (err == nil) != ok {
 			t.Errorf("%s: %v", curve, err)

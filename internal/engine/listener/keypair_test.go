@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"io/fs"
 	"math/big"
@@ -16,6 +15,7 @@ import (
 	"github.com/youmark/pkcs8"
 
 	"github.com/mqadmin/mqadmin/internal/base/redact"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // load reads the TLS files of a listener.
@@ -32,29 +32,23 @@ func load(c TLS, files map[string][]byte) (*tls.Config, error) {
 // Certificates and keys work in the forms of common tools, and joined in any order; unusable ones
 // are named.
 func TestKeyPairFiles(t *testing.T) {
-	root := newCA(t)
-	sub := &ca{key: newKey(t), next: 100}
-	sub.cert = root.sign(t, &x509.Certificate{
-		Subject: pkix.Name{CommonName: "sub"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}, sub.key)
-	cert, key, leaf := sub.issue(t, "server")
-	chain := pemOf("CERTIFICATE", sub.cert.Raw)
+	root := certtest.NewCA()
+	sub := root.NewIntermediate("sub")
+	server := sub.Issue("server")
+	cert, key := server.PEM, server.KeyPEM
+	chain := sub.PEM
 	block, _ := pem.Decode(key)
-	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	der, err := pkcs8.MarshalPrivateKey(server.Key, []byte("secret"), pkcs8.DefaultOpts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	der, err := pkcs8.MarshalPrivateKey(parsed, []byte("secret"), pkcs8.DefaultOpts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	encrypted := pemOf("ENCRYPTED PRIVATE KEY", der)
+	encrypted := certtest.EncodePEM("ENCRYPTED PRIVATE KEY", der)
 	old, err := x509.EncryptPEMBlock(rand.Reader, "PRIVATE KEY", block.Bytes, []byte("secret"), x509.PEMCipherAES256) //nolint:staticcheck // people have such keys
 	if err != nil {
 		t.Fatal(err)
 	}
-	parameters := pemOf("EC PARAMETERS", []byte{6, 8, 42, 134, 72, 206, 61, 3, 1, 7})
-	_, strange, _ := root.issue(t, "other")
+	parameters := certtest.EncodePEM("EC PARAMETERS", []byte{6, 8, 42, 134, 72, 206, 61, 3, 1, 7})
+	strange := root.Issue("other").KeyPEM
 	for name, c := range map[string]struct {
 		cert, key []byte
 		password  string
@@ -80,7 +74,7 @@ func TestKeyPairFiles(t *testing.T) {
 			}
 		case err != nil:
 			t.Errorf("%s: %v", name, err)
-		case !bytes.Equal(got.Certificates[0].Certificate[0], leaf.Raw):
+		case !bytes.Equal(got.Certificates[0].Certificate[0], server.X509.Raw):
 			t.Errorf("%s: the server's certificate is not the first", name)
 		}
 	}
@@ -88,10 +82,9 @@ func TestKeyPairFiles(t *testing.T) {
 
 // A list of revocations is used whole or not at all.
 func TestRevocationFiles(t *testing.T) {
-	authority := newCA(t)
-	cert, key, _ := authority.issue(t, "server")
-	_, _, revoked := authority.issue(t, "revoked")
-	list, empty := authority.crl(t, revoked), authority.crl(t)
+	authority := certtest.NewCA()
+	server, revoked := authority.Issue("server"), authority.Issue("revoked")
+	list, empty := authority.CRL(revoked), authority.CRL()
 	der, _ := pem.Decode(list)
 	for name, c := range map[string]struct {
 		crl []byte
@@ -102,9 +95,9 @@ func TestRevocationFiles(t *testing.T) {
 		"joined":           {crl: append(bytes.TrimSuffix(bytes.Clone(empty), []byte("\n")), list...)},
 		"damaged in front": {crl: append(bytes.Clone(list[1:]), empty...), err: "line 1 is damaged"},
 		"cut off":          {crl: append(bytes.Clone(empty), list[:len(list)/2]...), err: "has no END line"},
-		"not a list":       {crl: cert, err: "l.crlfile"},
+		"not a list":       {crl: server.PEM, err: "l.crlfile"},
 	} {
-		files := map[string][]byte{"cert": cert, "key": key, "ca": pemOf("CERTIFICATE", authority.cert.Raw), "crl": c.crl}
+		files := map[string][]byte{"cert": server.PEM, "key": server.KeyPEM, "ca": authority.PEM, "crl": c.crl}
 		got, err := load(TLS{CertFile: "cert", KeyFile: "key", CAFile: "ca", CRLFile: "crl"}, files)
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
@@ -116,7 +109,7 @@ func TestRevocationFiles(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{revoked, authority.cert}}}
+		state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{revoked.X509, authority.X509}}}
 		if got.VerifyConnection(state) == nil {
 			t.Errorf("%s: a revoked client gets in", name)
 		}
@@ -137,8 +130,8 @@ func TestDepth(t *testing.T) {
 
 // Recommended lists have suites that Go does not offer.
 func TestCipherLists(t *testing.T) {
-	cert, key, _ := newCA(t).issue(t, "server")
-	files := map[string][]byte{"cert": cert, "key": key}
+	server := certtest.NewCA().Issue("server")
+	files := map[string][]byte{"cert": server.PEM, "key": server.KeyPEM}
 	for _, c := range []struct {
 		list string
 		want int

@@ -42,7 +42,7 @@ func TestTCP(t *testing.T) {
 		t.Errorf("found %v, %v", k, ok)
 	}
 	c.Close()
-	await(t, m, "the end of the connection", func(s Status) bool { return s.Active == 0 && s.All == 1 })
+	awaitStatus(t, m, "the end of the connection", func(s Status) bool { return s.Active == 0 && s.All == 1 })
 }
 
 func TestMaxConnections(t *testing.T) {
@@ -58,7 +58,7 @@ func TestMaxConnections(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 	first.Close()
-	await(t, m, "room", func(s Status) bool { return s.Active == 1 })
+	awaitStatus(t, m, "room", func(s Status) bool { return s.Active == 1 })
 	roundTrip(t, dial(t, "tcp", addr))
 }
 
@@ -133,7 +133,7 @@ func TestSuspendResumeStop(t *testing.T) {
 			}
 			wantClosed(t, c)
 			wantClosed(t, d)
-			await(t, m, "the end of all connections", func(s Status) bool { return s.Active == 0 && s.State == Stopped })
+			awaitStatus(t, m, "the end of all connections", func(s Status) bool { return s.Active == 0 && s.State == Stopped })
 			if err := m.ResumeAll(); err != nil || m.List()[0].State != Stopped {
 				t.Errorf("a stopped listener was resumed with the suspended ones: %v", err)
 			}

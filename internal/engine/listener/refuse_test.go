@@ -83,7 +83,7 @@ func TestRefusalBehindProxyEnds(t *testing.T) {
 // awaitSlots waits until no refusal is under way.
 func awaitSlots(t *testing.T, m *Manager) {
 	t.Helper()
-	await(t, m, "the slot", func(Status) bool { return len(m.all[tcpKey].slots) == 0 && m.shared.refusals.used.Load() == 0 })
+	awaitStatus(t, m, "the slot", func(Status) bool { return len(m.all[tcpKey].slots) == 0 && m.shared.refusals.used.Load() == 0 })
 }
 
 // The process's limit holds for all listeners of MQTT clients together, and not
@@ -113,7 +113,7 @@ func TestClientsOfAllListenersAreBounded(t *testing.T) {
 		t.Errorf("%d refusals were counted", n)
 	}
 	first.Close()
-	await(t, m, "room", func(Status) bool { return m.shared.clients.used.Load() == 1 })
+	awaitStatus(t, m, "room", func(Status) bool { return m.shared.clients.used.Load() == 1 })
 	roundTrip(t, dial(t, "tcp", bound(m, second)))
 }
 
@@ -148,7 +148,7 @@ func TestReasonOfRefusalIsLogged(t *testing.T) {
 				_, _ = io.ReadAll(conn)
 			}
 			refused()
-			await(t, m, "both failures and a line", func(s Status) bool { return s.Failed == 2 && s.Active == 0 && log.String() != "" })
+			awaitStatus(t, m, "both failures and a line", func(s Status) bool { return s.Failed == 2 && s.Active == 0 && log.String() != "" })
 			if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, c.want) || !strings.Contains(got, "peer=") {
 				t.Errorf("%s", got)
 			}
@@ -168,7 +168,7 @@ func TestReasonOfFailedHandshakeIsLogged(t *testing.T) {
 	c := dial(t, "tcp", addr)
 	_, _ = c.Write([]byte("\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00"))
 	_, _ = io.ReadAll(c)
-	await(t, m, "both failures and a line", func(s Status) bool { return s.Failed == 2 && s.Active == 0 && log.String() != "" })
+	awaitStatus(t, m, "both failures and a line", func(s Status) bool { return s.Failed == 2 && s.Active == 0 && log.String() != "" })
 	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "does not look like a TLS handshake") {
 		t.Errorf("%s", got)
 	}
@@ -199,9 +199,9 @@ func TestRefusalsBeforeAHandshakeNameTheAddress(t *testing.T) {
 			}
 			m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read, Logger: slog.New(slog.NewTextHandler(log, nil))}, cfg)
 			dial(t, "tcp", addr)
-			await(t, m, "the first connection", func(s Status) bool { return s.Active == 1 })
+			awaitStatus(t, m, "the first connection", func(s Status) bool { return s.Active == 1 })
 			second := dial(t, "tcp", addr)
-			await(t, m, "the refusal", func(s Status) bool {
+			awaitStatus(t, m, "the refusal", func(s Status) bool {
 				return s.Refused == 1 && strings.Contains(log.String(), "peer="+second.LocalAddr().String()+` reason="`+errNoRoom.Error())
 			})
 		})
@@ -231,11 +231,11 @@ func TestRefusalsBehindAHandshake(t *testing.T) {
 			log, e := &lines{}, newEcho()
 			m, addr := start(t, Options{Serve: e.serve, Refuse: refuse, ReadFile: f.read, Logger: slog.New(slog.NewTextHandler(log, nil))}, cfg)
 			dial(t, "tcp", addr)
-			await(t, m, "the first connection", func(s Status) bool { return s.Active == 1 })
+			awaitStatus(t, m, "the first connection", func(s Status) bool { return s.Active == 1 })
 			conn := dial(t, "tcp", addr)
 			peer := conn.LocalAddr().String()
 			if typ.secure() {
-				tc := tls.Client(conn, &tls.Config{RootCAs: trust(t, a, nil, nil).RootCAs, ServerName: "127.0.0.1"})
+				tc := tls.Client(conn, &tls.Config{RootCAs: a.Pool(), ServerName: "127.0.0.1"})
 				if err := tc.Handshake(); err != nil {
 					t.Fatal(err)
 				}
@@ -274,7 +274,7 @@ func TestRefusalsBehindAHandshake(t *testing.T) {
 					}
 				}
 			}
-			await(t, m, "all refusals", func(s Status) bool { return s.Refused == many+1 })
+			awaitStatus(t, m, "all refusals", func(s Status) bool { return s.Refused == many+1 })
 			if typ.secure() {
 				handshakes = len(m.all[cfg.Key].slots)
 			}

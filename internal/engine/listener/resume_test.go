@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"net"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // TestTLSReconnectResumes: a returning client needs no second full handshake, and keeps its
@@ -13,12 +15,12 @@ func TestTLSReconnectResumes(t *testing.T) {
 		for name, version := range map[string]uint16{"TLS 1.2": tls.VersionTLS12, "TLS 1.3": tls.VersionTLS13} {
 			t.Run(string(typ)+" "+name, func(t *testing.T) {
 				f, o, a := secure(t)
-				cert, key, parsed := a.issue(t, "alice")
-				f.set("crl", a.crl(t))
+				cert := a.Issue("alice")
+				f.set("crl", a.CRL())
 				o.CAFile, o.CRLFile, o.RequireCertificate, o.UseIdentityAsUsername = "ca", "crl", true, true
 				e := newEcho()
 				m, addr := start(t, Options{Serve: e.serve, ReadFile: f.read}, Config{Key: Key{typ, "s"}, TLS: o})
-				client := trust(t, a, cert, key)
+				client := trust(a, cert)
 				client.MinVersion, client.MaxVersion = version, version
 				client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 				connect := func() (resumed bool) {
@@ -55,14 +57,14 @@ func TestTLSReconnectResumes(t *testing.T) {
 						t.Errorf("served, though %s", why)
 					}
 				}
-				f.set("crl", a.crl(t, parsed))
+				f.set("crl", a.CRL(cert))
 				if err := m.Reload(); err != nil {
 					t.Fatal(err)
 				}
 				refused("the certificate is revoked")
-				other := newCA(t)
-				f.set("ca", pemOf("CERTIFICATE", other.cert.Raw))
-				f.set("crl", other.crl(t))
+				other := certtest.NewCA()
+				f.set("ca", other.PEM)
+				f.set("crl", other.CRL())
 				if err := m.Reload(); err != nil {
 					t.Fatal(err)
 				}

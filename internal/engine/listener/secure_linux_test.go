@@ -44,7 +44,7 @@ func TestTLSWithoutWaiting(t *testing.T) {
 		ended()
 	}}, Config{Key: Key{SSL, "s"}, TLS: o})
 	line := &halves{Conn: dial(t, "tcp", addr)}
-	cfg := trust(t, a, nil, nil)
+	cfg := trust(a)
 	cfg.ServerName = "127.0.0.1"
 	client := tls.Client(line, cfg)
 	if err := client.Handshake(); err != nil {

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 var crashSeeds = flag.Uint64("seeds", 40, "crashes to try")
@@ -324,8 +324,7 @@ func finish(t *testing.T, n *node, s *sender, rs ...*receiver) {
 			t.Fatalf("%s: %s", r.id, diff)
 		}
 	}
-	// No flow may be open.
-	await(t, func() error {
+	poll.UntilNil(t, "no flow is open", func() error {
 		for _, r := range rs {
 			if i, _ := n.queues.Info(message.SessionID{ClientID: r.id}); i.Pending > 0 || i.Inflight > 0 {
 				return fmt.Errorf("%+v", i)
@@ -336,21 +335,6 @@ func finish(t *testing.T, n *node, s *sender, rs ...*receiver) {
 		}
 		return nil
 	})
-}
-
-// await polls until ok returns nil.
-func await(t *testing.T, ok func() error) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); ; {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-		runtime.Gosched()
-	}
 }
 
 // TestCrashAtWritePoints cuts the power directly before and directly after each durable write of

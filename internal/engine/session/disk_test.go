@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // badDisk is a disk that can be made to fail, or to be nearly full.
@@ -292,7 +293,7 @@ func TestCleanFlowTouchesNoDisk(t *testing.T) {
 	d := newBadDisk()
 	n := d.node(t)
 	n.join(5, &packet.Connect{ClientID: "durable", SessionExpiry: message.NeverExpires, HasSessionExpiry: true}).subscribe("elsewhere", 2)
-	await(t, func() error { // SUBACK does not wait for the record
+	poll.UntilNil(t, "the stored subscription", func() error { // SUBACK does not wait for the record
 		r, err := n.store.Session(message.SessionID{ClientID: "durable"})
 		if err == nil && len(r.Subscriptions) == 0 {
 			err = errors.New("the subscription is not in the session's record")

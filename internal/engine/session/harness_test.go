@@ -27,6 +27,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -468,7 +469,7 @@ func (n *node) metric(name string) int64 {
 	return -1
 }
 
-// client is an MQTT client that uses this project's codec.
+// client is a raw MQTT client that reads in the background, because a pipe has no buffer.
 type client struct {
 	t       testing.TB
 	nc      net.Conn
@@ -520,43 +521,21 @@ func (n *node) socketPair() (client, server net.Conn) {
 
 func (c *client) read() {
 	defer close(c.in)
-	d := packet.Decoder{Version: c.version, Client: true}
-	var buf []byte
-	chunk := make([]byte, 4096)
-	for {
-		k, err := c.nc.Read(chunk)
-		buf = append(buf, chunk[:k]...)
-		for {
-			p, used, derr := d.Decode(buf)
-			if derr != nil {
-				c.t.Errorf("server sent: %v", derr)
-				return
-			}
-			if p == nil {
-				break
-			}
-			if pub, ok := p.(*packet.Publish); ok {
-				pub.Payload = append([]byte(nil), pub.Payload...)
-			}
-			buf = buf[used:]
-			c.in <- p
-		}
-		if err != nil {
-			if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrClosedPipe) && !os.IsTimeout(err) {
-				c.t.Logf("client read: %v", err)
-			}
-			return
-		}
+	conn := mqtttest.New(c.nc, c.version)
+	p, err := conn.Receive()
+	for ; err == nil; p, err = conn.Receive() {
+		c.in <- p
+	}
+	if errors.Is(err, mqtttest.ErrMalformed) {
+		c.t.Error(err)
+	} else if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrClosedPipe) && !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.t.Logf("client read: %v", err)
 	}
 }
 
 func (c *client) send(ps ...packet.Packet) {
 	c.t.Helper()
-	var b []byte
-	for _, p := range ps {
-		b = packet.Append(b, c.version, p)
-	}
-	_, _ = c.nc.Write(b) // the next read returns the error of a closed connection
+	_, _ = c.nc.Write(mqtttest.Encode(c.version, ps...)) // the next read returns the error of a closed connection
 }
 
 // recv returns the next packet, nil when the connection is closed.

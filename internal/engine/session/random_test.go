@@ -2,7 +2,6 @@ package session
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -13,16 +12,14 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // wild is a client that sends arbitrary packets, and reads only on request.
 type wild struct {
-	nc  net.Conn
-	v   byte
-	dec packet.Decoder
-	buf []byte
-	got chan []byte
-	end chan struct{}
+	nc  *mqtttest.Conn
+	got chan packet.Packet
+	err error // why got was closed
 }
 
 // wildClient opens a connection whose client end always accepts data, so that only the server
@@ -30,18 +27,16 @@ type wild struct {
 func (n *node) wildClient(v byte) *wild {
 	here, there := net.Pipe()
 	n.wg.Go(func() { n.m.Serve(there, &n.info, func() {}) })
-	w := &wild{nc: here, v: v, dec: packet.Decoder{Version: v, Client: true}, got: make(chan []byte, 1<<14), end: make(chan struct{})}
+	w := &wild{nc: mqtttest.New(here, v), got: make(chan packet.Packet, 1<<14)}
 	n.wg.Go(func() {
-		defer close(w.end)
+		defer close(w.got)
 		for {
-			b := make([]byte, 4096)
-			k, err := here.Read(b)
-			if k > 0 {
-				w.got <- b[:k]
-			}
+			p, err := w.nc.Receive()
 			if err != nil {
+				w.err = err
 				return
 			}
+			w.got <- p
 		}
 	})
 	return w
@@ -55,42 +50,24 @@ var errClosed = errors.New("closed")
 
 // next returns the next packet, or errClosed.
 func (w *wild) next() (packet.Packet, error) {
-	for {
-		p, k, err := w.dec.Decode(w.buf)
-		if err != nil {
-			return nil, fmt.Errorf("the server sent: %w", err)
-		}
-		if p != nil {
-			w.buf = slices.Clone(w.buf[k:])
+	select {
+	case p, isOpen := <-w.got:
+		if isOpen {
 			return p, nil
 		}
-		select {
-		case b := <-w.got:
-			w.buf = append(w.buf, b...)
-			continue
-		default:
+		if errors.Is(w.err, mqtttest.ErrMalformed) {
+			return nil, w.err
 		}
-		select {
-		case b := <-w.got:
-			w.buf = append(w.buf, b...)
-		case <-w.end:
-			if len(w.got) == 0 {
-				return nil, errClosed
-			}
-		case <-time.After(tooLong):
-			return nil, errors.New("no answer")
-		}
+		return nil, errClosed
+	case <-time.After(tooLong):
+		return nil, errors.New("no answer")
 	}
 }
 
 // send writes packets; a closed connection shows when reading.
 func (w *wild) send(ps ...packet.Packet) error {
-	var b []byte
-	for _, p := range ps {
-		b = packet.Append(b, w.v, p)
-	}
 	w.nc.SetWriteDeadline(time.Now().Add(tooLong))
-	if _, err := w.nc.Write(b); errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := w.nc.Send(ps...); errors.Is(err, os.ErrDeadlineExceeded) {
 		return errors.New("the server does not read")
 	}
 	return nil
@@ -195,7 +172,7 @@ func (p *play) draw(i int) packet.Packet {
 		return m
 	case 3, 4:
 		s := message.Subscription{Filter: rapid.SampledFrom(filters).Draw(p.T, "filter"), QoS: byte(rapid.IntRange(0, 2).Draw(p.T, "qos"))}
-		if p.clients[i].v == 5 {
+		if p.clients[i].nc.Version == 5 {
 			s.RetainHandling = byte(rapid.IntRange(0, 2).Draw(p.T, "retain handling"))
 		}
 		return &packet.Subscribe{PacketID: p.id(i), Subscriptions: []message.Subscription{s}}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // localBroker is a broker without other clients.
@@ -192,7 +194,7 @@ func TestWrongRemotes(t *testing.T) {
 	}
 	s, log, stop := run(t, list...)
 	defer stop()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	poll.UntilNil(t, "the states of the bridges", func() error {
 		problem := ""
 		for _, st := range s.List() {
 			w, isWrong := wrong[st.Config.Name]
@@ -203,13 +205,11 @@ func TestWrongRemotes(t *testing.T) {
 				problem += fmt.Sprintf("%s: %q, want %q\n", st.Config.Name, st.Error, w.want)
 			}
 		}
-		if problem == "" {
-			break
+		if problem != "" {
+			return errors.New(problem)
 		}
-		if time.Now().After(end) {
-			t.Fatal(problem)
-		}
-	}
+		return nil
+	})
 	for name := range wrong {
 		if lines := log.lines("bridge=" + name); len(lines) != 1 {
 			t.Errorf("%s: %d lines in the log, want 1:\n%s", name, len(lines), strings.Join(lines, ""))

@@ -3,12 +3,12 @@ package dbpool_test
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/bradfitz/gomemcache/memcache"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestSystemMemcachedOutage: scripts learn at once that Memcached is away, and use it again when it is back.
@@ -29,9 +29,5 @@ func TestSystemMemcachedOutage(t *testing.T) {
 		t.Errorf("while it is away: %v", err)
 	}
 	server.Start(t)
-	for end := time.Now().Add(15 * time.Second); set() != nil; time.Sleep(time.Millisecond) { // a second, where the machine is not busy
-		if time.Now().After(end) {
-			t.Fatal("it is back and not used")
-		}
-	}
+	poll.UntilNil(t, "the server is used again", set)
 }

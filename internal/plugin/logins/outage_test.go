@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/logins"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestSystemOutage kills databases while clients log in.
@@ -59,9 +60,7 @@ func TestSystemOutage(t *testing.T) {
 			load.await(t, "let in", hook.Result.Allowed)
 			load.end()
 			// A login may be through before the log says that logins are possible.
-			for end := time.Now().Add(10 * time.Second); !strings.Contains(log.String(), "clients can log in") && time.Now().Before(end); {
-				time.Sleep(time.Millisecond)
-			}
+			poll.Until(t, "the log line", func() bool { return strings.Contains(log.String(), "clients can log in") })
 			if text := log.String(); strings.Count(text, "level=ERROR") == 0 || strings.Count(text, "level=ERROR") > 3 ||
 				!strings.Contains(text, "vmq_diversity."+x.kind+".host") || !strings.Contains(text, "clients can log in") {
 				t.Errorf("log of an outage:\n%s", text)

@@ -136,18 +136,6 @@ func registerOf(version byte) *hook.Register {
 	return &hook.Register{Client: clientFor(version), Password: []byte("secret"), HasPassword: true, CleanStart: true}
 }
 
-// eventually waits for something that another goroutine does.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("in vain: %s", what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
-}
-
 func newContext() (context.Context, context.CancelFunc) {
 	return context.WithCancel(context.Background())
 }

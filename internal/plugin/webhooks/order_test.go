@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // arrivals records the hooks whose notifications an endpoint has handled, by client id.
@@ -70,10 +71,10 @@ func TestOrderAcrossURLs(t *testing.T) {
 				f.reconnect(id)
 			}
 			if isDown {
-				eventually(t, "the endpoint is down", func() bool { return f.value("webhooks_endpoints_away") > 0 })
+				poll.Until(t, "the endpoint is down", func() bool { return f.value("webhooks_endpoints_away") > 0 })
 				first.start()
 			}
-			eventually(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
+			poll.Until(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
 			for _, id := range ids {
 				if hooks := got.of(id); !slices.Equal(hooks, []string{"on_client_gone", "on_register", "on_client_gone", "on_register"}) {
 					t.Errorf("%s: %v", id, hooks)
@@ -97,9 +98,9 @@ func TestServerThatStaysDown(t *testing.T) {
 	for i := range clients {
 		f.reconnect(string(rune('A' + i)))
 	}
-	eventually(t, "only those for the first server wait", func() bool { return f.value("webhooks_notifications_waiting") == clients })
+	poll.Until(t, "only those for the first server wait", func() bool { return f.value("webhooks_notifications_waiting") == clients })
 	down.start()
-	eventually(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
+	poll.Until(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
 	if hooks := got.of("A"); !slices.Equal(hooks, []string{"on_register", "on_client_gone"}) {
 		t.Errorf("%v", hooks)
 	}

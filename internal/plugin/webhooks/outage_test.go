@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // restartable is an endpoint that can be killed and started again at the same address.
@@ -88,7 +89,7 @@ func TestCircuit(t *testing.T) {
 		t.Errorf("%d requests opened the circuit", n)
 	}
 	r.start()
-	eventually(t, "a login after the endpoint was back", func() bool { return login().Allowed() })
+	poll.Until(t, "a login after the endpoint was back", func() bool { return login().Allowed() })
 	log := f.log.String()
 	for _, want := range []string{"connection refused; check that it is running", "has failed several times in a row", "is available again"} {
 		if strings.Count(log, want) != 1 {
@@ -118,7 +119,7 @@ func TestConnectedClientsWait(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "the failure is seen", func() bool { return f.value("webhooks_endpoints_away") == 1 })
+	poll.Until(t, "the failure is seen", func() bool { return f.value("webhooks_endpoints_away") == 1 })
 	r.start()
 	group.Wait()
 	r.kill()
@@ -206,9 +207,9 @@ func TestNotifications(t *testing.T) {
 	publish(0, 10)
 	r.kill()
 	publish(10, 20)
-	eventually(t, "the endpoint is away", func() bool { return f.value("webhooks_endpoints_away") == 1 })
+	poll.Until(t, "the endpoint is away", func() bool { return f.value("webhooks_endpoints_away") == 1 })
 	r.start()
-	eventually(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
+	poll.Until(t, "all are sent", func() bool { return f.value("webhooks_notifications_waiting") == 0 })
 	mu.Lock()
 	defer mu.Unlock()
 	for id, list := range got {

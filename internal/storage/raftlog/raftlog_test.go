@@ -19,6 +19,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb/faultfs"
 	"github.com/mqadmin/mqadmin/internal/storage/raftlog"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -62,10 +63,8 @@ func open(t fataler, fs vfs.FS) *raftlog.Log {
 // awaitWritable returns when the log has opened itself again.
 func awaitWritable(t fataler, l *raftlog.Log) {
 	t.Helper()
-	for began := time.Now(); l.Err() != nil; time.Sleep(time.Millisecond) {
-		if time.Since(began) > 20*time.Second {
-			t.Fatal("the log stays away: ", l.Err())
-		}
+	if err := poll.Within(poll.Patience, l.Err); err != nil {
+		t.Fatal("the log is not writable: ", err)
 	}
 }
 

@@ -1,17 +1,8 @@
 package advice
 
 import (
-	"cmp"
-	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,12 +10,12 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
-	"github.com/mqadmin/mqadmin/internal/broker"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 const (
@@ -39,7 +30,7 @@ type host struct {
 	*operator
 	dir, address string
 	// certificate is the content of broker.crt.
-	certificate *x509.Certificate
+	certificate *certtest.Certificate
 }
 
 func runOnHost(t *testing.T, r row) {
@@ -75,6 +66,7 @@ func startHost(t *testing.T, settings map[string]string) *host {
 	h.writeFile("broker.conf", fmt.Sprintf(`data_dir = %[1]s/data
 run_dir = %[1]s/run
 log_dir = %[1]s/log
+log.console = off
 listener.tcp.default = 127.0.0.1:0
 listener.vmq.clustering = 127.0.0.1:0
 listener.http.default = 127.0.0.1:0
@@ -84,35 +76,12 @@ listener.ssl.default.keyfile = %[1]s/broker.key
 vmq_passwd.password_file = %[1]s/passwd
 vmq_acl.acl_file = %[1]s/acl
 `, dir, h.address))
-	h.startBroker(config.Options{Flags: settings})
+	brokertest.Start(t, brokertest.File(filepath.Join(dir, "broker.conf"), settings))
 	h.run("mqadmin group add name=billing topic=jobs/#")
 	for range hostJobs {
 		h.run("mqadmin pub topic=jobs/a message=job --qos 2")
 	}
 	return h
-}
-
-func (h *host) startBroker(o config.Options) {
-	read := func() (*config.Config, error) { return config.Load(filepath.Join(h.dir, "broker.conf"), o) }
-	cfg, err := read()
-	h.check(err)
-	log, err := logging.New(logging.Options{Console: "off"})
-	h.check(err)
-	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: read})
-	h.check(err)
-	serving, ended := context.WithCancelCause(context.Background())
-	done := make(chan error, 1)
-	go func() {
-		err := b.Run(h.t.Context(), func(string) { ended(nil) })
-		ended(err)
-		done <- cmp.Or(err, log.Close())
-	}()
-	h.t.Cleanup(func() {
-		if err := <-done; err != nil {
-			h.t.Error(err)
-		}
-	})
-	<-serving.Done()
 }
 
 // writeFile replaces a file in one step.
@@ -125,19 +94,9 @@ func (h *host) writeFile(name, content string) {
 
 // writeCertificate replaces broker.crt, and returns the content for broker.key.
 func (h *host) writeCertificate(validFor time.Duration) string {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	h.check(err)
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "broker"}, DNSNames: []string{"localhost"}, NotBefore: time.Now().Add(-10 * day), NotAfter: time.Now().Add(validFor),
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	h.check(err)
-	h.certificate, err = x509.ParseCertificate(der)
-	h.check(err)
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	h.check(err)
-	h.writeFile("broker.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
-	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+	h.certificate = certtest.SelfSigned("broker", certtest.ValidFor(validFor))
+	h.writeFile("broker.crt", string(h.certificate.PEM))
+	return string(h.certificate.KeyPEM)
 }
 
 func (h *host) renewCertificate(validFor time.Duration) {
@@ -146,9 +105,7 @@ func (h *host) renewCertificate(validFor time.Duration) {
 
 // logIn connects as ann, and trusts only the present certificate.
 func (h *host) logIn(password string) error {
-	roots := x509.NewCertPool()
-	roots.AddCert(h.certificate)
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: h.limit}, Config: &tls.Config{RootCAs: roots, ServerName: "localhost"}}
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: h.limit}, Config: &tls.Config{RootCAs: h.certificate.Pool(), ServerName: "localhost"}}
 	conn, err := dialer.DialContext(h.t.Context(), "tcp", h.address)
 	if err != nil {
 		return err
@@ -157,17 +114,8 @@ func (h *host) logIn(password string) error {
 	connect := &packet.Connect{
 		Version: packet.V311, ClientID: "device", CleanStart: true, Username: "ann", HasUsername: true, Password: []byte(password), HasPassword: true,
 	}
-	if _, err := conn.Write(packet.Append(nil, packet.V311, connect)); err != nil {
-		return err
-	}
-	var connack [4]byte
-	if _, err := io.ReadFull(conn, connack[:]); err != nil {
-		return err
-	}
-	if code := connack[3]; code != 0 {
-		return fmt.Errorf("refused with code %d", code)
-	}
-	return nil
+	_, err = mqtttest.New(conn, packet.V311).Connect(connect)
+	return err
 }
 
 func listFileRows() []row {

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -112,10 +112,10 @@ func listLinkRows() []row {
 			})
 		}},
 		{kind: finding.LinkCertificate, run: func(s *site) {
-			ca := admintest.New(s.t)
-			cert, key := ca.Issue("n2", "")
+			ca := certtest.NewCA()
+			cert, key := ca.Issue("n2").Files(s.t)
 			maps.Copy(s.n2.Settings, map[string]string{
-				"listener.vmqs.secure": "127.0.0.1:45000", "listener.vmqs.cafile": ca.File, "listener.vmqs.certfile": cert, "listener.vmqs.keyfile": key,
+				"listener.vmqs.secure": "127.0.0.1:45000", "listener.vmqs.cafile": ca.File(s.t), "listener.vmqs.certfile": cert, "listener.vmqs.keyfile": key,
 			})
 			s.restart(s.n2)
 			s.find().do("valid certificates of one CA, or none", func() {

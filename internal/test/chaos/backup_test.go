@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func mustRun(ctx context.Context, t *testing.T, n *clustertest.Node, args ...string) {
@@ -79,7 +80,7 @@ func (r *ring) saveUnderLoad(ctx context.Context, file string) (f *traffic, befo
 	}
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := clustertest.AwaitCommand(waiting, func() error { // an overloaded machine may make the backup give up
+	if err := poll.Await(waiting, func() error { // an overloaded machine may make the backup give up
 		if result := r.anyNode().Admin(ctx, "backup", file); result.Code != 0 {
 			r.t.Logf("backup: %+v", result)
 			return errors.New(result.Stderr)
@@ -112,7 +113,7 @@ func (r *ring) restoreAndReceive(ctx context.Context, file string, saved *traffi
 	f.begin(ctx)
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.AwaitCommand(waiting, func() error {
+	err := poll.Await(waiting, func() error {
 		for _, p := range publishers {
 			for _, group := range [][]*subscriber{f.subs[:1], f.subs[1:singleSubscribers], f.subs[singleSubscribers:]} {
 				if v := judge(p, group...); v.lost > 0 || v.twice > 0 && len(group) == 1 { // a backup may repeat a message for a group

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestNearlyFullDisk: with less free space than message_store.min_free_space, messages that have to
@@ -22,7 +22,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	if err := durable.subscribe(ctx); err != nil {
 		t.Fatal(err)
 	}
-	err := clustertest.AwaitCommand(ctx, func() error {
+	err := poll.Await(ctx, func() error {
 		m, err := w.node.Counters(ctx)
 		if err == nil && m["message_store_unavailable"] != 1 {
 			err = fmt.Errorf("message_store_unavailable is %d", m["message_store_unavailable"])

@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // fleet has the consumers of a shape. They keep no payloads, so a thousand of them need little memory and time.
@@ -88,7 +89,7 @@ func (f *fleet) publish(ctx context.Context, n *clustertest.Node) {
 			f.t.Fatal("the publisher: ", err)
 		}
 	}
-	must(clustertest.Await(ctx, func() (err error) {
+	must(poll.Await(ctx, func() (err error) {
 		l, err = dialLean(ctx, n, "publisher", false)
 		return err
 	}))

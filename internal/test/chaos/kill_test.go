@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // pulse counts the messages of the clients, so that the broker is killed in the middle of the
@@ -161,7 +162,7 @@ func (w *world) complete(ctx context.Context) {
 	w.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.AwaitCommand(wait, func() error {
+	err := poll.Await(wait, func() error {
 		for _, s := range w.subs {
 			for _, p := range w.pubs {
 				if v := judge(p, s); v.lost > 0 && !w.t.Failed() {

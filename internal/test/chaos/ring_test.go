@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // ring is a cluster that lives through all faults, one after the other.
@@ -110,7 +111,7 @@ func (r *ring) await(ctx context.Context, check func(context.Context) error) {
 	r.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := clustertest.AwaitCommand(wait, func() error { return check(wait) }); err != nil {
+	if err := poll.Await(wait, func() error { return check(wait) }); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -239,7 +240,7 @@ func (f *traffic) finish(ctx context.Context) (o outcome) {
 	f.stopSending()
 	for before := math.MaxInt; ; before = o.Lost { // a long run may leave long queues
 		wait, cancel := context.WithTimeout(ctx, patience)
-		err := clustertest.AwaitCommand(wait, func() error {
+		err := poll.Await(wait, func() error {
 			if o = f.count(); o.Lost > 0 && !f.t.Failed() {
 				return errors.New("not everything has arrived")
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // loss is a way in which one of two nodes is given up.
@@ -203,7 +204,7 @@ func (p *pair) warns(ctx context.Context, n *clustertest.Node, text string) {
 	p.t.Helper()
 	wait, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	err := clustertest.AwaitCommand(wait, func() error {
+	err := poll.Await(wait, func() error {
 		if r := n.Admin(wait, "cluster", "show"); !strings.Contains(r.Stderr, text) || !strings.Contains(r.Stderr, "cluster join discovery-node=") {
 			return fmt.Errorf("%s does not say %q and what to do: %s", n.Name, text, r.Stderr)
 		}

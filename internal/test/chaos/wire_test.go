@@ -3,13 +3,13 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // patience bounds every wait of these tests.
@@ -51,14 +51,8 @@ func (h *history) about(words ...string) string {
 	return strings.Join(out[max(0, len(out)-400):], "\n")
 }
 
-// conn is one connection of a client.
-type conn struct {
-	nc      net.Conn
-	version byte
-	dec     packet.Decoder
-	buf     []byte
-	chunk   []byte
-}
+// conn is one connection of a client, for which a DISCONNECT of the broker is an error.
+type conn struct{ nc *mqtttest.Conn }
 
 // addresses are the brokers that a client knows; the first is where it is or
 // was last.
@@ -86,58 +80,22 @@ func tryDial(ctx context.Context, addr, id string, version byte) (*conn, bool, e
 }
 
 func connect(ctx context.Context, addr string, connect *packet.Connect) (*conn, bool, error) {
-	var d net.Dialer
-	version := connect.Version
-	nc, err := d.DialContext(ctx, "tcp", addr)
+	nc, ack, err := mqtttest.Join(ctx, addr, connect)
 	if err != nil {
 		return nil, false, err
 	}
-	c := &conn{nc: nc, version: version, dec: packet.Decoder{Version: version, Client: true}, chunk: make([]byte, 16<<10)}
-	defer context.AfterFunc(ctx, func() { nc.Close() })() // a broker that is paused does not answer
-	err = c.send(connect)
-	var p packet.Packet
-	if err == nil {
-		p, err = c.recv()
-	}
-	if a, ok := p.(*packet.Connack); err == nil && ok && a.Reason == packet.Success {
-		return c, a.SessionPresent, nil
-	}
-	nc.Close()
-	return nil, false, fmt.Errorf("CONNACK %+v: %w", p, err)
+	return &conn{nc}, ack.SessionPresent, nil
 }
 
-func (c *conn) send(ps ...packet.Packet) error {
-	var b []byte
-	for _, p := range ps {
-		b = packet.Append(b, c.version, p)
-	}
-	_, err := c.nc.Write(b)
-	return err
-}
+func (c *conn) send(ps ...packet.Packet) error { return c.nc.Send(ps...) }
 
 // recv returns the next packet.
 func (c *conn) recv() (packet.Packet, error) {
-	for {
-		p, n, err := c.dec.Decode(c.buf)
-		if err != nil {
-			return nil, err
-		}
-		if d, ok := p.(*packet.Disconnect); ok {
-			return nil, fmt.Errorf("the broker has sent DISCONNECT: %v", d.Reason)
-		}
-		if p != nil {
-			if pub, ok := p.(*packet.Publish); ok {
-				pub.Payload = append([]byte(nil), pub.Payload...)
-			}
-			c.buf = c.buf[n:]
-			return p, nil
-		}
-		k, err := c.nc.Read(c.chunk)
-		if err != nil {
-			return nil, err
-		}
-		c.buf = append(c.buf, c.chunk[:k]...)
+	p, err := c.nc.Receive()
+	if d, ok := p.(*packet.Disconnect); ok {
+		return nil, fmt.Errorf("the broker has sent DISCONNECT: %v", d.Reason)
 	}
+	return p, err
 }
 
 func ack(kind packet.Type, pid uint16) *packet.Ack { return &packet.Ack{Kind: kind, PacketID: pid} }

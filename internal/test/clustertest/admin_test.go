@@ -16,6 +16,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // TestAdminScripts runs mqadmin's lines about sessions, subscriptions and retained messages against
@@ -210,7 +211,7 @@ func (s *adminScripts) publish(ts *testscript.TestScript, neg bool, args []strin
 func (s *adminScripts) ended(ts *testscript.TestScript, neg bool, args []string) {
 	for _, id := range args {
 		c := s.named(id)
-		ts.Check(awaiting(func() error {
+		ts.Check(poll.Within(patience, func() error {
 			select {
 			case <-c.ended:
 				return nil
@@ -234,7 +235,7 @@ func (s *adminScripts) named(id string) *client {
 // await repeats an mqadmin line until its output contains a text: await text
 // command [args].
 func (s *adminScripts) await(ts *testscript.TestScript, neg bool, args []string) {
-	ts.Check(awaiting(func() error {
+	ts.Check(poll.Within(patience, func() error {
 		if err := ts.Exec(args[1], args[2:]...); err != nil {
 			return err
 		}
@@ -243,11 +244,4 @@ func (s *adminScripts) await(ts *testscript.TestScript, neg bool, args []string)
 		}
 		return nil
 	}))
-}
-
-// awaiting polls until ok returns nil, for as long as tests are patient.
-func awaiting(ok func() error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	return clustertest.Await(ctx, ok)
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // benchRun is "mqadmin bench" in the background.
@@ -129,9 +129,9 @@ func TestSystemBenchReportsTheLossOfAKilledMosquitto(t *testing.T) {
 
 func TestBenchScripts(t *testing.T) {
 	t.Parallel()
-	ca := admintest.New(t)
-	cert, key := ca.Issue("broker", "")
-	env := map[string]string{"CA": ca.File, "PATH": bin()}
+	ca := certtest.NewCA()
+	cert, key := ca.Issue("broker").Files(t)
+	env := map[string]string{"CA": ca.File(t), "PATH": bin()}
 	for _, name := range []string{"TLS", "OLD", "CLOSED"} {
 		var err error
 		if env[name], err = clustertest.FreeAddress(); err != nil {

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // mosquittoBacklog is just below the 1,000 messages that mosquitto queues for a client by default. It discards further
@@ -106,10 +106,14 @@ func (b *burst) publish(t *testing.T, lead int) {
 	for range 10 {
 		group.Go(func() error {
 			for i := int(next.Add(1)) - 1; i < len(b.payloads); i = int(next.Add(1)) - 1 {
-				for deadline := time.Now().Add(patience); i-b.countReceived() >= lead; time.Sleep(time.Millisecond) {
-					if time.Now().After(deadline) {
-						return fmt.Errorf("only %d of the first %d messages have arrived", b.countReceived(), i)
+				err := poll.Within(patience, func() error {
+					if arrived := b.countReceived(); i-arrived >= lead {
+						return fmt.Errorf("only %d of the first %d messages have arrived", arrived, i)
 					}
+					return nil
+				})
+				if err != nil {
+					return err
 				}
 				if err := b.publisher.tryPublish(b.topic, b.payloads[i], b.qos, false); err != nil {
 					return err

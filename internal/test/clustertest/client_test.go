@@ -13,7 +13,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // patience bounds every single wait of these tests; on an idle machine all of
@@ -182,6 +182,20 @@ func (c *client) got(m received) {
 
 func (c *client) end() { c.once.Do(func() { close(c.ended) }) }
 
+// limitRequest returns a context that ends after patience, or with the connection. Paho can otherwise
+// keep waiting for the answer of a broker that was killed.
+func (c *client) limitRequest() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	go func() {
+		select {
+		case <-c.ended:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
 // subscribe returns when SUBACK is there.
 func (c *client) subscribe(t *testing.T, filter string, qos byte) {
 	t.Helper()
@@ -191,7 +205,7 @@ func (c *client) subscribe(t *testing.T, filter string, qos byte) {
 }
 
 func (c *client) trySubscribe(filter string, qos byte) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := c.limitRequest()
 	defer cancel()
 	if c.v5 != nil {
 		_, err := c.v5.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: filter, QoS: qos}}})
@@ -216,7 +230,7 @@ func (c *client) publish(t *testing.T, topic, payload string, qos byte, retain b
 }
 
 func (c *client) tryPublish(topic, payload string, qos byte, retain bool) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := c.limitRequest()
 	defer cancel()
 	if c.v5 != nil {
 		_, err := c.v5.Publish(ctx, &paho.Publish{Topic: topic, Payload: []byte(payload), QoS: qos, Retain: retain})
@@ -317,9 +331,7 @@ func (c *client) drop() { c.conn.Close() }
 // await polls until ok returns nil and fails the test after patience.
 func await(t *testing.T, ok func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := clustertest.AwaitCommand(ctx, ok); err != nil {
+	if err := poll.Within(patience, ok); err != nil {
 		t.Fatal(err)
 	}
 }

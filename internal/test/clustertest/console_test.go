@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/test/browser"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // strangeNames are client ids that a page must show as they are.
@@ -40,8 +40,8 @@ func createKey(t *testing.T, n *clustertest.Node) (key string) {
 func TestSystemConsole(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	authority := admintest.New(t)
-	cert, key := authority.Issue("mqtt.plant.example", "")
+	authority := certtest.NewCA()
+	cert, key := authority.Issue("mqtt.plant.example").Files(t)
 	nodes := startCluster(t, 2, "max_client_id_size = 2000", "max_offline_messages = 10", "listener.http.default.http_modules = [console]",
 		"listener.ssl.plant = 127.0.0.1:0", "listener.ssl.plant.certfile = "+cert, "listener.ssl.plant.keyfile = "+key)
 	b := browser.Start(t, "http://"+nodes[0].HTTP+"/console/")

@@ -18,33 +18,10 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 var jobsAtScale = flag.Bool("jobs-at-scale", false, "delete 50,000 sessions, and rebalance 9,000 clients")
-
-// dialBare connects a client that costs the test only a socket.
-func dialBare(address string, p *packet.Connect) (net.Conn, error) {
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	return greet(conn, p)
-}
-
-func greet(conn net.Conn, p *packet.Connect) (net.Conn, error) {
-	conn.Write(packet.Append(nil, p.Version, p))
-	head := make([]byte, 2)
-	_, err := io.ReadFull(conn, head)
-	body := make([]byte, head[1])
-	if err == nil {
-		_, err = io.ReadFull(conn, body)
-	}
-	if err != nil || body[1] != 0 {
-		conn.Close()
-		return nil, errors.Join(fmt.Errorf("connecting %s: CONNACK %v", p.ClientID, body), err)
-	}
-	return conn, nil
-}
 
 // roundRobin is a proxy that forwards each connection to the next node. Its clients connect through
 // pipes in memory, because three sockets for each client would exceed the usual limit of open files.
@@ -53,7 +30,7 @@ type roundRobin struct {
 	next  atomic.Uint32
 }
 
-func (r *roundRobin) dial(p *packet.Connect) (net.Conn, error) {
+func (r *roundRobin) dial(p *packet.Connect) (*mqtttest.Conn, error) {
 	server, err := net.Dial("tcp", r.nodes[int(r.next.Add(1))%len(r.nodes)].MQTT)
 	if err != nil {
 		return nil, err
@@ -65,7 +42,9 @@ func (r *roundRobin) dial(p *packet.Connect) (net.Conn, error) {
 	client, front := net.Pipe()
 	go forward(server, front)
 	go forward(front, server)
-	return greet(client, p)
+	conn := mqtttest.New(client, p.Version)
+	_, err = conn.Connect(p)
+	return conn, err
 }
 
 // TestRebalance starts with all clients on one node. They reconnect through a round-robin proxy, or follow the redirect.
@@ -82,24 +61,25 @@ func TestRebalance(t *testing.T) {
 		if redirect {
 			total = 30
 		}
-		moves, conns := make([]atomic.Int32, total), make([]atomic.Pointer[net.Conn], total)
+		moves, conns := make([]atomic.Int32, total), make([]atomic.Pointer[mqtttest.Conn], total)
 		var isOver atomic.Bool
 		var connecting errgroup.Group
 		connecting.SetLimit(100)
 		for i := range total {
 			connecting.Go(func() error {
 				hello := &packet.Connect{Version: packet.V5, ClientID: fmt.Sprint("c", i), CleanStart: true}
-				conn, err := dialBare(nodes[0].MQTT, hello)
+				conn, _, err := mqtttest.Join(t.Context(), nodes[0].MQTT, hello)
 				go func(err error) {
 					for err == nil {
-						conns[i].Store(new(conn))
-						last, _ := io.ReadAll(conn)
+						conns[i].Store(conn)
+						last, _ := conn.Receive()
+						io.Copy(io.Discard, conn) // ends when the broker closes the connection
 						if conn.Close(); isOver.Load() {
 							return
 						}
 						moves[i].Add(1)
-						if p, _, _ := (&packet.Decoder{Version: packet.V5, Client: true}).Decode(last); redirect && p != nil {
-							conn, err = dialBare(p.(*packet.Disconnect).ServerReference, hello)
+						if redirect && last != nil {
+							conn, _, err = mqtttest.Join(t.Context(), last.(*packet.Disconnect).ServerReference, hello)
 						} else {
 							conn, err = proxy.dial(hello)
 						}
@@ -134,7 +114,7 @@ func TestRebalance(t *testing.T) {
 		expectJob(t, nodes[0], line, 0, "Nothing changed")
 		isOver.Store(true)
 		for i := range conns {
-			(*conns[i].Load()).Close()
+			conns[i].Load().Close()
 		}
 		await(t, func() error {
 			if left, err := nodes[0].Sessions(t.Context()); err != nil || len(left) > 0 {
@@ -180,16 +160,18 @@ func (l latencies) logSlow(t *testing.T, limit time.Duration) {
 
 // measureLatencies samples the time that a message takes from one client to another while fn runs.
 func measureLatencies(t *testing.T, n *clustertest.Node, fn func()) latencies {
-	var ends [2]net.Conn
+	var ends [2]*mqtttest.Conn
 	for i := range ends {
 		var err error
-		if ends[i], err = dialBare(n.MQTT, &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("probe", i), CleanStart: true}); err != nil {
+		hello := &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("probe", i), CleanStart: true}
+		if ends[i], _, err = mqtttest.Join(t.Context(), n.MQTT, hello); err != nil {
 			t.Fatal(err)
 		}
 		defer ends[i].Close()
 	}
-	ends[1].Write([]byte{0x82, 6, 0, 1, 0, 1, 'p', 0})
-	io.ReadFull(ends[1], make([]byte, 5))
+	if err := ends[1].Subscribe("p", 0); err != nil {
+		t.Fatal(err)
+	}
 	var samples latencies
 	begin := time.Now()
 	var isOver atomic.Bool
@@ -219,9 +201,10 @@ func TestDeleteManySessions(t *testing.T) {
 	g.SetLimit(200)
 	for i := range 100_000 {
 		g.Go(func() error {
-			conn, err := dialBare(n.MQTT, &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("s", i), Username: fmt.Sprint("u", i%2), HasUsername: true})
+			hello := &packet.Connect{Version: packet.V311, ClientID: fmt.Sprint("s", i), Username: fmt.Sprint("u", i%2), HasUsername: true}
+			conn, _, err := mqtttest.Join(t.Context(), n.MQTT, hello)
 			if err == nil {
-				conn.(*net.TCPConn).SetLinger(0) // TIME_WAIT would use up the ports
+				conn.Conn.(*net.TCPConn).SetLinger(0) // TIME_WAIT would use up the ports
 				conn.Close()
 			}
 			return err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +13,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // largest is the remaining length of the largest packets that clients send; `make soak` takes that of the
@@ -51,7 +51,7 @@ func TestLargestPackets(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), largestTakes)
 				defer cancel()
-				if err := clustertest.Await(ctx, func() error { return p.send(nodes[i]) }); err != nil {
+				if err := poll.Await(ctx, func() error { return p.send(nodes[i]) }); err != nil {
 					t.Fatal(err)
 				}
 				for _, n := range nodes {
@@ -104,7 +104,7 @@ func serves(t *testing.T, n *clustertest.Node) {
 // exchange connects a client that no library would be, sends a packet unless it is nil, and returns the
 // answer.
 func exchange(n *clustertest.Node, hello *packet.Connect, p packet.Packet) (packet.Packet, error) {
-	c, err := net.Dial("tcp", n.MQTT)
+	c, err := mqtttest.Dial(context.Background(), n.MQTT)
 	if err != nil {
 		return nil, err
 	}
@@ -113,31 +113,11 @@ func exchange(n *clustertest.Node, hello *packet.Connect, p packet.Packet) (pack
 		return nil, err
 	}
 	hello.ReceiveMaximum, hello.RequestProblem = 65535, true
-	answer, err := ask(c, hello.Version, hello)
-	if a, ok := answer.(*packet.Connack); err == nil && (!ok || a.Reason.Failed()) {
-		err = fmt.Errorf("CONNECT was answered with %+v", answer)
-	}
+	answer, err := c.Connect(hello)
 	if err != nil || p == nil {
 		return answer, err
 	}
-	return ask(c, hello.Version, p)
-}
-
-func ask(c net.Conn, version byte, p packet.Packet) (packet.Packet, error) {
-	if _, err := c.Write(packet.Append(nil, version, p)); err != nil {
-		return nil, err
-	}
-	d := packet.Decoder{Version: version, Client: true}
-	var buf []byte
-	for one := make([]byte, 1); ; {
-		if _, err := io.ReadFull(c, one); err != nil {
-			return nil, err
-		}
-		buf = append(buf, one...)
-		if answer, _, err := d.Decode(buf); err != nil || answer != nil {
-			return answer, err
-		}
-	}
+	return mqtttest.Ask[packet.Packet](c, p)
 }
 
 func largestSubscribe(n *clustertest.Node) error {

@@ -1,12 +1,9 @@
 package clustertest_test
 
 import (
-	"bufio"
 	"cmp"
-	"encoding/binary"
 	"flag"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"regexp"
@@ -17,9 +14,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 var (
@@ -27,28 +24,21 @@ var (
 	memoryLoad   = flag.Float64("memory-load", 0, "how many times its budget TestMemoryBudget offers; 0 runs a sample")
 )
 
-// plainClient reads only when it is told to, and sends without a window, which no client library does.
-type plainClient struct {
-	net.Conn
-	in *bufio.Reader
-}
-
-func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, filter string) *plainClient {
+// dialPlain connects a client that reads only when it is told to, and sends without a window, which no client library does.
+func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, filter string) *mqtttest.Conn {
 	t.Helper()
-	nc, err := net.Dial("tcp", n.MQTT)
+	c, err := mqtttest.Dial(t.Context(), n.MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { nc.Close() })
-	c := &plainClient{nc, bufio.NewReader(nc)}
+	t.Cleanup(func() { c.Close() })
+	c.Timeout = 5 * time.Minute
 	hello := &packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: 65535}
 	if isDurable {
 		hello.SessionExpiry, hello.HasSessionExpiry = 3600, true
 	}
-	c.send(hello)
-	if _, err = c.receive(); err == nil && filter != "" {
-		c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: 2}}})
-		_, err = c.receive()
+	if _, err = c.Connect(hello); err == nil && filter != "" {
+		err = c.Subscribe(filter, 2)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -56,24 +46,8 @@ func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, fil
 	return c
 }
 
-// send leaves errors to the next receive.
-func (c *plainClient) send(p packet.Packet) { c.Write(packet.Append(nil, packet.V5, p)) }
-
-// receive returns the body of the next packet.
-func (c *plainClient) receive() ([]byte, error) {
-	c.SetReadDeadline(time.Now().Add(5 * time.Minute))
-	c.in.ReadByte()
-	size, err := binary.ReadUvarint(c.in)
-	if err != nil {
-		return nil, err
-	}
-	body := make([]byte, size)
-	_, err = io.ReadFull(c.in, body)
-	return body, err
-}
-
 // flood publishes p count times, and counts the messages that the broker accepts.
-func (c *plainClient) flood(p packet.Publish, count int, accepted *atomic.Int64) error {
+func flood(c *mqtttest.Conn, p packet.Publish, count int, accepted *atomic.Int64) error {
 	go func() {
 		var head []byte
 		for i := range count {
@@ -83,11 +57,11 @@ func (c *plainClient) flood(p packet.Publish, count int, accepted *atomic.Int64)
 		}
 	}()
 	for range count {
-		ack, err := c.receive()
+		ack, err := mqtttest.Expect[*packet.Ack](c)
 		if err != nil {
 			return fmt.Errorf("a publisher: %w", err)
 		}
-		if len(ack) == 2 || !packet.Reason(ack[2]).Failed() {
+		if !ack.Reason.Failed() {
 			accepted.Add(1)
 		}
 	}
@@ -125,7 +99,7 @@ func (o overload) run(t *testing.T) {
 		"max_online_messages = -1", "max_offline_messages = -1", "max_inflight_messages = 1000",
 		"allow_register_during_netsplit = on", "allow_publish_during_netsplit = on", "allow_subscribe_during_netsplit = on")
 	await(t, func() error { return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, nodes...) })
-	var publishers []*plainClient
+	var publishers []*mqtttest.Conn
 	for i := range o.topics {
 		id := fmt.Sprint("sub", i)
 		if sub := dialPlain(t, nodes[0], id, o.isDurable, fmt.Sprint(o.share, "t/", i)); o.isOffline {
@@ -140,15 +114,14 @@ func (o overload) run(t *testing.T) {
 	var floods errgroup.Group
 	for i, c := range publishers {
 		floods.Go(func() error {
-			return c.flood(packet.Publish{Topic: fmt.Sprint("t/", i), QoS: o.qos, Payload: payload}, count, &accepted)
+			return flood(c, packet.Publish{Topic: fmt.Sprint("t/", i), QoS: o.qos, Payload: payload}, count, &accepted)
 		})
 	}
 	done := make(chan error, 1)
 	go func() { done <- floods.Wait() }()
 	for isOver := false; !isOver; time.Sleep(100 * time.Millisecond) {
 		isOver = len(done) > 0
-		good.send(&packet.Publish{Topic: "echo", Payload: []byte("hello")})
-		if _, err := good.receive(); err != nil {
+		if _, err := mqtttest.Ask[*packet.Publish](good, &packet.Publish{Topic: "echo", Payload: []byte("hello")}); err != nil {
 			t.Fatal("the well-behaved client:", err)
 		}
 		if _, err := nodes[0].Copies(t.Context()); err != nil {
@@ -207,7 +180,7 @@ func TestDoctorReportsShortMemory(t *testing.T) {
 	dialPlain(t, n, "sub", false, "t")
 	pub := dialPlain(t, n, "pub", false, "")
 	await(t, func() error {
-		pub.flood(packet.Publish{Topic: "t", QoS: 1, Payload: make([]byte, 8000)}, 3000, new(atomic.Int64))
+		flood(pub, packet.Publish{Topic: "t", QoS: 1, Payload: make([]byte, 8000)}, 3000, new(atomic.Int64))
 		if r := n.Admin(t.Context(), "doctor"); !strings.Contains(r.Stdout, "is short of memory") {
 			return fmt.Errorf("%+v", r)
 		}

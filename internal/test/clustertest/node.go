@@ -19,6 +19,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // Config describes one broker process.
@@ -298,37 +300,7 @@ func (t *tail) reset() {
 	t.buf = nil
 }
 
-// Await polls until ok returns nil, every 20 ms, and returns its last error
-// when ctx ends first.
+// Await polls at the fixed interval with which the benchmarks and the demo measure times. Tests use package poll.
 func Await(ctx context.Context, ok func() error) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w (%w)", err, ctx.Err())
-		}
-	}
-}
-
-// AwaitCommand is Await for a check that is costly, for example because it runs mqadmin. It pauses for
-// twice as long as the check took, up to a second, which leaves the processors to the brokers.
-func AwaitCommand(ctx context.Context, ok func() error) error {
-	for {
-		began := time.Now()
-		err := ok()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(min(20*time.Millisecond+2*time.Since(began), time.Second)):
-		case <-ctx.Done():
-			return fmt.Errorf("%w (%w)", err, ctx.Err())
-		}
-	}
+	return poll.AwaitEvery(ctx, 20*time.Millisecond, ok)
 }

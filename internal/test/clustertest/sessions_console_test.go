@@ -2,11 +2,10 @@ package clustertest_test
 
 import (
 	"bytes"
-	"encoding/binary"
+	"context"
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -19,7 +18,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // fewSessions are enough to check the pages. Their cost is only limited with more, as a measurement.
@@ -48,28 +49,19 @@ func leaveSessions(t *testing.T, n *clustertest.Node, count int) {
 }
 
 func leaveSession(addr, id, filter string) error {
-	c, err := net.DialTimeout("tcp", addr, patience)
+	c, err := mqtttest.Dial(context.Background(), addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	field := func(b []byte, s string) []byte { return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...) }
-	connect := field([]byte("\x00\x04MQTT\x04\x00\x00\x3c"), id)
-	subscribe := append(field([]byte{0, 1}, filter), 1)
-	packets := append([]byte{0x10, byte(len(connect))}, connect...)
-	packets = append(append(packets, 0x82, byte(len(subscribe))), subscribe...)
-	if _, err := c.Write(packets); err != nil {
+	c.Timeout = 5 * patience
+	if _, err := c.Connect(&packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 60}); err != nil {
 		return err
 	}
-	answer := make([]byte, len("\x20\x02\x00\x00")+len("\x90\x03\x00\x01\x01"))
-	if err := c.SetReadDeadline(time.Now().Add(5 * patience)); err != nil {
+	if err := c.Subscribe(filter, 1); err != nil {
 		return err
 	}
-	if _, err := io.ReadFull(c, answer); err != nil || !bytes.HasSuffix(answer, []byte{0, 1, 1}) {
-		return fmt.Errorf("%s got % x: %w", id, answer, err)
-	}
-	_, err = c.Write([]byte{0xE0, 0})
-	return err
+	return c.Send(&packet.Disconnect{})
 }
 
 // processorTime returns the CPU time of a process.

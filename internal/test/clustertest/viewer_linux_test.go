@@ -20,9 +20,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/admin/admintest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 var measureViewers = flag.Bool("viewer-cost", false, "run TestViewerCost, which takes about ten minutes")
@@ -105,9 +106,9 @@ type viewerLab struct {
 
 func newViewerLab(t *testing.T) *viewerLab {
 	t.Helper()
-	ca := admintest.New(t)
-	cert, key := ca.Issue("localhost", "")
-	lab := &viewerLab{caFile: ca.File, grpcAddress: map[*clustertest.Node]string{}}
+	ca := certtest.NewCA()
+	cert, key := ca.Issue("localhost").Files(t)
+	lab := &viewerLab{caFile: ca.File(t), grpcAddress: map[*clustertest.Node]string{}}
 	for _, name := range []string{"n1", "n2"} {
 		address, err := clustertest.FreeAddress()
 		if err != nil {
@@ -149,13 +150,13 @@ func newViewerLab(t *testing.T) *viewerLab {
 // garbage that the collector tolerates.
 func fillStores(t *testing.T, n *clustertest.Node) {
 	t.Helper()
-	c, err := net.Dial("tcp", n.MQTT)
+	c, err := mqtttest.Dial(t.Context(), n.MQTT)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	send := func(p packet.Packet) {
-		if _, err := ask(c, 4, p); err != nil {
+		if _, err := mqtttest.Ask[packet.Packet](c, p); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,7 +1,6 @@
 package conformance
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -10,10 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/broker"
-	"github.com/mqadmin/mqadmin/internal/config"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
 )
 
 // outside is the whole broker, with its listeners on loopback, shared by the
@@ -78,36 +75,21 @@ func startBroker() (_ *outside, err error) {
 	if err != nil {
 		return nil, err
 	}
-	log, err := logging.New(logging.Options{})
+	running, err := brokertest.Launch(cfg)
 	if err != nil {
 		return nil, err
 	}
-	b, err := broker.New(broker.Options{Config: cfg, Logger: log})
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	serving, done := make(chan struct{}), make(chan error, 1)
-	go func() { done <- b.Run(ctx, func(string) { close(serving) }) }()
 	o := &outside{open: ports[0], guarded: ports[1], web: ports[2]}
 	o.stop = func() {
-		cancel()
-		if err := <-done; err != nil {
+		if err := running.Stop(); err != nil {
 			fmt.Fprintln(os.Stderr, "stopping the broker:", err)
 		}
-		_ = log.Close()
 		os.RemoveAll(dir)
 	}
-	select {
-	case <-serving:
-		return o, nil
-	case err := <-done:
-		cancel()
-		return nil, err
-	}
+	return o, nil
 }
 
-func brokerConfig(dir string, ports []string) (*config.Config, error) {
+func brokerConfig(dir string, ports []string) (brokertest.Source, error) {
 	f := authfile.NewPasswordFile("passwd")
 	if err := f.Set(userName, []byte(password), authfile.HashOptions{Iterations: 1000}); err != nil {
 		return nil, err
@@ -125,6 +107,7 @@ func brokerConfig(dir string, ports []string) (*config.Config, error) {
 data_dir = DIR/data
 run_dir = DIR/run
 log_dir = DIR/log
+log.console = off
 message_store.sync = never
 allow_anonymous = off
 authentication_methods = SCRAM-SHA-256
@@ -141,5 +124,5 @@ listener.tcp.guarded.allowed_protocol_versions = 3,4,5
 listener.ws.web = WEB
 listener.ws.web.allow_anonymous_override = on
 `)
-	return config.Parse("conformance.conf", []byte(text), config.Options{})
+	return brokertest.Lines(text), nil
 }

@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // client is the other end of a connection. It checks strictly: a packet that violates the
@@ -52,35 +54,19 @@ func newClient(t testing.TB, nc net.Conn, version byte, patience time.Duration) 
 
 func (c *client) read() {
 	defer close(c.in)
-	d := packet.Decoder{Version: c.version, Client: true}
-	var buf []byte
-	chunk := make([]byte, 4096)
+	conn := mqtttest.New(c.nc, c.version)
 	for {
-		n, err := c.nc.Read(chunk)
-		buf = append(buf, chunk[:n]...)
-		for {
-			p, used, derr := d.Decode(buf)
-			if derr != nil {
-				c.t.Errorf("the broker sent % x: %v", buf[:min(len(buf), 40)], derr)
-				return
-			}
-			if p == nil {
-				break
-			}
-			raw := append([]byte(nil), buf[:used]...)
-			if pub, ok := p.(*packet.Publish); ok {
-				pub.Payload = raw[used-len(pub.Payload):]
-				c.resolve(pub)
-			}
-			buf = buf[used:]
-			c.in <- received{p, raw}
+		p, raw, err := conn.ReceiveRaw()
+		if errors.Is(err, mqtttest.ErrMalformed) || errors.Is(err, mqtttest.ErrPartial) {
+			c.t.Error(err)
 		}
 		if err != nil {
-			if len(buf) > 0 {
-				c.t.Errorf("the connection ended within a packet: % x", buf[:min(len(buf), 40)])
-			}
 			return
 		}
+		if pub, ok := p.(*packet.Publish); ok {
+			c.resolve(pub)
+		}
+		c.in <- received{p, raw}
 	}
 }
 
@@ -108,12 +94,10 @@ func (c *client) raw(b ...byte) { _, _ = c.nc.Write(b) }
 
 // send writes packets in one piece.
 func (c *client) send(ps ...packet.Packet) {
-	var b []byte
 	for _, p := range ps {
-		b = packet.Append(b, c.version, p)
 		c.subscribed = c.subscribed || p.Type() == packet.TypeSubscribe
 	}
-	c.raw(b...)
+	c.raw(mqtttest.Encode(c.version, ps...)...)
 }
 
 // next returns the next packet; its Packet is nil when the connection is closed.

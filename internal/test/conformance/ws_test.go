@@ -9,6 +9,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // wsRows are §6, MQTT over WebSocket.
@@ -60,26 +61,13 @@ func (w *ws) write(kind websocket.MessageType, b []byte) {
 // collect reads binary frames until they hold n packets.
 func (w *ws) collect(n int) (out []packet.Packet) {
 	w.e.Helper()
-	d := packet.Decoder{Version: w.e.v, Client: true}
-	var buf []byte
-	for len(out) < n {
-		kind, b, err := w.Read(w.ctx)
+	conn := mqtttest.New(websocket.NetConn(w.ctx, w.Conn, websocket.MessageBinary), w.e.v) // any other frame is an error
+	for range n {
+		p, err := conn.Receive()
 		if err != nil {
 			w.e.Fatal(err)
 		}
-		if kind != websocket.MessageBinary {
-			w.e.Fatalf("a frame of type %v", kind)
-		}
-		for buf = append(buf, b...); ; {
-			p, used, err := d.Decode(buf)
-			if err != nil {
-				w.e.Fatal(err)
-			}
-			if p == nil {
-				break
-			}
-			out, buf = append(out, p), buf[used:]
-		}
+		out = append(out, p)
 	}
 	return out
 }

@@ -8,55 +8,56 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // drops are the ways in which a connection ends badly. Each returns the open
 // connection in the state in which it is to be left.
 var drops = []struct {
 	name string
-	open func(addr string, id string) (*raw, error)
+	open func(addr string, id string) (*mqtttest.Conn, error)
 }{
-	{"before CONNECT", func(addr, _ string) (*raw, error) { return dial(addr) }},
-	{"within the fixed header", func(addr, _ string) (*raw, error) { return sent(addr, []byte{0x10}) }},
-	{"within CONNECT", func(addr, id string) (*raw, error) {
+	{"before CONNECT", func(addr, _ string) (*mqtttest.Conn, error) { return dial(addr) }},
+	{"within the fixed header", func(addr, _ string) (*mqtttest.Conn, error) { return sent(addr, []byte{0x10}) }},
+	{"within CONNECT", func(addr, id string) (*mqtttest.Conn, error) {
 		b := packet.Append(nil, 4, &packet.Connect{Version: 4, ClientID: id, CleanStart: true})
 		return sent(addr, b[:len(b)/2])
 	}},
-	{"before CONNACK", func(addr, id string) (*raw, error) {
+	{"before CONNACK", func(addr, id string) (*mqtttest.Conn, error) {
 		return sent(addr, packet.Append(nil, 4, &packet.Connect{Version: 4, ClientID: id, CleanStart: true}))
 	}},
-	{"after CONNACK", func(addr, id string) (*raw, error) {
+	{"after CONNACK", func(addr, id string) (*mqtttest.Conn, error) {
 		return join(addr, packet.Connect{Version: 5, ClientID: id, CleanStart: true})
 	}},
-	{"within PUBLISH", func(addr, id string) (*raw, error) {
+	{"within PUBLISH", func(addr, id string) (*mqtttest.Conn, error) {
 		c, err := join(addr, packet.Connect{Version: 5, ClientID: id, CleanStart: true})
 		if err == nil {
-			b := c.encode(&packet.Publish{Topic: "churn", Payload: make([]byte, 1000)})
+			b := mqtttest.Encode(c.Version, &packet.Publish{Topic: "churn", Payload: make([]byte, 1000)})
 			_, err = c.Write(b[:500])
 		}
 		return c, err
 	}},
-	{"within SUBSCRIBE", func(addr, id string) (*raw, error) {
+	{"within SUBSCRIBE", func(addr, id string) (*mqtttest.Conn, error) {
 		c, err := join(addr, packet.Connect{Version: 4, ClientID: id, CleanStart: true})
 		if err == nil {
-			err = c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "churn/#", QoS: 2}}})
+			err = c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "churn/#", QoS: 2}}})
 		}
 		return c, err
 	}},
-	{"between PUBREC and PUBREL", func(addr, id string) (*raw, error) {
+	{"between PUBREC and PUBREL", func(addr, id string) (*mqtttest.Conn, error) {
 		c, err := join(addr, packet.Connect{Version: 4, ClientID: "kept-" + id, CleanStart: false})
 		if err == nil {
-			err = c.send(&packet.Publish{Topic: "churn", QoS: 2, PacketID: 7, Payload: []byte("half")})
+			err = c.Send(&packet.Publish{Topic: "churn", QoS: 2, PacketID: 7, Payload: []byte("half")})
 		}
 		if err == nil {
-			_, err = recv[*packet.Ack](c)
+			_, err = mqtttest.Expect[*packet.Ack](c)
 		}
 		return c, err
 	}},
 }
 
 // sent opens a connection and sends bytes.
-func sent(addr string, b []byte) (*raw, error) {
+func sent(addr string, b []byte) (*mqtttest.Conn, error) {
 	c, err := dial(addr)
 	if err == nil {
 		_, err = c.Write(b)
@@ -92,7 +93,7 @@ func churn(t *testing.T, addr string, n int) {
 					t.Errorf("%s: %v", d.name, err)
 					failed.Add(1)
 				case i%2 == 0:
-					c.reset()
+					reset(c)
 				}
 				if c != nil {
 					c.Close()

@@ -11,43 +11,28 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
-// raw is a connection that sends bytes and reads packets as its user likes.
-type raw struct {
-	*net.TCPConn
-	version byte
-	dec     packet.Decoder
-	buf     []byte
-}
-
-func dial(addr string) (*raw, error) {
+func dial(addr string) (*mqtttest.Conn, error) {
 	c, err := net.DialTimeout("tcp", addr, patience)
 	if err != nil {
 		return nil, err
 	}
-	return &raw{TCPConn: c.(*net.TCPConn)}, nil
+	return &mqtttest.Conn{Conn: c, Timeout: patience}, nil
 }
 
+func socketOf(c *mqtttest.Conn) *net.TCPConn { return c.Conn.(*net.TCPConn) }
+
 // join connects, sends CONNECT and waits for CONNACK.
-func join(addr string, p packet.Connect) (*raw, error) {
+func join(addr string, p packet.Connect) (*mqtttest.Conn, error) {
 	c, err := dial(addr)
 	if err != nil {
 		return nil, err
 	}
-	c.version = p.Version
-	c.dec = packet.Decoder{Version: p.Version, Client: true}
-	if p.ReceiveMaximum == 0 {
-		p.ReceiveMaximum = 65535
-	}
 	p.RequestProblem = true
-	err = c.send(&p)
-	if err == nil {
-		_, err = recv[*packet.Connack](c)
-	}
-	if err != nil {
+	if _, err := mqtttest.Ask[*packet.Connack](c, &p); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -55,7 +40,7 @@ func join(addr string, p packet.Connect) (*raw, error) {
 }
 
 // mustJoin closes the connection at the end of the test.
-func mustJoin(t *testing.T, addr string, p packet.Connect) *raw {
+func mustJoin(t *testing.T, addr string, p packet.Connect) *mqtttest.Conn {
 	t.Helper()
 	c, err := join(addr, p)
 	if err != nil {
@@ -65,59 +50,16 @@ func mustJoin(t *testing.T, addr string, p packet.Connect) *raw {
 	return c
 }
 
-func (c *raw) encode(ps ...packet.Packet) (b []byte) {
-	for _, p := range ps {
-		b = packet.Append(b, c.version, p)
-	}
-	return b
-}
-
-func (c *raw) send(ps ...packet.Packet) error {
-	_, err := c.Write(c.encode(ps...))
-	return err
-}
-
-// next reads one packet.
-func (c *raw) next() (packet.Packet, error) {
-	c.SetReadDeadline(time.Now().Add(patience))
-	for {
-		p, n, err := c.dec.Decode(c.buf)
-		if err != nil {
-			return nil, fmt.Errorf("the broker sent: %w", err)
-		}
-		if p != nil {
-			c.buf = slices.Clone(c.buf[n:])
-			return p, nil
-		}
-		var chunk [4096]byte
-		k, err := c.Read(chunk[:])
-		if err != nil {
-			return nil, err
-		}
-		c.buf = append(c.buf, chunk[:k]...)
-	}
-}
-
-// recv reads one packet of a type.
-func recv[T packet.Packet](c *raw) (T, error) {
-	p, err := c.next()
-	v, ok := p.(T)
-	if err == nil && !ok {
-		err = fmt.Errorf("got %#v, want %T", p, v)
-	}
-	return v, err
-}
-
 // reset closes with RST instead of FIN.
-func (c *raw) reset() {
-	_ = c.SetLinger(0)
+func reset(c *mqtttest.Conn) {
+	_ = socketOf(c).SetLinger(0)
 	c.Close()
 }
 
 // press writes b again and again until n bytes are through, the broker has
 // closed the connection, or it has read nothing for stall: then the sender has
 // been held up, as it should be. It returns the bytes that were taken.
-func (c *raw) press(b []byte, n int, stall time.Duration) (sent int) {
+func press(c *mqtttest.Conn, b []byte, n int, stall time.Duration) (sent int) {
 	for sent < n {
 		c.SetWriteDeadline(time.Now().Add(stall))
 		k, err := c.Write(b)
@@ -130,9 +72,9 @@ func (c *raw) press(b []byte, n int, stall time.Duration) (sent int) {
 }
 
 // closedWithin waits until the broker has closed the connection, and reads the data before that.
-func (c *raw) closedWithin(limit time.Duration) error {
+func closedWithin(c *mqtttest.Conn, limit time.Duration) error {
 	c.SetReadDeadline(time.Now().Add(limit))
-	_, err := io.Copy(io.Discard, c.TCPConn)
+	_, err := io.Copy(io.Discard, c)
 	var ne net.Error
 	if errors.As(err, &ne) && ne.Timeout() {
 		return fmt.Errorf("the connection is open after %v", limit)
@@ -142,7 +84,7 @@ func (c *raw) closedWithin(limit time.Duration) error {
 
 // probe is an honest pair of clients that exchange messages during attacks.
 type probe struct {
-	pub, sub *raw
+	pub, sub *mqtttest.Conn
 	stop     context.CancelFunc
 	once     sync.Once // of end
 	done     chan struct{}
@@ -165,13 +107,7 @@ func startProbe(t *testing.T, addr string) *probe {
 		sub:  mustJoin(t, addr, packet.Connect{Version: 5, ClientID: "probe-sub", CleanStart: true}),
 		done: make(chan struct{}),
 	}
-	err := p.sub.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "probe", QoS: 1}}})
-	if err == nil {
-		_, err = recv[*packet.Suback](p.sub)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	subscribed(t, p.sub, "probe", 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop = cancel
 	go p.run(ctx)
@@ -218,17 +154,17 @@ func (p *probe) run(ctx context.Context) {
 
 // trip is one message from publisher to subscriber, with both acknowledgements.
 func (p *probe) trip(id uint16) error {
-	if err := p.pub.send(&packet.Publish{Topic: "probe", QoS: 1, PacketID: id, Payload: []byte("still there?")}); err != nil {
+	if err := p.pub.Send(&packet.Publish{Topic: "probe", QoS: 1, PacketID: id, Payload: []byte("still there?")}); err != nil {
 		return err
 	}
-	m, err := recv[*packet.Publish](p.sub)
+	m, err := mqtttest.Expect[*packet.Publish](p.sub)
 	if err != nil {
 		return fmt.Errorf("sub %d: %w", id, err)
 	}
-	if err := p.sub.send(&packet.Ack{Kind: packet.TypePuback, PacketID: m.PacketID}); err != nil {
+	if err := p.sub.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: m.PacketID}); err != nil {
 		return err
 	}
-	_, err = recv[*packet.Ack](p.pub)
+	_, err = mqtttest.Expect[*packet.Ack](p.pub)
 	return err
 }
 
@@ -246,13 +182,9 @@ func (p *probe) window() time.Duration {
 }
 
 // subscribed sends SUBSCRIBE and waits for SUBACK.
-func subscribed(t *testing.T, c *raw, filter string, qos byte) {
+func subscribed(t *testing.T, c *mqtttest.Conn, filter string, qos byte) {
 	t.Helper()
-	err := c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: filter, QoS: qos}}})
-	if err == nil {
-		_, err = recv[*packet.Suback](c)
-	}
-	if err != nil {
+	if err := c.Subscribe(filter, qos); err != nil {
 		t.Fatal(err)
 	}
 }

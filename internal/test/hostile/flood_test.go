@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // stall is how long the broker may take nothing before a flood counts as held
@@ -32,33 +33,33 @@ type flood struct {
 	// warm: run once before the measurement, because the metadata's log keeps its last entries in
 	// memory.
 	warm bool
-	run  func(t *testing.T, s *server, c *raw, i int) error
+	run  func(t *testing.T, s *server, c *mqtttest.Conn, i int) error
 }
 
 // repeated sends packets again and again.
-func repeated(ps ...packet.Packet) func(*testing.T, *server, *raw, int) error {
-	return func(_ *testing.T, _ *server, c *raw, _ int) error {
-		one := c.encode(ps...)
-		c.press(slices.Repeat(one, max(1, 16<<10/len(one))), scaled(budget, 8*budget), stall)
+func repeated(ps ...packet.Packet) func(*testing.T, *server, *mqtttest.Conn, int) error {
+	return func(_ *testing.T, _ *server, c *mqtttest.Conn, _ int) error {
+		one := mqtttest.Encode(c.Version, ps...)
+		press(c, slices.Repeat(one, max(1, 16<<10/len(one))), scaled(budget, 8*budget), stall)
 		return nil
 	}
 }
 
 // numbered sends the packets of fn for the packet ids 1 to 65,535, again and again.
-func numbered(fn func(id uint16) packet.Packet) func(*testing.T, *server, *raw, int) error {
-	return func(_ *testing.T, _ *server, c *raw, _ int) error {
+func numbered(fn func(id uint16) packet.Packet) func(*testing.T, *server, *mqtttest.Conn, int) error {
+	return func(_ *testing.T, _ *server, c *mqtttest.Conn, _ int) error {
 		var b []byte
 		for id := uint16(1); id != 0; id++ {
-			b = append(b, c.encode(fn(id))...)
+			b = append(b, mqtttest.Encode(c.Version, fn(id))...)
 		}
-		c.press(b, scaled(budget, 8*budget), stall)
+		press(c, b, scaled(budget, 8*budget), stall)
 		return nil
 	}
 }
 
 // filters is a packet with as many filters as there are packet ids.
-func filters(subscribe bool) func(*testing.T, *server, *raw, int) error {
-	return func(_ *testing.T, _ *server, c *raw, i int) error {
+func filters(subscribe bool) func(*testing.T, *server, *mqtttest.Conn, int) error {
+	return func(_ *testing.T, _ *server, c *mqtttest.Conn, i int) error {
 		var subs []message.Subscription
 		var names []string
 		for n := range scaled(20_000, 65_535) {
@@ -69,8 +70,8 @@ func filters(subscribe bool) func(*testing.T, *server, *raw, int) error {
 		if subscribe {
 			p = &packet.Subscribe{PacketID: 1, Subscriptions: subs}
 		}
-		b := c.encode(p)
-		c.press(b, 3*len(b), 10*stall)
+		b := mqtttest.Encode(c.Version, p)
+		press(c, b, 3*len(b), 10*stall)
 		c.SetReadDeadline(time.Now().Add(patience))
 		_, err := c.Read(make([]byte, 1)) // SUBACK or UNSUBACK begins
 		return err
@@ -119,9 +120,9 @@ func TestFloods(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			s.t = t
 			attack := func(held func()) {
-				many(t, s.addr, f.conns, func(i int) (*raw, error) {
+				many(t, s.addr, f.conns, func(i int) (*mqtttest.Conn, error) {
 					return join(s.addr, packet.Connect{Version: f.version, ClientID: fmt.Sprint("flood", i), CleanStart: true})
-				}, func(i int, c *raw) error { return f.run(t, s, c, i) }, held)
+				}, func(i int, c *mqtttest.Conn) error { return f.run(t, s, c, i) }, held)
 				s.idle(2)
 			}
 			if f.warm {
@@ -157,15 +158,15 @@ func TestSlowReaders(t *testing.T) {
 	before := measure()
 	const size, limit = 1 << 10, 1000
 	messages := scaled(20_000, 200_000)
-	many(t, s.addr, 10, func(i int) (*raw, error) {
+	many(t, s.addr, 10, func(i int) (*mqtttest.Conn, error) {
 		c, err := join(s.addr, packet.Connect{Version: 4, ClientID: fmt.Sprint("lazy", i), CleanStart: true})
 		if err != nil {
 			return nil, err
 		}
-		_ = c.SetReadBuffer(4 << 10)
-		return c, c.send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "lazy", QoS: byte(i % 3)}}})
-	}, func(i int, c *raw) error {
-		_, err := recv[*packet.Suback](c)
+		_ = socketOf(c).SetReadBuffer(4 << 10)
+		return c, c.Send(&packet.Subscribe{PacketID: 1, Subscriptions: []message.Subscription{{Filter: "lazy", QoS: byte(i % 3)}}})
+	}, func(i int, c *mqtttest.Conn) error {
+		_, err := mqtttest.Expect[*packet.Suback](c)
 		if i%2 == 0 {
 			go drip(c)
 		}
@@ -173,10 +174,10 @@ func TestSlowReaders(t *testing.T) {
 	}, func() {
 		pub := mustJoin(t, s.addr, packet.Connect{Version: 4, ClientID: "pub", CleanStart: true})
 		begin := time.Now()
-		one := pub.encode(&packet.Publish{Topic: "lazy", QoS: 1, PacketID: 1, Payload: make([]byte, size)})
+		one := mqtttest.Encode(pub.Version, &packet.Publish{Topic: "lazy", QoS: 1, PacketID: 1, Payload: make([]byte, size)})
 		done := make(chan error, 1)
 		go func() {
-			_, err := io.CopyN(io.Discard, pub.TCPConn, int64(4*messages)) // every PUBACK
+			_, err := io.CopyN(io.Discard, pub, int64(4*messages)) // every PUBACK
 			done <- err
 		}()
 		pub.SetReadDeadline(time.Now().Add(3 * patience))
@@ -202,7 +203,7 @@ func TestSlowReaders(t *testing.T) {
 }
 
 // drip reads a byte at a time until the connection is closed.
-func drip(c *raw) {
+func drip(c *mqtttest.Conn) {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	c.SetReadDeadline(time.Time{})
@@ -222,26 +223,26 @@ func TestRetainedFlood(t *testing.T) {
 	pub := mustJoin(t, s.addr, packet.Connect{Version: 4, ClientID: "pub", CleanStart: true})
 	retained := scaled(2_000, 20_000)
 	for i := range retained {
-		if err := pub.send(&packet.Publish{Topic: fmt.Sprintf("kept/%d/%d", i%10, i), QoS: 1, PacketID: 1, Retain: true, Payload: make([]byte, 100)}); err != nil {
+		if err := pub.Send(&packet.Publish{Topic: fmt.Sprintf("kept/%d/%d", i%10, i), QoS: 1, PacketID: 1, Retain: true, Payload: make([]byte, 100)}); err != nil {
 			t.Fatal(err)
 		}
 		if i%50 == 49 {
 			for range 50 {
-				if _, err := recv[*packet.Ack](pub); err != nil {
+				if _, err := mqtttest.Expect[*packet.Ack](pub); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 	}
 	before := measure()
-	many(t, s.addr, 8, func(i int) (*raw, error) {
+	many(t, s.addr, 8, func(i int) (*mqtttest.Conn, error) {
 		return join(s.addr, packet.Connect{Version: 4, ClientID: fmt.Sprint("greedy", i), CleanStart: true})
-	}, func(_ int, c *raw) error {
+	}, func(_ int, c *mqtttest.Conn) error {
 		var ps []packet.Packet
 		for i, f := range []string{"#", "kept/#", "kept/+/+", "+/+/+", "kept/1/+"} {
 			ps = append(ps, &packet.Subscribe{PacketID: uint16(i + 1), Subscriptions: []message.Subscription{{Filter: f, QoS: 1}}})
 		}
-		c.press(c.encode(ps...), 20<<10, stall)
+		press(c, mqtttest.Encode(c.Version, ps...), 20<<10, stall)
 		return nil
 	}, func() {
 		used := (measure().heap - before.heap) / 8
@@ -265,7 +266,7 @@ func TestManyWills(t *testing.T) {
 	subscribed(t, sub, "wills/+", 1)
 	before := measure()
 	n := scaled(500, 3_000)
-	conns := make([]*raw, n)
+	conns := make([]*mqtttest.Conn, n)
 	for i := range conns {
 		c, err := join(s.addr, packet.Connect{
 			Version: 5, ClientID: fmt.Sprint("mortal", i), CleanStart: true,
@@ -277,11 +278,11 @@ func TestManyWills(t *testing.T) {
 		conns[i] = c
 	}
 	for _, c := range conns {
-		c.reset()
+		reset(c)
 	}
 	seen := map[string]bool{}
 	for len(seen) < n {
-		m, err := recv[*packet.Publish](sub)
+		m, err := mqtttest.Expect[*packet.Publish](sub)
 		if err != nil {
 			t.Fatalf("after %d of %d wills: %v", len(seen), n, err)
 		}
@@ -289,7 +290,7 @@ func TestManyWills(t *testing.T) {
 			t.Fatalf("%s came twice", m.Topic)
 		}
 		seen[m.Topic] = true
-		if err := sub.send(&packet.Ack{Kind: packet.TypePuback, PacketID: m.PacketID}); err != nil {
+		if err := sub.Send(&packet.Ack{Kind: packet.TypePuback, PacketID: m.PacketID}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // randomness returns a source for each worker, and prints the seed.
@@ -139,7 +140,7 @@ const incomplete = 5 * time.Millisecond
 
 // answers reads the broker's answer, if there is one, and reports whether the connection is still
 // open.
-func (c *raw) answers(within time.Duration) bool {
+func answers(c *mqtttest.Conn, within time.Duration) bool {
 	var b [4096]byte
 	c.SetReadDeadline(time.Now().Add(within))
 	n, _ := c.Read(b[:])
@@ -156,25 +157,25 @@ func molest(addr, wide string, r *rand.Rand) (sent int, err error) {
 		return 0, err
 	}
 	defer c.Close()
-	c.version = version
+	c.Version = version
 	if r.IntN(4) > 0 {
-		_ = c.send(&packet.Connect{
+		_ = c.Send(&packet.Connect{
 			Version: version, ClientID: string('a' + rune(r.IntN(20))), CleanStart: r.IntN(4) > 0, KeepAlive: 1,
 			ReceiveMaximum: uint16(1 + r.IntN(10)), RequestProblem: true,
 		})
-		if !c.answers(patience) { // refused
+		if !answers(c, patience) { // refused
 			return 1, nil
 		}
 	}
 	for range 20 {
 		c.SetWriteDeadline(time.Now().Add(patience))
 		sent++
-		if _, err := c.Write(append(mutate(r, all), 0xC0, 0x00)); err != nil || !c.answers(incomplete) {
+		if _, err := c.Write(append(mutate(r, all), 0xC0, 0x00)); err != nil || !answers(c, incomplete) {
 			break
 		}
 	}
 	if r.IntN(4) == 0 {
-		c.reset()
+		reset(c)
 	}
 	return sent, nil
 }

@@ -1,7 +1,6 @@
 package hostile
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,11 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/broker"
-	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/netio"
-	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // patience bounds every single wait.
@@ -52,37 +50,10 @@ func serve(t *testing.T, settings ...string) *server {
 		"data_dir = " + filepath.Join(dir, "data"), "run_dir = " + filepath.Join(dir, "run"), "log_dir = " + s.logs,
 		"allow_anonymous = on", "plugins.vmq_passwd = off", "vmq_acl.acl_file = " + acl, "listener.max_connections = infinity",
 		"listener.tcp.default = " + s.addr, "listener.http.default = " + s.http, "listener.vmq.clustering = 127.0.0.1:0",
+		"log.console = off", "log.crash = on", "log.crash.file = " + s.crashLog(),
 	}, settings...)
-	cfg, err := config.Parse("test.conf", []byte(strings.Join(lines, "\n")+"\n"), config.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	log, err := logging.New(logging.Options{
-		Crash: true, CrashFile: logging.File{Path: s.crashLog(), Keep: 1},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := broker.New(broker.Options{Config: cfg, Logger: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	serving, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- b.Run(ctx, func(string) { close(serving) }) }()
-	select {
-	case <-serving:
-	case err := <-ended:
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-		_ = log.Close()
-		s.uncrashed()
-	})
+	t.Cleanup(s.uncrashed) // runs after the broker has stopped
+	brokertest.Start(t, brokertest.Lines(lines...))
 	return s
 }
 
@@ -147,10 +118,8 @@ const (
 func (s *server) recovers(before usage) {
 	s.t.Helper()
 	http.DefaultClient.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
 	var now usage
-	err := clustertest.Await(ctx, func() error {
+	err := poll.Within(patience, func() error {
 		now = measure()
 		switch {
 		case now.goroutines > before.goroutines+before.goroutines/10+slackGoroutines:
@@ -169,9 +138,7 @@ func (s *server) recovers(before usage) {
 // quiet waits for the end of background work.
 func (s *server) quiet(goroutines int) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := clustertest.Await(ctx, func() error {
+	if err := poll.Within(patience, func() error {
 		if n := runtime.NumGoroutine(); n > goroutines+slackGoroutines {
 			return fmt.Errorf("%d goroutines, before: %d", n, goroutines)
 		}
@@ -184,9 +151,7 @@ func (s *server) quiet(goroutines int) {
 // idle waits until no connection but those of the probe is open.
 func (s *server) idle(open int64) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := clustertest.Await(ctx, func() error {
+	if err := poll.Within(patience, func() error {
 		n, err := s.metric("total_active_connections")
 		if err == nil && n != open {
 			err = fmt.Errorf("%d connections are open, want %d", n, open)

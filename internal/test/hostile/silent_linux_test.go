@@ -34,7 +34,7 @@ func watchConnection(t *testing.T, address string, sent []byte) <-chan time.Time
 	closed := make(chan time.Time, 1)
 	go func() {
 		defer c.Close()
-		if err := c.closedWithin(patience); err != nil || time.Now().Before(earliest) {
+		if err := closedWithin(c, patience); err != nil || time.Now().Before(earliest) {
 			t.Errorf("the connection was not closed by its timeout: %v", err)
 		}
 		closed <- time.Now()

@@ -11,13 +11,14 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // many opens n connections at once and runs fn with each; they are closed when
 // all are done. held is called while all are still open.
-func many(t *testing.T, addr string, n int, open func(i int) (*raw, error), fn func(i int, c *raw) error, held func()) {
+func many(t *testing.T, addr string, n int, open func(i int) (*mqtttest.Conn, error), fn func(i int, c *mqtttest.Conn) error, held func()) {
 	t.Helper()
-	conns := make([]*raw, n)
+	conns := make([]*mqtttest.Conn, n)
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() {
@@ -50,12 +51,12 @@ func TestSlowSenders(t *testing.T) {
 	p := startProbe(t, s.addr)
 	before := measure()
 	connect := packet.Append(nil, 4, &packet.Connect{Version: 4, ClientID: "slow", CleanStart: true})
-	fresh := func(int) (*raw, error) { return dial(s.addr) }
-	drip := func(_ int, c *raw) error {
+	fresh := func(int) (*mqtttest.Conn, error) { return dial(s.addr) }
+	drip := func(_ int, c *mqtttest.Conn) error {
 		begin := time.Now()
 		tick := time.NewTicker(100 * time.Millisecond)
 		defer tick.Stop()
-		go func() { _, _ = io.Copy(io.Discard, c.TCPConn) }() // ends with the connection
+		go func() { _, _ = io.Copy(io.Discard, c) }() // ends with the connection
 		for i := range connect {
 			if _, err := c.Write(connect[i : i+1]); err != nil {
 				return nil // closed
@@ -64,16 +65,16 @@ func TestSlowSenders(t *testing.T) {
 		}
 		return fmt.Errorf("a CONNECT of %v was taken", time.Since(begin))
 	}
-	silent := func(head []byte) func(int, *raw) error {
-		return func(_ int, c *raw) error {
+	silent := func(head []byte) func(int, *mqtttest.Conn) error {
+		return func(_ int, c *mqtttest.Conn) error {
 			if _, err := c.Write(head); err != nil {
 				return err
 			}
-			return c.closedWithin(patience)
+			return closedWithin(c, patience)
 		}
 	}
 	var all sync.WaitGroup
-	for name, fn := range map[string]func(int, *raw) error{
+	for name, fn := range map[string]func(int, *mqtttest.Conn) error{
 		"dripping": drip, "nothing": silent(nil), "one byte": silent([]byte{0x10}), "half": silent(connect[:len(connect)/2]),
 		"promises 256 MiB": silent([]byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F, 0, 4, 'M', 'Q', 'T', 'T', 5, 2}),
 	} {
@@ -82,14 +83,14 @@ func TestSlowSenders(t *testing.T) {
 		})
 	}
 	all.Go(func() {
-		many(t, s.addr, 50, func(i int) (*raw, error) {
+		many(t, s.addr, 50, func(i int) (*mqtttest.Conn, error) {
 			return join(s.addr, packet.Connect{Version: 5, ClientID: fmt.Sprint("drip", i), CleanStart: true, KeepAlive: 1})
-		}, func(_ int, c *raw) error {
-			b := c.encode(&packet.Publish{Topic: "slow", Payload: make([]byte, 1000)})
+		}, func(_ int, c *mqtttest.Conn) error {
+			b := mqtttest.Encode(c.Version, &packet.Publish{Topic: "slow", Payload: make([]byte, 1000)})
 			tick := time.NewTicker(200 * time.Millisecond)
 			defer tick.Stop()
 			begin := time.Now()
-			go func() { _, _ = io.Copy(io.Discard, c.TCPConn) }() // ends with the connection
+			go func() { _, _ = io.Copy(io.Discard, c) }() // ends with the connection
 			for i := range b {
 				if _, err := c.Write(b[i : i+1]); err != nil {
 					return nil
@@ -114,13 +115,13 @@ func TestPromisedLengths(t *testing.T) {
 	p := startProbe(t, s.addr)
 	before := measure()
 	const conns = 500
-	open := func(i int) (*raw, error) {
+	open := func(i int) (*mqtttest.Conn, error) {
 		if i%2 == 0 {
 			return dial(s.addr)
 		}
 		return join(s.addr, packet.Connect{Version: 5, ClientID: fmt.Sprint("big", i), CleanStart: true})
 	}
-	many(t, s.addr, conns, open, func(i int, c *raw) error {
+	many(t, s.addr, conns, open, func(i int, c *mqtttest.Conn) error {
 		head := []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F, 0, 4, 'M', 'Q', 'T', 'T', 5, 2}
 		if i%2 == 1 {
 			head = []byte{0x30, 0xFF, 0xFF, 0xFF, 0x7F, 0, 5, 't', 'o', 'p', 'i', 'c'}
@@ -145,13 +146,13 @@ func TestHalfOpen(t *testing.T) {
 	s := serve(t)
 	p := startProbe(t, s.addr)
 	before := measure()
-	many(t, s.addr, 100, func(i int) (*raw, error) {
+	many(t, s.addr, 100, func(i int) (*mqtttest.Conn, error) {
 		return join(s.addr, packet.Connect{Version: 4, ClientID: fmt.Sprint("half", i), CleanStart: true})
-	}, func(_ int, c *raw) error {
-		if err := c.CloseWrite(); err != nil {
+	}, func(_ int, c *mqtttest.Conn) error {
+		if err := socketOf(c).CloseWrite(); err != nil {
 			return err
 		}
-		return c.closedWithin(patience)
+		return closedWithin(c, patience)
 	}, nil)
 	p.end(t)
 	s.idle(0)
@@ -177,10 +178,10 @@ func TestLargePackets(t *testing.T) {
 		if _, err := c.Write(head); err != nil {
 			t.Fatal(err)
 		}
-		if n := c.press(user, size, time.Second); n > 8<<20 {
+		if n := press(c, user, size, time.Second); n > 8<<20 {
 			t.Errorf("%d bytes of a CONNECT were taken", n)
 		}
-		if err := c.closedWithin(patience); err != nil {
+		if err := closedWithin(c, patience); err != nil {
 			t.Error(err)
 		}
 	})
@@ -191,8 +192,8 @@ func TestLargePackets(t *testing.T) {
 			t.Fatal(err)
 		}
 		part := make([]byte, 1<<20) // NULs, which no topic has [MQTT-1.5.4-2]
-		c.press(part, size-2, patience)
-		if err := c.closedWithin(patience); err != nil {
+		press(c, part, size-2, patience)
+		if err := closedWithin(c, patience); err != nil {
 			t.Error(err)
 		}
 	})
@@ -233,11 +234,11 @@ func TestMaxMessageSize(t *testing.T) {
 			t.Fatal(err)
 		}
 		if version == 5 {
-			if d, err := recv[*packet.Disconnect](c); err != nil || d.Reason != packet.PacketTooLarge {
+			if d, err := mqtttest.Expect[*packet.Disconnect](c); err != nil || d.Reason != packet.PacketTooLarge {
 				t.Errorf("DISCONNECT %v, %v", d, err)
 			}
 		}
-		if err := c.closedWithin(patience); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+		if err := closedWithin(c, patience); err != nil && !errors.Is(err, syscall.ECONNRESET) {
 			t.Error(err)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // TestProcess attacks a broker process, as it runs in production, at a steady rate, in turn with
@@ -86,9 +87,9 @@ func fillWriteBuffers(t *testing.T, addr string) {
 	pub := mustJoin(t, addr, packet.Connect{Version: 4, ClientID: "filler-pub", CleanStart: true})
 	defer pub.Close()
 	publish := func(payload []byte) {
-		err := pub.send(&packet.Publish{Topic: topic, QoS: 1, PacketID: 1, Retain: true, Payload: payload})
+		err := pub.Send(&packet.Publish{Topic: topic, QoS: 1, PacketID: 1, Retain: true, Payload: payload})
 		if err == nil {
-			_, err = recv[*packet.Ack](pub)
+			_, err = mqtttest.Expect[*packet.Ack](pub)
 		}
 		if err != nil {
 			t.Fatal(err)

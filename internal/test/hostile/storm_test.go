@@ -2,22 +2,17 @@ package hostile
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/rsa"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 // envStorm makes this program many clients at once: their number and the address.
@@ -80,36 +75,10 @@ func clientHello() ([]byte, error) {
 	return b[:n], err
 }
 
-// selfSigned writes a certificate of 127.0.0.1 and its key.
-func selfSigned(t *testing.T) (cert, key string) {
-	t.Helper()
-	k, err := rsa.GenerateKey(rand.Reader, 2048) // common, and slow to sign with
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &k.PublicKey, k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(k)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	for path, block := range map[string]*pem.Block{cert: {Type: "CERTIFICATE", Bytes: der}, key: {Type: "PRIVATE KEY", Bytes: keyDER}} {
-		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return cert, key
-}
-
 // TestHandshakeStorm: many clients that connect over TLS at the same time wait for their turn, and all
 // are served. The log shows the latency of another client with and without the limit.
 func TestHandshakeStorm(t *testing.T) {
-	cert, key := selfSigned(t)
+	cert, key := certtest.SelfSigned("broker", certtest.RSA()).Files(t) // RSA is common, and slow to sign with
 	n := scaled(800, 5000)
 	countWaiting := func(bound int) int64 {
 		addr, err := clustertest.FreeAddress()
@@ -117,7 +86,7 @@ func TestHandshakeStorm(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := serve(t, fmt.Sprint("listener.max_tls_handshakes = ", bound), "listener.ssl.s = "+addr,
-			"listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key)
+			"listener.ssl.certfile = "+cert, "listener.ssl.keyfile = "+key, "listener.max_tls_handshake_wait = 2m")
 		p := startProbe(t, s.addr)
 		p.window()
 		said := runAlone(t, fmt.Sprintf("%s=%d %s", envStorm, n, addr))

@@ -18,6 +18,7 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func applications() []application {
@@ -186,7 +187,7 @@ func startMosquittoClients(t *testing.T, b *broker, e echo) string {
 				return
 			}
 			// The broker may stop before mosquitto_pub has its acknowledgement.
-			_ = clustertest.Await(running, func() error { return p.Publish(running, received{Topic: e.to, Payload: m.Payload, QoS: 1}) })
+			_ = poll.Await(running, func() error { return p.Publish(running, received{Topic: e.to, Payload: m.Payload, QoS: 1}) })
 		}
 	}()
 	t.Cleanup(func() {

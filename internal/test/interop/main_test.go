@@ -2,21 +2,15 @@ package interop
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }
@@ -37,8 +31,9 @@ type broker struct {
 func startBroker(t *testing.T) *broker {
 	t.Helper()
 	dir := t.TempDir()
-	b := &broker{addr: map[string]string{}, caFile: filepath.Join(dir, "ca.pem")}
-	b.roots = certificates(t, dir)
+	ca := certtest.NewCA()
+	cert, key := ca.Issue("broker", certtest.Hosts("127.0.0.1"), certtest.OnlyFor(x509.ExtKeyUsageServerAuth)).Files(t)
+	b := &broker{addr: map[string]string{}, caFile: ca.File(t), roots: ca.Pool()}
 	settings := []string{"allow_anonymous = on", "log.crash = on"}
 	for transport, kind := range map[string]string{"tls": "ssl", "ws": "ws", "wss": "wss"} {
 		addr, err := clustertest.FreeAddress()
@@ -48,7 +43,7 @@ func startBroker(t *testing.T) *broker {
 		b.addr[transport] = addr
 		settings = append(settings, "listener."+kind+".default = "+addr)
 		if transport != "ws" {
-			settings = append(settings, "listener."+kind+".certfile = "+filepath.Join(dir, "server.pem"), "listener."+kind+".keyfile = "+filepath.Join(dir, "server.key"))
+			settings = append(settings, "listener."+kind+".certfile = "+cert, "listener."+kind+".keyfile = "+key)
 		}
 	}
 	n, err := clustertest.New(clustertest.Config{Bin: clustertest.Bin(), Dir: filepath.Join(dir, "node"), Name: "n1@127.0.0.1", Settings: settings})
@@ -88,44 +83,4 @@ func (b *broker) url(transport string) string {
 // tls is a client's configuration that trusts the test's authority only.
 func (b *broker) tls() *tls.Config {
 	return &tls.Config{RootCAs: b.roots, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS12}
-}
-
-// certificates writes ca.pem, server.pem and server.key for 127.0.0.1.
-func certificates(t *testing.T, dir string) *x509.CertPool {
-	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(err)
-	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test authority"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	caDER, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
-	must(err)
-	ca, err = x509.ParseCertificate(caDER)
-	must(err)
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(err)
-	server := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "broker"}, NotBefore: ca.NotBefore, NotAfter: ca.NotAfter,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-	}
-	serverDER, err := x509.CreateCertificate(rand.Reader, server, ca, &key.PublicKey, caKey)
-	must(err)
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	must(err)
-	for name, block := range map[string]*pem.Block{
-		"ca.pem": {Type: "CERTIFICATE", Bytes: caDER}, "server.pem": {Type: "CERTIFICATE", Bytes: serverDER}, "server.key": {Type: "PRIVATE KEY", Bytes: keyDER},
-	} {
-		must(os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600))
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(ca)
-	return pool
 }

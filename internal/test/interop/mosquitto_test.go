@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // mosquittos are Debian's mosquitto_sub and mosquitto_pub. They are two
@@ -147,7 +147,7 @@ func (m *mosquitto) rests() error {
 // that interrupts the library, as it still prints the last message, can make it wait
 // for itself.
 func (m *mosquitto) Close(ctx context.Context) error {
-	if err := clustertest.Await(ctx, m.rests); err != nil {
+	if err := poll.Await(ctx, m.rests); err != nil {
 		return err
 	}
 	if err := m.cmd.Process.Signal(syscall.SIGTERM); err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // application is a typical client: it reconnects by itself, has a durable session, and publishes
@@ -88,7 +88,7 @@ func (r *restarts) restart(ctx context.Context, t *testing.T, end func() error) 
 	if err := r.b.node.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := clustertest.Await(ctx, func() error { return r.connect(ctx) }); err != nil {
+	if err := poll.Await(ctx, func() error { return r.connect(ctx) }); err != nil {
 		t.Fatal(err)
 	}
 }

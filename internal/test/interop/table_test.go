@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // received is one PUBLISH that a client got.
@@ -207,7 +207,7 @@ func (c *cell) expectEachQoS(p peer, want []received) {
 // consumed waits until the client has acknowledged all that it got.
 func (c *cell) consumed(w who) {
 	c.Helper()
-	err := clustertest.Await(c.ctx, func() error {
+	err := poll.Await(c.ctx, func() error {
 		all, err := c.b.node.Sessions(c.ctx)
 		for _, s := range all {
 			if s.ClientID == c.id(w) && s.WaitingAcks > 0 {

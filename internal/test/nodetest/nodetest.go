@@ -32,6 +32,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // Cookie is the cookie of the nodes that StartTwo and StartThree start.
@@ -180,7 +181,7 @@ func StartAt(t *testing.T, name, cookie string, announced func(listens string) s
 		wg.Wait()
 	})
 	t.Cleanup(n.Stop)
-	Await(t, "the node is settled", func() error {
+	poll.UntilNil(t, "the node is settled", func() error {
 		select {
 		case <-n.Reconciled():
 			return nil
@@ -211,24 +212,6 @@ func (n *Node) JoinTo(t *testing.T, to *Node) error {
 	return err
 }
 
-// Await polls until ok is nil.
-func Await(t *testing.T, what string, ok func() error) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		<-tick.C
-	}
-}
-
 // Durable returns the registration of a session that never expires.
 func Durable(id string) session.RegisterRequest {
 	return session.RegisterRequest{ID: message.SessionID{ClientID: id}, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}
@@ -255,7 +238,7 @@ func LeaveRequest(n *Node, kill bool, timeout time.Duration) *pb.LeaveClusterReq
 	return &pb.LeaveClusterRequest{Node: n.Name, KillSessions: kill, SummaryInterval: durationpb.New(time.Second), Timeout: durationpb.New(timeout)}
 }
 
-// HasSize returns a condition for Await: the node has a quorum and want members, which all run.
+// HasSize returns a condition for poll.UntilNil: the node has a quorum and want members, which all run.
 func HasSize(n *Node, want int) func() error {
 	return func() error {
 		v := n.Membership.Directory.Show()

@@ -1,7 +1,6 @@
 package workers
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +17,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 // gatedJob begins with a file in started/, and ends with a line in done when the file go exists.
@@ -98,9 +98,7 @@ func signalWorker(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func awaitInScript(ts *testscript.TestScript, check func() error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if err := clustertest.Await(ctx, check); err != nil {
+	if err := poll.Within(patience, check); err != nil {
 		os.WriteFile(ts.MkAbs("go"), nil, 0o600) // a worker would otherwise wait for its jobs for ever
 		ts.Fatalf("%v", err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 var deviceRecipe = regexp.MustCompile("(?s)### History and latest values.*?```sql\n(.*?)```.*?```sql\n(.*?)```.*?`(skip=.*?)`")
@@ -62,7 +62,7 @@ func (f *fleet) awaitOutput(pattern string, args ...string) {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
 	defer cancel()
-	must(f.t, clustertest.Await(ctx, func() error {
+	must(f.t, poll.Await(ctx, func() error {
 		if r := f.pair.nodes[0].Admin(f.t.Context(), args...); r.Code != 0 || !regexp.MustCompile(pattern).MatchString(r.Stdout) {
 			return fmt.Errorf("%v: %+v", args, r)
 		}

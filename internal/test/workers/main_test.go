@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 var runsAll = flag.Bool("all", false, "run every case instead of a sample")
@@ -53,17 +54,7 @@ func await(t *testing.T, interval time.Duration, check func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-			t.Fatalf("after %v: %v", patience, err)
-		}
-	}
+	must(t, poll.AwaitEvery(ctx, interval, check))
 }
 
 func must(t *testing.T, err error) {
