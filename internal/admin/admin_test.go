@@ -198,7 +198,7 @@ func start(t testing.TB, f *fake, change func(*Config), creds credentials.Transp
 	t.Cleanup(func() {
 		conn.Close()
 		s.Shutdown(t.Context())
-		if err := <-done; err != nil {
+		if err := <-done; err != nil && !errors.Is(err, ErrClosed) { // a short test can end before Serve begins
 			t.Errorf("Serve returned %v", err)
 		}
 	})
