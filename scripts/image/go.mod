@@ -12,7 +12,10 @@ require (
 require github.com/mqadmin/mqadmin v0.0.0
 
 require (
+	github.com/mochi-mqtt/server/v2 v2.7.9 // indirect
+	github.com/tidwall/btree v1.8.2 // indirect
 	golang.org/x/net v0.60.0 // indirect
+	golang.org/x/sync v0.24.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/text v0.43.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260817212433-ac3dfec99bb1 // indirect
