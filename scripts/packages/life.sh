@@ -60,6 +60,16 @@ cat >/etc/vernemq/vernemq.conf <<-'END'
 	listener.tcp.default = 127.0.0.1:1884
 	log.console.file = /var/log/vernemq/console.log
 END
+pid=$(systemctl show --value --property MainPID mqadmin)
+dpkg -i vernemq.deb
+[ "$(systemctl show --value --property MainPID mqadmin)" = "$pid" ] || fail "the installation has restarted the broker"
+service vernemq restart
+vernemq ping
+vmq-admin cluster show | grep broker@127.0.0.1 || fail "the edited broker.conf is no longer in force"
+dpkg -r mqadmin-vernemq
+cat /usr/share/mqadmin/broker.conf >/etc/mqadmin/broker.conf
+dpkg -i vernemq.deb
+echo '# edited, but not in use' >>/etc/mqadmin/broker.conf
 dpkg -i vernemq.deb
 service vernemq restart
 vernemq ping

@@ -9,10 +9,11 @@ license: Apache-2.0
 description: |-
   VerneMQ's command lines and configuration for mqadmin
   The programs vernemq, vmq-admin and vmq-passwd, and a service that reads
-  /etc/vernemq/vernemq.conf.
+  /etc/vernemq/vernemq.conf, unless /etc/mqadmin/broker.conf is in use.
 depends: [mqadmin]
 conflicts: [vernemq]
 scripts:
+  preinstall: scripts/packages/hooks/vernemq-preinstall.sh
   postinstall: scripts/packages/hooks/vernemq-postinstall.sh
   postremove: scripts/packages/hooks/vernemq-postremove.sh
 contents:

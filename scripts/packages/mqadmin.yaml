@@ -35,5 +35,6 @@ contents:
   - {src: scripts/packages/files/broker.conf, dst: /etc/mqadmin/broker.conf, type: config|noreplace, file_info: {mode: 0640}}
   - {src: scripts/packages/files/vmq.acl, dst: /etc/mqadmin/vmq.acl, type: config|noreplace, file_info: {mode: 0640}}
   - {src: scripts/packages/files/vmq.passwd, dst: /etc/mqadmin/vmq.passwd, type: config|noreplace, file_info: {mode: 0640}}
+  - {src: scripts/packages/files/broker.conf, dst: /usr/share/mqadmin/broker.conf, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/mqadmin/copyright, file_info: {mode: 0644}}
   - {src: CHANGELOG.md, dst: /usr/share/doc/mqadmin/CHANGELOG.md, file_info: {mode: 0644}}

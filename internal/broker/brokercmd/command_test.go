@@ -8,8 +8,11 @@ import (
 
 func TestWhichBrokerIsMeant(t *testing.T) {
 	installed := filepath.Join(t.TempDir(), "broker.conf")
-	if err := os.WriteFile(installed, nil, 0o600); err != nil {
-		t.Fatal(err)
+	inUse := filepath.Join(t.TempDir(), "broker.conf")
+	for _, name := range []string{installed, inUse, inUse + ".in-use"} {
+		if err := os.WriteFile(name, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, tc := range []struct {
 		c    command
@@ -22,6 +25,7 @@ func TestWhichBrokerIsMeant(t *testing.T) {
 		{command{installed: installed, dataDir: "data"}, ""},
 		{command{installed: installed, runDir: "run"}, ""},
 		{command{installed: installed, name: "vernemq"}, vernemqConfig},
+		{command{installed: inUse, name: "vernemq"}, inUse},
 	} {
 		if got := tc.c.configFile(); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.c, got, tc.want)

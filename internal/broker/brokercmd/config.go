@@ -72,7 +72,7 @@ func (c *command) configFile() string {
 			return v
 		}
 	}
-	if c.name == "vernemq" && !c.isInImage() {
+	if c.name == "vernemq" && !c.isInImage() && !c.keepsInstalledConfig() {
 		return vernemqConfig
 	}
 	if c.dataDir != "" || c.runDir != "" {
@@ -82,6 +82,12 @@ func (c *command) configFile() string {
 		return ""
 	}
 	return c.installed
+}
+
+// keepsInstalledConfig reports whether the package mqadmin-vernemq has found the installed configuration in use, and has marked it.
+func (c *command) keepsInstalledConfig() bool {
+	_, err := os.Stat(c.installed + ".in-use")
+	return err == nil
 }
 
 // load reads the configuration; nothing else happens.

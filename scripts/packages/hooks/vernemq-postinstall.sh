@@ -1,12 +1,16 @@
 #!/bin/sh
 # Keeps the files that VerneMQ has left in /etc/vernemq, makes those that are missing, and
-# has the service read them.
+# has the service read them, unless the preinstall script has found broker.conf in use.
 set -e
 case "$1" in configure | 1 | 2) ;; *) exit 0 ;; esac
 
 configuration=kept
+if [ -e /etc/mqadmin/broker.conf.in-use ]; then
+	configuration=unused
+	echo 'The broker keeps using /etc/mqadmin/broker.conf. To use /etc/vernemq/vernemq.conf instead, delete /etc/mqadmin/broker.conf.in-use and restart.'
+fi
 if [ ! -e /etc/vernemq/vernemq.conf ]; then
-	configuration=new
+	[ $configuration = unused ] || configuration=new
 	install -m 640 -g mqadmin /usr/share/mqadmin/vernemq.conf /etc/vernemq/vernemq.conf
 fi
 if [ ! -e /etc/vernemq/vmq.acl ]; then
@@ -34,6 +38,7 @@ if [ $configuration = new ]; then
 	echo 'Edit /etc/vernemq/vernemq.conf, and then start the broker with: service vernemq start'
 	exit 0
 fi
+if [ $configuration = unused ] && systemctl --quiet is-active mqadmin.service; then exit 0; fi
 # In an upgrade, the package mqadmin has just restarted the broker under this name.
 if grep -qsx vernemq "/proc/$(systemctl show --value --property MainPID mqadmin.service)/comm"; then exit 0; fi
 invoke=systemctl # Debian's other program asks the administrator's policy first
