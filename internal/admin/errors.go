@@ -37,6 +37,7 @@ var reasons = []struct {
 	{session.ErrDelayOldNode, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},
 	{queue.ErrNoSession, pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN},
+	{queue.ErrImportEnded, pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING},
 	{queue.ErrMoving, pb.ErrorReason_ERROR_REASON_NOT_READY},
 	{session.ErrTakenOver, pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN},
 	{peer.ErrCookie, pb.ErrorReason_ERROR_REASON_COOKIE_MISMATCH},

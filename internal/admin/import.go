@@ -47,7 +47,7 @@ func (ss sessionService) ImportSession(ctx context.Context, req *pb.ImportSessio
 		}
 	}
 	outcome, err := ss.s.cfg.LocalSessions.Import(ctx, id, subs, req.GetValidateOnly())
-	return &pb.ImportSessionResponse{Outcome: importOutcomes[outcome]}, err
+	return &pb.ImportSessionResponse{Outcome: importOutcomes[outcome], Node: ss.s.cfg.Name}, err
 }
 
 func importedSubscriptions(list []*pb.ImportedSubscription) ([]message.Subscription, error) {

@@ -42,6 +42,7 @@ type Config struct {
 	// LocalSessions change at the request of an operator.
 	LocalSessions LocalSessions
 	Retained      Retained
+	QueueImports  QueueImports
 	Routes        query.Routes
 	Queues        query.Queues
 	Activity      Activity

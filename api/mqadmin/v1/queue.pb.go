@@ -661,12 +661,268 @@ func (x *DeleteQueuedMessageResponse) GetEffect() *Effect {
 	return nil
 }
 
+// ImportQueueRequest contains the name of the session, packets, or a part of a payload.
+type ImportQueueRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// MQTT client id, in the first request.
+	ClientId string `protobuf:"bytes,1,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// Mountpoint, in the first request. An empty value means the default mountpoint.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// Packets, in the order in which the other broker has sent them.
+	Packets []*ImportedPacket `protobuf:"bytes,3,rep,name=packets,proto3" json:"packets,omitempty"`
+	// A part of a payload that is too large for one request. The parts precede the payload of the
+	// next packet. A request with a part has no packets, and gets no response.
+	PayloadPart   []byte `protobuf:"bytes,4,opt,name=payload_part,json=payloadPart,proto3" json:"payload_part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportQueueRequest) Reset() {
+	*x = ImportQueueRequest{}
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportQueueRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportQueueRequest) ProtoMessage() {}
+
+func (x *ImportQueueRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportQueueRequest.ProtoReflect.Descriptor instead.
+func (*ImportQueueRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_queue_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ImportQueueRequest) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *ImportQueueRequest) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *ImportQueueRequest) GetPackets() []*ImportedPacket {
+	if x != nil {
+		return x.Packets
+	}
+	return nil
+}
+
+func (x *ImportQueueRequest) GetPayloadPart() []byte {
+	if x != nil {
+		return x.PayloadPart
+	}
+	return nil
+}
+
+// ImportedPacket is a PUBLISH or PUBREL packet of another broker.
+type ImportedPacket struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Packet identifier, 1 to 65535.
+	PacketId uint32 `protobuf:"varint,1,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
+	// If true, the packet is a PUBREL, and the following fields are ignored.
+	Pubrel bool `protobuf:"varint,2,opt,name=pubrel,proto3" json:"pubrel,omitempty"`
+	// Topic.
+	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Payload.
+	Payload []byte `protobuf:"bytes,4,opt,name=payload,proto3" json:"payload,omitempty"`
+	// QoS, 1 or 2.
+	Qos uint32 `protobuf:"varint,5,opt,name=qos,proto3" json:"qos,omitempty"`
+	// DUP flag.
+	Dup bool `protobuf:"varint,6,opt,name=dup,proto3" json:"dup,omitempty"`
+	// Retain flag. The client receives the flag, and no retained message changes.
+	Retain bool `protobuf:"varint,7,opt,name=retain,proto3" json:"retain,omitempty"`
+	// Number of seconds until the message expires; 0 for no expiry.
+	Expiry uint32 `protobuf:"varint,8,opt,name=expiry,proto3" json:"expiry,omitempty"`
+	// MQTT 5 properties. The field is absent if the message has no properties.
+	Properties *MessageProperties `protobuf:"bytes,9,opt,name=properties,proto3" json:"properties,omitempty"`
+	// MQTT 5 subscription identifiers.
+	SubscriptionIds []uint32 `protobuf:"varint,10,rep,packed,name=subscription_ids,json=subscriptionIds,proto3" json:"subscription_ids,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *ImportedPacket) Reset() {
+	*x = ImportedPacket{}
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportedPacket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportedPacket) ProtoMessage() {}
+
+func (x *ImportedPacket) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportedPacket.ProtoReflect.Descriptor instead.
+func (*ImportedPacket) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_queue_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ImportedPacket) GetPacketId() uint32 {
+	if x != nil {
+		return x.PacketId
+	}
+	return 0
+}
+
+func (x *ImportedPacket) GetPubrel() bool {
+	if x != nil {
+		return x.Pubrel
+	}
+	return false
+}
+
+func (x *ImportedPacket) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *ImportedPacket) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+func (x *ImportedPacket) GetQos() uint32 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *ImportedPacket) GetDup() bool {
+	if x != nil {
+		return x.Dup
+	}
+	return false
+}
+
+func (x *ImportedPacket) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *ImportedPacket) GetExpiry() uint32 {
+	if x != nil {
+		return x.Expiry
+	}
+	return 0
+}
+
+func (x *ImportedPacket) GetProperties() *MessageProperties {
+	if x != nil {
+		return x.Properties
+	}
+	return nil
+}
+
+func (x *ImportedPacket) GetSubscriptionIds() []uint32 {
+	if x != nil {
+		return x.SubscriptionIds
+	}
+	return nil
+}
+
+// ImportQueueResponse confirms that the packets of a request are stored durably.
+type ImportQueueResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Number of new messages.
+	Created uint32 `protobuf:"varint,1,opt,name=created,proto3" json:"created,omitempty"`
+	// Number of QoS 2 messages that were already stored.
+	Unchanged     uint32 `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportQueueResponse) Reset() {
+	*x = ImportQueueResponse{}
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportQueueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportQueueResponse) ProtoMessage() {}
+
+func (x *ImportQueueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_queue_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportQueueResponse.ProtoReflect.Descriptor instead.
+func (*ImportQueueResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_queue_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ImportQueueResponse) GetCreated() uint32 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *ImportQueueResponse) GetUnchanged() uint32 {
+	if x != nil {
+		return x.Unchanged
+	}
+	return 0
+}
+
 var File_mqadmin_v1_queue_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/queue.proto\x12\n" +
-	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\"\x97\x02\n" +
+	"mqadmin.v1\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\x97\x02\n" +
 	"\x10ShowQueueRequest\x12\x1b\n" +
 	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
 	"\n" +
@@ -741,12 +997,37 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"local_only\x18\x05 \x01(\bR\tlocalOnly\"I\n" +
 	"\x1bDeleteQueuedMessageResponse\x12*\n" +
-	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xa5\x03\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\xaf\x01\n" +
+	"\x12ImportQueueRequest\x12\x1b\n" +
+	"\tclient_id\x18\x01 \x01(\tR\bclientId\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x124\n" +
+	"\apackets\x18\x03 \x03(\v2\x1a.mqadmin.v1.ImportedPacketR\apackets\x12&\n" +
+	"\fpayload_part\x18\x04 \x01(\fB\x03\x80\x01\x01R\vpayloadPart\"\xb8\x02\n" +
+	"\x0eImportedPacket\x12\x1b\n" +
+	"\tpacket_id\x18\x01 \x01(\rR\bpacketId\x12\x16\n" +
+	"\x06pubrel\x18\x02 \x01(\bR\x06pubrel\x12\x14\n" +
+	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x1d\n" +
+	"\apayload\x18\x04 \x01(\fB\x03\x80\x01\x01R\apayload\x12\x10\n" +
+	"\x03qos\x18\x05 \x01(\rR\x03qos\x12\x10\n" +
+	"\x03dup\x18\x06 \x01(\bR\x03dup\x12\x16\n" +
+	"\x06retain\x18\a \x01(\bR\x06retain\x12\x16\n" +
+	"\x06expiry\x18\b \x01(\rR\x06expiry\x12=\n" +
+	"\n" +
+	"properties\x18\t \x01(\v2\x1d.mqadmin.v1.MessagePropertiesR\n" +
+	"properties\x12)\n" +
+	"\x10subscription_ids\x18\n" +
+	" \x03(\rR\x0fsubscriptionIds\"M\n" +
+	"\x13ImportQueueResponse\x12\x18\n" +
+	"\acreated\x18\x01 \x01(\rR\acreated\x12\x1c\n" +
+	"\tunchanged\x18\x02 \x01(\rR\tunchanged2\xff\x03\n" +
 	"\fQueueService\x12v\n" +
 	"\tShowQueue\x12\x1c.mqadmin.v1.ShowQueueRequest\x1a\x1d.mqadmin.v1.ShowQueueResponse\"*\xc8\xc1\x18\x01\xd2\xc1\x18\"GET /sessions/{client_id}/messages0\x01\x12z\n" +
 	"\n" +
 	"PurgeQueue\x12\x1d.mqadmin.v1.PurgeQueueRequest\x1a\x1e.mqadmin.v1.PurgeQueueResponse\"-\xc8\xc1\x18\x02\xd2\xc1\x18%DELETE /sessions/{client_id}/messages\x12\xa0\x01\n" +
-	"\x13DeleteQueuedMessage\x12&.mqadmin.v1.DeleteQueuedMessageRequest\x1a'.mqadmin.v1.DeleteQueuedMessageResponse\"8\xc8\xc1\x18\x02\xd2\xc1\x180DELETE /sessions/{client_id}/messages/{position}B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\x13DeleteQueuedMessage\x12&.mqadmin.v1.DeleteQueuedMessageRequest\x1a'.mqadmin.v1.DeleteQueuedMessageResponse\"8\xc8\xc1\x18\x02\xd2\xc1\x180DELETE /sessions/{client_id}/messages/{position}\x12X\n" +
+	"\vImportQueue\x12\x1e.mqadmin.v1.ImportQueueRequest\x1a\x1f.mqadmin.v1.ImportQueueResponse\"\x04\xc8\xc1\x18\x02(\x010\x01B5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_queue_proto_rawDescOnce sync.Once
@@ -760,7 +1041,7 @@ func file_mqadmin_v1_queue_proto_rawDescGZIP() []byte {
 	return file_mqadmin_v1_queue_proto_rawDescData
 }
 
-var file_mqadmin_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_mqadmin_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_mqadmin_v1_queue_proto_goTypes = []any{
 	(*ShowQueueRequest)(nil),            // 0: mqadmin.v1.ShowQueueRequest
 	(*ShowQueueResponse)(nil),           // 1: mqadmin.v1.ShowQueueResponse
@@ -770,27 +1051,35 @@ var file_mqadmin_v1_queue_proto_goTypes = []any{
 	(*PurgeQueueResponse)(nil),          // 5: mqadmin.v1.PurgeQueueResponse
 	(*DeleteQueuedMessageRequest)(nil),  // 6: mqadmin.v1.DeleteQueuedMessageRequest
 	(*DeleteQueuedMessageResponse)(nil), // 7: mqadmin.v1.DeleteQueuedMessageResponse
-	(*Filter)(nil),                      // 8: mqadmin.v1.Filter
-	(*Order)(nil),                       // 9: mqadmin.v1.Order
-	(*Effect)(nil),                      // 10: mqadmin.v1.Effect
+	(*ImportQueueRequest)(nil),          // 8: mqadmin.v1.ImportQueueRequest
+	(*ImportedPacket)(nil),              // 9: mqadmin.v1.ImportedPacket
+	(*ImportQueueResponse)(nil),         // 10: mqadmin.v1.ImportQueueResponse
+	(*Filter)(nil),                      // 11: mqadmin.v1.Filter
+	(*Order)(nil),                       // 12: mqadmin.v1.Order
+	(*Effect)(nil),                      // 13: mqadmin.v1.Effect
+	(*MessageProperties)(nil),           // 14: mqadmin.v1.MessageProperties
 }
 var file_mqadmin_v1_queue_proto_depIdxs = []int32{
-	8,  // 0: mqadmin.v1.ShowQueueRequest.filters:type_name -> mqadmin.v1.Filter
-	9,  // 1: mqadmin.v1.ShowQueueRequest.order_by:type_name -> mqadmin.v1.Order
+	11, // 0: mqadmin.v1.ShowQueueRequest.filters:type_name -> mqadmin.v1.Filter
+	12, // 1: mqadmin.v1.ShowQueueRequest.order_by:type_name -> mqadmin.v1.Order
 	3,  // 2: mqadmin.v1.ShowQueueResponse.rows:type_name -> mqadmin.v1.QueueRow
 	2,  // 3: mqadmin.v1.ShowQueueResponse.summary:type_name -> mqadmin.v1.ShowQueueSummary
-	10, // 4: mqadmin.v1.DeleteQueuedMessageResponse.effect:type_name -> mqadmin.v1.Effect
-	0,  // 5: mqadmin.v1.QueueService.ShowQueue:input_type -> mqadmin.v1.ShowQueueRequest
-	4,  // 6: mqadmin.v1.QueueService.PurgeQueue:input_type -> mqadmin.v1.PurgeQueueRequest
-	6,  // 7: mqadmin.v1.QueueService.DeleteQueuedMessage:input_type -> mqadmin.v1.DeleteQueuedMessageRequest
-	1,  // 8: mqadmin.v1.QueueService.ShowQueue:output_type -> mqadmin.v1.ShowQueueResponse
-	5,  // 9: mqadmin.v1.QueueService.PurgeQueue:output_type -> mqadmin.v1.PurgeQueueResponse
-	7,  // 10: mqadmin.v1.QueueService.DeleteQueuedMessage:output_type -> mqadmin.v1.DeleteQueuedMessageResponse
-	8,  // [8:11] is the sub-list for method output_type
-	5,  // [5:8] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	13, // 4: mqadmin.v1.DeleteQueuedMessageResponse.effect:type_name -> mqadmin.v1.Effect
+	9,  // 5: mqadmin.v1.ImportQueueRequest.packets:type_name -> mqadmin.v1.ImportedPacket
+	14, // 6: mqadmin.v1.ImportedPacket.properties:type_name -> mqadmin.v1.MessageProperties
+	0,  // 7: mqadmin.v1.QueueService.ShowQueue:input_type -> mqadmin.v1.ShowQueueRequest
+	4,  // 8: mqadmin.v1.QueueService.PurgeQueue:input_type -> mqadmin.v1.PurgeQueueRequest
+	6,  // 9: mqadmin.v1.QueueService.DeleteQueuedMessage:input_type -> mqadmin.v1.DeleteQueuedMessageRequest
+	8,  // 10: mqadmin.v1.QueueService.ImportQueue:input_type -> mqadmin.v1.ImportQueueRequest
+	1,  // 11: mqadmin.v1.QueueService.ShowQueue:output_type -> mqadmin.v1.ShowQueueResponse
+	5,  // 12: mqadmin.v1.QueueService.PurgeQueue:output_type -> mqadmin.v1.PurgeQueueResponse
+	7,  // 13: mqadmin.v1.QueueService.DeleteQueuedMessage:output_type -> mqadmin.v1.DeleteQueuedMessageResponse
+	10, // 14: mqadmin.v1.QueueService.ImportQueue:output_type -> mqadmin.v1.ImportQueueResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_queue_proto_init() }
@@ -801,6 +1090,7 @@ func file_mqadmin_v1_queue_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
 	file_mqadmin_v1_query_proto_init()
+	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_queue_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -808,7 +1098,7 @@ func file_mqadmin_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_queue_proto_rawDesc), len(file_mqadmin_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

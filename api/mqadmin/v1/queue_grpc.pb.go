@@ -22,13 +22,14 @@ const (
 	QueueService_ShowQueue_FullMethodName           = "/mqadmin.v1.QueueService/ShowQueue"
 	QueueService_PurgeQueue_FullMethodName          = "/mqadmin.v1.QueueService/PurgeQueue"
 	QueueService_DeleteQueuedMessage_FullMethodName = "/mqadmin.v1.QueueService/DeleteQueuedMessage"
+	QueueService_ImportQueue_FullMethodName         = "/mqadmin.v1.QueueService/ImportQueue"
 )
 
 // QueueServiceClient is the client API for QueueService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// QueueService lists and deletes the queued messages of one client.
+// QueueService lists, deletes and imports the queued messages of one client.
 type QueueServiceClient interface {
 	// ShowQueue streams the messages of a queue in delivery order, followed by a
 	// summary. Any node accepts the call and forwards it to the node that has the
@@ -59,6 +60,26 @@ type QueueServiceClient interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	DeleteQueuedMessage(ctx context.Context, in *DeleteQueuedMessageRequest, opts ...grpc.CallOption) (*DeleteQueuedMessageResponse, error)
+	// ImportQueue stores the messages that another broker has queued for a client. The session must
+	// come from ImportSession, and no client may have connected to it. Address the call to the node
+	// that ImportSession has named. A later call for the same session ends this one.
+	//
+	// The first request names the session. After its response, connect to the other broker with the
+	// client's id, and pass on its PUBLISH and PUBREL packets in order. Acknowledge a packet only after
+	// the response to its request. The cluster keeps the QoS 2 packet identifiers, so no QoS 2 message
+	// is stored twice if the call is interrupted and repeated.
+	//
+	// A message that matches only one shared subscription of the session becomes a job of that group.
+	// The limits of queues and groups do not apply.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - ABORTED, with the error reason OPERATION_RUNNING, if a client or another call has taken the session
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY or NO_QUORUM
+	ImportQueue(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ImportQueueRequest, ImportQueueResponse], error)
 }
 
 type queueServiceClient struct {
@@ -108,11 +129,24 @@ func (c *queueServiceClient) DeleteQueuedMessage(ctx context.Context, in *Delete
 	return out, nil
 }
 
+func (c *queueServiceClient) ImportQueue(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ImportQueueRequest, ImportQueueResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &QueueService_ServiceDesc.Streams[1], QueueService_ImportQueue_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ImportQueueRequest, ImportQueueResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type QueueService_ImportQueueClient = grpc.BidiStreamingClient[ImportQueueRequest, ImportQueueResponse]
+
 // QueueServiceServer is the server API for QueueService service.
 // All implementations must embed UnimplementedQueueServiceServer
 // for forward compatibility.
 //
-// QueueService lists and deletes the queued messages of one client.
+// QueueService lists, deletes and imports the queued messages of one client.
 type QueueServiceServer interface {
 	// ShowQueue streams the messages of a queue in delivery order, followed by a
 	// summary. Any node accepts the call and forwards it to the node that has the
@@ -143,6 +177,26 @@ type QueueServiceServer interface {
 	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
 	//   - UNAVAILABLE, with the error reason NODE_DOWN or NOT_READY
 	DeleteQueuedMessage(context.Context, *DeleteQueuedMessageRequest) (*DeleteQueuedMessageResponse, error)
+	// ImportQueue stores the messages that another broker has queued for a client. The session must
+	// come from ImportSession, and no client may have connected to it. Address the call to the node
+	// that ImportSession has named. A later call for the same session ends this one.
+	//
+	// The first request names the session. After its response, connect to the other broker with the
+	// client's id, and pass on its PUBLISH and PUBREL packets in order. Acknowledge a packet only after
+	// the response to its request. The cluster keeps the QoS 2 packet identifiers, so no QoS 2 message
+	// is stored twice if the call is interrupted and repeated.
+	//
+	// A message that matches only one shared subscription of the session becomes a job of that group.
+	// The limits of queues and groups do not apply.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - INVALID_ARGUMENT, with the error reason MISSING_ARGUMENT or INVALID_ARGUMENT
+	//   - NOT_FOUND, with the error reason SESSION_UNKNOWN
+	//   - ABORTED, with the error reason OPERATION_RUNNING, if a client or another call has taken the session
+	//   - RESOURCE_EXHAUSTED, with the error reason LIMIT_REACHED
+	//   - UNAVAILABLE, with the error reason NOT_READY or NO_QUORUM
+	ImportQueue(grpc.BidiStreamingServer[ImportQueueRequest, ImportQueueResponse]) error
 	mustEmbedUnimplementedQueueServiceServer()
 }
 
@@ -161,6 +215,9 @@ func (UnimplementedQueueServiceServer) PurgeQueue(context.Context, *PurgeQueueRe
 }
 func (UnimplementedQueueServiceServer) DeleteQueuedMessage(context.Context, *DeleteQueuedMessageRequest) (*DeleteQueuedMessageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteQueuedMessage not implemented")
+}
+func (UnimplementedQueueServiceServer) ImportQueue(grpc.BidiStreamingServer[ImportQueueRequest, ImportQueueResponse]) error {
+	return status.Error(codes.Unimplemented, "method ImportQueue not implemented")
 }
 func (UnimplementedQueueServiceServer) mustEmbedUnimplementedQueueServiceServer() {}
 func (UnimplementedQueueServiceServer) testEmbeddedByValue()                      {}
@@ -230,6 +287,13 @@ func _QueueService_DeleteQueuedMessage_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _QueueService_ImportQueue_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(QueueServiceServer).ImportQueue(&grpc.GenericServerStream[ImportQueueRequest, ImportQueueResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type QueueService_ImportQueueServer = grpc.BidiStreamingServer[ImportQueueRequest, ImportQueueResponse]
+
 // QueueService_ServiceDesc is the grpc.ServiceDesc for QueueService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -251,6 +315,12 @@ var QueueService_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "ShowQueue",
 			Handler:       _QueueService_ShowQueue_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "ImportQueue",
+			Handler:       _QueueService_ImportQueue_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 	},
 	Metadata: "mqadmin/v1/queue.proto",

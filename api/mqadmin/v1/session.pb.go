@@ -1909,7 +1909,9 @@ func (x *ImportedSubscription) GetRetainAsPublished() bool {
 type ImportSessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Outcome of the import.
-	Outcome       ImportOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.ImportOutcome" json:"outcome,omitempty"`
+	Outcome ImportOutcome `protobuf:"varint,1,opt,name=outcome,proto3,enum=mqadmin.v1.ImportOutcome" json:"outcome,omitempty"`
+	// Node that has the session.
+	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1949,6 +1951,13 @@ func (x *ImportSessionResponse) GetOutcome() ImportOutcome {
 		return x.Outcome
 	}
 	return ImportOutcome_IMPORT_OUTCOME_UNSPECIFIED
+}
+
+func (x *ImportSessionResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 var File_mqadmin_v1_session_proto protoreflect.FileDescriptor
@@ -2177,9 +2186,10 @@ const file_mqadmin_v1_session_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +
 	"\bno_local\x18\x03 \x01(\bR\anoLocal\x12.\n" +
-	"\x13retain_as_published\x18\x04 \x01(\bR\x11retainAsPublished\"L\n" +
+	"\x13retain_as_published\x18\x04 \x01(\bR\x11retainAsPublished\"`\n" +
 	"\x15ImportSessionResponse\x123\n" +
-	"\aoutcome\x18\x01 \x01(\x0e2\x19.mqadmin.v1.ImportOutcomeR\aoutcome*\x9e\x01\n" +
+	"\aoutcome\x18\x01 \x01(\x0e2\x19.mqadmin.v1.ImportOutcomeR\aoutcome\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node*\x9e\x01\n" +
 	"\rImportOutcome\x12\x1e\n" +
 	"\x1aIMPORT_OUTCOME_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16IMPORT_OUTCOME_CREATED\x10\x01\x12\x1a\n" +

@@ -26,6 +26,8 @@ type Arrival struct {
 	MayRefuse, WillRetry bool
 	// MayOverdraw lets a member exceed the limits by the jobs that it holds.
 	MayOverdraw bool
+	// IsImported: another broker has accepted the job, so the limits do not apply.
+	IsImported bool
 	// IsOwned: the group is the only destination; see queue.Delivery.Owned.
 	IsOwned bool
 	// Done is called when the job is on disk or with a member.
@@ -124,7 +126,7 @@ func (p *partition) overflow() groupinfo.Overflow {
 
 // makeRoom reports whether the limits admit one more job. The oldest jobs may not be readable yet, so advance drops them.
 func (p *partition) makeRoom(tx *txn.Tx, a *Arrival) bool {
-	if !p.checkFull(tx, a) {
+	if a.IsImported || !p.checkFull(tx, a) {
 		return true
 	}
 	overflow := p.overflow()

@@ -23,6 +23,10 @@ func (a *Attachment) HashContent(topic string, payload []byte) uint32 {
 	if !a.q.stored {
 		return 0
 	}
+	return hashContent(topic, payload)
+}
+
+func hashContent(topic string, payload []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload) | 1
 }
 

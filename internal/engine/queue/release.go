@@ -19,10 +19,17 @@ func isRelease(m *message.Message) bool {
 // addRelease adds the release for a QoS 2 message whose identifier the client may hold.
 func (g *merger) addRelease(s Stored) {
 	if !isRelease(s.Message) {
-		g.q.insertEntry(Stored{
-			Message: &message.Message{Mountpoint: s.Message.Mountpoint, Topic: s.Message.Topic, QoS: 2, Expires: releaseExpiry},
-			Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: s.Entry.PacketID, Ticket: g.tx.Issue(g.q.id)},
-		})
+		release := newRelease(s.Message.Mountpoint, s.Message.Topic, s.Entry.PacketID)
+		release.Entry.Ticket = g.tx.Issue(g.q.id)
+		g.q.insertEntry(release)
+	}
+}
+
+// newRelease returns a release without a ticket.
+func newRelease(mountpoint, topic string, pid uint16) Stored {
+	return Stored{
+		Message: &message.Message{Mountpoint: mountpoint, Topic: topic, QoS: 2, Expires: releaseExpiry},
+		Entry:   msgstore.Entry{QoS: 2, State: msgstore.Released, PacketID: pid},
 	}
 }
 

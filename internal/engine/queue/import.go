@@ -1,0 +1,157 @@
+package queue
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// ErrImportEnded is returned for an import that may no longer change its queue.
+var ErrImportEnded = errors.New("a client or another import has taken the session")
+
+// Import fills the queue of a session, before its client first connects, with the packets that another broker sends for that client.
+//
+// The queue is the QoS 2 receiver of that broker. It keeps each packet identifier from PUBLISH to PUBREL among its inbound
+// identifiers, so they are replicated and moved like those of a client. The program that passes the packets on needs no state.
+//
+// A broker first resends the exchanges that the client has left open. The client may hold their identifiers, so they continue here
+// under the same ones. After the first message without DUP, each resent packet stems from an interrupted import instead.
+type Import struct {
+	q *Queue
+	// connectedAt is the ledger's value until a client or another import claims the inbound identifiers.
+	connectedAt uint64
+}
+
+// ImportedPacket is a PUBLISH of another broker at QoS 1 or 2, or its PUBREL if Message is nil.
+type ImportedPacket struct {
+	PacketID        uint16
+	Dup             bool
+	Message         *message.Message
+	SubscriptionIDs []uint32
+}
+
+// Placement is the result of importing a PUBLISH.
+type Placement byte
+
+// The places of an imported message.
+const (
+	// PlacedEarlier: the PUBLISH is a repetition.
+	PlacedEarlier Placement = iota
+	// PlacedInQueue: the queue has stored the message.
+	PlacedInQueue
+	// PlaceInGroup: the caller has to add the job to its group, in the same transaction.
+	PlaceInGroup
+)
+
+const (
+	// importTopic is the topic of imported releases. It is also hashed with each message, so that an identifier which an
+	// interrupted import leaves behind does not match a PUBLISH of the client.
+	importTopic = "$import"
+	// unsentRun is in the ledger once an import has seen a message that the client has never been sent. It has no entry.
+	unsentRun ticket.Run = 1
+)
+
+// OpenImport begins an import, and ends any earlier one.
+func (m *Manager) OpenImport(id message.SessionID) (*Import, error) {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		return nil, ErrNoSession
+	}
+	q.lock()
+	defer q.mu.Unlock()
+	if q.att != nil {
+		return nil, ErrImportEnded
+	}
+	if err := q.prepareChange(); err != nil {
+		return nil, err
+	}
+	q.ledger.recordConnection(q.move.stamp)
+	return &Import{q: q, connectedAt: q.ledger.connectedAt}, nil
+}
+
+// ID returns the session.
+func (im *Import) ID() message.SessionID { return im.q.id }
+
+// Publish stores a message regardless of the limits, because the other broker has already acknowledged it. isJob says that it
+// belongs to a shared group.
+func (im *Import) Publish(tx *txn.Tx, p ImportedPacket, isJob bool) (Placement, error) {
+	q, m := im.q, p.Message
+	q.lock()
+	defer q.mu.Unlock()
+	if err := im.prepareChange(); err != nil {
+		return 0, err
+	}
+	defer q.save(tx)
+	tx.Confirm()
+	if m.QoS == 2 {
+		if isNew := im.storeID(tx, p); !isNew {
+			return PlacedEarlier, nil
+		}
+	}
+	if !p.Dup && im.isAmongOpenExchanges() {
+		q.ledger.add(ticket.Ticket{ID: ticket.ID{Run: unsentRun, Time: 1}})
+	}
+	e := msgstore.Entry{QoS: m.QoS, Retain: m.Retain, SubscriptionIDs: p.SubscriptionIDs}
+	switch {
+	case m.QoS == 2 && im.isAmongOpenExchanges():
+		e.State, e.PacketID = msgstore.Sent, p.PacketID
+	case isJob:
+		return PlaceInGroup, nil
+	}
+	q.m.messagesIn.Inc()
+	im.appendEntry(tx, Stored{Message: m, Entry: e})
+	return PlacedInQueue, nil
+}
+
+// Pubrel deletes a packet identifier. If the client itself has received the message, the queue keeps the PUBREL for it, because
+// some libraries deliver a message only then.
+func (im *Import) Pubrel(tx *txn.Tx, pid uint16) error {
+	q := im.q
+	q.lock()
+	defer q.mu.Unlock()
+	if err := im.prepareChange(); err != nil {
+		return err
+	}
+	if q.inbound.byID.find(pid) == nil && im.isAmongOpenExchanges() {
+		im.appendEntry(tx, newRelease(q.id.Mountpoint, importTopic, pid)) // loadInFlight drops it if it is a repetition
+	}
+	q.inbound.removeID(pid)
+	tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
+	q.save(tx)
+	return nil
+}
+
+func (im *Import) prepareChange() error {
+	q := im.q
+	if q.att != nil || q.ledger.connectedAt != im.connectedAt {
+		return ErrImportEnded
+	}
+	return cmp.Or(q.prepareChange(), q.loadInbound())
+}
+
+func (im *Import) isAmongOpenExchanges() bool { return im.q.ledger.seen.Index(unsentRun) < 0 }
+
+// storeID stores the identifier of a QoS 2 message, unless the message is a repetition. The identifier alone does not prove that,
+// because VerneMQ forgets its identifiers when it restarts.
+func (im *Import) storeID(tx *txn.Tx, p ImportedPacket) (isNew bool) {
+	q, m := im.q, p.Message
+	record := msgstore.Inbound{ID: m.ID, Sum: hashContent(importTopic+m.Topic, m.Payload), Routed: true}
+	if held := q.inbound.byID.find(p.PacketID); held != nil && p.Dup && held.sum == record.Sum {
+		return false
+	}
+	q.inbound.removeID(p.PacketID)
+	q.inbound.restoreID(p.PacketID, record, false)
+	tx.Batch().PutInbound(q.id, p.PacketID, record)
+	return true
+}
+
+func (im *Import) appendEntry(tx *txn.Tx, s Stored) {
+	q := im.q
+	tx.Issuer().Observe(q.ledger.seen.Latest())
+	s.Entry.Ticket, s.Entry.To.Selector = tx.Issue(q.id), msgstore.SelectByStamp(q.move.stamp)
+	q.insertEntry(s)
+}
