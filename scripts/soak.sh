@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth quotas damage queues hostile raftlog packets bridges jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
+fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -34,6 +34,7 @@ run_step() {
 	raftlog) run_tests ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000 ;;
 	packets) run_tests ./internal/test/clustertest -run LargestPackets -largest 268435455 ;;
 	bridges) run_tests ./internal/test/clustertest -run 'TestBridge$|BridgeBursts' -bridged 20000 ;;
+	migrate) run_tests ./internal/test/clustertest -run CutOver -migrated 10000 ;;
 	jobs) run_tests ./internal/test/clustertest -run 'TestRebalance$|DeleteManySessions' -jobs-at-scale ;;
 	packages) run_tests ./scripts/packages -life ;;
 	systemd) run_tests ./scripts/packages -run SystemDebian -qemu ;;

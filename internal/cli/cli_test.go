@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // walk calls fn for every command of ours.
@@ -122,7 +123,10 @@ func TestExamplesWork(t *testing.T) {
 	home := t.TempDir()
 	t.Chdir(home) // some write files
 	f.Getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": home}[name] }
-	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"sensors/17": "21.5"}}).Start(t)
+	old := (&vernemqtest.VerneMQ{
+		Retained: map[string]string{"sensors/17": "21.5"},
+		Sessions: []vernemqtest.Session{{ClientID: "worker", Subscriptions: []message.Subscription{{Filter: "$share/workers/jobs"}}}},
+	}).Start(t)
 	f.Reach = func(ctx context.Context, network, address string) (net.Conn, error) {
 		if strings.HasSuffix(address, ":8888") {
 			address = strings.TrimPrefix(old.API, "http://")

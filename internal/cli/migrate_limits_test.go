@@ -98,3 +98,56 @@ func TestMigrationSkipsOwnBridges(t *testing.T) {
 		t.Errorf("%s\n-want +got:\n%s", notes, diff)
 	}
 }
+
+func TestMigrationLeavesBusySessions(t *testing.T) {
+	t.Parallel()
+	jobs, own := []message.Subscription{{Filter: "$share/g/jobs", QoS: 2}}, []message.Subscription{{Filter: "a", QoS: 1}}
+	old := (&vernemqtest.VerneMQ{Sessions: []vernemqtest.Session{
+		{ClientID: "online", Online: true, Subscriptions: own},
+		{ClientID: "working", Online: true, Clean: true, Subscriptions: jobs},
+		{ClientID: "resting", Waiting: 1, Subscriptions: jobs},
+		{ClientID: "long", Waiting: vernemqtest.MaxOnline + 5, Subscriptions: own},
+		{ClientID: "silent", Waiting: 2, Subscriptions: own},
+		{ClientID: "tenant", Mountpoint: "other", Waiting: 1, Subscriptions: own},
+	}}).Start(t)
+	n := newRealNode(t, 1)
+	n.start(t)
+	t.Cleanup(func() { n.end(t) })
+	for _, step := range []struct {
+		flag  string
+		code  int
+		rows  []migrated
+		notes []string
+	}{
+		{"--queues=false", 0, []migrated{{Kind: "sessions", Created: 3}}, []string{"skipped 2 sessions"}},
+		{"--queues", command.ExitPartial, []migrated{{Kind: "sessions", Unchanged: 3, Failed: 2}, {Kind: "queued messages", Failed: 3}}, []string{
+			"empties the queues", `"online": this client or`, `"resting": this client or`, `"long": VerneMQ would drop 5 of`,
+			`"silent": VerneMQ counts 2 entries`, `--mountpoint="other"`,
+		}},
+		{"--include-online", 0, []migrated{{Kind: "sessions", Created: 2, Unchanged: 3}}, nil},
+	} {
+		rows, notes := runMigrateFor(t, step.code, n, old, "--only=sessions", step.flag)
+		if diff := cmp.Diff(step.rows, rows); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", step.flag, diff)
+		}
+		for _, want := range step.notes {
+			if !strings.Contains(notes, want) {
+				t.Errorf("%s: expected %q in:\n%s", step.flag, want, notes)
+			}
+		}
+	}
+}
+
+func TestMigrationExplainsSilentVerneMQ(t *testing.T) {
+	t.Parallel()
+	old := (&vernemqtest.VerneMQ{Retained: map[string]string{"a": "x"}, Unlimited: true}).Start(t)
+	n := newRealNode(t, 1)
+	n.start(t)
+	t.Cleanup(func() { n.end(t) })
+	var out strings.Builder
+	code := Run(t.Context(), []string{"mqadmin", "--socket", n.socket(), "migrate", old.Address, "api=" + old.API},
+		System{In: strings.NewReader(""), Out: &out, Err: &out, Getenv: func(string) string { return "" }})
+	if code != command.ExitPartial || !strings.Contains(out.String(), "vmq-admin set max_online_messages=") {
+		t.Errorf("exit %d: %s", code, &out)
+	}
+}

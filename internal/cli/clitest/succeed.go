@@ -39,6 +39,9 @@ func SucceedingFactory(t testing.TB, onCall func(method string, req proto.Messag
 				return err
 			}
 			onCall(string(method.Name()), req)
+			if method.Name() == "ImportQueue" { // its caller waits for a response to the first request
+				break
+			}
 		}
 		if method.Name() == "CreateBackup" {
 			return sendEmptyBackup(stream)

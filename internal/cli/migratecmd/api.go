@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -19,18 +20,12 @@ import (
 // everything is the --limit for VerneMQ's lists, which otherwise stop at 100 rows.
 const everything = 1 << 30
 
-// session is a durable session of VerneMQ.
-type session struct {
-	id      message.SessionID
-	subs    []message.Subscription
-	waiting int64 // messages in its queue while it is offline
-}
-
 // sessionRow is a row of session show: a session with one of its subscriptions.
 type sessionRow struct {
 	ClientID     text `json:"client_id"`
 	Mountpoint   text `json:"mountpoint"`
 	CleanSession text `json:"clean_session"`
+	Online       text `json:"is_online"`
 	Plugin       text `json:"is_plugin"`
 	Waiting      text `json:"offline_messages"`
 	Topic        text `json:"topic"`
@@ -39,41 +34,72 @@ type sessionRow struct {
 	NoLocal      text `json:"no_local"`
 }
 
-// sessions lists the durable ones that have subscriptions, in the order that VerneMQ has.
-func (s *source) sessions(ctx context.Context) ([]*session, error) {
-	fields := []string{"client_id", "mountpoint", "clean_session", "is_plugin", "offline_messages", "topic", "qos"}
-	list, err := s.sessionRows(ctx, append(fields, "rap", "no_local"))
+func (r *sessionRow) sessionID() message.SessionID {
+	return message.SessionID{Mountpoint: string(r.Mountpoint), ClientID: string(r.ClientID)}
+}
+
+// readSessions lists the sessions of clients, in the order that VerneMQ has.
+func (s *source) readSessions(ctx context.Context) (*sessionList, error) {
+	list := &sessionList{}
+	read := func(more ...string) error {
+		fields := append([]string{"client_id", "mountpoint", "clean_session", "is_plugin", "is_online", "offline_messages"}, more...)
+		return readList(ctx, s, "session/show", "client_id", fields, list.addRow)
+	}
+	err := read("topic", "qos", "rap", "no_local")
 	if errors.Is(err, errBadRequest) { // a version that does not have the last two
-		list, err = s.sessionRows(ctx, fields)
+		err = read("topic", "qos")
+	}
+	if err == nil && s.o.queues { // a client that has unsubscribed has no row with a topic, and may still have messages
+		err = read()
 	}
 	return list, err
 }
 
-func (s *source) sessionRows(ctx context.Context, fields []string) ([]*session, error) {
-	var list []*session
-	by := map[message.SessionID]*session{}
-	err := readList(ctx, s, "session/show", "client_id", fields, func(r *sessionRow) {
-		if r.CleanSession == "true" || r.Plugin == "true" || r.Topic == "" || r.ClientID == "" {
-			return
-		}
-		id := message.SessionID{Mountpoint: string(r.Mountpoint), ClientID: string(r.ClientID)}
-		one := by[id]
-		if one == nil {
-			one = &session{id: id, waiting: r.Waiting.number()}
-			by[id], list = one, append(list, one)
-		}
-		if slices.ContainsFunc(one.subs, func(sub message.Subscription) bool { return sub.Filter == string(r.Topic) }) {
-			return // with allow_multiple_sessions, each connection has a row
-		}
-		one.subs = append(one.subs, message.Subscription{
+func (l *sessionList) addRow(r *sessionRow) {
+	if r.Plugin == "true" || r.ClientID == "" {
+		return
+	}
+	s := l.open(r.sessionID())
+	s.isClean, s.isOnline, s.waiting = r.CleanSession == "true", s.isOnline || r.Online == "true", r.Waiting.number()
+	if r.Topic != "" {
+		s.subscribe(message.Subscription{
 			Filter: string(r.Topic), QoS: byte(min(r.QoS.number(), 2)), RetainAsPublished: r.RAP == "true", NoLocal: r.NoLocal == "true",
 		})
+	}
+}
+
+// onlineLimits describes max_online_messages on VerneMQ's nodes.
+type onlineLimits struct {
+	lowest       int64 // math.MaxInt64 if no node reports a limit
+	hasUnlimited bool
+}
+
+// raiseMaxOnline avoids the value -1, with which VerneMQ 2 drops every retained message that a subscription brings.
+const raiseMaxOnline = "vmq-admin set max_online_messages=100000000 --all"
+
+func (s *source) readOnlineLimits(ctx context.Context) (onlineLimits, error) {
+	limits := onlineLimits{lowest: math.MaxInt64}
+	if s.o.from == fromMosquitto {
+		return limits, nil
+	}
+	err := readTable(ctx, s, "show/max_online_messages", "--all", func(row *map[string]text) {
+		if value := (*row)["max_online_messages"]; value == "-1" {
+			limits.hasUnlimited = true
+		} else if value.number() > 0 {
+			limits.lowest = min(limits.lowest, value.number())
+		}
 	})
-	return list, err
+	if errors.Is(err, errBadRequest) {
+		return limits, nil
+	}
+	return limits, err
 }
 
 // retainedTopics lists the topics of a mountpoint that have a retained message, sorted.
 func (s *source) retainedTopics(ctx context.Context) (topics []string, err error) {
+	if s.o.from == fromMosquitto {
+		return nil, errors.New("mosquitto has no API")
+	}
 	fields := []string{"topic"}
 	if s.o.mountpoint != "" {
 		fields = append(fields, "mountpoint="+s.o.mountpoint)
@@ -99,6 +125,11 @@ const slowHint = "VerneMQ aborts requests that take over a minute, even though t
 // table asks for a list and calls fn with each of its rows as they come.
 func table[T any](ctx context.Context, s *source, path string, fields []string, fn func(*T)) error {
 	query := "--" + strings.Join(escaped(fields), "&--") + fmt.Sprintf("&--limit=%d&--rowtimeout=10000", everything)
+	return readTable(ctx, s, path, query, fn)
+}
+
+// readTable is table for any command that prints a table.
+func readTable[T any](ctx context.Context, s *source, path, query string, fn func(*T)) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.o.api+"/api/v1/"+path+"?"+query, http.NoBody)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 // errClosed is the cause of errors after the connection has ended.
 var errClosed = errors.New("the connection was closed")
 
-// client is an MQTT connection to VerneMQ that receives retained messages.
+// client is an MQTT connection to the old broker. Either its own reader receives retained messages, or a relay reads a queue.
 type client struct {
 	version byte
 	nc      net.Conn
@@ -30,8 +30,9 @@ type client struct {
 	decoder packet.Decoder
 	onValue func(*packet.Publish) // called for each retained message
 	// maxPacket is the limit that VerneMQ has announced, 0 without one.
-	maxPacket int
-	id        uint16 // of the last SUBSCRIBE or UNSUBSCRIBE
+	maxPacket  int
+	hasSession bool   // the session present flag of CONNACK
+	id         uint16 // of the last SUBSCRIBE or UNSUBSCRIBE
 
 	mu sync.Mutex // serializes writes: the reader sends acknowledgements
 
@@ -40,27 +41,38 @@ type client struct {
 	err  error
 }
 
-// connect logs in with a clean session. It uses MQTT 5 if VerneMQ allows it, otherwise MQTT 3.1.1.
+// connect logs in with a clean session, and starts the reader.
 func (s *source) connect(ctx context.Context, onValue func(*packet.Publish)) (*client, error) {
-	c, reason, err := s.login(ctx, packet.V5)
-	if err != nil || reason == packet.UnsupportedProtocolVersion { // old versions answer with a packet of MQTT 3, or not at all
-		c, reason, err = s.login(ctx, packet.V311)
-	}
-	switch {
-	case err != nil:
-		return nil, unreachable("cannot connect to VerneMQ at "+s.o.vernemq, err,
-			"vernemq= must be the address of an MQTT listener; to list them, run: vmq-admin listener show")
-	case reason.Failed():
-		return nil, refused(fmt.Sprintf("VerneMQ at %s refused the connection: %s", s.o.vernemq, reason),
-			"set "+usernameEnv+" and "+passwordEnv+", or use --credentials; if logins depend on the client id, also set client-id=")
+	c, err := s.openSession(ctx, packet.Connect{Version: packet.V5, ClientID: cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), CleanStart: true})
+	if err != nil {
+		return nil, err
 	}
 	c.onValue = onValue
 	go c.read() // ends with the connection; close waits for it
 	return c, nil
 }
 
-// login returns a client, or the reason code with which VerneMQ refused it.
-func (s *source) login(ctx context.Context, version byte) (*client, packet.Reason, error) {
+// openSession logs in. It uses MQTT 3.1.1 if the broker does not allow MQTT 5.
+func (s *source) openSession(ctx context.Context, p packet.Connect) (*client, error) {
+	c, reason, err := s.login(ctx, p)
+	mayBeOld := err != nil || reason == packet.UnsupportedProtocolVersion // old versions answer with a packet of MQTT 3, or not at all
+	if mayBeOld && p.Version == packet.V5 {
+		p.Version = packet.V311
+		c, reason, err = s.login(ctx, p)
+	}
+	switch {
+	case err != nil:
+		return nil, unreachable("cannot connect to "+s.name()+" at "+s.o.vernemq, err,
+			"vernemq= must be the address of an MQTT listener; to list those of VerneMQ, run: vmq-admin listener show")
+	case reason.Failed():
+		return nil, refused(fmt.Sprintf("%s at %s refused the connection: %s", s.name(), s.o.vernemq, reason),
+			"set "+usernameEnv+" and "+passwordEnv+", or use --credentials; if logins depend on the client id, also set client-id=")
+	}
+	return c, nil
+}
+
+// login adds the credentials to p. It returns a client, or the reason code with which the broker refused it.
+func (s *source) login(ctx context.Context, p packet.Connect) (*client, packet.Reason, error) {
 	address, secure := s.o.listener()
 	nc, err := s.dial(ctx, "tcp", address)
 	if err != nil {
@@ -72,15 +84,15 @@ func (s *source) login(ctx context.Context, version byte) (*client, packet.Reaso
 		nc = tls.Client(nc, cfg)
 	}
 	c := &client{
-		version: version, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), decoder: packet.Decoder{Version: version, Client: true},
+		version: p.Version, nc: nc, in: bufio.NewReaderSize(nc, 64<<10), decoder: packet.Decoder{Version: p.Version, Client: true},
 		acks: make(chan []packet.Reason, 1), gone: make(chan struct{}),
 	}
 	_ = nc.SetDeadline(time.Now().Add(dialTimeout)) // the read fails if this does
 	var answer packet.Packet
-	err = c.send(&packet.Connect{
-		Version: version, ClientID: cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), CleanStart: true, RequestProblem: true,
-		Username: s.username, HasUsername: s.username != "", Password: []byte(s.password), HasPassword: s.password != "",
-	})
+	p.RequestProblem = true
+	p.Username, p.HasUsername = s.username, s.username != ""
+	p.Password, p.HasPassword = []byte(s.password), s.password != ""
+	err = c.send(&p)
 	if err == nil {
 		answer, err = readPacket(c.in, &c.decoder)
 	}
@@ -94,14 +106,18 @@ func (s *source) login(ctx context.Context, version byte) (*client, packet.Reaso
 		return nil, connack.Reason, nil
 	}
 	_ = nc.SetDeadline(time.Time{})
-	c.maxPacket = int(connack.MaximumPacketSize)
+	c.maxPacket, c.hasSession = int(connack.MaximumPacketSize), connack.SessionPresent
 	return c, packet.Success, nil
 }
 
-func (c *client) send(p packet.Packet) error {
+func (c *client) send(packets ...packet.Packet) error {
+	var b []byte
+	for _, p := range packets {
+		b = packet.Append(b, c.version, p)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, err := c.nc.Write(packet.Append(nil, c.version, p))
+	_, err := c.nc.Write(b)
 	return err
 }
 

@@ -7,13 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	adminclient "github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -50,6 +48,7 @@ type importer struct {
 	conn      grpc.ClientConnInterface
 	members   []string // that run; sessions are spread over them
 	clusterID string
+	bridges   []string // names of the bridges that have a session at VerneMQ
 	progress  *command.Progress
 	reported  time.Time
 	// doubt is the reason why retained messages may be missing without a failure; nil if the copy was verified.
@@ -115,15 +114,26 @@ func (in *importer) report(t *tally, total int, end bool) {
 func (in *importer) count(t *tally, name string, outcome pb.ImportOutcome, err error) error {
 	switch {
 	case err == nil:
-		in.mu.Lock()
-		defer in.mu.Unlock()
-		t.outcomes[outcome]++
+		in.addOutcomes(t, outcome, 1)
 	case concernsAll(err):
 		return err
 	default:
 		in.countFailure(t, name, status.Convert(err).Message())
 	}
 	return nil
+}
+
+func (in *importer) addOutcomes(t *tally, outcome pb.ImportOutcome, n int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	t.outcomes[outcome] += n
+}
+
+// addNote adds a line to the summary.
+func (in *importer) addNote(format string, args ...any) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.notes = append(in.notes, fmt.Sprintf(format, args...))
 }
 
 // countFailure records that one object could not be imported.
@@ -147,50 +157,8 @@ func concernsAll(err error) bool {
 	return slices.Contains([]codes.Code{codes.Unavailable, codes.PermissionDenied, codes.Unauthenticated, codes.Canceled, codes.Unimplemented}, st.Code())
 }
 
-// sessions imports those of VerneMQ, spread over the members.
-func (in *importer) sessions(ctx context.Context, list []*session) error {
-	if len(list) == 0 {
-		return nil
-	}
-	t := in.tally("sessions")
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
-	for i, s := range list {
-		if ctx.Err() != nil {
-			break
-		}
-		node := ""
-		if len(in.members) > 0 {
-			node = in.members[i%len(in.members)]
-		}
-		group.Go(func() error { return in.session(ctx, t, s, node) })
-		in.report(t, len(list), false)
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	in.report(t, len(list), true)
-	return nil
-}
-
-func (in *importer) session(ctx context.Context, t *tally, s *session, node string) error {
-	req := &pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint}
-	for _, sub := range s.subs {
-		req.Subscriptions = append(req.Subscriptions, &pb.ImportedSubscription{
-			Topic: sub.Filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
-		})
-	}
-	ctx, cancel := in.f.Context(ctx)
-	defer cancel()
-	if node != "" {
-		ctx = adminclient.OnNode(ctx, node)
-	}
-	resp, err := pb.NewSessionServiceClient(in.conn).ImportSession(ctx, req)
-	return in.count(t, s.id.ClientID, resp.GetOutcome(), err)
-}
-
-// summarize prints the results, and the data that stays on VerneMQ.
-func (in *importer) summarize(sessions []*session) error {
+// summarize prints the results.
+func (in *importer) summarize() error {
 	in.f.DropResponse()
 	table := in.f.Table("Kind", "Created", "Updated", "Unchanged", "Kept", "Failed")
 	failed, kept, changed := 0, 0, 0
@@ -217,7 +185,6 @@ func (in *importer) summarize(sessions []*session) error {
 	if kept > 0 {
 		in.f.Note("note: %d items were not overwritten, because clients have changed them in this cluster", kept)
 	}
-	in.noteWaiting(sessions)
 	if failed > 0 {
 		return command.Partial("%d items could not be imported; it is safe to repeat the command", failed)
 	}
@@ -227,7 +194,7 @@ func (in *importer) summarize(sessions []*session) error {
 	return nil
 }
 
-// noteWaiting names the queued messages, which cannot be imported.
+// noteWaiting names the queued messages that stay in VerneMQ without --queues.
 func (in *importer) noteWaiting(sessions []*session) {
 	var messages uint64
 	clients := uint64(0)
@@ -240,8 +207,6 @@ func (in *importer) noteWaiting(sessions []*session) {
 	if clients == 0 {
 		return
 	}
-	in.f.Note("note: %s queued in VerneMQ for %s and cannot be imported; let these clients connect to VerneMQ once more before they move",
+	in.addNote("note: %s queued in VerneMQ for %s; to move queued messages, repeat the command with --queues",
 		plural.CountAs(messages, "message is", "messages are"), plural.Count(clients, "client"))
-	in.f.Note("note: to list these clients, run: vmq-admin session show --client_id --offline_messages --is_online=false")
-	in.f.Note("note: you can connect the two brokers with a bridge while clients move; see docs/getting-started/migrate.md")
 }

@@ -1,5 +1,5 @@
-// Package migratecmd imports the data of a running VerneMQ: retained messages, which it receives as an
-// MQTT client, and durable sessions with their subscriptions from VerneMQ's HTTP API.
+// Package migratecmd imports the data of a running VerneMQ or mosquitto: retained and queued messages, which it receives as an
+// MQTT client, and durable sessions with their subscriptions, from VerneMQ's HTTP API or a file.
 package migratecmd
 
 import (
@@ -23,51 +23,59 @@ const (
 	onlySessions = "sessions"
 )
 
+// Values of --from.
+const (
+	fromVerneMQ   = "vernemq"
+	fromMosquitto = "mosquitto"
+)
+
 // apiPort is the default port of VerneMQ's HTTP API.
 const apiPort = "8888"
 
 type options struct {
-	vernemq, api, only   string
-	mountpoint, clientID string
-	topics               []string
-	credentials, ca      string
+	vernemq, api, only    string
+	mountpoint, clientID  string
+	topics                []string
+	credentials, ca       string
+	from, clients         string
+	queues, includeOnline bool
 }
 
 // New returns the command "migrate".
-func New(f *command.Factory) *cobra.Command { return newMigrate(f, nil) }
-
-func newMigrate(f *command.Factory, runF func(context.Context, *options) error) *cobra.Command {
+func New(f *command.Factory) *cobra.Command {
 	o := &options{}
 	cmd := &cobra.Command{
 		Use:   "migrate",
-		Short: "Import retained messages and sessions from a running VerneMQ",
+		Short: "Import messages and sessions from VerneMQ or mosquitto",
 		Long: "Copies the retained messages and the durable sessions, including their subscriptions, from a running\n" +
-			"VerneMQ broker. After the import, this cluster queues messages for the clients that are still using\n" +
-			"VerneMQ. Nothing is deleted from VerneMQ. Messages that are queued in VerneMQ cannot be imported.\n" +
-			"The summary reports how many queued messages were left in VerneMQ.\n\n" +
-			"You can run the command more than once. A repeated run imports the data that has changed in VerneMQ\n" +
-			"since the last run. The import never overwrites changes that clients have made in this cluster.\n\n" +
-			"With --only=retained, the source can also be mosquitto. The command holds all of its retained messages\n" +
-			"in memory, and compares their number with mosquitto's count in $SYS/#, which can take 25 seconds.\n\n" +
+			"VerneMQ broker. It skips a session while its client, or a member of its shared group, is online.\n\n" +
+			"With --queues, the command also connects with each client's ID and moves its queued messages. This\n" +
+			"empties the old queues, and the old sessions no longer expire. A message is acknowledged only after\n" +
+			"this cluster has stored it, regardless of the limits of queues and groups. Keep the clients\n" +
+			"disconnected from both brokers until the command has succeeded.\n\n" +
+			"You can interrupt and repeat the command. No message is lost, and only QoS 1 messages can repeat.\n" +
+			"The import never overwrites changes that clients have made in this cluster.\n\n" +
+			"--clients limits the sessions to those in the column client_id of a CSV file. mosquitto cannot list\n" +
+			"its sessions, so its file also needs the columns topic and qos, and one row for each subscription.\n" +
+			"The command holds all retained messages of mosquitto in memory, and compares their number with its\n" +
+			"count in $SYS/#, which can take 25 seconds.\n\n" +
 			"Give the credentials in a file (--credentials) with lines such as \"username = admin\", or in these\n" +
 			"environment variables:\n" +
 			"  " + usernameEnv + ", " + passwordEnv + "  an MQTT user who may subscribe to all topics\n  " + apiKeyEnv +
 			"  an API key, from \"vmq-admin api-key create scope=mgmt\"",
 		Example: "  mqadmin migrate vernemq=192.168.100.123:1883 --dry-run\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 api=http://192.168.100.123:8888 --credentials=old.conf\n" +
+			"  mqadmin migrate vernemq=192.168.100.123:1883 --queues\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 --only=retained --topic=sensors/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(); err != nil {
 				return err
 			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return run(cmd.Context(), f, o)
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of VerneMQ, or mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
+		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of the old broker, or mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
 		kv.Arg{Key: "api", Usage: "URL of VerneMQ's HTTP API (default http://host:" + apiPort + ")", Value: &o.api},
 		kv.Arg{Key: "client-id", Usage: "client id for connecting to VerneMQ (default: a random id)", Value: &o.clientID})
 	fs := cmd.Flags()
@@ -76,6 +84,11 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 	fs.StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the VerneMQ listener; retained messages are imported into it")
 	fs.StringVar(&o.credentials, "credentials", "", "file that contains username, password and api-key")
 	fs.StringVar(&o.ca, "vernemq-cacert", "", "CA certificate file for verifying VerneMQ (default: the system's CAs)")
+	fs.StringVar(&o.from, "from", fromVerneMQ, "kind of the old broker {"+fromVerneMQ+"|"+fromMosquitto+"}")
+	fs.StringVar(&o.clients, "clients", "", "CSV file that names the clients whose sessions are imported")
+	fs.BoolVar(&o.queues, "queues", false, "also move the queued messages, which empties the old queues")
+	fs.BoolVar(&o.includeOnline, "include-online", false, "also copy the sessions of online clients; with a bridge, they later receive messages again")
+	kv.CompleteFlag(cmd, "from", cobra.FixedCompletions([]string{fromVerneMQ, fromMosquitto}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "only", cobra.FixedCompletions([]string{onlyRetained, onlySessions}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "topic", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "mountpoint", cobra.NoFileCompletions)
@@ -85,8 +98,17 @@ func newMigrate(f *command.Factory, runF func(context.Context, *options) error) 
 
 // check returns an error for contradictory options, before any connection is made.
 func (o *options) check() error {
-	if o.only != "" && o.only != onlyRetained && o.only != onlySessions {
+	switch {
+	case o.only != "" && o.only != onlyRetained && o.only != onlySessions:
 		return command.Usage("--only %q: valid values are {%s|%s}", o.only, onlyRetained, onlySessions)
+	case o.from != fromVerneMQ && o.from != fromMosquitto:
+		return command.Usage("--from %q: valid values are {%s|%s}", o.from, fromVerneMQ, fromMosquitto)
+	case o.only == onlyRetained && (o.queues || o.clients != ""):
+		return command.Usage("--only=retained cannot be combined with --queues or --clients")
+	case o.queues && o.includeOnline:
+		return command.Usage("--queues cannot be combined with --include-online, because it would disconnect those clients")
+	case o.from == fromMosquitto && o.only != onlyRetained && o.clients == "":
+		return command.Usage("mosquitto cannot list its sessions; name them with --clients=FILE, or use --only=retained")
 	}
 	host, err := o.host()
 	if err != nil {
@@ -138,6 +160,10 @@ func (o *options) listener() (address string, tls bool) {
 
 // run reads sessions first: VerneMQ answers that at once or not at all.
 func run(ctx context.Context, f *command.Factory, o *options) error {
+	named, err := readClients(o)
+	if err != nil {
+		return command.Usage("--clients: %v", err)
+	}
 	ctx, cancel := f.LongContext(ctx)
 	defer cancel()
 	in, err := newImporter(ctx, f)
@@ -148,16 +174,17 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 	if err != nil {
 		return err
 	}
+	if o.queues {
+		if err := in.confirmQueues(ctx, src); err != nil {
+			return err
+		}
+	}
 	progress := f.Progress()
 	defer progress.Close()
 	in.progress = progress
 	var sessions []*session
 	if o.only != onlyRetained {
-		progress.Report("reading the sessions of " + o.api)
-		if sessions, err = src.sessions(ctx); err != nil {
-			return err
-		}
-		if sessions, err = in.dropOwnBridges(ctx, sessions); err != nil {
+		if sessions, err = in.selectSessions(ctx, src, named); err != nil {
 			return err
 		}
 	}
@@ -167,11 +194,16 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 			return err
 		}
 	}
-	if err := in.sessions(ctx, sessions); err != nil {
+	if err := in.importSessions(ctx, sessions, o.queues); err != nil {
+		return err
+	}
+	if !o.queues {
+		in.noteWaiting(sessions)
+	} else if err := in.moveQueues(ctx, src, sessions); err != nil {
 		return err
 	}
 	progress.Close()
-	return in.summarize(sessions)
+	return in.summarize()
 }
 
 // unreachable returns the error for a VerneMQ that did not answer.

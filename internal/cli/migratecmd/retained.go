@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -35,7 +36,7 @@ var errNotSent = errors.New("VerneMQ lists this message but does not send it; ch
 func (in *importer) importRetained(ctx context.Context, src *source) error {
 	t := in.tally("retained messages")
 	topics, listErr := src.retainedTopics(ctx)
-	if listErr != nil && src.o.only != onlyRetained {
+	if listErr != nil && src.o.only != onlyRetained && src.o.from != fromMosquitto {
 		return listErr
 	}
 	topics = slices.DeleteFunc(topics, func(name string) bool {
@@ -203,7 +204,25 @@ func (r *retainedReader) fetchBatch(ctx context.Context, topics []string) (int, 
 	if err := r.await(ctx, func() bool { return len(r.dropReceived(topics[:granted])) == 0 }); err != nil {
 		return 0, err
 	}
+	if err := r.checkSilence(ctx); err != nil {
+		return 0, err
+	}
 	return granted, r.client.unsubscribe(ctx, topics)
+}
+
+// checkSilence returns an error if no message has arrived so far, and VerneMQ has the setting that drops them all.
+func (r *retainedReader) checkSilence(ctx context.Context) error {
+	r.mu.Lock()
+	hasReceived := len(r.received) > 0
+	r.mu.Unlock()
+	if hasReceived {
+		return nil
+	}
+	limits, err := r.src.readOnlineLimits(ctx)
+	if limits.hasUnlimited {
+		return command.Partial("VerneMQ sends no retained messages while max_online_messages is -1; run %q, and repeat the command", raiseMaxOnline)
+	}
+	return err
 }
 
 // fetchFilters receives the messages of filters. Their number is unknown, so it waits until VerneMQ is quiet.

@@ -26,7 +26,7 @@ const (
 // dialTimeout limits the time to connect to VerneMQ.
 const dialTimeout = 10 * time.Second
 
-// source is a running VerneMQ.
+// source is the old broker.
 type source struct {
 	o                          *options
 	dial                       func(ctx context.Context, network, address string) (net.Conn, error)
@@ -91,4 +91,12 @@ func (s *source) readCredentials(path string) error {
 		*into = strings.TrimSpace(value)
 	}
 	return lines.Err()
+}
+
+// name returns the name of the old broker, for messages.
+func (s *source) name() string {
+	if s.o.from == fromMosquitto {
+		return "mosquitto"
+	}
+	return "VerneMQ"
 }

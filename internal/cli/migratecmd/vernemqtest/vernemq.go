@@ -28,10 +28,10 @@ const MaxOnline = 1000
 
 // Session is a session of VerneMQ.
 type Session struct {
-	ClientID, Mountpoint string
-	Clean, Plugin        bool
-	Waiting              int
-	Subscriptions        []message.Subscription
+	ClientID, Mountpoint  string
+	Clean, Plugin, Online bool
+	Waiting               int
+	Subscriptions         []message.Subscription
 }
 
 // VerneMQ is the stand-in. What it has may be changed while it runs, with Lock.
@@ -45,6 +45,8 @@ type VerneMQ struct {
 	APIKey string
 	// Old is a version without MQTT 5, and without rap and no_local of subscriptions.
 	Old bool
+	// Unlimited is max_online_messages = -1, with which VerneMQ 2.1 sends no retained message.
+	Unlimited bool
 	// ClientID is the only one that may connect; empty allows all.
 	ClientID string
 	// MaxPacket is max_message_size: a larger packet ends the connection. 0 is no limit.
@@ -145,6 +147,8 @@ func (v *VerneMQ) serve(t testing.TB, nc net.Conn) {
 			}
 		case *packet.Unsubscribe:
 			send(&packet.Unsuback{PacketID: p.PacketID, Reasons: make([]packet.Reason, len(p.Filters))})
+		case *packet.Pingreq:
+			send(&packet.Pingresp{})
 		case *packet.Disconnect:
 			return
 		default: // acknowledgements
@@ -170,7 +174,7 @@ func (v *VerneMQ) matching(subs []message.Subscription) (list []*packet.Publish)
 	v.Lock()
 	defer v.Unlock()
 	add := func(name string, s message.Subscription) {
-		if payload, ok := v.Retained[name]; ok && len(list) < MaxOnline && (v.Withhold == nil || !v.Withhold(name)) {
+		if payload, ok := v.Retained[name]; ok && len(list) < v.maxOnline() && (v.Withhold == nil || !v.Withhold(name)) {
 			list = append(list, &packet.Publish{Topic: name, Payload: []byte(payload), QoS: s.QoS, Retain: true})
 		}
 	}
@@ -188,7 +192,14 @@ func (v *VerneMQ) matching(subs []message.Subscription) (list []*packet.Publish)
 	return list
 }
 
-// answer is the HTTP API: the commands session show and retain show.
+func (v *VerneMQ) maxOnline() int {
+	if v.Unlimited {
+		return -1
+	}
+	return MaxOnline
+}
+
+// answer is the HTTP API: the commands show, session show and retain show.
 func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 	v.Lock()
 	defer v.Unlock()
@@ -201,6 +212,9 @@ func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/api/v1/session/show":
 		rows = v.sessionRows()
+	case "/api/v1/show/max_online_messages":
+		_ = json.NewEncoder(w).Encode(map[string]any{"table": []any{map[string]int{"max_online_messages": v.maxOnline()}}}) // the client has gone
+		return
 	case "/api/v1/retain/show":
 		for _, name := range slices.Sorted(maps.Keys(v.Retained)) {
 			rows = append(rows, map[string]any{"topic": name, "payload": v.Retained[name]})
@@ -267,7 +281,7 @@ func (v *VerneMQ) sessionRows() (rows []map[string]any) {
 		for _, sub := range s.Subscriptions {
 			rows = append(rows, map[string]any{
 				"client_id": s.ClientID, "mountpoint": s.Mountpoint, "clean_session": s.Clean, "is_plugin": s.Plugin, "offline_messages": s.Waiting,
-				"topic": sub.Filter, "qos": sub.QoS, "rap": sub.RetainAsPublished, "no_local": sub.NoLocal,
+				"is_online": s.Online, "topic": sub.Filter, "qos": sub.QoS, "rap": sub.RetainAsPublished, "no_local": sub.NoLocal,
 			})
 		}
 	}

@@ -1,0 +1,156 @@
+package migratecmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+const (
+	// window is the Receive Maximum with which a queue is read.
+	window = 100
+	// patience is how long either broker may be silent while it owes a response.
+	patience = time.Minute
+	// linger is how long a relay waits for messages that may still come. It does not decide that a queue is empty.
+	linger = time.Second
+)
+
+// relay passes the packets of one connection from the old broker to the cluster. It acknowledges a packet only after the cluster
+// has stored its effect, so it can be killed at any point.
+type relay struct {
+	client *client
+	store  func([]*pb.ImportedPacket) error
+	// expected is the number of entries for which the relay lingers. It leaves any beyond limit unacknowledged.
+	expected, limit int64
+
+	taken      int64           // entries of the old queue: messages, and exchanges that lacked only their PUBREL
+	skipped    int64           // QoS 0 messages
+	unreleased map[uint16]bool // QoS 2 messages of this connection whose PUBREL has not arrived
+	batch      []*pb.ImportedPacket
+	batchBytes int
+}
+
+// run returns when the old broker has processed all acknowledgements, and sends nothing more.
+func (r *relay) run() error {
+	r.unreleased = map[uint16]bool{}
+	for {
+		isIdle, err := r.runRound()
+		switch {
+		case err != nil:
+			return err
+		case !isIdle:
+		case len(r.unreleased) > 0:
+			if hasInput := r.awaitInput(patience); !hasInput {
+				return errors.New("the old broker does not answer PUBREC")
+			}
+		case r.taken >= min(r.expected, r.limit):
+			return nil
+		default:
+			if hasInput := r.awaitInput(linger); !hasInput {
+				return nil
+			}
+		}
+	}
+}
+
+// runRound sends PINGREQ, and handles all packets up to PINGRESP. These include mosquitto's reaction to all earlier acknowledgements.
+func (r *relay) runRound() (isIdle bool, _ error) {
+	if err := r.send(&packet.Pingreq{}); err != nil {
+		return false, err
+	}
+	for isIdle = true; ; {
+		r.client.nc.SetReadDeadline(time.Now().Add(patience))
+		next, err := readPacket(r.client.in, &r.client.decoder)
+		if err != nil {
+			return false, fmt.Errorf("%w by the old broker: %w", errClosed, err)
+		}
+		switch p := next.(type) {
+		case *packet.Pingresp:
+			return isIdle, r.flushBatch()
+		case *packet.Disconnect:
+			return false, fmt.Errorf("the old broker ended the connection: %s", p.Reason)
+		case *packet.Publish:
+			r.addPublish(p)
+		case *packet.Ack:
+			if p.Kind == packet.TypePubrel {
+				r.addPubrel(p.PacketID)
+			}
+		}
+		isIdle = isIdle && len(r.batch) == 0
+		if r.batchBytes >= requestBytes {
+			if err := r.flushBatch(); err != nil {
+				return false, err
+			}
+		}
+	}
+}
+
+func (r *relay) addPublish(p *packet.Publish) {
+	switch {
+	case r.taken >= r.limit, r.unreleased[p.PacketID]: // VerneMQ resends to MQTT 3 clients after its retry_interval
+		return
+	case p.QoS == 0:
+		r.skipped++
+		return
+	case p.QoS == 2:
+		r.unreleased[p.PacketID] = true
+	}
+	imported := &pb.ImportedPacket{
+		PacketId: uint32(p.PacketID), Topic: p.Topic, Payload: p.Payload, Qos: uint32(p.QoS), Dup: p.Dup, Retain: p.Retain,
+		Properties: convertProperties(p.Properties), SubscriptionIds: p.SubscriptionIDs,
+	}
+	if p.HasExpiry {
+		imported.Expiry = max(p.Expiry, 1)
+	}
+	r.taken++
+	r.batch, r.batchBytes = append(r.batch, imported), r.batchBytes+len(p.Topic)+len(p.Payload)
+}
+
+func (r *relay) addPubrel(pid uint16) {
+	if !r.unreleased[pid] {
+		r.taken++
+	}
+	delete(r.unreleased, pid)
+	r.batch = append(r.batch, &pb.ImportedPacket{PacketId: uint32(pid), Pubrel: true})
+}
+
+// flushBatch stores the packets, and then acknowledges them.
+func (r *relay) flushBatch() error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+	if err := r.store(r.batch); err != nil {
+		return err
+	}
+	acks := make([]packet.Packet, len(r.batch))
+	for i, p := range r.batch {
+		kind := packet.TypePuback
+		if p.GetPubrel() {
+			kind = packet.TypePubcomp
+		} else if p.GetQos() == 2 {
+			kind = packet.TypePubrec
+		}
+		acks[i] = &packet.Ack{Kind: kind, PacketID: uint16(p.GetPacketId())}
+	}
+	r.batch, r.batchBytes = nil, 0
+	return r.send(acks...)
+}
+
+func (r *relay) send(packets ...packet.Packet) error {
+	r.client.nc.SetWriteDeadline(time.Now().Add(patience))
+	if err := r.client.send(packets...); err != nil {
+		return fmt.Errorf("%w by the old broker: %w", errClosed, err)
+	}
+	return nil
+}
+
+// awaitInput reports whether a packet or the end of the connection arrives in time.
+func (r *relay) awaitInput(wait time.Duration) bool {
+	r.client.nc.SetReadDeadline(time.Now().Add(wait))
+	_, err := r.client.in.Peek(1)
+	return !errors.Is(err, os.ErrDeadlineExceeded)
+}

@@ -1,0 +1,176 @@
+package migratecmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	adminclient "github.com/mqadmin/mqadmin/api/client"
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+)
+
+// session is a session of the old broker. mosquitto reports nothing about it, so only its id and subscriptions are known.
+type session struct {
+	id                message.SessionID
+	subs              []message.Subscription
+	waiting           int64 // messages in its queue while it is offline
+	isClean, isOnline bool
+	// isBusy: the client, or another member of one of its groups, is online. A copy would collect the work that they do.
+	isBusy bool
+	// imported is nil unless the import has succeeded.
+	imported *pb.ImportSessionResponse
+}
+
+// subscribe adds or replaces a subscription.
+func (s *session) subscribe(sub message.Subscription) {
+	s.subs = append(slices.DeleteFunc(s.subs, func(old message.Subscription) bool { return old.Filter == sub.Filter }), sub)
+}
+
+type groupKey struct{ mountpoint, filter string }
+
+func (s *session) listGroups() (groups []groupKey) {
+	for _, sub := range s.subs {
+		if topic.IsShared(sub.Filter) {
+			groups = append(groups, groupKey{s.id.Mountpoint, sub.Filter})
+		}
+	}
+	return groups
+}
+
+// sessionList collects sessions from rows, in their order.
+type sessionList struct {
+	all  []*session
+	byID map[message.SessionID]*session
+}
+
+// open finds or adds a session.
+func (l *sessionList) open(id message.SessionID) *session {
+	if l.byID == nil {
+		l.byID = map[message.SessionID]*session{}
+	}
+	if l.byID[id] == nil {
+		l.byID[id] = &session{id: id}
+		l.all = append(l.all, l.byID[id])
+	}
+	return l.byID[id]
+}
+
+// selectSessions returns the durable sessions of the old broker, or those of them that --clients has named.
+func (in *importer) selectSessions(ctx context.Context, src *source, named []*session) ([]*session, error) {
+	if src.o.from == fromMosquitto {
+		return named, nil
+	}
+	in.progress.Report("reading the sessions of " + src.o.api)
+	list, err := src.readSessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := in.dropOwnBridges(ctx, list.all)
+	if err != nil {
+		return nil, err
+	}
+	if online := slices.IndexFunc(all, func(s *session) bool { return s.isOnline }); online >= 0 && src.o.queues && len(in.bridges) == 0 {
+		in.f.Note("warning: clients such as %q are still connected to VerneMQ; messages that they publish from now on may stay there", all[online].id.ClientID)
+	}
+	if !src.o.includeOnline {
+		markBusy(all)
+	}
+	isNamed := map[message.SessionID]bool{}
+	for _, s := range named {
+		isNamed[s.id] = true
+		if list.byID[s.id] == nil {
+			in.addNote("warning: VerneMQ has no session to import for the client %q", s.id.ClientID)
+		}
+	}
+	return slices.DeleteFunc(all, func(s *session) bool {
+		isEmpty := len(s.subs) == 0 && s.waiting == 0
+		return s.isClean || isEmpty || named != nil && !isNamed[s.id]
+	}), nil
+}
+
+func markBusy(all []*session) {
+	hasOnlineMember := map[groupKey]bool{}
+	for _, s := range all {
+		for _, g := range s.listGroups() {
+			hasOnlineMember[g] = hasOnlineMember[g] || s.isOnline
+		}
+	}
+	for _, s := range all {
+		s.isBusy = s.isOnline || slices.ContainsFunc(s.listGroups(), func(g groupKey) bool { return hasOnlineMember[g] })
+	}
+}
+
+// importSessions spreads the sessions over the members. With mustMove, a busy session is a failure.
+func (in *importer) importSessions(ctx context.Context, list []*session, mustMove bool) error {
+	if len(list) == 0 {
+		return nil
+	}
+	t, busy := in.tally("sessions"), uint64(0)
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(workers)
+	for i, s := range list {
+		if running.Err() != nil {
+			break
+		}
+		node := ""
+		if len(in.members) > 0 {
+			node = in.members[i%len(in.members)]
+		}
+		switch {
+		case !s.isBusy:
+			group.Go(func() error { return in.importSession(running, t, s, node) })
+		case mustMove:
+			in.countFailure(t, s.id.ClientID, "this client or a member of its shared group is connected to VerneMQ; disconnect it first")
+		default:
+			busy++
+			group.Go(func() error { return in.checkForCopy(running, t, s) })
+		}
+		in.report(t, len(list), false)
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	if busy > 0 {
+		in.addNote("warning: skipped %s whose clients or shared groups are still working on VerneMQ; repeat the command when they "+
+			"have disconnected, or use --include-online", plural.Count(busy, "session"))
+	}
+	in.report(t, len(list), true)
+	return ctx.Err()
+}
+
+func (in *importer) importSession(ctx context.Context, t *tally, s *session, node string) (err error) {
+	req := &pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint}
+	for _, sub := range s.subs {
+		req.Subscriptions = append(req.Subscriptions, &pb.ImportedSubscription{
+			Topic: sub.Filter, Qos: uint32(sub.QoS), NoLocal: sub.NoLocal, RetainAsPublished: sub.RetainAsPublished,
+		})
+	}
+	ctx, cancel := in.f.Context(ctx)
+	defer cancel()
+	if node != "" {
+		ctx = adminclient.OnNode(ctx, node)
+	}
+	s.imported, err = pb.NewSessionServiceClient(in.conn).ImportSession(ctx, req)
+	return in.count(t, s.id.ClientID, s.imported.GetOutcome(), err)
+}
+
+// checkForCopy reports a busy session that an earlier run has copied. It deletes nothing, because the copy may have a moved queue.
+func (in *importer) checkForCopy(ctx context.Context, t *tally, s *session) error {
+	if len(in.bridges) == 0 {
+		return nil
+	}
+	ctx, cancel := in.f.Context(ctx)
+	defer cancel()
+	resp, err := pb.NewSessionServiceClient(in.conn).ImportSession(ctx,
+		&pb.ImportSessionRequest{ClientId: s.id.ClientID, Mountpoint: s.id.Mountpoint, ValidateOnly: true})
+	if o := resp.GetOutcome(); o == pb.ImportOutcome_IMPORT_OUTCOME_UPDATED || o == pb.ImportOutcome_IMPORT_OUTCOME_UNCHANGED {
+		in.countFailure(t, s.id.ClientID, fmt.Sprintf("an earlier copy is collecting work that is also done on VerneMQ; move the client now, or "+
+			"delete the copy and its messages with: mqadmin session disconnect client-id=%q --mountpoint=%q --cleanup", s.id.ClientID, s.id.Mountpoint))
+	}
+	return err
+}
