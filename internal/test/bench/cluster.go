@@ -66,6 +66,25 @@ type Cluster struct {
 	nodes       int       // started so far
 	output      io.Writer // of nodes that start
 	hasNoLimits bool      // the queues of nodes that start are unlimited
+	hardware    hardware  // of nodes that start
+}
+
+// hardware has the times that are added to each sync of a node, and to the links between nodes.
+type hardware struct{ sync, roundTrip time.Duration }
+
+// newNode is clustertest.New on this hardware. Its relay listens until ctx ends.
+func (h hardware) newNode(ctx context.Context, cfg clustertest.Config) (*clustertest.Node, error) {
+	if h.sync > 0 {
+		if err := cfg.DelaySyncs(h.sync); err != nil {
+			return nil, err
+		}
+	}
+	if h.roundTrip > 0 {
+		if err := cfg.DelayLinks(ctx, h.roundTrip); err != nil {
+			return nil, err
+		}
+	}
+	return clustertest.New(cfg)
 }
 
 // Run makes the measurements that want selects by their names, and returns their rows.
@@ -131,6 +150,7 @@ const clusterTime = time.Minute
 
 // start runs n brokers and makes them one cluster. stop ends them.
 func (c *Cluster) start(ctx context.Context, n int) (nodes []*clustertest.Node, stop func(), err error) {
+	lifetime := ctx
 	ctx, cancel := context.WithTimeout(ctx, clusterTime)
 	defer cancel()
 	stop = func() {
@@ -149,7 +169,7 @@ func (c *Cluster) start(ctx context.Context, n int) (nodes []*clustertest.Node, 
 	}
 	for range n {
 		c.nodes++
-		node, err := clustertest.New(clustertest.Config{
+		node, err := c.hardware.newNode(lifetime, clustertest.Config{
 			Bin: c.Bin, Dir: filepath.Join(c.Dir, fmt.Sprintf("c%d", c.nodes)), Name: fmt.Sprintf("c%d@127.0.0.1", c.nodes), Output: c.output, Settings: []string{
 				fmt.Sprintf("max_online_messages = %d", limit),
 				fmt.Sprintf("max_offline_messages = %d", limit),

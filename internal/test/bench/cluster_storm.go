@@ -2,18 +2,14 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
 const (
@@ -35,7 +31,9 @@ func (c *Cluster) storm(ctx context.Context) error {
 		c.note("connection storm", "not measured: needs strace")
 		return nil
 	}
-	nodes, stop, err := c.startOnSlowDisks(ctx, 2)
+	c.hardware = hardware{sync: stormSyncDelay}
+	defer func() { c.hardware = hardware{} }()
+	nodes, stop, err := c.start(ctx, 2)
 	if err != nil {
 		return err
 	}
@@ -65,26 +63,6 @@ func (c *Cluster) storm(ctx context.Context) error {
 	c.note("connects per second on 2 nodes, durable sessions, 100 ms per sync", fmt.Sprintf("%.0f", best))
 	c.atLeast(fmt.Sprintf("share of that rate in a storm of %.1f times as many", offered/best), 100*accepted/best, 70, "%.0f %%")
 	return ctx.Err()
-}
-
-// startOnSlowDisks is start for brokers whose syncs strace delays.
-func (c *Cluster) startOnSlowDisks(ctx context.Context, n int) (nodes []*clustertest.Node, stop func(), err error) {
-	bin, err := filepath.Abs(c.Bin)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer func() { c.Bin = bin }()
-	c.Bin = filepath.Join(c.Dir, "slow-disks")
-	script := fmt.Appendf(nil, "#!/bin/sh\nexec strace -D -f --seccomp-bpf -qq -o /dev/null -e trace=fsync,fdatasync "+
-		"-e inject=fsync,fdatasync:delay_enter=%d \"$0.real\" \"$@\"\n", stormSyncDelay.Microseconds())
-	if err := errors.Join(
-		os.MkdirAll(c.Bin, 0o700), os.WriteFile(filepath.Join(c.Bin, "broker"), script, 0o700),
-		os.Symlink(filepath.Join(bin, "broker"), filepath.Join(c.Bin, "broker.real")),
-		os.Symlink(filepath.Join(bin, "mqadmin"), filepath.Join(c.Bin, "mqadmin")),
-	); err != nil {
-		return nil, nil, err
-	}
-	return c.start(ctx, n)
 }
 
 // offerAtRate starts attempts at a fixed rate, however many of them fail, and returns the attempts and the successes per

@@ -25,7 +25,7 @@ type Goal struct {
 	Name, title string
 	layout      layout
 	spec        Spec
-	// limit is the target, as a multiple of the CPU time of release 0.4.0.
+	// limit is the target, as a multiple of the CPU time of release 0.5.0.
 	limit float64
 	// stages are those whose share of the CPU time is limited to maxShare.
 	stages []*stage
@@ -33,7 +33,7 @@ type Goal struct {
 
 const (
 	maxShare = 0.15
-	// maxNoise is the ratio up to which memory and latency count as unchanged.
+	// maxNoise is the ratio up to which a figure counts as unchanged.
 	maxNoise = 1.1
 )
 
@@ -43,26 +43,37 @@ func Goals(t Times) []Goal {
 	find := func(name string) Spec {
 		return scenarios[slices.IndexFunc(scenarios, func(sc Scenario) bool { return sc.Name == name+versionName(packet.V311) })].Spec
 	}
-	jobs, group := newJobSpec(t), find("shared 10→5 QoS 1")
-	large, light, crowded := jobs, jobs, group
-	large.PayloadBytes = 1 << 10
-	light.Kind, light.Rate, light.Measure = Rate, 40, 2*t.Measure
+	sizeJobs := func(bytes int) Spec {
+		s := newJobSpec(t)
+		s.PayloadBytes, s.Measure = bytes, 2*t.Measure // the rounds share a store, and together cause compactions
+		return s
+	}
+	paceJobs := func(rate int) Spec {
+		s := sizeJobs(Payload)
+		s.Kind, s.Rate = Rate, rate
+		return s
+	}
+	group := find("shared 10→5 QoS 1")
+	crowded := group
 	crowded.Window = 6000 / group.Publishers
 	both, lock := []*stage{lockStage, committerStage}, []*stage{lockStage}
 	goals := []Goal{
-		{"jobs-64", "Jobs of 64 bytes, full load", pairWithTwoCopies, jobs, 0.6, both},
-		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, large, 0.5, both},
-		{"jobs-light", "Jobs at 40 a second", pairWithTwoCopies, light, 0.65, nil},
-		{"durable-pairs", "Durable pairs across nodes", pairWithOneCopy, find("persistent 10→10 QoS 1"), 0.55, both},
-		{"clean-group", "Clean group", oneNode, group, 0.6, lock},
-		{"clean-6000", "Clean group, 6,000 outstanding", oneNode, crowded, 0.6, lock},
-		{"connects", "Connects", oneNode, find("5,000 connects"), 0.7, nil},
-		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), 0.8, nil},
-		{"fleet", "2,000 pairs at a light load", oneNode, find("fleet 2,000→2,000 QoS 1"), 0.8, nil},
+		{"jobs-256", "Jobs of 256 bytes, full load", pairWithTwoCopies, sizeJobs(256), 0.65, both},
+		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, sizeJobs(1 << 10), 0.65, both},
+		{"jobs-16k", "Jobs of 16 KB, full load", pairWithTwoCopies, sizeJobs(16 << 10), 0.8, both},
+		{"clean-group", "Clean group", oneNode, group, 0.65, lock},
+		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), 0.75, nil},
+		{"jobs-lone", "Jobs at 5 a second", pairWithTwoCopies, paceJobs(5), maxNoise, nil},
+		{"jobs-light", "Jobs at 40 a second", pairWithTwoCopies, paceJobs(40), maxNoise, nil},
+		{"jobs-64", "Jobs of 64 bytes, full load", pairWithTwoCopies, sizeJobs(Payload), maxNoise, both},
+		{"durable-pairs", "Durable pairs across nodes", pairWithOneCopy, find("persistent 10→10 QoS 1"), maxNoise, both},
+		{"clean-6000", "Clean group, 6,000 outstanding", oneNode, crowded, maxNoise, lock},
+		{"connects", "Connects", oneNode, find("5,000 connects"), maxNoise, nil},
+		{"fleet", "2,000 pairs at a light load", oneNode, find("fleet 2,000→2,000 QoS 1"), maxNoise, nil},
 	}
 	for i := range goals {
 		goals[i].spec.Whole = true
-		goals[i].spec.Patience = time.Minute // the two builds compete for the machine
+		goals[i].spec.Patience = time.Minute
 	}
 	return goals
 }

@@ -48,17 +48,18 @@ func TestGoals(t *testing.T) {
 
 func TestMarkdownGoals(t *testing.T) {
 	round := func(cpu float64, mib int64, batches float64) Result {
-		return Result{Units: 1e6, CPU: cpu, RSS: mib << 20, P99: time.Millisecond, Counts: map[string]float64{"Batches": batches}}
+		return Result{Units: 1e6, Seconds: 2, CPU: cpu, RSS: mib << 20, P99: time.Millisecond, Counts: map[string]float64{"Batches": batches}}
 	}
 	var b strings.Builder
 	MarkdownGoals(&b, []GoalResult{{
 		Goal:   Goal{title: "Jobs", limit: 0.6},
 		this:   series{round(9, 30, 2), round(4, 30, 2), round(5, 30, 2)},
 		other:  series{round(10, 20, 4), round(10, 20, 4), round(10, 20, 4)},
+		peers:  map[string]series{"flashmq": {round(3, 10, 0)}},
 		shares: map[*stage]float64{lockStage: 0.1, committerStage: 0.2},
 	}})
 	expectTexts(t, b.String(),
-		"| Jobs | 5.0 µs | 0.50 × (0.40–0.90) | 0.60 × | 30 MiB, 1.50 × | 1.0 ms, 1.00 × | 10 % | 20 % | memory, committer |",
+		"| Jobs | 500000 | 5.0 µs | 10.0 µs | 0.50 × (0.40–0.90) | 0.60 × | 30 MiB, 1.50 × | 1.0 ms, 1.00 × | 10 % | 20 % | memory, committer | 3.0 µs |",
 		"| Jobs | – | 2.00 | – | – | – |", "| The same in the other build | – | 4.00 |")
 }
 

@@ -3,6 +3,8 @@ package bench
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -49,13 +51,33 @@ func MarkdownGoals(w io.Writer, all []GoalResult) {
 		return
 	}
 	fmt.Fprintln(w)
-	head := []string{"Workload", "CPU time", "Ratio (range)", "Target", "Peak memory", "p99", "Lock", "Committer", "Missed"}
-	table(w, head, func(row func(...string)) {
+	head := []string{"Workload", "Per second", "CPU time", "Other build", "Ratio (range)", "Target", "Peak memory", "p99", "Lock", "Committer", "Missed"}
+	peers := listPeers(all)
+	table(w, append(head, peers...), func(row func(...string)) {
 		for _, r := range all {
-			row(r.formatRow()...)
+			cells := r.formatRow()
+			for _, name := range peers {
+				cells = append(cells, r.peers[name].formatCPU())
+			}
+			row(cells...)
 		}
 	})
 	writeCounts(w, all)
+}
+
+func listPeers(all []GoalResult) (names []string) {
+	for _, r := range all {
+		names = slices.AppendSeq(names, maps.Keys(r.peers))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (s series) formatCPU() string {
+	if len(s) == 0 {
+		return absent
+	}
+	return fmt.Sprintf("%.1f µs", s.median(Result.microsPerUnit))
 }
 
 func (r GoalResult) formatRow() []string {
@@ -83,7 +105,7 @@ func (r GoalResult) formatRow() []string {
 		return fmt.Sprintf(format+", %.2f ×", value, ratio)
 	}
 	cells := []string{
-		r.title, fmt.Sprintf("%.1f µs", r.this.median(Result.microsPerUnit)), cpu, fmt.Sprintf("%.2f ×", r.limit),
+		r.title, fmt.Sprintf("%.0f", r.this.median(Result.perSecond)), r.this.formatCPU(), r.other.formatCPU(), cpu, fmt.Sprintf("%.2f ×", r.limit),
 		formatWithRatio("memory", "%.0f MiB", Result.mebibytes), formatWithRatio("p99", "%.1f ms", Result.p99Millis),
 	}
 	for _, s := range []*stage{lockStage, committerStage} {

@@ -7,18 +7,20 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// GoalRunner measures goals. Like Builds, it runs both builds at the same time.
+// GoalRunner measures goals. The builds take turns, because a broker that competes for the processors forms other batches.
 type GoalRunner struct {
 	Launcher *Launcher
 	// Against is the directory of the other build. Without it, the results have no ratios.
 	Against string
-	// Profiles is a directory that keeps the CPU profiles of this build's nodes. It may be empty.
+	// Profiles is a directory that keeps the CPU profiles of this build's nodes. Without it, no shares are measured.
 	Profiles string
 	Rounds   int
 	Log      io.Writer
@@ -29,6 +31,8 @@ type GoalResult struct {
 	Goal
 	this, other series
 	shares      map[*stage]float64
+	// peers has the rounds of Launcher.Running by name. Each such broker has all clients on its one node.
+	peers map[string]series
 }
 
 // series has the rounds of one build. The RSS of each is the sum of the nodes' peaks so far.
@@ -59,7 +63,7 @@ func (g *GoalRunner) Run(ctx context.Context, goals []Goal, want func(name strin
 }
 
 func (g *GoalRunner) measure(ctx context.Context, goal Goal) (GoalResult, error) {
-	r := GoalResult{Goal: goal, shares: map[*stage]float64{}}
+	r := GoalResult{Goal: goal, shares: map[*stage]float64{}, peers: map[string]series{}}
 	rounds := g.Rounds
 	if goal.spec.Kind == Connects { // a broker that has had connections reuses their memory
 		rounds = 1
@@ -80,29 +84,43 @@ func (g *GoalRunner) measureRounds(ctx context.Context, r *GoalResult, rounds in
 		return err
 	}
 	defer this.stop()
-	builds := map[*series]deployment{&r.this: this}
+	turns := []func() error{func() error { return g.addRound(ctx, &r.this, this) }}
 	if g.Against != "" {
 		other, err := g.Launcher.deploy(ctx, g.Against, r.layout, r.spec)
 		if err != nil {
 			return fmt.Errorf("the other build: %w", err)
 		}
 		defer other.stop()
-		builds[&r.other] = other
+		turns = append(turns, func() error { return g.addRound(ctx, &r.other, other) })
 	}
 	for range rounds {
-		group, ctx := errgroup.WithContext(ctx)
-		for results, d := range builds {
-			group.Go(func() error { return g.addRound(ctx, results, d) })
+		for _, takeTurn := range turns {
+			if err := takeTurn(); err != nil {
+				return err
+			}
 		}
-		if err := group.Wait(); err != nil {
-			return err
-		}
+		slices.Reverse(turns)
+		g.addPeerRounds(ctx, r)
 		fmt.Fprintf(g.Log, "  %s: %s\n", r.Name, r.describeLastRound())
 	}
-	if len(r.this) < g.Rounds || len(r.stages) == 0 && g.Profiles == "" {
+	if len(r.this) < g.Rounds || g.Profiles == "" {
 		return nil
 	}
 	return g.measureShares(ctx, r, this)
+}
+
+// addPeerRounds only logs a failure, because other brokers need not support each workload.
+func (g *GoalRunner) addPeerRounds(ctx context.Context, r *GoalResult) {
+	for _, peer := range g.Launcher.Running {
+		s := r.spec
+		s.Address, s.PID, s.Patience = peer.Address, peer.PID, 5*time.Second
+		s.Measure = min(s.Measure, QuickTimes.Measure)
+		if got, err := g.Launcher.load(ctx, s); err != nil {
+			fmt.Fprintf(g.Log, "  %s: %s: %v\n", r.Name, peer.Name, err)
+		} else {
+			r.peers[peer.Name] = append(r.peers[peer.Name], got)
+		}
+	}
 }
 
 func (g *GoalRunner) addRound(ctx context.Context, results *series, d deployment) error {
@@ -122,15 +140,10 @@ func (g *GoalRunner) addRound(ctx context.Context, results *series, d deployment
 
 // measureShares profiles the nodes under load, and enters the shares of the busier node.
 func (g *GoalRunner) measureShares(ctx context.Context, r *GoalResult, d deployment) error {
-	dir := g.Profiles
-	if dir == "" {
-		dir = g.Launcher.Dir
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(g.Profiles, 0o755); err != nil {
 		return err
 	}
 	d.spec.Counted = nil
-	d.spec.Measure *= 2 // a profile has only 100 samples for each second of CPU time
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		_, err := g.Launcher.load(ctx, d.spec)
@@ -138,7 +151,7 @@ func (g *GoalRunner) measureShares(ctx context.Context, r *GoalResult, d deploym
 	})
 	var files []string
 	for i, n := range d.nodes {
-		file := filepath.Join(dir, fmt.Sprintf("%s-%d.pprof", r.Name, i+1))
+		file := filepath.Join(g.Profiles, fmt.Sprintf("%s-%d.pprof", r.Name, i+1))
 		files = append(files, file)
 		group.Go(func() error { return saveProfile(ctx, n, d.spec.Warmup+d.spec.Measure, file) })
 	}

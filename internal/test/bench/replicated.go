@@ -67,12 +67,15 @@ type ReplicatedResult struct {
 // RabbitMQ lacks QoS 2.
 func (r *Replicated) listContestants() []contestant {
 	jobs := newJobSpec(r.Times)
+	jobs.PayloadBytes = 1 << 10
 	pairs := jobs
 	pairs.Shape, pairs.QoS, pairs.Subscribers, pairs.DurablePublishers = Pair, 1, pairs.Publishers, false
 	l := r.Launcher
+	ours, slow := ourStarter{bin: l.Bin}, ourStarter{l.Bin, hardware{sync: 5 * time.Millisecond, roundTrip: 2 * time.Millisecond}}
 	return []contestant{
-		{"jobs", "QoS 2 jobs", 2, 2, "yes", jobs, l.startOurCluster},
-		{"pairs", "QoS 1", replicatedNodes, 2, "yes", pairs, l.startOurCluster},
+		{"jobs", "QoS 2 jobs", 2, 2, "yes", jobs, ours.start},
+		{"slow", "QoS 2 jobs, 5 ms syncs and 2 ms round trip", 2, 2, "yes", jobs, slow.start},
+		{"pairs", "QoS 1", replicatedNodes, 2, "yes", pairs, ours.start},
 		{NATS + "-default", "QoS 1", replicatedNodes, replicatedNodes, "no", pairs, natsStarter{l.NATS, "2m"}.start},
 		{NATS + "-sync", "QoS 1", replicatedNodes, replicatedNodes, "yes", pairs, natsStarter{l.NATS, "always"}.start},
 		{RabbitMQ, "QoS 1", replicatedNodes, replicatedNodes, "yes", pairs, l.startRabbitMQ},

@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os/exec"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
@@ -16,8 +18,17 @@ type ourCluster struct {
 	interruptions int64 // of the copies, before the first run
 }
 
-func (l *Launcher) startOurCluster(ctx context.Context, dir string, size int) (replicatedCluster, error) {
-	nodes, stop, err := (&Cluster{Bin: l.Bin, Dir: dir, hasNoLimits: true}).start(ctx, size)
+// ourStarter starts clusters of this broker.
+type ourStarter struct {
+	bin      string
+	hardware hardware
+}
+
+func (s ourStarter) start(ctx context.Context, dir string, size int) (replicatedCluster, error) {
+	if _, err := exec.LookPath("strace"); err != nil && s.hardware.sync > 0 {
+		return nil, fmt.Errorf("%w: strace", errNotInstalled)
+	}
+	nodes, stop, err := (&Cluster{Bin: s.bin, Dir: dir, hardware: s.hardware, hasNoLimits: true}).start(ctx, size)
 	if err != nil {
 		return nil, err
 	}
