@@ -18,6 +18,7 @@ type Tx struct {
 
 	m         *Manager
 	now       time.Time
+	steadyNow ticket.Time
 	batch     *msgstore.Batch
 	isUrgent  bool
 	finishers []Finisher
@@ -56,7 +57,12 @@ func (tx *Tx) Now() time.Time {
 }
 
 // Time is Now on the steady clock, for times that are stored or sent to another node.
-func (tx *Tx) Time() ticket.Time { return ticket.Time(tx.m.clock.At(tx.Now()).UnixMicro()) }
+func (tx *Tx) Time() ticket.Time {
+	if tx.steadyNow == 0 {
+		tx.steadyNow = ticket.Time(tx.m.clock.At(tx.Now()).UnixMicro())
+	}
+	return tx.steadyNow
+}
 
 // Millis is Time in the unit of Message.Expires.
 func (tx *Tx) Millis() int64 { return int64(tx.Time() / 1000) }
