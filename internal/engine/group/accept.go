@@ -62,7 +62,8 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	p.hasFreshRoster = p.pool.All > 0 // an empty roster may have been replaced since the match
 	it := disklist.Item{Done: a.Done, IsStored: a.MustStore || p.declared != nil}
 	it.Message = a.Message
-	it.Entry = msgstore.Entry{Group: a.Key.Name, Filter: a.Key.Filter, Job: p.newJob(tx, string(a.Policy))}
+	it.Entry.Group, it.Entry.Filter = a.Key.Name, a.Key.Filter
+	it.Entry.Job = p.newJob(tx, string(a.Policy))
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
 		return true

@@ -123,8 +123,7 @@ func (p *partition) choose(tx *txn.Tx, it *disklist.Item) *dispatch.Worker {
 // dispatch moves a job into the queue of a member, or into the outbox that leads there. A stored job stays on disk. isOwned is
 // Arrival.IsOwned.
 func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, isOwned bool) {
-	m, job := p.m, it.Stored
-	e := &job.Entry
+	m, e := p.m, new(it.Entry)
 	e.QoS, e.SubscriptionIDs = w.QoS, w.SubscriptionIDs
 	e.Retain = it.Message.Retain && w.RetainAsPublished
 	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Selector: msgstore.SelectByStamp(w.Stamp)}

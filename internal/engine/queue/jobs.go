@@ -177,7 +177,13 @@ func (c *contents) finishJob(e *entry, event fate.Event) {
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
-	c.jobs.finished = append(c.jobs.finished, finishedJob{e.asStored(), e.describeEnd(event), e.owned})
+	n := len(c.jobs.finished)
+	c.jobs.finished = slices.Grow(c.jobs.finished, 1)[:n+1]
+	f := &c.jobs.finished[n] // is zero, and is filled in place because it is large
+	f.Seq, f.Message = e.seq, e.msg
+	f.isOwned = e.owned
+	f.Entry = e.record()
+	f.end = e.describeEnd(event)
 }
 
 // reportFinished passes the finished jobs to their groups.
