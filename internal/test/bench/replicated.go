@@ -70,11 +70,13 @@ func (r *Replicated) listContestants() []contestant {
 	jobs.PayloadBytes = 1 << 10
 	pairs := jobs
 	pairs.Shape, pairs.QoS, pairs.Subscribers, pairs.DurablePublishers = Pair, 1, pairs.Publishers, false
+	longJobs := jobs // the windows of new workers grow slowly on slow hardware
+	longJobs.Warmup, longJobs.Measure = 2*jobs.Warmup, 2*jobs.Measure
 	l := r.Launcher
 	ours, slow := ourStarter{bin: l.Bin}, ourStarter{l.Bin, hardware{sync: 5 * time.Millisecond, roundTrip: 2 * time.Millisecond}}
 	return []contestant{
 		{"jobs", "QoS 2 jobs", 2, 2, "yes", jobs, ours.start},
-		{"slow", "QoS 2 jobs, 5 ms syncs and 2 ms round trip", 2, 2, "yes", jobs, slow.start},
+		{"slow", "QoS 2 jobs, 5 ms syncs and 2 ms round trip", 2, 2, "yes", longJobs, slow.start},
 		{"pairs", "QoS 1", replicatedNodes, 2, "yes", pairs, ours.start},
 		{NATS + "-default", "QoS 1", replicatedNodes, replicatedNodes, "no", pairs, natsStarter{l.NATS, "2m"}.start},
 		{NATS + "-sync", "QoS 1", replicatedNodes, replicatedNodes, "yes", pairs, natsStarter{l.NATS, "always"}.start},
