@@ -23,7 +23,7 @@ func New(f *command.Factory) *cobra.Command {
 			"than mgmt grants access to one group of HTTP endpoints, such as the metrics. The cluster stores only\n"+
 			"a hash of each key, so a key is shown only once, when it is created.",
 		"  mqadmin api-key show",
-		newCreate(f, nil), newAdd(f, nil), newDelete(f, nil), newShow(f, nil))
+		newCreate(f, nil), newAdd(f), newDelete(f), newShow(f))
 }
 
 // scopes returns the scopes of keys.
@@ -103,7 +103,7 @@ func newCreate(f *command.Factory, runF func(context.Context, createOptions) err
 	return cmd
 }
 
-func newAdd(f *command.Factory, runF func(context.Context, createOptions) error) *cobra.Command {
+func newAdd(f *command.Factory) *cobra.Command {
 	var o createOptions
 	cmd := &cobra.Command{
 		Use:   "add",
@@ -116,9 +116,6 @@ func newAdd(f *command.Factory, runF func(context.Context, createOptions) error)
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.parse(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return create(cmd.Context(), f, o)
 		},
@@ -158,7 +155,7 @@ func create(ctx context.Context, f *command.Factory, o createOptions) error {
 
 type deleteOptions struct{ key, scope string }
 
-func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) error) *cobra.Command {
+func newDelete(f *command.Factory) *cobra.Command {
 	var o deleteOptions
 	var name string
 	cmd := &cobra.Command{
@@ -177,9 +174,6 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 			o.key = cmp.Or(o.key, name)
 			if o.key == "" {
 				return command.Usage("key is missing")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return remove(cmd.Context(), f, o)
 		},
@@ -212,7 +206,7 @@ func keyIDs(f *command.Factory) func(context.Context) []string {
 	}
 }
 
-func newShow(f *command.Factory, runF func(context.Context, string) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var scope string
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -222,9 +216,6 @@ func newShow(f *command.Factory, runF func(context.Context, string) error) *cobr
 			"scope=all, the list includes all scopes.",
 		Example: "  mqadmin api-key show\n  mqadmin api-key show scope=mgmt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), scope)
-			}
 			return show(cmd.Context(), f, scope)
 		},
 	}

@@ -70,7 +70,7 @@ func TestOutput(t *testing.T) {
 	for _, format := range output.Formats() {
 		f, stdout, _ := clitest.Factory(t, api)
 		f.Format = format
-		if err := clitest.Execute(t, newShow(f, nil), "scope=all"); err != nil {
+		if err := clitest.Execute(t, newShow(f), "scope=all"); err != nil {
 			t.Error(err)
 		}
 		clitest.Golden(t, "show."+format, stdout.String())
@@ -78,8 +78,8 @@ func TestOutput(t *testing.T) {
 	f, stdout, stderr := clitest.Factory(t, api)
 	for _, run := range []func() error{
 		func() error { return clitest.Execute(t, newCreate(f, nil)) },
-		func() error { return clitest.Execute(t, newAdd(f, nil), "scope=metrics", "key=k") },
-		func() error { return clitest.Execute(t, newDelete(f, nil), "key=k") },
+		func() error { return clitest.Execute(t, newAdd(f), "scope=metrics", "key=k") },
+		func() error { return clitest.Execute(t, newDelete(f), "key=k") },
 	} {
 		if err := run(); err != nil {
 			t.Error(err)

@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 		"The audit log records every admin API call that changed something, and every call that was denied.\n"+
 			"Each entry names the caller and the result.",
 		"  mqadmin audit show",
-		newShow(f, nil))
+		newShow(f))
 }
 
 // maxLimit is the largest number of entries that a broker returns.
@@ -35,7 +35,7 @@ type showOptions struct {
 	failed         bool
 }
 
-func newShow(f *command.Factory, runF func(context.Context, showOptions) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -53,9 +53,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 				return command.Usage("--limit must be a positive number of rows")
 			case o.since < 0:
 				return command.Usage("--since must be a positive duration, such as 24h")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return show(cmd.Context(), f, o)
 		},

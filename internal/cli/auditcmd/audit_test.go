@@ -30,7 +30,7 @@ func TestOutput(t *testing.T) {
 	for _, format := range output.Formats() {
 		f, stdout, _ := clitest.Factory(t, api)
 		f.Format = format
-		if err := clitest.Execute(t, newShow(f, nil), "--since=1h", "--caller=x", "--method", "y", "--failed", "--limit=7"); err != nil {
+		if err := clitest.Execute(t, newShow(f), "--since=1h", "--caller=x", "--method", "y", "--failed", "--limit=7"); err != nil {
 			t.Error(err)
 		}
 		clitest.Golden(t, "show."+format, stdout.String())
@@ -40,7 +40,7 @@ func TestOutput(t *testing.T) {
 	}
 	for _, args := range [][]string{{"--limit=0"}, {"--since=-1h"}, {"x"}} {
 		f, _, _ := clitest.Factory(t, api)
-		if err := clitest.Execute(t, newShow(f, nil), args...); err == nil {
+		if err := clitest.Execute(t, newShow(f), args...); err == nil {
 			t.Errorf("%q was accepted", args)
 		}
 	}

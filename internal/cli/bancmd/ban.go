@@ -20,7 +20,7 @@ func New(f *command.Factory) *cobra.Command {
 		"Bans clients by client id, user name or IP address. A ban applies on all nodes and survives\n"+
 			"restarts. A ban lasts until it expires or you delete it.",
 		"  mqadmin ban add client-id=alpha --for 2h\n  mqadmin ban show",
-		newAdd(f, nil), newDelete(f, nil), newShow(f))
+		newAdd(f), newDelete(f), newShow(f))
 }
 
 // target names the clients of a ban.
@@ -57,7 +57,7 @@ type addOptions struct {
 	duration time.Duration
 }
 
-func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *cobra.Command {
+func newAdd(f *command.Factory) *cobra.Command {
 	var o addOptions
 	cmd := &cobra.Command{
 		Use:   "add",
@@ -76,9 +76,6 @@ func newAdd(f *command.Factory, runF func(context.Context, addOptions) error) *c
 			}
 			if o.duration < 0 || o.duration == 0 && cmd.Flags().Changed("for") {
 				return command.Usage("--for must be a positive duration, such as 2h")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return add(cmd.Context(), f, o)
 		},
@@ -107,7 +104,7 @@ func add(ctx context.Context, f *command.Factory, o addOptions) error {
 	return f.PrintEffect("Done", resp.GetEffect(), err)
 }
 
-func newDelete(f *command.Factory, runF func(context.Context, target) error) *cobra.Command {
+func newDelete(f *command.Factory) *cobra.Command {
 	var t target
 	cmd := &cobra.Command{
 		Use:     "delete",
@@ -117,9 +114,6 @@ func newDelete(f *command.Factory, runF func(context.Context, target) error) *co
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := t.check(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), t)
 			}
 			return command.Do(cmd.Context(), f, "Done", pb.NewBanServiceClient, pb.BanServiceClient.DeleteBan,
 				&pb.DeleteBanRequest{ClientId: t.client, User: t.user, Address: t.address, Mountpoint: t.mountpoint})

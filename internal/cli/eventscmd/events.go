@@ -32,9 +32,9 @@ type options struct {
 }
 
 // New returns the command "events".
-func New(f *command.Factory) *cobra.Command { return newEvents(f, nil) }
+func New(f *command.Factory) *cobra.Command { return newEvents(f) }
 
-func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsRequest) error) *cobra.Command {
+func newEvents(f *command.Factory) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "events",
@@ -53,9 +53,6 @@ func newEvents(f *command.Factory, runF func(context.Context, *pb.WatchEventsReq
 			req, err := o.request(cmd.Flags().Changed("limit"))
 			if err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), req)
 			}
 			return watch(cmd.Context(), f, req, o.duration)
 		},

@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 		"A listener is an address on which the broker accepts connections. Changes made with these commands\n"+
 			"last until the broker stops. To make a change permanent, edit the configuration file.",
 		"  mqadmin listener show",
-		newShow(f, nil), newStart(f, nil), newStop(f, nil), newRestart(f, nil), newDelete(f, nil))
+		newShow(f), newStart(f), newStop(f), newRestart(f), newDelete(f))
 }
 
 // place identifies a listener by its address and port.
@@ -89,7 +89,7 @@ type options struct {
 	kill bool
 }
 
-func (c on) command(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
+func (c on) command(f *command.Factory) *cobra.Command {
 	var p place
 	var o options
 	cmd := &cobra.Command{
@@ -97,9 +97,6 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if o.at, err = p.parse(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			if c.question != "" && (o.kill || !c.kill) {
 				if err := f.Confirm(fmt.Sprintf(c.question, p.address+":"+p.port)); err != nil {
@@ -123,7 +120,7 @@ func (c on) command(f *command.Factory, runF func(context.Context, options) erro
 	return cmd
 }
 
-func newStop(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
+func newStop(f *command.Factory) *cobra.Command {
 	return on{
 		use: "stop", short: "Stop accepting new connections on a listener",
 		long: "Suspends a listener, so that it accepts no new connections. Existing connections stay open. With -k,\n" +
@@ -135,10 +132,10 @@ func newStop(f *command.Factory, runF func(context.Context, options) error) *cob
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.StopListener,
 				&pb.StopListenerRequest{Address: o.at, KillSessions: o.kill})
 		},
-	}.command(f, runF)
+	}.command(f)
 }
 
-func newRestart(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
+func newRestart(f *command.Factory) *cobra.Command {
 	return on{
 		use: "restart", short: "Resume a suspended or stopped listener",
 		long: "Resumes a suspended or stopped listener with its previous options. The command has no effect on a\n" +
@@ -147,10 +144,10 @@ func newRestart(f *command.Factory, runF func(context.Context, options) error) *
 		call: func(ctx context.Context, f *command.Factory, o options) error {
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.RestartListener, &pb.RestartListenerRequest{Address: o.at})
 		},
-	}.command(f, runF)
+	}.command(f)
 }
 
-func newDelete(f *command.Factory, runF func(context.Context, options) error) *cobra.Command {
+func newDelete(f *command.Factory) *cobra.Command {
 	return on{
 		use: "delete", short: "Stop and remove a listener",
 		long: "Closes a listener and its connections, and removes the listener. You can then start another listener\n" +
@@ -161,5 +158,5 @@ func newDelete(f *command.Factory, runF func(context.Context, options) error) *c
 		call: func(ctx context.Context, f *command.Factory, o options) error {
 			return command.Do(ctx, f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.DeleteListener, &pb.DeleteListenerRequest{Address: o.at})
 		},
-	}.command(f, runF)
+	}.command(f)
 }

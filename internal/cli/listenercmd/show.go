@@ -15,7 +15,7 @@ import (
 
 type showOptions struct{ tls, mqtt bool }
 
-func newShow(f *command.Factory, runF func(context.Context, showOptions) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -25,9 +25,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		Example: "  mqadmin listener show\n  mqadmin listener show --tls --mqtt --format json",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return show(cmd.Context(), f, o)
 		},
 	}

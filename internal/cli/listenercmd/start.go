@@ -1,7 +1,6 @@
 package listenercmd
 
 import (
-	"context"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -59,7 +58,7 @@ type startOptions struct {
 	options              []*pb.ListenerOption
 }
 
-func newStart(f *command.Factory, runF func(context.Context, startOptions) error) *cobra.Command {
+func newStart(f *command.Factory) *cobra.Command {
 	var p place
 	var o startOptions
 	cmd := &cobra.Command{
@@ -79,9 +78,6 @@ func newStart(f *command.Factory, runF func(context.Context, startOptions) error
 				return command.Usage("--http and --websocket cannot be used together")
 			}
 			o.options = given(cmd.Flags())
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return command.Do(cmd.Context(), f, "Done", pb.NewListenerServiceClient, pb.ListenerServiceClient.StartListener, o.request())
 		},
 	}

@@ -20,18 +20,18 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("log", "Show and change log levels",
 		"These commands show where the broker writes its logs, and change the level of each logger.",
 		"  mqadmin log show config",
-		newShow(f), newLevel(f, nil))
+		newShow(f), newLevel(f))
 }
 
 // newShow returns "show", which shows the only thing that there is to show.
 func newShow(f *command.Factory) *cobra.Command {
-	cmd := newShowConfig(f, nil)
+	cmd := newShowConfig(f)
 	cmd.Use, cmd.Example = "show", "  mqadmin log show"
-	cmd.AddCommand(newShowConfig(f, nil))
+	cmd.AddCommand(newShowConfig(f))
 	return cmd
 }
 
-func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newShowConfig(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "config",
 		Short:   "List the loggers with their levels",
@@ -39,9 +39,6 @@ func newShowConfig(f *command.Factory, runF func(context.Context) error) *cobra.
 		Example: "  mqadmin log show config",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return showConfig(cmd.Context(), f)
 		},
 	}
@@ -67,7 +64,7 @@ func showConfig(ctx context.Context, f *command.Factory) error {
 
 type levelOptions struct{ logger, level string }
 
-func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error) *cobra.Command {
+func newLevel(f *command.Factory) *cobra.Command {
 	var o levelOptions
 	cmd := &cobra.Command{
 		Use:   "level",
@@ -77,9 +74,6 @@ func newLevel(f *command.Factory, runF func(context.Context, levelOptions) error
 			"log.console.level.",
 		Example: "  mqadmin log level logger=console level=debug",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return level(cmd.Context(), f, o)
 		},
 	}

@@ -24,7 +24,7 @@ func New(f *command.Factory) *cobra.Command {
 		"The broker drops messages that have expired or that exceed a limit. Messages are also lost when a\n"+
 			"queue is full, when a publish is refused, and when a session ends. Each node counts these losses.",
 		"  mqadmin losses show",
-		newShow(f, nil))
+		newShow(f))
 }
 
 // keys are the keys for counting losses, with their columns.
@@ -38,7 +38,7 @@ type showOptions struct {
 	all                           bool
 }
 
-func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesRequest) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -55,9 +55,6 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowLossesReques
 			req, err := o.request(f.Node != "")
 			if err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), req)
 			}
 			return show(cmd.Context(), f, req)
 		},

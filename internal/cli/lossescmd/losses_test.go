@@ -34,7 +34,7 @@ func TestOutput(t *testing.T) {
 		for _, format := range output.Formats() {
 			f, stdout, _ := clitest.Factory(t, api)
 			f.Format, f.Wide = format, true
-			err := clitest.Execute(t, newShow(f, nil), "by="+by, "--since", "10m", "--limit=7")
+			err := clitest.Execute(t, newShow(f), "by="+by, "--since", "10m", "--limit=7")
 			if e := command.Explain(t.Context(), err, "mqadmin", ""); e.Code != command.ExitPartial || e.Message != "the result is incomplete, because of errors on c@h (no answer)" {
 				t.Errorf("%v", err)
 			}
@@ -55,7 +55,7 @@ func TestLostDiskAndOutdatedMember(t *testing.T) {
 			}, nil
 		},
 	}})
-	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f, nil)), "mqadmin", "")
+	e := command.Explain(t.Context(), clitest.Execute(t, newShow(f)), "mqadmin", "")
 	if e.Code != command.ExitPartial || e.Message != "the result is incomplete, because of errors on down@h (no answer), old@h (its version is too old for this command)" {
 		t.Errorf("%+v", e)
 	}

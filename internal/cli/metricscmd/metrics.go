@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("metrics", "Print and reset metrics",
 		"Each node has its own counters, gauges and histograms. The metrics have the same names as in VerneMQ.",
 		"  mqadmin metrics show",
-		newShow(f), newReset(f, nil))
+		newShow(f), newReset(f))
 }
 
 type showOptions struct {
@@ -231,7 +231,7 @@ func labelCell(format output.Format, labels []*pb.Label) any {
 	return m
 }
 
-func newReset(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newReset(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset",
 		Short: "Set the counters to zero",
@@ -240,9 +240,6 @@ func newReset(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 		Example: "  mqadmin metrics reset",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return reset(cmd.Context(), f)
 		},
 	}

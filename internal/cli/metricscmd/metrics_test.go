@@ -65,7 +65,7 @@ func TestShowRequests(t *testing.T) {
 func TestReset(t *testing.T) {
 	called := false
 	f, out, _ := clitest.Factory(t, &clitest.API{ResetMetricsFunc: func() error { called = true; return nil }})
-	if err := clitest.Execute(t, newReset(f, nil)); err != nil || !called || out.String() != "Done\n" {
+	if err := clitest.Execute(t, newReset(f)); err != nil || !called || out.String() != "Done\n" {
 		t.Errorf("%v, %v, %q", err, called, out)
 	}
 }

@@ -31,7 +31,7 @@ type diagnosis struct {
 
 const maxDuration = time.Hour
 
-func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error) *cobra.Command {
+func newProfile(f *command.Factory) *cobra.Command {
 	var o diagnosis
 	cmd := &cobra.Command{
 		Use:   "profile",
@@ -48,9 +48,6 @@ func newProfile(f *command.Factory, runF func(context.Context, diagnosis) error)
 			}
 			if o.duration <= 0 || o.duration > maxDuration {
 				return command.Usage("--for must be a positive duration of at most 1h")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return profile(cmd.Context(), f, o)
 		},
@@ -84,7 +81,7 @@ func profile(ctx context.Context, f *command.Factory, o diagnosis) error {
 	})
 }
 
-func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) *cobra.Command {
+func newReport(f *command.Factory) *cobra.Command {
 	var o diagnosis
 	cmd := &cobra.Command{
 		Use:   "report",
@@ -99,9 +96,6 @@ func newReport(f *command.Factory, runF func(context.Context, diagnosis) error) 
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.duration < 0 || o.duration > maxDuration {
 				return command.Usage("--for must be a duration of at most 1h")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return report(cmd.Context(), f, o)
 		},

@@ -18,8 +18,8 @@ func New(f *command.Factory) *cobra.Command {
 	cmd := command.NewGroup("node", "List, inspect, drain or stop nodes",
 		"These commands apply to the connected node, or to the node that you name or select with --node.",
 		"  mqadmin node status",
-		newStatus(f, nil), newPing(f, nil), newProfile(f, nil), newReport(f, nil), clustercmd.NewSafeToStop(f),
-		newVerify(f), newCordon(f), newUncordon(f), newDrain(f), newStop(f, nil), newStart(f, nil), newUpgrade(nil))
+		newStatus(f), newPing(f), newProfile(f), newReport(f), clustercmd.NewSafeToStop(f),
+		newVerify(f), newCordon(f), newUncordon(f), newDrain(f), newStop(f), newStart(f), newUpgrade())
 	for _, verb := range cmd.Commands() {
 		if command.AsksBroker(verb) {
 			kv.BindName(verb, "node")
@@ -30,9 +30,9 @@ func New(f *command.Factory) *cobra.Command {
 }
 
 // Status returns "status", which is also a command by itself.
-func Status(f *command.Factory) *cobra.Command { return newStatus(f, nil) }
+func Status(f *command.Factory) *cobra.Command { return newStatus(f) }
 
-func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newStatus(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Print the main statistics of a node",
@@ -42,9 +42,6 @@ func newStatus(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Example: "  mqadmin node status",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return status(cmd.Context(), f)
 		},
 	}
@@ -106,7 +103,7 @@ func listMemoryRows(m *pb.NodeMemory) [][]any {
 	}
 }
 
-func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newPing(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ping",
 		Short: "Check that the broker is running",
@@ -115,9 +112,6 @@ func newPing(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Example: "  mqadmin node ping",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return ping(cmd.Context(), f)
 		},
 	}

@@ -21,7 +21,7 @@ func TestStatus(t *testing.T) {
 			}, nil
 		}})
 		f.Format = format
-		if err := clitest.Execute(t, newStatus(f, nil)); err != nil {
+		if err := clitest.Execute(t, newStatus(f)); err != nil {
 			t.Fatal(err)
 		}
 		clitest.Golden(t, "status."+format, out.String())
@@ -33,7 +33,7 @@ func TestPing(t *testing.T) {
 		f, out, stderr := clitest.Factory(t, &clitest.API{PingFunc: func() (*pb.PingNodeResponse, error) {
 			return &pb.PingNodeResponse{Node: "n", Ready: ready}, nil
 		}})
-		if err := clitest.Execute(t, newPing(f, nil)); err != nil || out.String() != "pong\n" || stderr.String() != note {
+		if err := clitest.Execute(t, newPing(f)); err != nil || out.String() != "pong\n" || stderr.String() != note {
 			t.Errorf("%v, %q, %q", err, out, stderr)
 		}
 	}

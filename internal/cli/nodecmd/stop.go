@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newStop(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stop",
 		Short: "Stop the broker",
@@ -24,9 +24,6 @@ func newStop(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Example: "  mqadmin node stop",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return stop(cmd.Context(), f)
 		},
 	}
@@ -72,7 +69,7 @@ func reportIfStopped(ctx context.Context, f *command.Factory, client pb.NodeServ
 	return cause
 }
 
-func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newStart(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Confirm that the broker is running (for vmq-admin scripts)",
@@ -81,9 +78,6 @@ func newStart(f *command.Factory, runF func(context.Context) error) *cobra.Comma
 		Example: "  mqadmin node start",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return start(cmd.Context(), f)
 		},
 	}
@@ -103,7 +97,7 @@ func start(ctx context.Context, f *command.Factory) error {
 }
 
 // newUpgrade explains the alternative, as a running process cannot be upgraded.
-func newUpgrade(runF func() error) *cobra.Command {
+func newUpgrade() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Not supported; explains how to upgrade",
@@ -112,9 +106,6 @@ func newUpgrade(runF func() error) *cobra.Command {
 		Example: "  mqadmin node upgrade --help",
 		Args:    kv.NoWords,
 		RunE: func(*cobra.Command, []string) error {
-			if runF != nil {
-				return runF()
-			}
 			return &command.Failure{
 				Code: command.ExitFailed, Reason: "UNSUPPORTED", Message: "a running broker cannot be upgraded",
 				Hint: "install the new version, then run \"broker restart\" on one node at a time",

@@ -18,7 +18,7 @@ func New(f *command.Factory) *cobra.Command {
 		"All plugins are built into the broker. Changes made with these commands last until the broker stops.\n"+
 			"To make a change permanent, set plugins.NAME in the configuration file.",
 		"  mqadmin plugin show",
-		newShow(f, nil), newSwitch(f, true, nil), newSwitch(f, false, nil))
+		newShow(f), newSwitch(f, true), newSwitch(f, false))
 }
 
 func names(f *command.Factory) cobra.CompletionFunc {
@@ -49,7 +49,7 @@ type showOptions struct {
 	internal     bool
 }
 
-func newShow(f *command.Factory, runF func(context.Context, showOptions) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -59,9 +59,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 		Example: "  mqadmin plugin show\n  mqadmin plugin show --hook=auth_on_register",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return show(cmd.Context(), f, o)
 		},
 	}
@@ -143,7 +140,7 @@ func (o switchOptions) check() error {
 	return nil
 }
 
-func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOptions) error) *cobra.Command {
+func newSwitch(f *command.Factory, on bool) *cobra.Command {
 	var o switchOptions
 	cmd := &cobra.Command{
 		Use: "disable", Short: "Disable a plugin",
@@ -160,9 +157,6 @@ func newSwitch(f *command.Factory, on bool, runF func(context.Context, switchOpt
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := o.check(); err != nil {
 			return err
-		}
-		if runF != nil {
-			return runF(cmd.Context(), o)
 		}
 		return turn(cmd.Context(), f, o.name, on)
 	}

@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 		"Each session has one queue, which is stored on the node that owns the session. You can run these\n"+
 			"commands on any node.",
 		"  mqadmin queue show client-id=sensor-17",
-		newShow(f, nil), newPurge(f, nil), newDelete(f))
+		newShow(f), newPurge(f), newDelete(f))
 }
 
 // request separates the session, which is no filter: its node is asked.
@@ -50,7 +50,7 @@ func request(o *list.Options) (*pb.ShowQueueRequest, error) {
 	return req, nil
 }
 
-func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	o := &list.Options{Complete: map[string]func(context.Context, string) []string{"client_id": sessioncmd.ClientIDs(f)}}
 	defaults := []string{"state", "qos", "topic", "payload"}
 	cmd := &cobra.Command{
@@ -72,9 +72,6 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowQueueRequest
 			req, err := request(o)
 			if err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), req)
 			}
 			return show(cmd.Context(), f, o, req)
 		},
@@ -103,7 +100,7 @@ func show(ctx context.Context, f *command.Factory, o *list.Options, req *pb.Show
 	})
 }
 
-func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueRequest) error) *cobra.Command {
+func newPurge(f *command.Factory) *cobra.Command {
 	req := &pb.PurgeQueueRequest{}
 	cmd := &cobra.Command{
 		Use:   "purge",
@@ -113,9 +110,6 @@ func newPurge(f *command.Factory, runF func(context.Context, *pb.PurgeQueueReque
 			"delete the whole session, use \"session disconnect client-id=<id> --cleanup\".",
 		Example: "  mqadmin queue purge client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), req)
-			}
 			return purge(cmd.Context(), f, req)
 		},
 	}

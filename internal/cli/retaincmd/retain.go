@@ -22,7 +22,7 @@ func New(f *command.Factory) *cobra.Command {
 		"For each topic, the broker keeps the last message that was published with the retain flag. Every\n"+
 			"node stores all retained messages.",
 		"  mqadmin retain show",
-		newShow(f, nil), newDelete(f, nil), newDeleteExpired(f))
+		newShow(f), newDelete(f), newDeleteExpired(f))
 }
 
 type showOptions struct {
@@ -53,7 +53,7 @@ func (o *showOptions) request() (*pb.ShowRetainedRequest, error) {
 	return req, nil
 }
 
-func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequest) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	o := &showOptions{}
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -79,9 +79,6 @@ func newShow(f *command.Factory, runF func(context.Context, *pb.ShowRetainedRequ
 			if err != nil {
 				return err
 			}
-			if runF != nil {
-				return runF(cmd.Context(), req)
-			}
 			return show(cmd.Context(), f, o, req)
 		},
 	}
@@ -102,7 +99,7 @@ func show(ctx context.Context, f *command.Factory, o *showOptions, req *pb.ShowR
 
 type deleteOptions struct{ topic, mountpoint string }
 
-func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) error) *cobra.Command {
+func newDelete(f *command.Factory) *cobra.Command {
 	var o deleteOptions
 	cmd := &cobra.Command{
 		Use:   "delete",
@@ -118,9 +115,6 @@ func newDelete(f *command.Factory, runF func(context.Context, deleteOptions) err
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.topic == "" {
 				return command.Usage("--topic is missing; use --topic=<topic>")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return remove(cmd.Context(), f, o)
 		},

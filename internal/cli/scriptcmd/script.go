@@ -18,18 +18,15 @@ func New(f *command.Factory) *cobra.Command {
 			"loads the scripts that the settings vmq_diversity.script_dir and vmq_diversity.NAME.file specify.\n"+
 			"Changes made with the script commands apply to one node and last until that node stops.",
 		"  mqadmin script show",
-		newShow(f, nil), newLoad(f, nil), newReload(f, nil), newUnload(f, nil))
+		newShow(f), newLoad(f), newReload(f), newUnload(f))
 }
 
 type pathOptions struct{ path string }
 
 // newChange makes a command that does something to one script.
-func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change func(context.Context, pathOptions) error) *cobra.Command {
+func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, change func(context.Context, pathOptions) error) *cobra.Command {
 	var o pathOptions
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if runF != nil {
-			return runF(cmd.Context(), o)
-		}
 		return change(cmd.Context(), o)
 	}
 	path := kv.Arg{Key: "path", Usage: "path of the script on the broker's host", Value: &o.path, Required: true}
@@ -43,38 +40,38 @@ func newChange(f *command.Factory, cmd *cobra.Command, loaded bool, runF, change
 	return cmd
 }
 
-func newLoad(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
+func newLoad(f *command.Factory) *cobra.Command {
 	return newChange(f, &cobra.Command{
 		Use: "load", Short: "Load a script",
 		Long: "Loads a script, which stays loaded until the broker stops. The broker calls the hooks of the new\n" +
 			"script after the hooks of the scripts that are already loaded. To load a script at every start, set\n" +
 			"vmq_diversity.NAME.file in the configuration file.",
 		Example: "  mqadmin script load path=/etc/mqadmin/lua/users.lua",
-	}, false, runF, func(ctx context.Context, o pathOptions) error {
+	}, false, func(ctx context.Context, o pathOptions) error {
 		return command.Do(ctx, f, "Script successfully loaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.LoadScript, &pb.LoadScriptRequest{Path: o.path})
 	})
 }
 
-func newReload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
+func newReload(f *command.Factory) *cobra.Command {
 	return newChange(f, &cobra.Command{
 		Use: "reload", Short: "Reload a script from its file",
 		Long: "Reloads a script without delaying clients that are connecting. If the new version fails to load, the\n" +
 			"previous version stays active.",
 		Example: "  mqadmin script reload path=/etc/mqadmin/lua/users.lua",
-	}, true, runF, func(ctx context.Context, o pathOptions) error {
+	}, true, func(ctx context.Context, o pathOptions) error {
 		return command.Do(ctx, f, "Script successfully reloaded!", pb.NewScriptServiceClient, pb.ScriptServiceClient.ReloadScript,
 			&pb.ReloadScriptRequest{Path: o.path})
 	})
 }
 
-func newUnload(f *command.Factory, runF func(context.Context, pathOptions) error) *cobra.Command {
+func newUnload(f *command.Factory) *cobra.Command {
 	cmd := newChange(f, &cobra.Command{
 		Use: "unload", Short: "Unload a script",
 		Long: "Unloads a script and deletes its key-value (kv) tables. The requests that the script used to handle\n" +
 			"then go to the next script or plugin. If no other script or plugin handles a request, the request is\n" +
 			"denied.",
 		Example: "  mqadmin script unload path=/etc/mqadmin/lua/users.lua",
-	}, true, runF, func(ctx context.Context, o pathOptions) error {
+	}, true, func(ctx context.Context, o pathOptions) error {
 		if err := f.Confirm("Clients that depend on this script for access will be refused. Continue?"); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
-func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List scripts and the run times of their hooks",
 		Long: "Prints a table for each script, in the order in which the scripts are called. The table shows the\n" +
@@ -21,9 +21,6 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Example: "  mqadmin script show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return show(cmd.Context(), f)
 		},
 	}

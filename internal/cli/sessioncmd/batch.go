@@ -26,7 +26,7 @@ type batchOptions struct {
 	cleanup    bool
 }
 
-func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSessionsRequest) error) *cobra.Command {
+func newClients(f *command.Factory) *cobra.Command {
 	o := &batchOptions{}
 	cmd := &cobra.Command{
 		Use:   "clients",
@@ -35,7 +35,7 @@ func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSes
 			"not an error. If a client id contains a comma, use \"session disconnect\" instead.",
 		Example: "  mqadmin session disconnect clients client-ids=sensor-17,sensor-18\n" +
 			"  mqadmin session disconnect clients client-ids=sensor-17,sensor-18 -c",
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f, runF) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f) },
 	}
 	kv.Bind(cmd, kv.Arg{Key: "client-ids", Usage: "comma-separated MQTT client ids", Value: &o.clientIDs, Required: true})
 	o.bind(cmd)
@@ -43,7 +43,7 @@ func newClients(f *command.Factory, runF func(context.Context, *pb.DisconnectSes
 	return cmd
 }
 
-func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessionsRequest) error) *cobra.Command {
+func newBatch(f *command.Factory) *cobra.Command {
 	o := &batchOptions{}
 	cmd := &cobra.Command{
 		Use:   "batch",
@@ -57,7 +57,7 @@ func newBatch(f *command.Factory, runF func(context.Context, *pb.DisconnectSessi
 		Example: "  mqadmin session disconnect batch count=100\n" +
 			"  mqadmin session disconnect batch count=100 -f backend,monitor -n VerneMQ@192.168.100.124\n" +
 			"  mqadmin session disconnect batch count=100 --dry-run",
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f, runF) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), f) },
 	}
 	kv.Bind(cmd, kv.Arg{Key: "count", Usage: "maximum number of clients to disconnect", Value: &o.count, Required: true})
 	fs := cmd.Flags()
@@ -97,13 +97,10 @@ func (o *batchOptions) request() (*pb.DisconnectSessionsRequest, error) {
 	return req, nil
 }
 
-func (o *batchOptions) run(ctx context.Context, f *command.Factory, runF func(context.Context, *pb.DisconnectSessionsRequest) error) error {
+func (o *batchOptions) run(ctx context.Context, f *command.Factory) error {
 	req, err := o.request()
 	if err != nil {
 		return err
-	}
-	if runF != nil {
-		return runF(ctx, req)
 	}
 	if err := f.Confirm(question(req)); err != nil {
 		return err

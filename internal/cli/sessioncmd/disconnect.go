@@ -53,7 +53,7 @@ func newDisconnect(f *command.Factory, runF func(context.Context, disconnectOpti
 	cmd.Flags().StringVarP(&o.mountpoint, "mountpoint", "m", "", "mountpoint of the client")
 	cmd.Flags().BoolVarP(&o.cleanup, "cleanup", "c", false, "also delete the session, with its subscriptions and queued messages")
 	o.bindSelection(cmd, &bulk)
-	cmd.AddCommand(newClients(f, nil), newBatch(f, nil))
+	cmd.AddCommand(newClients(f), newBatch(f))
 	command.MarkHTTP(cmd, "cleanup", "client-id", "mountpoint", "rate")
 	return cmd
 }

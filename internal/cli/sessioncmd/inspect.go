@@ -24,7 +24,7 @@ import (
 // latest is how many subscriptions, messages and events inspect shows.
 const latest = 20
 
-func newInspect(f *command.Factory, runF func(context.Context, *inspection) error) *cobra.Command {
+func newInspect(f *command.Factory) *cobra.Command {
 	i := &inspection{}
 	cmd := &cobra.Command{
 		Use:   "inspect",
@@ -34,9 +34,6 @@ func newInspect(f *command.Factory, runF func(context.Context, *inspection) erro
 			"formats, the output is a single table with one row per value.",
 		Example: "  mqadmin session inspect client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), i)
-			}
 			return i.run(cmd.Context(), f)
 		},
 	}

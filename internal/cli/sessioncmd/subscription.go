@@ -12,7 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 )
 
-func newUnsubscribe(f *command.Factory, runF func(context.Context, *pb.UnsubscribeSessionRequest) error) *cobra.Command {
+func newUnsubscribe(f *command.Factory) *cobra.Command {
 	req := &pb.UnsubscribeSessionRequest{}
 	cmd := &cobra.Command{
 		Use:   "unsubscribe",
@@ -21,9 +21,6 @@ func newUnsubscribe(f *command.Factory, runF func(context.Context, *pb.Unsubscri
 			"again. With -p, plugins are notified as if the client had unsubscribed.",
 		Example: "  mqadmin session unsubscribe client-id=sensor-17 topic=commands/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), req)
-			}
 			return Unsubscribe(cmd.Context(), f, req)
 		},
 	}
@@ -53,7 +50,7 @@ func Subscribe(ctx context.Context, f *command.Factory, clientID, mountpoint, to
 	})
 }
 
-func newReauthorize(f *command.Factory, runF func(context.Context, *pb.ReauthorizeSessionRequest) error) *cobra.Command {
+func newReauthorize(f *command.Factory) *cobra.Command {
 	req := &pb.ReauthorizeSessionRequest{}
 	cmd := &cobra.Command{
 		Use:   "reauthorize",
@@ -65,9 +62,6 @@ func newReauthorize(f *command.Factory, runF func(context.Context, *pb.Reauthori
 			"otherwise apply only to new subscriptions.",
 		Example: "  mqadmin session reauthorize username=ann client-id=sensor-17",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), req)
-			}
 			return reauthorize(cmd.Context(), f, req)
 		},
 	}

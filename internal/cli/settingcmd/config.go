@@ -43,7 +43,7 @@ type configOptions struct {
 	local, global bool
 }
 
-func newConfigShow(f *command.Factory, runF func(context.Context, configOptions) error) *cobra.Command {
+func newConfigShow(f *command.Factory) *cobra.Command {
 	var o configOptions
 	cmd := &cobra.Command{
 		Use:   "show",
@@ -57,9 +57,6 @@ func newConfigShow(f *command.Factory, runF func(context.Context, configOptions)
 			"  mqadmin config show app=vmq_acl\n" +
 			"  mqadmin config show app=vmq_server -k max_client_id_size",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return configShow(cmd.Context(), f, o)
 		},
 	}
@@ -114,7 +111,7 @@ func column(o pb.SettingOrigin) int {
 	}
 }
 
-func newConfigReset(f *command.Factory, runF func(context.Context, configOptions) error) *cobra.Command {
+func newConfigReset(f *command.Factory) *cobra.Command {
 	var o configOptions
 	cmd := &cobra.Command{
 		Use:   "reset",
@@ -134,9 +131,6 @@ func newConfigReset(f *command.Factory, runF func(context.Context, configOptions
 			}
 			if o.global && (o.local || o.node != "") {
 				return command.Usage("--global applies to the whole cluster and cannot be used with --local or --node")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return configReset(cmd.Context(), f, o)
 		},

@@ -18,7 +18,7 @@ type setOptions struct {
 	changes []*pb.SettingChange
 }
 
-func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *cobra.Command {
+func newSet(f *command.Factory) *cobra.Command {
 	var o setOptions
 	cmd := &cobra.Command{
 		Use:   "set key=<value>... [flags]",
@@ -43,9 +43,6 @@ func newSet(f *command.Factory, runF func(context.Context, setOptions) error) *c
 			}
 			if err := o.check(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return set(cmd.Context(), f, o)
 		},

@@ -20,14 +20,14 @@ func New(f *command.Factory) *cobra.Command {
 		"A node takes its settings from the configuration file, the environment, the command line, and\n"+
 			"\"config set\". vmq-admin's commands \"set\", \"show\" and \"describe\" work too.",
 		"  mqadmin config show",
-		command.Respell(newSet(f, nil), "set", "config set"), command.Respell(newShow(f, nil), "show", "config get"),
-		command.Respell(newDescribe(f, nil), "describe", "config describe"),
-		newConfigShow(f, nil), newConfigReset(f, nil), newConfigDiff(f), newConfigReload(f))
+		command.Respell(newSet(f), "set", "config set"), command.Respell(newShow(f), "show", "config get"),
+		command.Respell(newDescribe(f), "describe", "config describe"),
+		newConfigShow(f), newConfigReset(f), newConfigDiff(f), newConfigReload(f))
 }
 
 // NewVerbs returns vmq-admin's commands "set", "show" and "describe".
 func NewVerbs(f *command.Factory) []*cobra.Command {
-	return []*cobra.Command{newSet(f, nil), newShow(f, nil), newDescribe(f, nil)}
+	return []*cobra.Command{newSet(f), newShow(f), newDescribe(f)}
 }
 
 // scope has the flags that select the members.

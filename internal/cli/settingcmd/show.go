@@ -15,7 +15,7 @@ type showOptions struct {
 	keys []string
 }
 
-func newShow(f *command.Factory, runF func(context.Context, showOptions) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	var o showOptions
 	cmd := &cobra.Command{
 		Use:   "show <key>... [flags]",
@@ -32,9 +32,6 @@ func newShow(f *command.Factory, runF func(context.Context, showOptions) error) 
 			o.keys = words
 			if err := o.check(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return show(cmd.Context(), f, o)
 		},
@@ -78,7 +75,7 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 	return command.PartialFailures(command.ListFailures(resp.GetNodes()))
 }
 
-func newDescribe(f *command.Factory, runF func(context.Context, []string) error) *cobra.Command {
+func newDescribe(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe <key>...",
 		Short: "Explain settings",
@@ -90,9 +87,6 @@ func newDescribe(f *command.Factory, runF func(context.Context, []string) error)
 		Args:                  someKeys,
 		ValidArgsFunction:     keyNames(f),
 		RunE: func(cmd *cobra.Command, words []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), words)
-			}
 			return describe(cmd.Context(), f, words)
 		},
 	}

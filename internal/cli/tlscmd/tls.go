@@ -19,7 +19,7 @@ func New(f *command.Factory) *cobra.Command {
 		"These commands apply to the certificates of all listeners of a node, including the cluster port and\n"+
 			"the admin listener. The broker reloads certificate files automatically when they change.",
 		"  mqadmin tls show",
-		newShow(f, nil), newCheck(f, nil), newReload(f, nil))
+		newShow(f), newCheck(f), newReload(f))
 }
 
 func certificates(ctx context.Context, f *command.Factory) (*pb.ShowCertificatesResponse, error) {
@@ -38,7 +38,7 @@ func failed(list []*pb.FileFailure) error {
 	return command.Partial("%s", strings.Join(texts, "; "))
 }
 
-func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show",
 		Short: "List the certificates in use",
@@ -47,9 +47,6 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Example: "  mqadmin tls show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return show(cmd.Context(), f)
 		},
 	}
@@ -93,7 +90,7 @@ func show(ctx context.Context, f *command.Factory) error {
 // defaultValidity is vmq-admin's: two days.
 const defaultValidity = 172800
 
-func newCheck(f *command.Factory, runF func(context.Context, time.Duration) error) *cobra.Command {
+func newCheck(f *command.Factory) *cobra.Command {
 	validity := defaultValidity
 	cmd := &cobra.Command{
 		Use:   "check",
@@ -111,9 +108,6 @@ func newCheck(f *command.Factory, runF func(context.Context, time.Duration) erro
 				return command.Usage("--validity must be a number of seconds")
 			}
 			d := time.Duration(validity) * time.Second
-			if runF != nil {
-				return runF(cmd.Context(), d)
-			}
 			return check(cmd.Context(), f, d)
 		},
 	}
@@ -170,7 +164,7 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newReload(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "clear-pem-cache",
 		Aliases: []string{"reload"},
@@ -181,9 +175,6 @@ func newReload(f *command.Factory, runF func(context.Context) error) *cobra.Comm
 		Example: "  mqadmin tls clear-pem-cache\n  mqadmin tls reload",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return reload(cmd.Context(), f)
 		},
 	}

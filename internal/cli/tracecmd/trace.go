@@ -28,7 +28,7 @@ func New(f *command.Factory) *cobra.Command {
 	return command.NewGroup("trace", "Trace the MQTT packets of a client",
 		"A trace follows one client on all nodes. A rate limit keeps the trace from slowing down the broker.",
 		"  mqadmin trace client client-id=alpha --for 1m",
-		newClient(f, nil), newStopAll(f, nil))
+		newClient(f), newStopAll(f))
 }
 
 type clientOptions struct {
@@ -37,7 +37,7 @@ type clientOptions struct {
 	duration                        time.Duration
 }
 
-func newClient(f *command.Factory, runF func(context.Context, clientOptions) error) *cobra.Command {
+func newClient(f *command.Factory) *cobra.Command {
 	var o clientOptions
 	cmd := &cobra.Command{
 		Use:   "client",
@@ -52,9 +52,6 @@ func newClient(f *command.Factory, runF func(context.Context, clientOptions) err
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.check(); err != nil {
 				return err
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return client(cmd.Context(), f, o)
 		},
@@ -198,7 +195,7 @@ func row(t *output.Table, o clientOptions, e *pb.TraceClientResponse) error {
 	return t.Flush()
 }
 
-func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newStopAll(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "stop_all",
 		Short:   "Stop the running trace",
@@ -206,9 +203,6 @@ func newStopAll(f *command.Factory, runF func(context.Context) error) *cobra.Com
 		Example: "  mqadmin trace stop_all",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return stopAll(cmd.Context(), f)
 		},
 	}

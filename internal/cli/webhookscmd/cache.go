@@ -15,10 +15,10 @@ func newCache(f *command.Factory) *cobra.Command {
 		"If an endpoint responds with the header Cache-Control: max-age=SECONDS, the broker reuses the\n"+
 			"response for identical requests during that time.",
 		"  mqadmin webhooks cache show",
-		newCacheShow(f, nil), newCacheClear(f, nil))
+		newCacheShow(f), newCacheClear(f))
 }
 
-func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *cobra.Command {
+func newCacheShow(f *command.Factory) *cobra.Command {
 	var reset bool
 	cmd := &cobra.Command{
 		Use: "show", Short: "Show cache hits, misses and entries",
@@ -28,9 +28,6 @@ func newCacheShow(f *command.Factory, runF func(context.Context, bool) error) *c
 		Example: "  mqadmin webhooks cache show\n  mqadmin webhooks cache show --reset",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), reset)
-			}
 			return showCache(cmd.Context(), f, reset)
 		},
 	}
@@ -61,7 +58,7 @@ func showCache(ctx context.Context, f *command.Factory, reset bool) error {
 
 type clearOptions struct{ user, clientID string }
 
-func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) error) *cobra.Command {
+func newCacheClear(f *command.Factory) *cobra.Command {
 	var o clearOptions
 	cmd := &cobra.Command{
 		Use: "clear", Short: "Clear cached responses",
@@ -72,9 +69,6 @@ func newCacheClear(f *command.Factory, runF func(context.Context, clearOptions) 
 			"subscriptions, use \"session disconnect\" or \"session reauthorize\".",
 		Example: "  mqadmin webhooks cache clear\n  mqadmin webhooks cache clear user=anna\n  mqadmin webhooks cache clear client-id=meter-7",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return clearCache(cmd.Context(), f, o)
 		},
 	}

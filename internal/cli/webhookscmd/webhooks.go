@@ -23,7 +23,7 @@ func New(f *command.Factory) *cobra.Command {
 			"vmq_webhooks.NAME.endpoint. Changes made with the webhooks commands apply to one node and last until\n"+
 			"that node stops.",
 		"  mqadmin webhooks show",
-		newShow(f, nil), newRegister(f, nil), newDeregister(f, nil), newCache(f))
+		newShow(f), newRegister(f), newDeregister(f), newCache(f))
 }
 
 // hooks are those that endpoints can be registered for.
@@ -40,7 +40,7 @@ func hooks() []string {
 	return out
 }
 
-func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Command {
+func newShow(f *command.Factory) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show", Short: "List the endpoints",
 		Long: "Prints one row for each endpoint and hook, in the order in which the endpoints are called. The\n" +
@@ -48,9 +48,6 @@ func newShow(f *command.Factory, runF func(context.Context) error) *cobra.Comman
 		Example: "  mqadmin webhooks show",
 		Args:    kv.NoWords,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context())
-			}
 			return show(cmd.Context(), f)
 		},
 	}
@@ -90,7 +87,7 @@ func place(f *command.Factory, hook, endpoint *string, known bool) []kv.Arg {
 	return []kv.Arg{{Key: "hook", Usage: "hook that calls the endpoint", Value: hook, Required: true, Enum: hooks()}, url}
 }
 
-func newRegister(f *command.Factory, runF func(context.Context, registerOptions) error) *cobra.Command {
+func newRegister(f *command.Factory) *cobra.Command {
 	var o registerOptions
 	cmd := &cobra.Command{
 		Use: "register", Short: "Register an endpoint for a hook",
@@ -103,9 +100,6 @@ func newRegister(f *command.Factory, runF func(context.Context, registerOptions)
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.timeout == 0 {
 				return command.Usage("--response_timeout must be more than 0 milliseconds")
-			}
-			if runF != nil {
-				return runF(cmd.Context(), o)
 			}
 			return register(cmd.Context(), f, o)
 		},
@@ -130,7 +124,7 @@ func register(ctx context.Context, f *command.Factory, o registerOptions) error 
 
 type deregisterOptions struct{ hook, endpoint string }
 
-func newDeregister(f *command.Factory, runF func(context.Context, deregisterOptions) error) *cobra.Command {
+func newDeregister(f *command.Factory) *cobra.Command {
 	var o deregisterOptions
 	cmd := &cobra.Command{
 		Use: "deregister", Short: "Remove an endpoint from a hook",
@@ -139,9 +133,6 @@ func newDeregister(f *command.Factory, runF func(context.Context, deregisterOpti
 			"the next plugin. If no other plugin handles a request, the request is denied.",
 		Example: "  mqadmin webhooks deregister hook=auth_on_register endpoint=http://127.0.0.1:8080/mqtt",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if runF != nil {
-				return runF(cmd.Context(), o)
-			}
 			return deregister(cmd.Context(), f, o)
 		},
 	}
