@@ -1,0 +1,149 @@
+package config
+
+func protocolSettings() []Setting {
+	return append([]Setting{
+		{
+			Key: "max_message_size", Aliases: []string{"message_size_limit"}, Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
+			Doc: "The maximum size of a packet from a client, in bytes. " +
+				"The size is measured as the Remaining Length of the MQTT packet. " +
+				"The value 0 selects the MQTT protocol's limit of 268435455 bytes. " +
+				"If a client sends a larger packet, the broker closes the connection, and MQTT 5 clients get reason code 0x95.",
+		},
+		{
+			Key: "max_connect_size", Type: TypeBytes, Default: "512KB", Runtime: true, Connect: true,
+			Doc: "The maximum size of a CONNECT packet, in bytes. The size is measured as the Remaining Length of the MQTT packet. " +
+				"With the value 0, max_message_size applies instead. " +
+				"CONNECT packets have their own limit because the broker reads them before the client is authenticated. " +
+				"The default leaves room for a client id, a will message, a user name and a password of the maximum length. If a CONNECT packet is too " +
+				"large, the broker closes the connection and increases the metric mqtt_invalid_msg_size_error.",
+		},
+		{
+			Key: "upgrade_outgoing_qos", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Doc: "If a subscription has a higher QoS than a message, deliver the message with the QoS of the subscription.",
+		},
+		{
+			Key: "overlapping_subscriptions", Type: TypeEnum, Words: []string{"merge", "separate"}, Default: "merge",
+			Doc: "How a message is delivered if it matches several subscriptions of one client. With `merge`, the client receives one copy. " +
+				"That copy uses the highest QoS of the matching subscriptions, and carries all their subscription identifiers. " +
+				"With `separate`, the client receives one copy per subscription, as in VerneMQ.",
+		},
+		{
+			Key: "mqtt_connect_timeout", Type: TypeDuration, Default: "5000", Runtime: true, Connect: true,
+			Doc: "The time limit for a new connection to send CONNECT and complete authentication. " +
+				"The same time limit applies to re-authentication on an existing connection.",
+		},
+		{
+			Key: "max_keepalive", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
+			Doc: "The maximum keep-alive interval for MQTT 5 clients, in seconds; 0 means no limit. " +
+				"If a client requests a longer interval or disables keep-alive, the broker tells the client to use this maximum. " +
+				"The limit does not apply to MQTT 3 clients, because MQTT 3 does not let the broker override a client's keep-alive interval.",
+		},
+		{
+			Key: "min_upload_rate", Type: TypeInt, Min: 0, Max: 1 << 30, Default: "100",
+			Doc: "The rate, in bytes per second, at which an incomplete packet keeps its connection alive. A client cannot send PINGREQ within a packet. " +
+				"A slower upload can end with a keep-alive timeout. With the value 0, every byte counts, including those of WebSocket pings.",
+		},
+		{
+			Key: "topic_alias_max_client", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
+			Doc: "The maximum number of topic aliases that an MQTT 5 client may use when it publishes.",
+		},
+		{
+			Key: "topic_alias_max_broker", Type: TypeInt, Min: 0, Max: 65535, Default: "0", Runtime: true, Connect: true,
+			Doc: "The maximum number of topic aliases that the broker uses when it sends messages to an MQTT 5 client.",
+		},
+		{
+			Key: "response_information", Form: "a topic without wildcards", check: checkTopicName, Runtime: true, Connect: true,
+			Doc: "The topic prefix that MQTT 5 clients should use for their response topics. " +
+				"The broker sends the prefix in the CONNACK packet to clients that request it. " +
+				"By default, the broker sends no prefix. " +
+				"As in the ACL file, the placeholders %c, %u and %m are replaced by the client id, user name and mountpoint. " +
+				"Make sure that the ACL rules allow clients to use their response topics.",
+		},
+		{
+			Key: "topic_max_depth", Type: TypeInt, Min: 0, Max: 65535, Default: "10",
+			Doc: "The maximum number of levels in a topic; 0 means no limit. " +
+				"If a client publishes to a topic with too many levels, the broker closes the connection. " +
+				"If a client subscribes to a topic filter with too many levels, the broker refuses the subscription.",
+		},
+		{
+			Key: "shared_subscription_policy", Type: TypeEnum,
+			Words: []string{"prefer_local", "random", "local_only", "prefer_online_before_local", "by_topic"}, Default: "prefer_local", Runtime: true,
+			Doc: "How the broker chooses the subscriber that receives a message of a shared subscription. " +
+				"A QoS 1 or 2 message waits in its group until a connected subscriber has room. " +
+				"With `random`, all such subscribers take turns. With `prefer_local` and `prefer_online_before_local`, a subscriber on " +
+				"another node gets a message only if none is connected to this node, or if the message has had to wait. " +
+				"The policy `local_only` chooses only among the subscribers on this node. " +
+				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
+				"The messages of a topic that one node accepts then stay in order, also while subscribers come and go, unless a node goes down.",
+		},
+		{
+			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,
+			Reason: "if a subscriber does not accept a message, the broker always passes the message to another subscriber",
+			Doc:    "What happens to a message that a subscriber of a shared subscription does not accept in time.",
+		},
+		{
+			Key: "suppress_lwt_on_session_takeover", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Doc: "Do not publish a client's will when a new connection with the same client id takes over its session.",
+		},
+		{
+			Key: "reauthorize_on_resume", Type: TypeFlag, Default: on, Runtime: true, Connect: true,
+			Doc: "Check the subscriptions of a session whenever its client reconnects, and suspend those that are no longer allowed. " +
+				"Regardless of this setting, the broker checks them if the client has another user name, or a token with permissions.",
+		},
+		{
+			Key: "max_subscription_suspension", Type: TypeDuration, Unit: Seconds, Words: []string{infinity}, Min: 1000, Max: 365 * 24 * 3600 * 1000,
+			Default: "1h", Runtime: true, Connect: true,
+			Doc: "How long a connected client keeps a subscription for which it has lost the permission. Meanwhile the messages are queued but not sent. " +
+				"After this time the broker disconnects the client, and removes the subscription when the client reconnects.",
+		},
+		{
+			Key: "disconnect_on_unauthorized_publish_v3", Type: TypeFlag, Default: off, Runtime: true, Connect: true,
+			Doc: "Close the connection of an MQTT 3.1 client that publishes to a forbidden topic, instead of acknowledging and " +
+				"dropping the message. Regardless of this setting, publishing to a forbidden topic always closes an MQTT 3.1.1 " +
+				"connection and never closes an MQTT 5 connection.",
+		},
+	}, sizeSettings()...)
+}
+
+// sizeSettings returns the limits for retained messages, sessions and frames.
+func sizeSettings() []Setting {
+	return append([]Setting{
+		{
+			Key: "max_retained_message_size", Type: TypeBytes, Default: "1MB", Runtime: true,
+			Doc: "The maximum payload size of a retained message. " +
+				"With the value 0, a retained message may be up to 32 MB, including its topic and properties. " +
+				"A message that exceeds the limit is not retained, and is counted in a metric. " +
+				"If an MQTT 5 client publishes an oversized retained message with QoS 1 or 2, the broker refuses the message with reason code 0x97. " +
+				"If the oversized message has QoS 0 or comes from an MQTT 3 client, the broker still delivers it to the current subscribers, " +
+				"and deletes the topic's retained message.",
+		},
+		{
+			Key: "max_retained_bytes", Type: TypeBytes, Words: []string{infinity}, Default: "1GB", Runtime: true,
+			Doc: "The maximum size of all retained messages together, including large payloads, which are kept on disk. " +
+				"When the limit is reached, the broker still delivers messages on new topics, but does not retain them, and counts them in a metric. " +
+				"Updates of existing topics may use a tenth more. An update that does not fit deletes the topic's retained message.",
+		},
+		{
+			Key: "max_retained_memory", Type: TypeBytes, Words: []string{"auto", infinity}, Default: "auto", Runtime: true,
+			Doc: "The maximum memory of all retained messages together. The values `auto` and 0 are an eighth of memory_budget. " +
+				"With more, a node may exceed its budget when it starts. The limit has the same effect as max_retained_bytes.",
+		},
+		{
+			Key: "max_session_memory", Type: TypeBytes, Words: []string{"auto", infinity}, Default: "auto", Runtime: true,
+			Doc: "The maximum memory of all durable sessions of the cluster, with their subscriptions and without their messages. " +
+				"The values `auto` and 0 are a quarter of memory_budget. With more, a node may exceed its budget when it starts. " +
+				"When the limit is reached, new durable sessions are refused with reason code 0x97 (MQTT 3: server unavailable). " +
+				"Existing sessions can always reconnect, and may use a tenth more for new subscriptions.",
+		},
+		{
+			Key: "max_ws_frame_size", Type: TypeBytes, Words: []string{infinity}, Default: "268435456",
+			Doc: "The maximum size of a WebSocket message, including all its frames, in bytes. " +
+				"If a client sends a larger message, the broker closes the connection with WebSocket status 1009. " +
+				"The value `infinity` removes this limit, but max_message_size still applies.",
+		},
+		{
+			Key: "tcp_listen_options", Status: NoEffect, Reason: "sockets always use TCP_NODELAY and TCP keep-alive; see listener.tcp.buffer_sizes",
+			Doc: "Erlang's socket options.",
+		},
+	}, sessionInternals()...)
+}
