@@ -8,19 +8,15 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
 
 // This file has the calls that replay and delete dead letters.
 
-// readSelection checks the selectors of a request. An older node would ignore all but the id, and act on every dead letter.
+// readSelection checks the selectors of a request.
 func (v groupService) readSelection(selector groupspec.Selector) (groupinfo.Selection, error) {
 	s, err := selector.ToSelection()
-	if err == nil && s.HasFilters() {
-		err = v.s.cfg.Declarations.Require(feature.DeadLetterSelectors)
-	}
 	return s, explainFieldError(err)
 }
 

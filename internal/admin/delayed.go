@@ -14,7 +14,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/fanout"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
@@ -52,7 +51,7 @@ func (v delayedService) readSelection(filter, id *string, mountpoint string) (s 
 			return s, invalidArgument("id", fmt.Sprintf(`%.80q is not the id of a delayed message; "mqadmin delayed show" lists them`, s.ID))
 		}
 	}
-	return s, v.s.cfg.Declarations.Require(feature.Delays)
+	return s, nil
 }
 
 // askForDelayed sends a request with local_only to all nodes. They may have to read all their messages, so the deadline is the caller's.

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
@@ -34,7 +35,7 @@ var reasons = []struct {
 	{session.ErrRetainTooLarge, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrQuota, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
 	{session.ErrRetainFull, pb.ErrorReason_ERROR_REASON_LIMIT_REACHED},
-	{session.ErrDelayOldNode, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
+	{state.ErrOldMember, pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH},
 	{session.ErrNotReady, pb.ErrorReason_ERROR_REASON_NO_QUORUM},
 	{queue.ErrNoSession, pb.ErrorReason_ERROR_REASON_SESSION_UNKNOWN},
 	{queue.ErrImportEnded, pb.ErrorReason_ERROR_REASON_OPERATION_RUNNING},

@@ -7,7 +7,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -17,9 +16,6 @@ import (
 func (v groupService) MoveJobs(ctx context.Context, req *pb.MoveJobsRequest) (*pb.MoveJobsResponse, error) {
 	if req.GetTo() == "" {
 		return nil, missing("to", "the name of the group that receives the jobs is missing")
-	}
-	if err := v.s.cfg.Declarations.Require(feature.JobMoves); err != nil {
-		return nil, err
 	}
 	if req.GetLocalOnly() {
 		return v.moveOwnJobs(ctx, req), nil

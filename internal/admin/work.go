@@ -13,7 +13,6 @@ import (
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/plugin/worker"
@@ -87,9 +86,6 @@ func (w workService) findGroup(ctx context.Context, req *pb.TakeJobsRequest) (*g
 		return nil, err
 	case d.IsSink():
 		return nil, invalidArgument("name", fmt.Sprintf("the group %.200q belongs to a sink, which must get all of its jobs; declare another group for the topic", d.Name))
-	}
-	if err := w.s.cfg.Declarations.Require(feature.BuiltInWorkers); err != nil {
-		return nil, err
 	}
 	return d, nil
 }

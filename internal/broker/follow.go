@@ -15,7 +15,7 @@ import (
 // followSettings passes changed settings to the running parts of the broker. Parts that read b.live
 // at each use are not listed here.
 func (b *Broker) followSettings() {
-	b.live.Check = b.checkSettingsChange
+	b.live.Check = b.checkPluginChange
 	b.live.Follow(func(before, after *config.Config) {
 		b.settings.store(sessionSettings(after))
 		b.onlineOnly.store(after.String("online_only_topics"))

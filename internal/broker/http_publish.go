@@ -69,7 +69,7 @@ func (p httpPublisher) publish(ctx context.Context, m *web.Publication) error {
 		return fmt.Errorf("%w: %w", web.ErrRate, err)
 	case errors.Is(err, session.ErrRetainFull):
 		return fmt.Errorf("%w: %w", web.ErrRetainFull, err)
-	case errors.Is(err, session.ErrNotReady), errors.Is(err, session.ErrNoMemory), errors.Is(err, session.ErrFull), errors.Is(err, session.ErrDelayOldNode):
+	case errors.Is(err, session.ErrNotReady), errors.Is(err, session.ErrNoMemory), errors.Is(err, session.ErrFull):
 		return fmt.Errorf("%w: %w", web.ErrUnavailable, err)
 	default:
 		return err

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/legacy/formerlog"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
@@ -27,7 +28,7 @@ func convertMetadataLogs(b *Broker) error {
 //
 // A member that does not answer cannot prevent the start, because it may be lost. If it returns, the handshake refuses it.
 func checkMemberVersions(b *Broker) error {
-	if !b.meta.HasLegacyLevel() {
+	if b.meta.View().Level() >= state.LevelOfPreviousRelease {
 		return nil
 	}
 	var asking errgroup.Group

@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,10 +23,12 @@ func listReleases(t *testing.T) []release {
 	if err != nil {
 		t.Fatal(err)
 	}
-	heading := regexp.MustCompile("\n## (\\S+) .*\\s+Commit ([0-9a-f]+)\\. Its programs print the version `(.+?)`")
+	heading := regexp.MustCompile("\n## (\\S+) .*\\s+Commit ([0-9a-f]+)\\.(?: Its programs print the version `(.+?)`)?")
 	var releases []release
 	for _, m := range heading.FindAllStringSubmatch(string(changelog), -1) {
-		releases = append(releases, release{number: m[1], commit: m[2], version: m[3]})
+		if m[1] != "0.1.0" {
+			releases = append(releases, release{number: m[1], commit: m[2], version: cmp.Or(m[3], m[1])})
+		}
 	}
 	if len(releases) < 3 {
 		t.Fatalf("CHANGELOG.md gives the commit and version of too few releases: %v", releases)

@@ -1,5 +1,4 @@
-// Package metricsum adds up the metrics of several nodes. The broker uses it to answer SumMetrics, and mqadmin uses it
-// with brokers that are too old to have that call.
+// Package metricsum adds up the metrics of several nodes.
 package metricsum
 
 import (

@@ -1,5 +1,4 @@
-// Package readiness decides whether a node is ready, whether a cluster is healthy, and whether a node can be stopped. The broker
-// uses it to answer ReadinessService, and mqadmin uses it with brokers that are too old to have that service.
+// Package readiness decides whether a node is ready, whether a cluster is healthy, and whether a node can be stopped.
 package readiness
 
 import (

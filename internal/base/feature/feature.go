@@ -7,17 +7,13 @@ type Feature string
 
 // The features of releases up to 0.5.
 const (
-	Settings            Feature = "cluster-wide settings"
-	Accounts            Feature = "users and ACL rules in the cluster"
-	AccessLimits        Feature = "deny rules, client id patterns and reserve_sessions"
-	DeclaredGroups      Feature = "declared groups"
-	Retries             Feature = "retry_delay, max_retry_delay, on_reject=retry and unconfirmed=dead"
-	Delays              Feature = "delayed messages"
-	DeadLetterSelectors Feature = "selecting dead letters by reason, topic or time"
-	JobMoves            Feature = "moving jobs"
-	BuiltInWorkers      Feature = "built-in workers"
-	FineLimits          Feature = "client_id_pattern, and rules with deny-read or deny-write"
-	Sinks               Feature = "sinks"
+	Settings       Feature = "cluster-wide settings"
+	Accounts       Feature = "users and ACL rules in the cluster"
+	AccessLimits   Feature = "deny rules, client id patterns and reserve_sessions"
+	DeclaredGroups Feature = "declared groups"
+	Retries        Feature = "retry_delay, max_retry_delay, on_reject=retry and unconfirmed=dead"
+	FineLimits     Feature = "client_id_pattern, and rules with deny-read or deny-write"
+	Sinks          Feature = "sinks"
 )
 
 // The features of release 0.6.

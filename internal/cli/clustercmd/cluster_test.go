@@ -183,16 +183,3 @@ func TestCheckAcceptsNonVotersOfLargeCluster(t *testing.T) {
 		}
 	}
 }
-
-// A broker without ReadinessService gives the same results.
-func TestReadinessOnAnOlderBroker(t *testing.T) {
-	view := &pb.ShowClusterResponse{Node: "a", HasQuorum: true}
-	for _, name := range []string{"a", "b", "c"} {
-		view.Members = append(view.Members, &pb.Member{Node: name, Running: true, Role: pb.MemberRole_MEMBER_ROLE_VOTER, Applied: new(uint64(1))})
-	}
-	f, out, _ := clitest.Factory(t, &clitest.API{ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) { return view, nil }})
-	err := errors.Join(clitest.Execute(t, newWait(f), "--members=3"), clitest.Execute(t, NewSafeToStop(f)))
-	if want := "The cluster is healthy and has 3 nodes\nIt is safe to stop a\n"; err != nil || out.String() != want {
-		t.Errorf("%v: %s", err, out)
-	}
-}

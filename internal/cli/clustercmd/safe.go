@@ -91,12 +91,12 @@ func checkSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool, as
 }
 
 func newStopCheck(f *command.Factory) stopQuestion {
-	req := &pb.CheckSafeToStopRequest{}
 	return func(ctx context.Context) (stopAnswer, error) {
-		return command.CallOrEmulate(ctx, f, pb.NewReadinessServiceClient, pb.ReadinessServiceClient.CheckSafeToStop, req,
-			func(ctx context.Context) (*pb.CheckSafeToStopResponse, error) {
-				return readiness.CheckSafeToStop(ctx, newFetch(f), req)
-			})
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return pb.NewReadinessServiceClient(conn).CheckSafeToStop(ctx, &pb.CheckSafeToStopRequest{})
 	}
 }
 

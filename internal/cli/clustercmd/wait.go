@@ -49,10 +49,11 @@ func wait(ctx context.Context, f *command.Factory, size uint32) error {
 	defer cancel()
 	req := &pb.WaitForClusterRequest{Members: size, MaxWait: durationpb.New(callWait)}
 	resp, err := command.Poll(ctx, func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
-		return command.CallOrEmulate(ctx, f, pb.NewReadinessServiceClient, pb.ReadinessServiceClient.WaitForCluster, req,
-			func(ctx context.Context) (*pb.WaitForClusterResponse, error) {
-				return readiness.WaitForCluster(ctx, newFetch(f), req)
-			})
+		conn, err := f.Conn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return pb.NewReadinessServiceClient(conn).WaitForCluster(ctx, req)
 	}, (*pb.WaitForClusterResponse).GetHealthy)
 	switch {
 	case err != nil:

@@ -3,34 +3,26 @@ package metricscmd
 import (
 	"testing"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/metricsum"
 	"github.com/mqadmin/mqadmin/internal/cli/clitest"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 )
 
 func TestSumNamesTheMissingNode(t *testing.T) {
 	f, out, _ := clitest.Factory(t, &clitest.API{
-		NodeFunc: func(node string) error {
-			if node == "c" {
-				return status.Error(codes.NotFound, "down")
-			}
-			return nil
-		},
-		ShowClusterFunc: func(*pb.ShowClusterRequest) (*pb.ShowClusterResponse, error) {
-			return &pb.ShowClusterResponse{Members: []*pb.Member{{Node: "a"}, {Node: "b"}, {Node: "c"}}}, nil
-		},
-		ShowMetricsFunc: func(*pb.ShowMetricsRequest) (*pb.ShowMetricsResponse, error) {
-			return &pb.ShowMetricsResponse{Metrics: []*pb.Metric{
+		SumMetricsFunc: func(*pb.SumMetricsRequest) (*pb.SumMetricsResponse, error) {
+			metrics := []*pb.Metric{
 				{Type: pb.MetricType_METRIC_TYPE_COUNTER, Name: "in", Value: 3, Labels: []*pb.Label{{Name: "v", Value: "4"}}},
 				{Type: pb.MetricType_METRIC_TYPE_COUNTER, Name: "in", Value: 5, Labels: []*pb.Label{{Name: "v", Value: "5"}}},
 				{Type: pb.MetricType_METRIC_TYPE_COUNTER, Name: "other", Value: 1},
 				{Type: pb.MetricType_METRIC_TYPE_HISTOGRAM, Name: "wait", Histogram: &pb.Histogram{
 					Buckets: []*pb.Bucket{{Bound: new(int64(0)), Count: 1}, {Count: 2}}, Sum: 30, Count: 2,
 				}},
-			}}, nil
+			}
+			return metricsum.Add([]metricsum.Part{
+				{Node: "a", Metrics: metrics}, {Node: "b", Metrics: metrics}, {Node: "c", Failure: &pb.NodeFailure{Node: "c", Message: "down"}},
+			}), nil
 		},
 	})
 	err := clitest.Execute(t, newShow(f), "--sum", "--aggregate=false", "in", "wait")

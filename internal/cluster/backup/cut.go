@@ -166,8 +166,7 @@ func (s *Service) prepareNode(ctx context.Context, m *state.Member, first *clust
 	var resp *clusterpb.SnapshotResponse
 	stream, err := client.Snapshot(ctx)
 	if err == nil {
-		first.HasTickets = true // release 0.4.0 requires it
-		_ = stream.Send(first)  // Recv reports a failure
+		_ = stream.Send(first) // Recv reports a failure
 		resp, err = stream.Recv()
 	}
 	switch {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup/backupfile"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -111,9 +110,6 @@ func (l *loader) decodeJob(saved *clusterpb.BackupJob) msgstore.Job {
 	}
 	if saved.GetDeathReason() != "" {
 		j.Death = &msgstore.Death{Reason: saved.GetDeathReason(), Member: saved.GetDeathMember(), At: ticket.Time(saved.GetDeathTime())}
-	}
-	if !l.s.cfg.Meta.Supports(feature.Retries) { // an older node could not read the second copy of a record with these fields
-		return j
 	}
 	j.Due, j.WasRefused = ticket.Time(saved.GetDue()), saved.GetWasRefused()
 	j.ReceivedAt = ticket.Time(saved.GetReceivedAt())

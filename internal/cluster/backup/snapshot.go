@@ -64,7 +64,6 @@ func (d *snapshotSender) closeSnapshot() {
 }
 
 func (d *snapshotSender) performStep(ctx context.Context, req *clusterpb.SnapshotRequest) error {
-	d.next.HasTickets = true // release 0.4.0 requires it
 	switch step := req.GetStep(); {
 	case step == clusterpb.SnapshotStep_SNAPSHOT_STEP_PREPARE_COPY:
 		return d.openCopy(message.NodeID(req.GetCopyOf()))

@@ -132,22 +132,6 @@ func (s *Sender) sendMessages(ids [][]byte) (*clusterpb.ReadQueueResponse, error
 	return resp, nil
 }
 
-// fillOmitted completes a page for an owner of release 0.4.0, which cannot ask for single messages.
-func (s *Sender) fillOmitted(page *queue.Page) error {
-	messages := map[message.ID]*message.Message{}
-	for i := range page.Entries {
-		if ref := page.Entries[i].Omitted; !ref.IsZero() {
-			m, err := s.readOmitted(ref.ID)
-			if err != nil {
-				return err
-			}
-			messages[ref.ID] = m
-		}
-	}
-	page.Fill(messages)
-	return nil
-}
-
 func (s *Sender) readOmitted(id message.ID) (*message.Message, error) {
 	m, err := s.cfg.Queues.ReadMessage(id)
 	if m == nil && err == nil {

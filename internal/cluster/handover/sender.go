@@ -73,9 +73,6 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 		return &clusterpb.ReadQueueResponse{Ended: true, Page: s.encodeEnded(id)}, nil
 	}
 	page, err := s.cfg.Queues.Export(ctx, id, ticket.Time(req.GetAfter()), int(req.GetLimit()), isTheirs)
-	if err == nil && !req.GetOmitsLarge() {
-		err = s.fillOmitted(&page)
-	}
 	if err != nil {
 		return nil, err
 	}

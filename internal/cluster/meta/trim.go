@@ -19,8 +19,7 @@ type Outboxes interface {
 	AwaitOrphansDeleted(ctx context.Context, cluster message.ClusterID) error
 }
 
-// ReleaseTombstones tells the leader, until ctx ends, which tombstones the outboxes of this node no longer need. A node of release
-// 0.4.0 releases none, so the tombstones stay during a rolling upgrade.
+// ReleaseTombstones tells the leader, until ctx ends, which tombstones the outboxes of this node no longer need.
 func (s *Store) ReleaseTombstones(ctx context.Context, o Outboxes) {
 	for cadence.Sleep(ctx, trimEvery) {
 		applied := s.indexes.applied.load()

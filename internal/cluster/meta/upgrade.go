@@ -8,13 +8,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// HasLegacyLevel reports whether the metadata still has the level of a release from which no rolling upgrade is supported. That is
-// so after all nodes were stopped for an upgrade, until each member has started again or has been removed. Meanwhile the cluster
+// HasLegacyLevel reports whether the metadata still has the level of a release before 0.4.0. That is so
+// after all nodes were stopped for an upgrade, until each member has started again or has been removed. Meanwhile the cluster
 // refuses the commands of state.LevelSeals with state.ErrOldMember, and ignores the fields of that level.
 func (s *Store) HasLegacyLevel() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.activeState().Level() < state.LevelOfPreviousRelease
+	return s.activeState().Level() < state.LevelSeals
 }
 
 // Supports reports whether all members support a feature. It is for callers that can do without it.

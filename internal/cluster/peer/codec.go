@@ -9,12 +9,8 @@ import (
 
 // This file encodes each Frame.
 
-// Bits of the options of typeDirect. typeAddressed has no options any more.
-const (
-	optionQoS = 0x03
-	// optionOnlineOnly is always set. Without it, a node of release 0.4.0 may queue the message for an offline client.
-	optionOnlineOnly = 0x04
-)
+// optionQoS has the only bits of the options of typeDirect that are in use. typeAddressed has no options any more.
+const optionQoS = 0x03
 
 // queuedFrame is a frame that waits to be written or answered.
 type queuedFrame struct {
@@ -48,7 +44,7 @@ func (f *Publish) toQueued() queuedFrame {
 
 func (f *Direct) toQueued() queuedFrame {
 	b := fields.AppendStrings(make([]byte, 0, 128), f.Session.Mountpoint, f.Session.ClientID)
-	b = append(b, f.QoS&optionQoS|optionOnlineOnly)
+	b = append(b, f.QoS&optionQoS)
 	b = binary.AppendUvarint(fields.AppendStrings(b, f.Group, f.Filter), uint64(len(f.SubscriptionIDs)))
 	for _, id := range f.SubscriptionIDs {
 		b = binary.AppendUvarint(b, uint64(id))

@@ -20,7 +20,6 @@ type conn struct {
 	peer     Identity
 	// peerProcess is hello.process of the other node.
 	peerProcess uint64
-	protocol    uint16 // the highest version that both nodes support
 	isDialled   bool   // by this node
 	secret      Secret // that both sides have proven
 	session     SessionID
@@ -34,7 +33,6 @@ func (c *conn) isOutgoingLink() bool { return c.isDialled && c.kind == KindLink 
 func (p *Port) newConn(tls net.Conn, below *netio.BelowTLS, s handshake, kind Kind, own Identity, peer hello, isDialled bool) *conn {
 	c := &conn{Conn: tls, below: below, port: p, kind: kind, own: own, peer: peer.id, peerProcess: peer.process, isDialled: isDialled}
 	c.secret, c.session = s.secret, sha256.Sum256(s.exporter)
-	c.protocol = min(p.versions.Max, peer.versions.Max)
 	c.ctx, c.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
 	hasValidCookie := isDialled || p.keys.accepts(c.secret)

@@ -22,7 +22,7 @@ func (p *Port) HasEnded(node message.NodeID) bool {
 
 // recordEnd follows each attempt to connect.
 func (l *link) recordEnd(hasEnded bool) {
-	hadEnded, wasEverUp := l.hasEnded.Swap(hasEnded), l.protocol.Load() != 0
+	hadEnded, wasEverUp := l.hasEnded.Swap(hasEnded), l.wasEverUp.Load()
 	l.p.changes.Wake()
 	if isNews := hasEnded && !hadEnded; isNews && wasEverUp && l.p.cfg.OnEnded != nil {
 		l.p.callbacks.Add(func() { l.p.cfg.OnEnded(l.node) })

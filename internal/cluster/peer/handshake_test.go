@@ -44,11 +44,11 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			name: "version", kind: KindGRPC, any: true, after: func(one, _ *Port) { one.versions = versionRange{4, 5} }, want: ErrVersion, reason: "version",
-			says: []string{"node2@test", "versions 4 to 5", "versions 2 to 3", "upgrade"},
+			says: []string{"node2@test", "versions 4 to 5", "version 3", "upgrade"},
 		},
 		{
-			name: "too old", kind: KindRaft, after: func(one, _ *Port) { one.versions = versionRange{1, 1} }, want: ErrVersion, reason: "version",
-			says: []string{upgradeAdvice, "supports versions 2 to 3"},
+			name: "too old", kind: KindRaft, after: func(one, _ *Port) { one.versions = versionRange{1, 2} }, want: ErrVersion, reason: "version",
+			says: []string{upgradeAdvice, "supports version 3"},
 		},
 		{
 			name: "cluster", kind: KindRaft, change: func(c *testConfig) { c.Identity.Cluster = 5 }, want: ErrCluster, reason: "cluster",

@@ -43,7 +43,7 @@ type link struct {
 
 	label           metrics.Label         // of the member in metrics
 	otherGeneration atomic.Bool           // in the last handshake; see Port.OtherGeneration
-	protocol        atomic.Uint32         // of the last connection
+	wasEverUp       atomic.Bool           // since the link was created
 	hasEnded        atomic.Bool           // see Port.HasEnded
 	dialState       atomic.Uint32         // see Port.IsOneWay
 	lastFailure     atomic.Pointer[error] // see Port.ExplainLink
@@ -250,7 +250,7 @@ func (l *link) connect() (*conn, *frameReader, error) {
 	}
 	answers.maxSilence, answers.lastReceived = keepAlive, &l.lastReceived
 	c.below.Start(&l.readRound, nil)
-	l.protocol.Store(uint32(c.protocol))
+	l.wasEverUp.Store(true)
 	l.checkRestart(c.peer.Incarnation)
 	l.markUp(receivedSeq)
 	return c, answers, nil

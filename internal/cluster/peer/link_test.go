@@ -391,21 +391,3 @@ func TestFramesThatFailWithTheirConnection(t *testing.T) {
 		}
 	})
 }
-
-func TestProtocolFollowsTheRunningProcess(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		f := newFabric()
-		one := startPort(t, f, 1, func(c *testConfig) { c.Receiver = newInbox() })
-		one.SetMembers([]Member{member(1), member(2)})
-		for _, version := range []uint16{2, 3, 2} {
-			synctest.Wait()
-			two := startPort(t, f, 2, func(c *testConfig) { c.Receiver = newInbox() })
-			two.versions.Max = version
-			two.SetMembers([]Member{member(1), member(2)})
-			if pass(5 * time.Second); one.link(2).protocol.Load() != uint32(version) {
-				t.Errorf("version %d, want %d", one.link(2).protocol.Load(), version)
-			}
-			two.Close()
-		}
-	})
-}

@@ -12,9 +12,6 @@ import (
 // A large payload crosses a connection once. Further envelopes with the same message leave it out, and the receiver finds it in
 // its memory or in its store. If the receiver no longer has it, it refuses the envelope, and the next one carries the payload.
 
-// referenceProtocol is the first version of the protocol with typeReference.
-const referenceProtocol = 3
-
 // rememberedPayloads is the number of payloads of which a link knows at least that it has sent them.
 const rememberedPayloads = 8192
 
@@ -49,7 +46,7 @@ func (e *queuedFrame) hasReusablePayload() bool {
 
 // omitSentPayload turns a frame into a reference if the member has been sent its payload. mu is held.
 func (l *link) omitSentPayload(e *queuedFrame) {
-	if e.hasReusablePayload() && l.protocol.Load() >= referenceProtocol && l.sent.has(e.msg.ID) {
+	if e.hasReusablePayload() && l.sent.has(e.msg.ID) {
 		e.frameType = typeReference
 		e.size -= len(e.msg.Payload)
 	}

@@ -32,7 +32,7 @@ type payloadPair struct {
 	kept          []*message.Message
 }
 
-func (p *payloadPair) start(t *testing.T, protocol uint16) {
+func (p *payloadPair) start(t *testing.T) {
 	p.fabric = newFabric()
 	p.one = startPort(t, p.fabric, 1, func(c *testConfig) { c.Receiver, c.BufferSize = newInbox(), 20*largeSize })
 	p.two = startPort(t, p.fabric, 2, func(c *testConfig) {
@@ -53,7 +53,6 @@ func (p *payloadPair) start(t *testing.T, protocol uint16) {
 			done(CodeAccepted)
 		})
 	})
-	p.two.versions.Max = protocol
 	p.one.SetMembers([]Member{member(1), member(2)})
 	p.two.SetMembers([]Member{member(1), member(2)})
 	pass(time.Second)
@@ -83,7 +82,7 @@ func TestPayloadCrossesALinkOnce(t *testing.T) {
 	changed.Message.Expires = 5
 	bubble(t, func(t *testing.T) {
 		p := &payloadPair{keeps: true}
-		p.start(t, referenceProtocol)
+		p.start(t)
 		check := func(step, got, want string) {
 			if got != want {
 				t.Errorf("%s: got %s, want %s", step, got, want)
@@ -109,15 +108,5 @@ func TestPayloadCrossesALinkOnce(t *testing.T) {
 		p.fabric.cut(false)
 		pass(5 * time.Second)
 		check("on a new connection", p.offer(10, second), "map[accepted:10] 1")
-	})
-}
-
-func TestOlderNodeGetsEveryPayload(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		p := &payloadPair{keeps: true}
-		p.start(t, referenceProtocol-1)
-		if got, want := p.offer(5, largeEnvelope(1)), "map[accepted:5] 5"; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
 	})
 }

@@ -56,15 +56,6 @@ func DialerOf(c net.Conn) message.NodeID {
 	return 0
 }
 
-// replicaFrameProtocol is the first version of the protocol in which package replica has its own frames.
-const replicaFrameProtocol = 3
-
-// HasReplicaFrames reports whether both ends of a connection from DialReplica or ListenReplicas understand the frames of package replica.
-func HasReplicaFrames(c net.Conn) bool {
-	own, ok := c.(*conn)
-	return ok && own.protocol >= replicaFrameProtocol
-}
-
 // listen returns the listener for one kind of connection. It replaces a closed one, such as that of
 // a Raft which was stopped for a recovery.
 func (p *Port) listen(kind Kind) *streamListener {

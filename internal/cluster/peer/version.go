@@ -9,9 +9,11 @@ import (
 
 const (
 	// PreviousRelease is the oldest release that can run in one cluster with this one.
-	PreviousRelease = "0.4.0"
-	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have version 1.
-	previousProtocol = 2
+	PreviousRelease = "0.5.0"
+	// previousProtocol is the highest protocol version of PreviousRelease. All earlier releases have lower ones.
+	previousProtocol = 3
+	// currentProtocol is the highest protocol version of this release.
+	currentProtocol = 3
 	// upgradeAdvice is the remedy for a node that is older than PreviousRelease.
 	upgradeAdvice = "upgrade the older nodes to release " + PreviousRelease + " one at a time, or stop them all and upgrade them together"
 )
@@ -19,7 +21,7 @@ const (
 // errTooOld is the ErrVersion for a node that is older than PreviousRelease.
 var errTooOld = fmt.Errorf("node is too old: %w", ErrVersion)
 
-func supportedVersions() versionRange { return versionRange{previousProtocol, referenceProtocol} }
+func supportedVersions() versionRange { return versionRange{previousProtocol, currentProtocol} }
 
 // limitTo removes the versions above highest, unless that is 0.
 func (v versionRange) limitTo(highest uint16) versionRange {

@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -48,11 +47,7 @@ func (f *follower) serve(c net.Conn) {
 	bound := bind(f.ctx, c)
 	defer f.storeDeferred()
 	defer bound.Close()
-	if peer.HasReplicaFrames(c) {
-		serveFrames(bound, f)
-	} else {
-		serveRaft(f.ctx, bound, f, f.held.cfg.Logger)
-	}
+	serveFrames(bound, f)
 }
 
 func (f *follower) applyEntries(after uint64, list []msgstore.Changes) error {

@@ -42,7 +42,7 @@ const (
 
 var errInvalidFrame = errors.New("the node has sent an invalid frame")
 
-// frameSender is the sender for a holder that understands frames.
+// frameSender is the primary's end of a log. After an error other than errGap it can only be closed.
 type frameSender struct {
 	conn net.Conn
 	w    *bufio.Writer // keeps its first error, which Flush returns
@@ -54,6 +54,7 @@ func newFrameSender(c net.Conn) *frameSender {
 
 func (s *frameSender) close() { s.conn.Close() }
 
+// sendEntries returns when the holder has stored the entries that follow an index.
 func (s *frameSender) sendEntries(after uint64, list []msgstore.Changes) error {
 	s.conn.SetDeadline(time.Now().Add(requestTimeout))
 	if err := s.writeEntries(after, list); err != nil {
@@ -81,6 +82,7 @@ func (s *frameSender) writeDeferred(c msgstore.Changes) error {
 	return s.w.Flush()
 }
 
+// sendSnapshot returns when the holder has installed an archive with the entries up to index.
 func (s *frameSender) sendSnapshot(index uint64, archive io.Reader, size, bytesPerSecond int64) error {
 	timeouts := min(size/snapshotBytesPerTimeout(bytesPerSecond), int64(math.MaxInt64/requestTimeout))
 	s.conn.SetDeadline(time.Now().Add(requestTimeout * time.Duration(max(timeouts, 1))))

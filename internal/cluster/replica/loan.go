@@ -30,11 +30,7 @@ type loan struct {
 func (l *loan) isAwaitingAnswer() bool { return l.err == nil && l.unanswered != mark{} }
 
 // lend offers the connection to the committer, and returns the function that takes it back.
-func (s *stream) lend(to sender) (reclaim func() error) {
-	frames, ok := to.(*frameSender)
-	if !ok {
-		return func() error { return nil }
-	}
+func (s *stream) lend(frames *frameSender) (reclaim func() error) {
 	s.lent <- &loan{sender: frames}
 	return func() error {
 		l := <-s.lent

@@ -8,7 +8,7 @@
 //	primary.go, primary_step.go  the events and actions of the primary, with placement.go
 //	gate.go, alone.go, seal.go   when a batch is answered
 //	stream.go, loan.go           how the primary sends the log, with log.go and snapshot.go
-//	transport.go, frame.go       the requests of a log, with raftwire.go for the previous release
+//	transport.go, frame.go       the requests of a log
 //	recover.go, tail.go          how the store takes the state of its replica
 //	holder.go, held_step.go      the events and actions of the holder
 //	held.go, follower.go         how the holder writes a replica, with directory.go and damage.go

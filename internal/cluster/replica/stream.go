@@ -208,7 +208,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 }
 
 // sendSnapshot sends a checkpoint of the store. It may include later entries than its index, which the replica then skips.
-func (s *stream) sendSnapshot(ctx context.Context, to sender) error {
+func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	cfg := &s.primary.cfg
 	s.hasSnapshot.Store(false)
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")

@@ -8,24 +8,13 @@ import (
 	"net"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// A log travels on a connection that the primary dials, one request at a time. The requests are those of frame.go, unless one
-// of the nodes runs peer.PreviousRelease, which knows only those of raftwire.go.
+// A log travels on a connection that the primary dials, one request at a time. The requests are those of frame.go.
 
 // requestTimeout limits one request to the holder, other than a snapshot.
 const requestTimeout = 10 * time.Second
-
-// sender is the primary's end of a log. After an error other than errGap it can only be closed.
-type sender interface {
-	// sendEntries returns when the holder has stored the entries that follow an index.
-	sendEntries(after uint64, list []msgstore.Changes) error
-	// sendSnapshot returns when the holder has installed an archive with the entries up to index.
-	sendSnapshot(index uint64, archive io.Reader, size, bytesPerSecond int64) error
-	close()
-}
 
 // receiver is the holder's end of a log.
 type receiver interface {
@@ -55,16 +44,12 @@ func snapshotBytesPerTimeout(bytesPerSecond int64) int64 {
 }
 
 // connect returns a sender whose requests end at the latest with ctx.
-func (s *stream) connect(ctx context.Context) (sender, error) {
+func (s *stream) connect(ctx context.Context) (*frameSender, error) {
 	c, err := s.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if peer.HasReplicaFrames(c) {
-		return newFrameSender(bind(ctx, c)), nil
-	}
-	c.Close() // Raft's transport dials for itself
-	return newRaftSender(ctx, s.dialPreviousRelease, s.primary.cfg.Logger), nil
+	return newFrameSender(bind(ctx, c)), nil
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
@@ -79,15 +64,6 @@ func (s *stream) dial(ctx context.Context) (net.Conn, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
-}
-
-func (s *stream) dialPreviousRelease(ctx context.Context) (net.Conn, error) {
-	c, err := s.dial(ctx)
-	if err == nil && peer.HasReplicaFrames(c) {
-		c.Close()
-		return nil, errors.New("the node has been upgraded")
-	}
-	return c, err
 }
 
 // boundConn is a connection that is closed at the latest when a context ends, which ends the request on it.

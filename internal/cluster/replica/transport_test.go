@@ -2,12 +2,10 @@ package replica
 
 import (
 	"bytes"
-	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
@@ -43,31 +41,17 @@ func (r *recorder) installSnapshot(index uint64, archive *io.LimitedReader) erro
 	return err
 }
 
-// forBothReleases runs a test with a sender of each kind, whose holder passes the requests to a recorder.
-func forBothReleases(t *testing.T, test func(*testing.T, sender, *recorder)) {
-	t.Run("frames", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			primary, holder := net.Pipe()
-			to, r := newFrameSender(primary), new(recorder)
-			defer to.close()
-			go func() {
-				defer holder.Close()
-				serveFrames(holder, r)
-			}()
-			test(t, to, r)
-		})
-	})
-	t.Run("raft", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			logger, r := slog.New(slog.DiscardHandler), new(recorder)
-			to := newRaftSender(t.Context(), func(context.Context) (net.Conn, error) {
-				primary, holder := net.Pipe()
-				go serveRaft(context.Background(), holder, r, logger) // has to end with the connection
-				return primary, nil
-			}, logger)
-			defer to.close()
-			test(t, to, r)
-		})
+// withSender runs a test with a sender whose holder passes the requests to a recorder.
+func withSender(t *testing.T, test func(*testing.T, *frameSender, *recorder)) {
+	synctest.Test(t, func(t *testing.T) {
+		primary, holder := net.Pipe()
+		to, r := newFrameSender(primary), new(recorder)
+		defer to.close()
+		go func() {
+			defer holder.Close()
+			serveFrames(holder, r)
+		}()
+		test(t, to, r)
 	})
 }
 
@@ -85,7 +69,7 @@ func TestDeferredGroupHasNoAnswer(t *testing.T) {
 }
 
 func TestRequestsArrive(t *testing.T) {
-	forBothReleases(t, func(t *testing.T, to sender, r *recorder) {
+	withSender(t, func(t *testing.T, to *frameSender, r *recorder) {
 		large := strings.Repeat("x", 3*frameBuffer)
 		r.result = errGap
 		if err := to.sendEntries(1, nil); !errors.Is(err, errGap) {
@@ -105,7 +89,7 @@ func TestRequestsArrive(t *testing.T) {
 }
 
 func TestFailedEntriesAreNoGap(t *testing.T) {
-	forBothReleases(t, func(t *testing.T, to sender, r *recorder) {
+	withSender(t, func(t *testing.T, to *frameSender, r *recorder) {
 		r.result = errors.New("disk full")
 		if err := to.sendEntries(1, []msgstore.Changes{[]byte("a")}); err == nil || err.Error() != errHolderDisk.Error() {
 			t.Errorf("got %v", err)
@@ -114,7 +98,7 @@ func TestFailedEntriesAreNoGap(t *testing.T) {
 }
 
 func TestFailedSnapshotNamesItsCause(t *testing.T) {
-	forBothReleases(t, func(t *testing.T, to sender, r *recorder) {
+	withSender(t, func(t *testing.T, to *frameSender, r *recorder) {
 		const size = 1 << 20
 		r.result = errors.New("disk full")
 		if err := to.sendSnapshot(1, bytes.NewReader(make([]byte, size)), size, 0); err == nil || err.Error() != "disk full" {

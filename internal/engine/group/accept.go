@@ -3,7 +3,6 @@ package group
 import (
 	"cmp"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -100,7 +99,7 @@ func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
 // setReceived sets the result of j.FirstReceived. Most jobs need no field for it.
 func (p *partition) setReceived(j *msgstore.Job, at ticket.Time) {
 	j.ReceivedAt = 0
-	if at != j.Since && p.m.supports(feature.Retries) {
+	if at != j.Since {
 		j.ReceivedAt = at
 	}
 }

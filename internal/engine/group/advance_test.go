@@ -177,23 +177,6 @@ func TestIdleMemberPrecedesOneThatMayBeSlow(t *testing.T) {
 	})
 }
 
-// The cluster fails the test if a node with old peers sends a new kind of note.
-func TestOldNodesGetOnlyNotesThatTheyKnow(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
-		a.set(func(c *conditions) { c.hasOldPeers = true })
-		b.set(func(c *conditions) { c.hasOldPeers = true })
-		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
-		light, _, heavy := rankMembers("t")
-		w := b.join(light, clean2)
-		a.publish("t:1")
-		awaitTicks(3)
-		w.complete("t:1")
-		w = b.join(heavy, clean2)
-		a.publish("t:2")
-		w.complete("t:2")
-	})
-}
-
 func TestMalformedNotesAreRefused(t *testing.T) {
 	withPair(t, func(c *testCluster, a, b *node) {
 		for _, notes := range [][]byte{{99}, {noteSettled}, appendMember(nil, noteTopicReport, workKey, ""), appendMember(nil, noteCredit, workKey, "w")} {

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
@@ -14,10 +13,10 @@ import (
 
 // This file connects the claims of package order to the outboxes, the queues and the other nodes.
 
-// claimTopic records a job that has entered the outbox for a member, unless the member's node could not report on it.
+// claimTopic records a job that has entered the outbox for a member.
 func (p *partition) claimTopic(w *dispatch.Worker, job *msgstore.Stored) {
 	e := &job.Entry
-	if p.isByTopic(&e.Job) && (w.Node == p.m.cfg.Self || p.m.supports(feature.Retries)) {
+	if p.isByTopic(&e.Job) {
 		d := order.Dispatch{ID: e.Job.DispatchID, From: p.m.cfg.Self, To: w.Node, Member: w.Hash(), Worker: w, Ticket: e.Ticket.ID}
 		p.topics.RecordDispatch(dispatch.HashTopic(job.Message.Topic), identify(job.Message, &e.Job), d)
 	}
@@ -84,7 +83,7 @@ func (p *partition) sendTopicNotes(tx *txn.Tx) {
 	for note := range p.topics.TakeNotes {
 		if note.Peer == p.m.cfg.Self {
 			p.topics.Receive(note)
-		} else if p.m.supports(feature.Retries) {
+		} else {
 			n := p.m.notesFor(tx, note.Peer)
 			n.hints = appendTopicNote(n.hints, p.key, note)
 		}

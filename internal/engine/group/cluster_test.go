@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/feature"
-	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -20,7 +19,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 	"github.com/mqadmin/mqadmin/internal/test/storetest"
@@ -47,7 +45,7 @@ type conditions struct {
 	Settings
 	queues                                  queue.Options
 	onlineOnlyTopic                         string
-	isCutOff, losesNotes, hasOldPeers       bool
+	isCutOff, losesNotes                    bool
 	losesOffers, losesAnswers               bool
 	mayLackMembers, hasStaleView, isRemoved bool
 }
@@ -270,7 +268,7 @@ func (s surroundings) own() conditions {
 func (s surroundings) GroupSettings() Settings        { return s.own().Settings }
 func (s surroundings) QueueOptions() queue.Options    { return s.own().queues }
 func (s surroundings) IsOnlineOnly(topic string) bool { return topic == s.own().onlineOnlyTopic }
-func (s surroundings) Supports(feature.Feature) bool  { return !s.own().hasOldPeers }
+func (s surroundings) Supports(feature.Feature) bool  { return true }
 func (s surroundings) KnowsAllMembers() bool          { return !s.own().mayLackMembers }
 func (s surroundings) HasCurrentView() bool           { return !s.own().hasStaleView }
 func (surroundings) ClusterID() message.ClusterID     { return 1 }
@@ -311,9 +309,6 @@ func (s surroundings) SendNotes(to message.NodeID, notes []byte, _ wake.Waker, o
 	if !s.CanDispatchTo(to) {
 		return false
 	}
-	if s.own().hasOldPeers && !areReadableByOldNodes(notes) {
-		s.c.t.Errorf("release 0.4.0 cannot read the notes %q", notes)
-	}
 	isLost := s.own().losesNotes
 	s.c.send(s.n.id, to, func(receiver *node) {
 		if isLost {
@@ -322,23 +317,6 @@ func (s surroundings) SendNotes(to message.NodeID, notes []byte, _ wake.Waker, o
 			s.c.t.Errorf("node %d cannot read the notes of node %d: %v", to, s.n.id, err)
 		}
 	})
-	return true
-}
-
-func areReadableByOldNodes(notes []byte) bool {
-	for r := (&fields.Reader{Rest: notes}); len(r.Rest) > 0; {
-		switch kind := r.Number(); kind {
-		case noteQuestion:
-			readMember(r)
-		case noteCredit:
-			readMember(r)
-			readCredit(r, kind)
-		case noteSettled:
-			ticket.ReadID(r)
-		default:
-			return false
-		}
-	}
 	return true
 }
 

@@ -56,8 +56,7 @@ func combineCounters(a, b groupinfo.Counters, op func(a, b uint64) uint64) group
 	}
 }
 
-// moreCounters announces the counters that release 0.4.0 cannot read. They stay 0 until all nodes are upgraded. Without them, the
-// next number is the id of a node.
+// moreCounters announces the counters that records of release 0.4.0 lack. Without them, the next number is the id of a node.
 const moreCounters = math.MaxUint64
 
 func appendCounters(b []byte, c groupinfo.Counters) []byte {

@@ -3,7 +3,6 @@ package group
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -17,9 +16,6 @@ import (
 // bury makes a dead letter of a job that no other member may get.
 func (p *partition) bury(tx *txn.Tx, job *msgstore.Stored, death msgstore.Death) {
 	death.At = tx.WallTime()
-	if !p.m.supports(feature.Retries) {
-		death.Code, death.Error = 0, ""
-	}
 	dead := *job
 	dead.Entry.Job.Death, dead.Entry.Job.Due = &death, 0
 	p.count(tx).Dead++

@@ -3,7 +3,6 @@ package group
 import (
 	"slices"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
@@ -89,9 +88,7 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 func (p *partition) countUnconfirmed(tx *txn.Tx) {
 	p.m.unconfirmed.Inc()
 	p.unloggedUnconfirmed++
-	if p.m.supports(feature.Retries) {
-		p.count(tx).Unconfirmed++
-	}
+	p.count(tx).Unconfirmed++
 }
 
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat,

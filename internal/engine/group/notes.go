@@ -1,7 +1,6 @@
 package group
 
 import (
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
@@ -71,7 +70,7 @@ func (m *Manager) sendCredit(tx *txn.Tx, to message.NodeID, a *account, credit d
 	}
 	n := m.notesFor(tx, to)
 	kind := uint64(noteCredit)
-	if credit.Slow > 0 && m.supports(feature.Retries) {
+	if credit.Slow > 0 {
 		kind = noteSlowCredit
 	}
 	n.hints = appendMember(n.hints, kind, a.key, a.id.ClientID)

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -90,11 +89,8 @@ func (m *Manager) changeJobs(ctx context.Context, k Key, change func(*txn.Tx, *s
 
 // Move implements groupinfo.Engine.
 func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer, err error) {
-	switch {
-	case from == to || from.Mountpoint != to.Mountpoint:
+	if from == to || from.Mountpoint != to.Mountpoint {
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
-	case !m.supports(feature.Retries):
-		return n, groupinfo.ErrOldNode
 	}
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
 		if !topic.Match(to.Filter, it.Message.Topic) { // a client library would acknowledge it without calling a handler

@@ -61,9 +61,6 @@ func TestMoveToAnotherGroup(t *testing.T) {
 				c.t.Errorf("jobs may move to %v", to)
 			}
 		}
-		a.set(func(c *conditions) { c.hasOldPeers = true })
-		move(groupinfo.Transfer{}, groupinfo.ErrOldNode)
-		a.set(func(c *conditions) { c.hasOldPeers = false })
 		move(groupinfo.Transfer{Skipped: 1, Left: 3}, groupinfo.ErrEnded)
 		c.declare(groupinfo.Declaration{Key: otherKey, MaxMessages: 1})
 		move(groupinfo.Transfer{Done: 1, Skipped: 1, Left: 2}, groupinfo.ErrFull)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -110,30 +109,6 @@ func TestJobThatIsTooLargeGoesToAnotherMember(t *testing.T) {
 		r.must(r.DeadLetters(jobsKey, "", func(d groupinfo.DeadLetter) bool {
 			if d.Reason != groupinfo.ReasonTooLarge || !slices.Contains([]string{"small", "large"}, d.Member) {
 				r.t.Errorf("the dead letter is %+v", d)
-			}
-			return true
-		}))
-	})
-}
-
-type oldNodes struct{}
-
-func (oldNodes) Supports(feature.Feature) bool { return false }
-
-// A node with release 0.4.0 reads the replica of this one.
-func TestRecordsKeepTheirFormatUntilAllNodesAreUpgraded(t *testing.T) {
-	withRig(t, func(r *rig) {
-		r.cfg.Txns.Do(func(tx *txn.Tx) {
-			r.cfg.Versions = oldNodes{}
-			for _, end := range []queue.JobEnd{{Event: fate.Rejected, Code: 0x80}, {Event: fate.Acknowledged, Job: fate.Job{Stage: fate.Received}}} {
-				r.FinishJob(tx, message.SessionID{ClientID: "worker"}, new(r.newDispatchedJob("worker")), end)
-			}
-		})
-		rest()
-		r.expectCounters(groupinfo.Counters{Completed: 1, Dead: 1}, 0)
-		r.must(r.DeadLetters(jobsKey, "", func(d groupinfo.DeadLetter) bool {
-			if d.Code != 0 {
-				r.t.Errorf("the dead letter has the code %#x", d.Code)
 			}
 			return true
 		}))

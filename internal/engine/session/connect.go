@@ -219,7 +219,7 @@ func (c *conn) authorizeWill(w *packet.Will) hook.Result {
 	}
 	topic, _, err := c.m.readDelay(w.Topic)
 	if err != nil {
-		return hook.Deny(reasonForDelay(err), err.Error()).Because("will: " + err.Error())
+		return hook.Deny(packet.TopicNameInvalid, err.Error()).Because("will: " + err.Error())
 	}
 	delayPrefix := strings.TrimSuffix(w.Topic, topic)
 	p := &hook.Publish{

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -26,7 +25,6 @@ const firstUnixTime = 42949670
 var (
 	ErrDelayInvalid = errors.New("cannot delay the message")
 	ErrDelayOff     = errors.New(reservedTopic + "; to use " + DelayPrefix + ", set delayed_publish = on")
-	ErrDelayOldNode = errors.New("a node of the cluster runs an older version that does not support delayed messages; upgrade all nodes first")
 )
 
 // delay is the content of a topic with DelayPrefix.
@@ -78,8 +76,6 @@ func (m *Manager) readDelay(name string) (topic string, due ticket.Time, err err
 		return name, 0, fmt.Errorf("%w: it would wait for longer than max_publish_delay, which is %.0f seconds", ErrDelayInvalid, limit.Seconds())
 	case wait < -firstUnixTime*time.Second:
 		return name, 0, fmt.Errorf("%w: a number from %d on is a Unix time in seconds, and %d is too far in the past", ErrDelayInvalid, firstUnixTime, d.seconds)
-	case m.cfg.Supports != nil && !m.cfg.Supports(feature.Delays):
-		return name, 0, ErrDelayOldNode
 	}
 	return d.topic, m.clampDue(at), nil
 }
@@ -108,20 +104,13 @@ func (m *Manager) postponeExpiry(msg *message.Message, due ticket.Time) {
 	}
 }
 
-func reasonForDelay(err error) packet.Reason {
-	if errors.Is(err, ErrDelayOldNode) {
-		return packet.ImplementationSpecificError
-	}
-	return packet.TopicNameInvalid
-}
-
 // refuseDelay reports whether the connection stays open. MQTT 3 has no other way to withhold an acknowledgement.
 func (c *conn) refuseDelay(topic string, slot *ackSlot, err error) bool {
 	c.reportDeniedPublish(topic, err.Error())
 	if slot != nil && c.version != packet.V5 {
 		slot.skip()
-		return c.fail(reasonForDelay(err), err.Error())
+		return c.fail(packet.TopicNameInvalid, err.Error())
 	}
-	slot.complete(reasonForDelay(err), err.Error())
+	slot.complete(packet.TopicNameInvalid, err.Error())
 	return true
 }

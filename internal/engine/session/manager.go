@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -108,8 +107,6 @@ type Config struct {
 	Quotas Quotas
 	// NeedsWorkers reports whether jobs of shared groups wait on this node. It must not block, and may be nil.
 	NeedsWorkers func() bool
-	// Supports reports whether all nodes support a feature. It is nil if they support all.
-	Supports func(feature.Feature) bool
 	// AcceptDelay is the time for which the operating system withholds a TCP connection without
 	// data from the listener; 0 if it does not.
 	AcceptDelay time.Duration

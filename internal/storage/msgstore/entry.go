@@ -54,8 +54,8 @@ type Death struct {
 	Error string
 }
 
-// The flags of a job. Release 0.4.0 ignores flags that it does not know, but cannot skip the fields that jobDue and the later
-// flags announce. Those may be set only when all nodes are upgraded.
+// The flags of a job. An older release ignores flags that it does not know, but cannot skip the fields that they announce. A new
+// field therefore needs a new feature level.
 const (
 	jobDead = 1 << iota
 	jobBound

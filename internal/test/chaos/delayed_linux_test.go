@@ -188,29 +188,3 @@ func TestDelayedLateness(t *testing.T) {
 		t.Error("no job may be early, and 99 % must be less than a second late")
 	}
 }
-
-// The former release could not read the second copy of a delayed message.
-func TestDelayedMessagesNeedAllNodesUpgraded(t *testing.T) {
-	ctx, r := t.Context(), formMixedRing(t, 1, findFormerRelease(t), clustertest.Bin())
-	old, upgraded := r.nodes[0], r.nodes[1]
-	if result := upgraded.Admin(ctx, "set", "delayed_publish=on"); result.Code != 0 {
-		t.Fatalf("%+v", result)
-	}
-	publish := []string{"pub", "topic=$delayed/3600/t", "message=x"}
-	for _, command := range [][]string{publish, {"delayed", "show"}} {
-		if result := upgraded.Admin(ctx, command...); !strings.Contains(result.Stderr, "upgrade all nodes first") {
-			t.Errorf("%v: %+v", command, result)
-		}
-	}
-	if err := old.Stop(patience); err != nil {
-		t.Fatal(err)
-	}
-	old.Bin = clustertest.Bin()
-	r.start(ctx, old)
-	r.await(ctx, func(ctx context.Context) error {
-		if result := upgraded.Admin(ctx, publish...); result.Code != 0 {
-			return fmt.Errorf("%+v", result)
-		}
-		return nil
-	})
-}

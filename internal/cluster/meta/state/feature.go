@@ -15,7 +15,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelAccounts
 	case feature.AccessLimits, feature.DeclaredGroups:
 		return LevelSeals
-	case feature.Retries, feature.Delays, feature.DeadLetterSelectors, feature.JobMoves, feature.BuiltInWorkers:
+	case feature.Retries:
 		return LevelRetries
 	case feature.FineLimits:
 		return LevelFineLimits

@@ -46,7 +46,7 @@ const (
 	Level = LevelV06
 	// LevelOfPreviousRelease is the lowest level that a running member can have, because the handshake refuses older nodes.
 	// The lower levels remain for stored logs and snapshots, which have to be applied as their release did.
-	LevelOfPreviousRelease = LevelSeals
+	LevelOfPreviousRelease = LevelSinks
 )
 
 // LevelOf returns the level that a command belongs to.

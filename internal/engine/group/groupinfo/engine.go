@@ -17,8 +17,6 @@ var (
 	ErrEnded = errors.New("the group has no members and is not declared; start a worker or declare the group first")
 	// ErrHeld reports jobs that cannot be changed at present. See Report.Held.
 	ErrHeld = errors.New("the jobs are held back until the node with their second copy reports which ones it has delivered; start that node")
-	// ErrOldNode reports that a node of the cluster could not read the result of a command.
-	ErrOldNode = errors.New("a node runs an older version; upgrade all nodes first")
 )
 
 // Selection selects the dead letters that meet all conditions. An empty field is no condition.
