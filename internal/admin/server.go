@@ -47,6 +47,7 @@ type Config struct {
 	Queues        query.Queues
 	Activity      Activity
 	Metrics       Metrics
+	Finalizer     Finalizer
 	// History is shown with the metrics; nil: there is none.
 	History History
 	Peers   Peers // nil: a node alone

@@ -71,6 +71,8 @@ type Options struct {
 	// System replaces files, sockets and limits of the operating system; nil for a process of its
 	// own.
 	System *System
+	// FirstLevel is as in meta.Config.
+	FirstLevel uint32
 	// Commands runs lines of vmq-admin for the HTTP API; nil leaves that module out.
 	Commands web.Commands
 	// Waiting is called with each thing that the start waits for; it may be nil.
@@ -104,6 +106,8 @@ type Broker struct {
 	id           *identity
 	name         string
 	address      string // of the cluster port, as other nodes dial it
+
+	firstLevel uint32 // see Options
 
 	store     *msgstore.Store
 	txns      *txn.Manager
@@ -179,8 +183,9 @@ type Broker struct {
 func openBroker(o Options) (_ *Broker, err error) {
 	b := &Broker{
 		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(),
-		name:   o.Config.String("nodename"),
-		losses: loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
+		firstLevel: o.FirstLevel,
+		name:       o.Config.String("nodename"),
+		losses:     loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
 		left: make(chan struct{}), stopped: make(chan struct{}), fatal: make(chan error, 1), failed: make(chan struct{}), started: time.Now(),
 	}
 	if b.sys == nil {

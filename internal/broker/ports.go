@@ -153,7 +153,7 @@ func (b *Broker) openMetadata() error {
 		JoinTimeout: b.cfg.Duration("max_joining_time"), MaxPending: b.cfg.Int("metadata.max_pending_commands"),
 		TrailingBytes: max(b.cfg.Bytes("metadata.max_trailing_bytes"), 1),
 		SnapshotBytes: b.cfg.Bytes("metadata.snapshot_min_bytes"), MaxOverlay: b.cfg.Int("metadata.max_overlay_commands"),
-		MaxTombstones: b.cfg.Int("metadata.max_tombstones"),
+		MaxTombstones: b.cfg.Int("metadata.max_tombstones"), FirstLevel: b.firstLevel,
 		Caller: func(ctx context.Context) (message.NodeID, bool) {
 			who, ok := peer.CallerFrom(ctx)
 			return who.Node, ok

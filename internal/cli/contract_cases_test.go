@@ -60,6 +60,7 @@ func contractCases() []contractCase {
 		{line: "migrate vernemq={vernemq} api={vernemq-api} --credentials={dir}/credentials", shows: "retain show"},
 		{line: "backup {new}"},
 		{line: "backup verify {dir}/saved", before: []string{"backup {dir}/saved"}},
+		{line: "cluster finalize --socket={socket5}", shows: "cluster show --jq .finalize_pending --socket={socket5}"},
 		{line: "restore {dir}/saved --socket={socket5}", shows: "retain show --socket={socket5}"},
 		{line: "losses show", scope: wholeCluster},
 		{line: "top --once --interval=100ms"},

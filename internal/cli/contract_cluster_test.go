@@ -25,6 +25,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
@@ -69,6 +70,9 @@ func startContractCluster(t *testing.T) *contractCluster {
 		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
 			"listener.http.default.http_modules = [rest_api,console]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
 			"admin.listener = "+admin, "admin.certfile = "+cert, "admin.keyfile = "+key, "admin.cafile = "+ca.File(t), "netsplit_grace = 500ms")
+		if i == 5 {
+			n.firstLevel = state.LevelOfPreviousRelease
+		}
 		n.start(t)
 		c.nodes, c.variables[fmt.Sprint("n", i)], c.variables[fmt.Sprint("socket", i)] = append(c.nodes, n), n.name, n.socket()
 		c.variables[fmt.Sprint("mqtt", i)], c.variables[fmt.Sprint("admin", i)] = mqtt, admin

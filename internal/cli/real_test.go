@@ -24,6 +24,8 @@ import (
 // realNode is a broker of this process.
 type realNode struct {
 	dir, name string
+	// firstLevel lets the node begin like one that was upgraded.
+	firstLevel uint32
 
 	running *brokertest.Running
 }
@@ -35,7 +37,7 @@ func (n *realNode) file() string { return filepath.Join(n.dir, "broker.conf") }
 // start runs the broker until the end of the test, and returns when it serves.
 func (n *realNode) start(t *testing.T) {
 	t.Helper()
-	n.running = brokertest.Start(t, brokertest.File(n.file(), nil))
+	n.running = brokertest.StartAtLevel(t, brokertest.File(n.file(), nil), n.firstLevel)
 }
 
 // end stops the broker before the end of the test.

@@ -76,5 +76,5 @@ func (g *Declarations) Delete(ctx context.Context, k groupinfo.Key, dryRun bool)
 	return g.Meta.DropGroup(ctx, k)
 }
 
-// Require fails unless all members support a feature.
+// Require fails unless the cluster's level includes a feature.
 func (g *Declarations) Require(f feature.Feature) error { return g.Meta.Require(f) }

@@ -510,6 +510,98 @@ func (LeaveOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
+// FinalizeUpgradeRequest has the options of FinalizeUpgrade.
+type FinalizeUpgradeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only check that all nodes are running and upgraded.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeUpgradeRequest) Reset() {
+	*x = FinalizeUpgradeRequest{}
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeUpgradeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeUpgradeRequest) ProtoMessage() {}
+
+func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
+func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *FinalizeUpgradeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// FinalizeUpgradeResponse is the result of FinalizeUpgrade.
+type FinalizeUpgradeResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the call changed. It counts upgrades_finalized.
+	Effect        *Effect `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinalizeUpgradeResponse) Reset() {
+	*x = FinalizeUpgradeResponse{}
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinalizeUpgradeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinalizeUpgradeResponse) ProtoMessage() {}
+
+func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
+func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FinalizeUpgradeResponse) GetEffect() *Effect {
+	if x != nil {
+		return x.Effect
+	}
+	return nil
+}
+
 // ShowClusterRequest has no arguments.
 type ShowClusterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -519,7 +611,7 @@ type ShowClusterRequest struct {
 
 func (x *ShowClusterRequest) Reset() {
 	*x = ShowClusterRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[0]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +623,7 @@ func (x *ShowClusterRequest) String() string {
 func (*ShowClusterRequest) ProtoMessage() {}
 
 func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[0]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +636,7 @@ func (x *ShowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterRequest.ProtoReflect.Descriptor instead.
 func (*ShowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{0}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 // ShowClusterResponse describes the cluster as one node sees it.
@@ -570,13 +662,15 @@ type ShowClusterResponse struct {
 	Parted []*PartedNode `protobuf:"bytes,7,rep,name=parted,proto3" json:"parted,omitempty"`
 	// Name of the node that has reserved the right to stop. The field is absent if no node has.
 	StopReservedBy *string `protobuf:"bytes,8,opt,name=stop_reserved_by,json=stopReservedBy,proto3,oneof" json:"stop_reserved_by,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether the cluster keeps the formats of the previous release until FinalizeUpgrade is called.
+	FinalizePending bool `protobuf:"varint,9,opt,name=finalize_pending,json=finalizePending,proto3" json:"finalize_pending,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ShowClusterResponse) Reset() {
 	*x = ShowClusterResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[1]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +682,7 @@ func (x *ShowClusterResponse) String() string {
 func (*ShowClusterResponse) ProtoMessage() {}
 
 func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[1]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +695,7 @@ func (x *ShowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShowClusterResponse.ProtoReflect.Descriptor instead.
 func (*ShowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ShowClusterResponse) GetMembers() []*Member {
@@ -660,6 +754,13 @@ func (x *ShowClusterResponse) GetStopReservedBy() string {
 	return ""
 }
 
+func (x *ShowClusterResponse) GetFinalizePending() bool {
+	if x != nil {
+		return x.FinalizePending
+	}
+	return false
+}
+
 // PartedNode is a node that a forced recovery has separated from the cluster.
 type PartedNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -679,7 +780,7 @@ type PartedNode struct {
 
 func (x *PartedNode) Reset() {
 	*x = PartedNode{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +792,7 @@ func (x *PartedNode) String() string {
 func (*PartedNode) ProtoMessage() {}
 
 func (x *PartedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +805,7 @@ func (x *PartedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartedNode.ProtoReflect.Descriptor instead.
 func (*PartedNode) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PartedNode) GetNode() string {
@@ -801,7 +902,7 @@ type Member struct {
 	// Whether the node is a witness, which votes but has no clients and no queued messages. A witness is
 	// ready when it can vote.
 	Witness bool `protobuf:"varint,24,opt,name=witness,proto3" json:"witness,omitempty"`
-	// The node's cluster.zone. The field is empty if the node has none, and until all nodes run release 0.6.
+	// The node's cluster.zone. The field is empty if the node has none, and until the upgrade to 0.6 is finalized.
 	Zone string `protobuf:"bytes,25,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Names of the running witnesses to which this data node has no link.
 	UnreachableWitnesses []string `protobuf:"bytes,26,rep,name=unreachable_witnesses,json=unreachableWitnesses,proto3" json:"unreachable_witnesses,omitempty"`
@@ -811,7 +912,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +924,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +937,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Member) GetNode() string {
@@ -1034,7 +1135,7 @@ type LinkProblem struct {
 
 func (x *LinkProblem) Reset() {
 	*x = LinkProblem{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1147,7 @@ func (x *LinkProblem) String() string {
 func (*LinkProblem) ProtoMessage() {}
 
 func (x *LinkProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1160,7 @@ func (x *LinkProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkProblem.ProtoReflect.Descriptor instead.
 func (*LinkProblem) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LinkProblem) GetKind() LinkProblemKind {
@@ -1090,7 +1191,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1203,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1216,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JoinClusterRequest) GetDiscoveryNode() string {
@@ -1149,7 +1250,7 @@ type JoinClusterResponse struct {
 
 func (x *JoinClusterResponse) Reset() {
 	*x = JoinClusterResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1262,7 @@ func (x *JoinClusterResponse) String() string {
 func (*JoinClusterResponse) ProtoMessage() {}
 
 func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1275,7 @@ func (x *JoinClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterResponse.ProtoReflect.Descriptor instead.
 func (*JoinClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JoinClusterResponse) GetEvent() isJoinClusterResponse_Event {
@@ -1238,7 +1339,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1250,7 +1351,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1263,7 +1364,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JoinProgress) GetPhase() JoinPhase {
@@ -1320,7 +1421,7 @@ type JoinResult struct {
 
 func (x *JoinResult) Reset() {
 	*x = JoinResult{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1433,7 @@ func (x *JoinResult) String() string {
 func (*JoinResult) ProtoMessage() {}
 
 func (x *JoinResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1446,7 @@ func (x *JoinResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResult.ProtoReflect.Descriptor instead.
 func (*JoinResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JoinResult) GetMembers() []string {
@@ -1424,7 +1525,7 @@ type LeaveClusterRequest struct {
 
 func (x *LeaveClusterRequest) Reset() {
 	*x = LeaveClusterRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1537,7 @@ func (x *LeaveClusterRequest) String() string {
 func (*LeaveClusterRequest) ProtoMessage() {}
 
 func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1550,7 @@ func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LeaveClusterRequest) GetNode() string {
@@ -1518,7 +1619,7 @@ type LeaveClusterResponse struct {
 
 func (x *LeaveClusterResponse) Reset() {
 	*x = LeaveClusterResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1530,7 +1631,7 @@ func (x *LeaveClusterResponse) String() string {
 func (*LeaveClusterResponse) ProtoMessage() {}
 
 func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1543,7 +1644,7 @@ func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LeaveClusterResponse) GetEvent() isLeaveClusterResponse_Event {
@@ -1613,7 +1714,7 @@ type LeaveProgress struct {
 
 func (x *LeaveProgress) Reset() {
 	*x = LeaveProgress{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1726,7 @@ func (x *LeaveProgress) String() string {
 func (*LeaveProgress) ProtoMessage() {}
 
 func (x *LeaveProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1739,7 @@ func (x *LeaveProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveProgress.ProtoReflect.Descriptor instead.
 func (*LeaveProgress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LeaveProgress) GetPhase() LeavePhase {
@@ -1706,7 +1807,7 @@ type LeaveResult struct {
 
 func (x *LeaveResult) Reset() {
 	*x = LeaveResult{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1819,7 @@ func (x *LeaveResult) String() string {
 func (*LeaveResult) ProtoMessage() {}
 
 func (x *LeaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1832,7 @@ func (x *LeaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResult.ProtoReflect.Descriptor instead.
 func (*LeaveResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaveResult) GetOutcome() LeaveOutcome {
@@ -1766,7 +1867,7 @@ type PlanRecoveryRequest struct {
 
 func (x *PlanRecoveryRequest) Reset() {
 	*x = PlanRecoveryRequest{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1879,7 @@ func (x *PlanRecoveryRequest) String() string {
 func (*PlanRecoveryRequest) ProtoMessage() {}
 
 func (x *PlanRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1892,7 @@ func (x *PlanRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*PlanRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PlanRecoveryRequest) GetNode() string {
@@ -1819,7 +1920,7 @@ type PlanRecoveryResponse struct {
 
 func (x *PlanRecoveryResponse) Reset() {
 	*x = PlanRecoveryResponse{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1932,7 @@ func (x *PlanRecoveryResponse) String() string {
 func (*PlanRecoveryResponse) ProtoMessage() {}
 
 func (x *PlanRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1945,7 @@ func (x *PlanRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*PlanRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PlanRecoveryResponse) GetLost() []*LostMember {
@@ -1884,7 +1985,7 @@ type LostMember struct {
 
 func (x *LostMember) Reset() {
 	*x = LostMember{}
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +1997,7 @@ func (x *LostMember) String() string {
 func (*LostMember) ProtoMessage() {}
 
 func (x *LostMember) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_cluster_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2010,7 @@ func (x *LostMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostMember.ProtoReflect.Descriptor instead.
 func (*LostMember) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LostMember) GetNode() string {
@@ -1938,8 +2039,12 @@ var File_mqadmin_v1_cluster_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18mqadmin/v1/cluster.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
-	"\x12ShowClusterRequest\"\xc1\x02\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x15mqadmin/v1/node.proto\x1a\x18mqadmin/v1/options.proto\"1\n" +
+	"\x16FinalizeUpgradeRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"E\n" +
+	"\x17FinalizeUpgradeResponse\x12*\n" +
+	"\x06effect\x18\x01 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\"\x14\n" +
+	"\x12ShowClusterRequest\"\xec\x02\n" +
 	"\x13ShowClusterResponse\x12,\n" +
 	"\amembers\x18\x01 \x03(\v2\x12.mqadmin.v1.MemberR\amembers\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
@@ -1952,7 +2057,8 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\rR\n" +
 	"generation\x12.\n" +
 	"\x06parted\x18\a \x03(\v2\x16.mqadmin.v1.PartedNodeR\x06parted\x12-\n" +
-	"\x10stop_reserved_by\x18\b \x01(\tH\x00R\x0estopReservedBy\x88\x01\x01B\x13\n" +
+	"\x10stop_reserved_by\x18\b \x01(\tH\x00R\x0estopReservedBy\x88\x01\x01\x12)\n" +
+	"\x10finalize_pending\x18\t \x01(\bR\x0ffinalizePendingB\x13\n" +
 	"\x11_stop_reserved_by\"\x94\x01\n" +
 	"\n" +
 	"PartedNode\x12\x12\n" +
@@ -2109,12 +2215,13 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x16LEAVE_OUTCOME_CORDONED\x10\x01\x12\x16\n" +
 	"\x12LEAVE_OUTCOME_LEFT\x10\x02\x12\x1b\n" +
 	"\x17LEAVE_OUTCOME_FORGOTTEN\x10\x03\x12\x1a\n" +
-	"\x16LEAVE_OUTCOME_RETURNED\x10\x042\xc8\x03\n" +
+	"\x16LEAVE_OUTCOME_RETURNED\x10\x042\xc4\x04\n" +
 	"\x0eClusterService\x12d\n" +
 	"\vShowCluster\x12\x1e.mqadmin.v1.ShowClusterRequest\x1a\x1f.mqadmin.v1.ShowClusterResponse\"\x14\xc8\xc1\x18\x01\xd2\xc1\x18\fGET /cluster\x12l\n" +
 	"\vJoinCluster\x12\x1e.mqadmin.v1.JoinClusterRequest\x1a\x1f.mqadmin.v1.JoinClusterResponse\"\x1a\xc8\xc1\x18\x03\xd2\xc1\x18\x12POST /cluster/join0\x01\x12p\n" +
 	"\fLeaveCluster\x12\x1f.mqadmin.v1.LeaveClusterRequest\x1a .mqadmin.v1.LeaveClusterResponse\"\x1b\xc8\xc1\x18\x03\xd2\xc1\x18\x13POST /cluster/leave0\x01\x12p\n" +
-	"\fPlanRecovery\x12\x1f.mqadmin.v1.PlanRecoveryRequest\x1a .mqadmin.v1.PlanRecoveryResponse\"\x1d\xc8\xc1\x18\x03\xd2\xc1\x18\x15GET /cluster/recoveryB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
+	"\fPlanRecovery\x12\x1f.mqadmin.v1.PlanRecoveryRequest\x1a .mqadmin.v1.PlanRecoveryResponse\"\x1d\xc8\xc1\x18\x03\xd2\xc1\x18\x15GET /cluster/recovery\x12z\n" +
+	"\x0fFinalizeUpgrade\x12\".mqadmin.v1.FinalizeUpgradeRequest\x1a#.mqadmin.v1.FinalizeUpgradeResponse\"\x1e\xc8\xc1\x18\x03\xd2\xc1\x18\x16POST /cluster/finalizeB5Z3github.com/mqadmin/mqadmin/api/mqadmin/v1;mqadminv1b\x06proto3"
 
 var (
 	file_mqadmin_v1_cluster_proto_rawDescOnce sync.Once
@@ -2129,77 +2236,82 @@ func file_mqadmin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
-var file_mqadmin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_mqadmin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_mqadmin_v1_cluster_proto_goTypes = []any{
-	(PartingKind)(0),              // 0: mqadmin.v1.PartingKind
-	(MemberRole)(0),               // 1: mqadmin.v1.MemberRole
-	(LinkProblemKind)(0),          // 2: mqadmin.v1.LinkProblemKind
-	(CopyState)(0),                // 3: mqadmin.v1.CopyState
-	(JoinPhase)(0),                // 4: mqadmin.v1.JoinPhase
-	(Risk)(0),                     // 5: mqadmin.v1.Risk
-	(LeavePhase)(0),               // 6: mqadmin.v1.LeavePhase
-	(LeaveOutcome)(0),             // 7: mqadmin.v1.LeaveOutcome
-	(*ShowClusterRequest)(nil),    // 8: mqadmin.v1.ShowClusterRequest
-	(*ShowClusterResponse)(nil),   // 9: mqadmin.v1.ShowClusterResponse
-	(*PartedNode)(nil),            // 10: mqadmin.v1.PartedNode
-	(*Member)(nil),                // 11: mqadmin.v1.Member
-	(*LinkProblem)(nil),           // 12: mqadmin.v1.LinkProblem
-	(*JoinClusterRequest)(nil),    // 13: mqadmin.v1.JoinClusterRequest
-	(*JoinClusterResponse)(nil),   // 14: mqadmin.v1.JoinClusterResponse
-	(*JoinProgress)(nil),          // 15: mqadmin.v1.JoinProgress
-	(*JoinResult)(nil),            // 16: mqadmin.v1.JoinResult
-	(*LeaveClusterRequest)(nil),   // 17: mqadmin.v1.LeaveClusterRequest
-	(*LeaveClusterResponse)(nil),  // 18: mqadmin.v1.LeaveClusterResponse
-	(*LeaveProgress)(nil),         // 19: mqadmin.v1.LeaveProgress
-	(*LeaveResult)(nil),           // 20: mqadmin.v1.LeaveResult
-	(*PlanRecoveryRequest)(nil),   // 21: mqadmin.v1.PlanRecoveryRequest
-	(*PlanRecoveryResponse)(nil),  // 22: mqadmin.v1.PlanRecoveryResponse
-	(*LostMember)(nil),            // 23: mqadmin.v1.LostMember
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*NotReadyReason)(nil),        // 25: mqadmin.v1.NotReadyReason
-	(*Autonomy)(nil),              // 26: mqadmin.v1.Autonomy
-	(*Effect)(nil),                // 27: mqadmin.v1.Effect
-	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
+	(PartingKind)(0),                // 0: mqadmin.v1.PartingKind
+	(MemberRole)(0),                 // 1: mqadmin.v1.MemberRole
+	(LinkProblemKind)(0),            // 2: mqadmin.v1.LinkProblemKind
+	(CopyState)(0),                  // 3: mqadmin.v1.CopyState
+	(JoinPhase)(0),                  // 4: mqadmin.v1.JoinPhase
+	(Risk)(0),                       // 5: mqadmin.v1.Risk
+	(LeavePhase)(0),                 // 6: mqadmin.v1.LeavePhase
+	(LeaveOutcome)(0),               // 7: mqadmin.v1.LeaveOutcome
+	(*FinalizeUpgradeRequest)(nil),  // 8: mqadmin.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil), // 9: mqadmin.v1.FinalizeUpgradeResponse
+	(*ShowClusterRequest)(nil),      // 10: mqadmin.v1.ShowClusterRequest
+	(*ShowClusterResponse)(nil),     // 11: mqadmin.v1.ShowClusterResponse
+	(*PartedNode)(nil),              // 12: mqadmin.v1.PartedNode
+	(*Member)(nil),                  // 13: mqadmin.v1.Member
+	(*LinkProblem)(nil),             // 14: mqadmin.v1.LinkProblem
+	(*JoinClusterRequest)(nil),      // 15: mqadmin.v1.JoinClusterRequest
+	(*JoinClusterResponse)(nil),     // 16: mqadmin.v1.JoinClusterResponse
+	(*JoinProgress)(nil),            // 17: mqadmin.v1.JoinProgress
+	(*JoinResult)(nil),              // 18: mqadmin.v1.JoinResult
+	(*LeaveClusterRequest)(nil),     // 19: mqadmin.v1.LeaveClusterRequest
+	(*LeaveClusterResponse)(nil),    // 20: mqadmin.v1.LeaveClusterResponse
+	(*LeaveProgress)(nil),           // 21: mqadmin.v1.LeaveProgress
+	(*LeaveResult)(nil),             // 22: mqadmin.v1.LeaveResult
+	(*PlanRecoveryRequest)(nil),     // 23: mqadmin.v1.PlanRecoveryRequest
+	(*PlanRecoveryResponse)(nil),    // 24: mqadmin.v1.PlanRecoveryResponse
+	(*LostMember)(nil),              // 25: mqadmin.v1.LostMember
+	(*Effect)(nil),                  // 26: mqadmin.v1.Effect
+	(*timestamppb.Timestamp)(nil),   // 27: google.protobuf.Timestamp
+	(*NotReadyReason)(nil),          // 28: mqadmin.v1.NotReadyReason
+	(*Autonomy)(nil),                // 29: mqadmin.v1.Autonomy
+	(*durationpb.Duration)(nil),     // 30: google.protobuf.Duration
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
-	11, // 0: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
-	10, // 1: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
-	0,  // 2: mqadmin.v1.PartedNode.kind:type_name -> mqadmin.v1.PartingKind
-	1,  // 3: mqadmin.v1.Member.role:type_name -> mqadmin.v1.MemberRole
-	24, // 4: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
-	3,  // 5: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
-	25, // 6: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
-	26, // 7: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
-	12, // 8: mqadmin.v1.Member.link_problem:type_name -> mqadmin.v1.LinkProblem
-	24, // 9: mqadmin.v1.Member.copy_usable_at:type_name -> google.protobuf.Timestamp
-	2,  // 10: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
-	15, // 11: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	16, // 12: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	4,  // 13: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	27, // 14: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	28, // 15: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	28, // 16: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	5,  // 17: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	19, // 18: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	20, // 19: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	6,  // 20: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	7,  // 21: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	27, // 22: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	23, // 23: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	24, // 24: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	8,  // 25: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	13, // 26: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	17, // 27: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	21, // 28: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	9,  // 29: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	14, // 30: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	18, // 31: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	22, // 32: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	29, // [29:33] is the sub-list for method output_type
-	25, // [25:29] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	26, // 0: mqadmin.v1.FinalizeUpgradeResponse.effect:type_name -> mqadmin.v1.Effect
+	13, // 1: mqadmin.v1.ShowClusterResponse.members:type_name -> mqadmin.v1.Member
+	12, // 2: mqadmin.v1.ShowClusterResponse.parted:type_name -> mqadmin.v1.PartedNode
+	0,  // 3: mqadmin.v1.PartedNode.kind:type_name -> mqadmin.v1.PartingKind
+	1,  // 4: mqadmin.v1.Member.role:type_name -> mqadmin.v1.MemberRole
+	27, // 5: mqadmin.v1.Member.since:type_name -> google.protobuf.Timestamp
+	3,  // 6: mqadmin.v1.Member.copy_state:type_name -> mqadmin.v1.CopyState
+	28, // 7: mqadmin.v1.Member.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
+	29, // 8: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
+	14, // 9: mqadmin.v1.Member.link_problem:type_name -> mqadmin.v1.LinkProblem
+	27, // 10: mqadmin.v1.Member.copy_usable_at:type_name -> google.protobuf.Timestamp
+	2,  // 11: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
+	17, // 12: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	18, // 13: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	4,  // 14: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	26, // 15: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	30, // 16: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	30, // 17: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 18: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	21, // 19: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	22, // 20: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	6,  // 21: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	7,  // 22: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	26, // 23: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	25, // 24: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	27, // 25: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	10, // 26: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	15, // 27: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	19, // 28: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	23, // 29: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	8,  // 30: mqadmin.v1.ClusterService.FinalizeUpgrade:input_type -> mqadmin.v1.FinalizeUpgradeRequest
+	11, // 31: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	16, // 32: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	20, // 33: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	24, // 34: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	9,  // 35: mqadmin.v1.ClusterService.FinalizeUpgrade:output_type -> mqadmin.v1.FinalizeUpgradeResponse
+	31, // [31:36] is the sub-list for method output_type
+	26, // [26:31] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }
@@ -2210,13 +2322,13 @@ func file_mqadmin_v1_cluster_proto_init() {
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_node_proto_init()
 	file_mqadmin_v1_options_proto_init()
-	file_mqadmin_v1_cluster_proto_msgTypes[1].OneofWrappers = []any{}
 	file_mqadmin_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
-	file_mqadmin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{
+	file_mqadmin_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
+	file_mqadmin_v1_cluster_proto_msgTypes[8].OneofWrappers = []any{
 		(*JoinClusterResponse_Progress)(nil),
 		(*JoinClusterResponse_Result)(nil),
 	}
-	file_mqadmin_v1_cluster_proto_msgTypes[10].OneofWrappers = []any{
+	file_mqadmin_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{
 		(*LeaveClusterResponse_Progress)(nil),
 		(*LeaveClusterResponse_Result)(nil),
 	}
@@ -2226,7 +2338,7 @@ func file_mqadmin_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_cluster_proto_rawDesc), len(file_mqadmin_v1_cluster_proto_rawDesc)),
 			NumEnums:      8,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

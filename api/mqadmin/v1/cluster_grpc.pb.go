@@ -19,10 +19,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ClusterService_ShowCluster_FullMethodName  = "/mqadmin.v1.ClusterService/ShowCluster"
-	ClusterService_JoinCluster_FullMethodName  = "/mqadmin.v1.ClusterService/JoinCluster"
-	ClusterService_LeaveCluster_FullMethodName = "/mqadmin.v1.ClusterService/LeaveCluster"
-	ClusterService_PlanRecovery_FullMethodName = "/mqadmin.v1.ClusterService/PlanRecovery"
+	ClusterService_ShowCluster_FullMethodName     = "/mqadmin.v1.ClusterService/ShowCluster"
+	ClusterService_JoinCluster_FullMethodName     = "/mqadmin.v1.ClusterService/JoinCluster"
+	ClusterService_LeaveCluster_FullMethodName    = "/mqadmin.v1.ClusterService/LeaveCluster"
+	ClusterService_PlanRecovery_FullMethodName    = "/mqadmin.v1.ClusterService/PlanRecovery"
+	ClusterService_FinalizeUpgrade_FullMethodName = "/mqadmin.v1.ClusterService/FinalizeUpgrade"
 )
 
 // ClusterServiceClient is the client API for ClusterService service.
@@ -83,6 +84,16 @@ type ClusterServiceClient interface {
 	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	//   - FAILED_PRECONDITION, with the error reason NOTHING_TO_FORCE
 	PlanRecovery(ctx context.Context, in *PlanRecoveryRequest, opts ...grpc.CallOption) (*PlanRecoveryResponse, error)
+	// FinalizeUpgrade turns on the features and stored formats of the release that all nodes run.
+	// Until then, an upgraded cluster keeps the formats of the previous release, and each node can go
+	// back to it. The call cannot be undone. It changes nothing in a cluster that is new or already
+	// finalized.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
+	FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
 }
 
 type clusterServiceClient struct {
@@ -151,6 +162,16 @@ func (c *clusterServiceClient) PlanRecovery(ctx context.Context, in *PlanRecover
 	return out, nil
 }
 
+func (c *clusterServiceClient) FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinalizeUpgradeResponse)
+	err := c.cc.Invoke(ctx, ClusterService_FinalizeUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServiceServer is the server API for ClusterService service.
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
@@ -209,6 +230,16 @@ type ClusterServiceServer interface {
 	//   - NOT_FOUND, with the error reason NODE_UNKNOWN
 	//   - FAILED_PRECONDITION, with the error reason NOTHING_TO_FORCE
 	PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error)
+	// FinalizeUpgrade turns on the features and stored formats of the release that all nodes run.
+	// Until then, an upgraded cluster keeps the formats of the previous release, and each node can go
+	// back to it. The call cannot be undone. It changes nothing in a cluster that is new or already
+	// finalized.
+	//
+	// The call can fail with these status codes:
+	//
+	//   - FAILED_PRECONDITION, with the error reason VERSION_MISMATCH
+	//   - UNAVAILABLE, with the error reason NODE_DOWN or NO_QUORUM
+	FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }
 
@@ -230,6 +261,9 @@ func (UnimplementedClusterServiceServer) LeaveCluster(*LeaveClusterRequest, grpc
 }
 func (UnimplementedClusterServiceServer) PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PlanRecovery not implemented")
+}
+func (UnimplementedClusterServiceServer) FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinalizeUpgrade not implemented")
 }
 func (UnimplementedClusterServiceServer) mustEmbedUnimplementedClusterServiceServer() {}
 func (UnimplementedClusterServiceServer) testEmbeddedByValue()                        {}
@@ -310,6 +344,24 @@ func _ClusterService_PlanRecovery_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_FinalizeUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinalizeUpgradeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).FinalizeUpgrade(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_FinalizeUpgrade_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).FinalizeUpgrade(ctx, req.(*FinalizeUpgradeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ClusterService_ServiceDesc is the grpc.ServiceDesc for ClusterService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -324,6 +376,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PlanRecovery",
 			Handler:    _ClusterService_PlanRecovery_Handler,
+		},
+		{
+			MethodName: "FinalizeUpgrade",
+			Handler:    _ClusterService_FinalizeUpgrade_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -19,7 +19,7 @@ import (
 
 // This file plans the groups and sinks that a manifest no longer lists, or lists with another topic.
 
-// canRetire reports whether all nodes know retired declarations.
+// canRetire reports whether the cluster can store retired declarations.
 func (a *applier) canRetire() bool { return a.view.Supports(feature.RetiredGroups) }
 
 // listUnlisted returns the active declarations that the manifest does not have, not even with another topic.
@@ -131,7 +131,7 @@ func (a *applier) pruneDeclaration(ctx context.Context, d *groupinfo.Declaration
 	a.report.Warnings = append(a.report.Warnings, kept.Warnings...)
 	hasJobs := kept.Jobs+kept.DeadLetters > 0
 	if !a.canRetire() && (hasJobs || kept.Warnings != nil) {
-		a.warn("the %s %.200q is not pruned, because it would lose its jobs while a node runs an older version; upgrade all nodes, or add --yes", kind, name)
+		a.warn(`the %s %.200q is not pruned, because it would lose its jobs; run "mqadmin cluster finalize" first, or add --yes`, kind, name)
 		return
 	}
 	if !a.pruneEntry(kind, name, detail) {

@@ -69,8 +69,8 @@ func (a *applier) planSinks(ctx context.Context) error {
 			continue
 		}
 		if line := names[d.Mountpoint+"\x00"+d.Name]; line > 0 && !a.prune {
-			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, which cannot be changed while a node runs an "+
-				"older version or a group has the new topic; choose another name, or add --prune to replace the sink", d.Filter))
+			return invalidFile(manifestFile, line, fmt.Sprintf("this sink exists with the topic %.200q, which cannot be changed before "+
+				`"mqadmin cluster finalize" or while a group has the new topic; choose another name, or add --prune to replace the sink`, d.Filter))
 		}
 		a.pruneDeclaration(ctx, d)
 	}

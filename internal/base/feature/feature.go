@@ -1,8 +1,8 @@
-// Package feature names the things that a cluster can use only when all its members support them. It lets every layer ask for a
+// Package feature names the things that a cluster can use only from a certain feature level on. It lets every layer ask for a
 // feature without knowing the metadata, whose state.LevelOfFeature has the level of each.
 package feature
 
-// Feature completes the sentence "an older version does not support …".
+// Feature completes the sentence "the cluster cannot use …".
 type Feature string
 
 // The features of releases up to 0.5.
@@ -27,5 +27,6 @@ const (
 	StopReservations   Feature = "--reserve"
 	ConditionalImports Feature = "the import of a joining node's objects"
 	ResumedCopies      Feature = "a second copy that stays current while its node starts"
+	BackupsV06         Feature = "backups with quotas, retired groups, or the new options of groups and sinks"
 	MovingClaims       Feature = "the order of topics when a worker changes nodes"
 )

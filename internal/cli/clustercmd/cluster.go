@@ -18,5 +18,5 @@ func New(f *command.Factory) *cobra.Command {
 		"The nodes of a cluster share sessions, subscriptions and retained messages. You can run most cluster\n"+
 			"commands on any node. The exception is \"cluster join\", which you must run on the joining node.",
 		"  mqadmin cluster show",
-		newShow(f), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newReplace(f), newRebalance(f))
+		newShow(f), newWait(f), newJoin(f, nil), newLeave(f, nil), newForceLeave(f), newRemove(f), newReplace(f), newRebalance(f), newFinalize(f))
 }

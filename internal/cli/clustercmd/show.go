@@ -101,6 +101,10 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 			f.Note("%s", line)
 		}
 	}
+	if resp.GetFinalizePending() {
+		f.Note("the cluster keeps the formats of the previous release; when all nodes are upgraded and you do not want to go back, " +
+			"run: mqadmin cluster finalize")
+	}
 	givenUp := false
 	for _, p := range resp.GetParted() {
 		f.Note("%s", partedLine(p))

@@ -37,22 +37,24 @@ func hasSinks(v *state.View) bool {
 	return slices.ContainsFunc(v.Declarations(), (*groupinfo.Declaration).IsSink)
 }
 
-// hasQuotas reports whether the cluster has quotas of users, which nodes below state.LevelV06 would ignore.
-func hasQuotas(v *state.View) bool {
+// needsV06 reports whether the cluster has quotas, or options of groups, that nodes below state.LevelV06 would ignore.
+func needsV06(v *state.View) bool {
 	for r := range account.NumResources {
 		if _, isSet := v.Settings()[r.Setting()]; isSet {
 			return true
 		}
 	}
-	return v.Accounts().HasQuotas()
+	return v.Accounts().HasQuotas() || slices.ContainsFunc(v.Declarations(), func(d *groupinfo.Declaration) bool {
+		return state.LevelOfFeature(state.FeatureOfGroup(state.DeclarationToPB(d))) >= state.LevelV06
+	})
 }
 
 // checkAccessLimits refuses a file whose limits or settings a node of the target would ignore.
 func checkAccessLimits(target *state.View, file *pb.BackupContents) error {
 	var err error
 	switch format := file.GetFormat(); {
-	case format >= backupfile.FormatWithQuotas:
-		err = target.Require(feature.Quotas)
+	case format >= backupfile.FormatV06:
+		err = target.Require(feature.BackupsV06)
 	case format >= backupfile.FormatWithSinks:
 		err = target.Require(feature.Sinks)
 	case format >= backupfile.FormatWithFineLimits:

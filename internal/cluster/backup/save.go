@@ -89,7 +89,7 @@ func (w *saver) saveCut(ctx context.Context) (contents *pb.BackupContents, err e
 	header.HasRetries = hasRetries(w.cut.view) || w.jobs.HasDelayed
 	header.HasFineLimits = hasFineLimits(w.cut.view)
 	header.HasSinks = hasSinks(w.cut.view)
-	header.HasQuotas = hasQuotas(w.cut.view)
+	header.NeedsV06 = needsV06(w.cut.view)
 	w.file, err = backupfile.NewWriter(&w.out, header)
 	if err != nil {
 		return nil, err

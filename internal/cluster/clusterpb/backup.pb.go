@@ -102,9 +102,7 @@ type SnapshotRequest struct {
 	// The rate at which the node reads messages in this step. 0 means no limit.
 	BytesPerSecond uint64 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	// PREPARE_COPY: the node whose copy is read.
-	CopyOf uint64 `protobuf:"fixed64,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
-	// PREPARE and PREPARE_COPY: the caller reads SnapshotRecord. Older versions do not.
-	HasTickets    bool `protobuf:"varint,4,opt,name=has_tickets,json=hasTickets,proto3" json:"has_tickets,omitempty"`
+	CopyOf        uint64 `protobuf:"fixed64,3,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,13 +158,6 @@ func (x *SnapshotRequest) GetCopyOf() uint64 {
 	return 0
 }
 
-func (x *SnapshotRequest) GetHasTickets() bool {
-	if x != nil {
-		return x.HasTickets
-	}
-	return false
-}
-
 type SnapshotResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// This is the last response to the step.
@@ -177,8 +168,6 @@ type SnapshotResponse struct {
 	TimedOut bool `protobuf:"varint,3,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	// COUNT.
 	Messages uint64 `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
-	// PREPARE and PREPARE_COPY: the node sends SnapshotRecord. Older versions do not.
-	HasTickets bool `protobuf:"varint,7,opt,name=has_tickets,json=hasTickets,proto3" json:"has_tickets,omitempty"`
 	// COUNT: an encoded group.Summary.
 	Jobs          []byte            `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Records       []*SnapshotRecord `protobuf:"bytes,9,rep,name=records,proto3" json:"records,omitempty"`
@@ -242,13 +231,6 @@ func (x *SnapshotResponse) GetMessages() uint64 {
 		return x.Messages
 	}
 	return 0
-}
-
-func (x *SnapshotResponse) GetHasTickets() bool {
-	if x != nil {
-		return x.HasTickets
-	}
-	return false
 }
 
 func (x *SnapshotResponse) GetJobs() []byte {
@@ -665,8 +647,8 @@ type BackupHeader struct {
 	HasFineLimits bool `protobuf:"varint,14,opt,name=has_fine_limits,json=hasFineLimits,proto3" json:"has_fine_limits,omitempty"`
 	// A group has a sink, which an older version would omit. The file then has format 5.
 	HasSinks bool `protobuf:"varint,20,opt,name=has_sinks,json=hasSinks,proto3" json:"has_sinks,omitempty"`
-	// Users have quotas, which an older version would ignore. The file then has format 6.
-	HasQuotas     bool `protobuf:"varint,30,opt,name=has_quotas,json=hasQuotas,proto3" json:"has_quotas,omitempty"`
+	// A user, setting or group needs release 0.6, as quotas and retired groups do. The file then has format 6.
+	NeedsV06      bool `protobuf:"varint,30,opt,name=needs_v06,json=needsV06,proto3" json:"needs_v06,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,9 +760,9 @@ func (x *BackupHeader) GetHasSinks() bool {
 	return false
 }
 
-func (x *BackupHeader) GetHasQuotas() bool {
+func (x *BackupHeader) GetNeedsV06() bool {
 	if x != nil {
-		return x.HasQuotas
+		return x.NeedsV06
 	}
 	return false
 }
@@ -1209,22 +1191,18 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\xab\x01\n" +
+	"\fbackup.proto\x12\x12mqadmin.cluster.v1\x1a\rcluster.proto\"\x90\x01\n" +
 	"\x0fSnapshotRequest\x124\n" +
 	"\x04step\x18\x01 \x01(\x0e2 .mqadmin.cluster.v1.SnapshotStepR\x04step\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x17\n" +
-	"\acopy_of\x18\x03 \x01(\x06R\x06copyOf\x12\x1f\n" +
-	"\vhas_tickets\x18\x04 \x01(\bR\n" +
-	"hasTickets\"\xf6\x01\n" +
+	"\acopy_of\x18\x03 \x01(\x06R\x06copyOfJ\x04\b\x04\x10\x05\"\xdb\x01\n" +
 	"\x10SnapshotResponse\x12\x10\n" +
 	"\x03end\x18\x01 \x01(\bR\x03end\x12\x18\n" +
 	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x1b\n" +
 	"\ttimed_out\x18\x03 \x01(\bR\btimedOut\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\x04R\bmessages\x12\x1f\n" +
-	"\vhas_tickets\x18\a \x01(\bR\n" +
-	"hasTickets\x12\x12\n" +
+	"\bmessages\x18\x04 \x01(\x04R\bmessages\x12\x12\n" +
 	"\x04jobs\x18\b \x01(\fR\x04jobs\x12<\n" +
-	"\arecords\x18\t \x03(\v2\".mqadmin.cluster.v1.SnapshotRecordR\arecordsJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"\xfc\x01\n" +
+	"\arecords\x18\t \x03(\v2\".mqadmin.cluster.v1.SnapshotRecordR\arecordsJ\x04\b\x05\x10\x06J\x04\b\x06\x10\aJ\x04\b\a\x10\b\"\xfc\x01\n" +
 	"\x0eSnapshotRecord\x123\n" +
 	"\x05queue\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x05queue\x12#\n" +
 	"\repoch_cluster\x18\x02 \x01(\x06R\fepochCluster\x12)\n" +
@@ -1249,7 +1227,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05queue\x18\x05 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDH\x00R\x05queue\x12=\n" +
 	"\amessage\x18\x06 \x01(\v2!.mqadmin.cluster.v1.BackupMessageH\x00R\amessage\x12=\n" +
 	"\atrailer\x18\a \x01(\v2!.mqadmin.cluster.v1.BackupTrailerH\x00R\atrailerB\a\n" +
-	"\x05value\"\x92\x03\n" +
+	"\x05value\"\x90\x03\n" +
 	"\fBackupHeader\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\x03R\acreated\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\x06R\acluster\x12\x18\n" +
@@ -1262,9 +1240,8 @@ const file_backup_proto_rawDesc = "" +
 	"\vhas_retries\x18\r \x01(\bR\n" +
 	"hasRetries\x12&\n" +
 	"\x0fhas_fine_limits\x18\x0e \x01(\bR\rhasFineLimits\x12\x1b\n" +
-	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1d\n" +
-	"\n" +
-	"has_quotas\x18\x1e \x01(\bR\thasQuotas\"\xca\x02\n" +
+	"\thas_sinks\x18\x14 \x01(\bR\bhasSinks\x12\x1b\n" +
+	"\tneeds_v06\x18\x1e \x01(\bR\bneedsV06\"\xca\x02\n" +
 	"\rBackupSession\x12-\n" +
 	"\x02id\x18\x01 \x01(\v2\x1d.mqadmin.cluster.v1.SessionIDR\x02id\x12\x16\n" +
 	"\x06expiry\x18\x02 \x01(\rR\x06expiry\x12#\n" +

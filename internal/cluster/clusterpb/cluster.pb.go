@@ -602,7 +602,9 @@ type DescribeResponse struct {
 	// The called node is joining a cluster, so the other fields are about to change.
 	Joining bool `protobuf:"varint,8,opt,name=joining,proto3" json:"joining,omitempty"`
 	// A forced recovery has removed the called node from its cluster.
-	GivenUp       bool `protobuf:"varint,9,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	GivenUp bool `protobuf:"varint,9,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
+	// The feature level of the cluster. Release 0.5 does not send it.
+	Level         uint32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +700,13 @@ func (x *DescribeResponse) GetGivenUp() bool {
 		return x.GivenUp
 	}
 	return false
+}
+
+func (x *DescribeResponse) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type ForgetRequest struct {
@@ -1531,7 +1540,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\arunning\x18\x06 \x01(\bR\arunning\x12\x1a\n" +
 	"\bnewcomer\x18\a \x01(\bR\bnewcomer\x12\x18\n" +
 	"\awitness\x18\b \x01(\bR\awitness\"\x11\n" +
-	"\x0fDescribeRequest\"\xbe\x02\n" +
+	"\x0fDescribeRequest\"\xd4\x02\n" +
 	"\x10DescribeResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\x06R\acluster\x12\x1e\n" +
 	"\n" +
@@ -1543,7 +1552,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06quorum\x18\x06 \x01(\bR\x06quorum\x12\x18\n" +
 	"\aseeking\x18\a \x01(\bR\aseeking\x12\x18\n" +
 	"\ajoining\x18\b \x01(\bR\ajoining\x12\x19\n" +
-	"\bgiven_up\x18\t \x01(\bR\agivenUp\"\x0f\n" +
+	"\bgiven_up\x18\t \x01(\bR\agivenUp\x12\x14\n" +
+	"\x05level\x18\n" +
+	" \x01(\rR\x05level\"\x0f\n" +
 	"\rForgetRequest\"\x10\n" +
 	"\x0eForgetResponse\"\x81\x01\n" +
 	"\fAdmitRequest\x122\n" +

@@ -26,7 +26,7 @@ func (d *Directory) Show() *pb.ShowClusterResponse {
 	st, diverged := d.node.Meta.Status(), d.node.Port.OtherGeneration()
 	out := &pb.ShowClusterResponse{
 		Node: d.node.Name, HasQuorum: st.Quorum, ClusterId: st.Cluster.String(), Generation: st.Generation.Number,
-		Parted: d.separation.describeNodes(),
+		Parted: d.separation.describeNodes(), FinalizePending: d.node.Meta.IsFinalizePending(),
 	}
 	if holder, ok := d.node.Meta.StopHolder(); ok {
 		out.StopReservedBy = new(holder.Name)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,7 +125,7 @@ func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceC
 	if move != stage.Join {
 		return other, move, err
 	}
-	if err := j.checkKnowsRole(other.GetSelf()); err != nil {
+	if err := cmp.Or(j.checkKnowsRole(other.GetSelf()), j.checkKeepsLevel(other)); err != nil {
 		return nil, move, err
 	}
 	j.newDisk.noteClaim(other)

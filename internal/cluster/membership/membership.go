@@ -27,6 +27,7 @@ type Membership struct {
 	Recovery  *Recovery
 	NewDisk   *NewDisk
 	Replacer  *Replacer
+	Finalizer *Finalizer
 
 	cfg        *Config
 	admission  *admission
@@ -62,6 +63,7 @@ func New(config Config) *Membership {
 	m.Replacer = &Replacer{
 		cfg: cfg, node: node, status: m.Status, newDisk: m.NewDisk, joiner: m.Joiner, remover: m.Remover, recovery: m.Recovery,
 	}
+	m.Finalizer = &Finalizer{node: node}
 	return m
 }
 

@@ -21,7 +21,8 @@ func (j *Joiner) checkKnowsRole(discovery *clusterpb.Member) error {
 		return nil
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf(
-		"node %s runs version %s, which does not support witnesses; upgrade all nodes first", discovery.GetName(), discovery.GetVersion()))
+		"node %s runs version %s, which does not support witnesses; when all nodes are upgraded, run: mqadmin cluster finalize",
+		discovery.GetName(), discovery.GetVersion()))
 }
 
 // checkRole refuses a join with a witness on either side until the metadata can record the role.

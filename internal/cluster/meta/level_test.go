@@ -60,7 +60,7 @@ func TestRollingUpgrade(t *testing.T) {
 			time.Sleep(2 * trimEvery) // the leader has compared the levels
 		}
 		for _, n := range nodes {
-			poll.Until(t, "the level is raised", func() bool { return n.store.View().Level() == state.Level })
+			poll.Until(t, "the level is raised", func() bool { return n.store.View().Level() == state.LevelOfPreviousRelease })
 		}
 		if err := change(nodes[1], "20"); err != nil {
 			t.Fatal(err)
@@ -86,6 +86,32 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		if n := len(leaderOf(t, nodes).store.leading.Load().node.servers()); n != 3 {
 			t.Errorf("%d servers after a refused join", n)
+		}
+	})
+}
+
+func TestLevelWaitsForFinalize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		previous := func(c *Config) { c.level = state.LevelOfPreviousRelease }
+		nodes := cluster(t, 2, previous)
+		a, b := nodes[0], nodes[1]
+		restart := func(n *testNode, options ...func(*Config)) {
+			n.stop()
+			n.start(options...)
+			time.Sleep(time.Minute) // the leader compares the levels many times
+			if got := a.store.View().Level(); got != state.LevelOfPreviousRelease {
+				t.Fatalf("the cluster has level %d", got)
+			}
+		}
+		restart(a)
+		restart(b)
+		restart(b, previous)
+		if err := a.store.Finalize(t.Context()); !errors.Is(err, state.ErrOldMember) {
+			t.Errorf("after a member has gone back: %v", err)
+		}
+		restart(b)
+		if err := a.store.Finalize(t.Context()); err != nil || a.store.IsFinalizePending() || b.store.IsFinalizePending() {
+			t.Errorf("not all members have the new level: %v", err)
 		}
 	})
 }

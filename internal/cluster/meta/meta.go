@@ -122,6 +122,8 @@ type Config struct {
 	// OnFatal is called when the process must end: the log has a command of a newer version, the
 	// disk hangs, or the data directory is an old copy (OldCopyError, ErrOtherHistory).
 	OnFatal func(error)
+	// FirstLevel is the level of a cluster that this node creates, or 0 for the highest. With it, tests imitate an upgraded cluster.
+	FirstLevel uint32
 	// level is the highest level of commands that this version applies; trailingLogs is the number
 	// of entries that stay in the log behind a snapshot. Only tests change them.
 	level        uint32

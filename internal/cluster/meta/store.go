@@ -188,7 +188,7 @@ func (s *Store) open() error {
 // proposeBootstrap proposes the random id and the first member of a new cluster.
 func (s *Store) proposeBootstrap() {
 	s.enqueue(&metapb.Bootstrap{
-		Cluster: rand.Uint64() | 1, Level: s.cfg.level,
+		Cluster: rand.Uint64() | 1, Level: cmp.Or(s.cfg.FirstLevel, s.cfg.level),
 		Member: state.MemberToPB(&state.Member{
 			ID: s.cfg.NodeID, Name: s.cfg.Name, Address: s.cfg.Address, Version: s.cfg.Version, Level: s.cfg.level,
 			Witness: s.cfg.IsWitness, Zone: s.cfg.Zone,

@@ -1,8 +1,11 @@
 package meta
 
 import (
+	"context"
 	"fmt"
+	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -17,14 +20,14 @@ func (s *Store) HasLegacyLevel() bool {
 	return s.activeState().Level() < state.LevelSeals
 }
 
-// Supports reports whether all members support a feature. It is for callers that can do without it.
+// Supports reports whether the cluster's level includes a feature. It is for callers that can do without it.
 func (s *Store) Supports(f feature.Feature) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.activeState().Supports(f)
 }
 
-// Require returns the refusal for an operator, unless all members support a feature.
+// Require returns the refusal for an operator, unless the cluster's level includes a feature.
 func (s *Store) Require(f feature.Feature) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -50,14 +53,51 @@ func (s *Store) isEnabled(c *metapb.Command) bool {
 	return s.activeState().Level() >= level
 }
 
-// proposeLevel proposes the highest level that all members know.
-func (l *leadership) proposeLevel() {
-	s := l.store
-	st, level := s.committed(), s.cfg.level
+// findCommonLevel returns the highest level that all members have announced.
+func (s *Store) findCommonLevel(st *state.View) uint32 {
+	level := s.cfg.level
 	for _, m := range st.Members() {
 		level = min(level, m.Level)
 	}
-	if level > max(st.Level(), state.LevelFirst) {
+	return level
+}
+
+// proposeLevel brings older metadata to the level of the previous release, because no node can go back further than that.
+func (l *leadership) proposeLevel() {
+	s := l.store
+	st := s.committed()
+	if level := min(s.findCommonLevel(st), state.LevelOfPreviousRelease); level > max(st.Level(), state.LevelFirst) {
 		s.enqueue(&metapb.RaiseLevel{Level: level}, Options{})
 	}
+}
+
+// IsFinalizePending reports whether the cluster has a lower level than this version.
+func (s *Store) IsFinalizePending() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	st := s.activeState()
+	return st.ClusterID() != 0 && st.Level() < s.cfg.level
+}
+
+// announceTimeout is how long Finalize waits for a member that has just started to announce its level.
+const announceTimeout = 5 * time.Second
+
+// Finalize raises the level of the cluster to that of this version, and waits until all running members use it. It needs a quorum,
+// and returns state.ErrOldMember unless all members have announced that level. An announcement outlasts its process, so the caller
+// has to check that no member has gone back since.
+func (s *Store) Finalize(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	cadence.Await(waiting, 50*time.Millisecond, func() bool { return s.findCommonLevel(s.committed()) == s.cfg.level })
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	index, err := s.proposeChange(ctx, &metapb.RaiseLevel{Level: s.cfg.level}, Options{})
+	switch {
+	case err != nil:
+		return err
+	case s.committed().Level() < s.cfg.level: // the command arrived within a snapshot, which does not have its error
+		return state.ErrOldMember
+	}
+	return s.WaitVisible(ctx, index)
 }

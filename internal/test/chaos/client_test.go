@@ -190,6 +190,8 @@ type subscriber struct {
 	// mayForget: the broker may answer session present = 0, as it does when two former nodes of the session
 	// cannot be asked. QoS 2 messages that were in flight may then arrive twice.
 	mayForget bool
+	// rejects reports whether a new message gets an error code. It needs MQTT 5, and may be nil.
+	rejects func(*packet.Publish) bool
 	// connected gets one value for the first connection of run.
 	connected chan struct{}
 	dials     atomic.Int32 // connections of run so far
@@ -310,6 +312,10 @@ func (s *subscriber) handle(c *conn, in packet.Packet) error {
 	switch p := in.(type) {
 	case *packet.Publish:
 		s.h.add("%s gets PUBLISH %s (%d) dup=%v", s.id, p.Payload, p.PacketID, p.Dup)
+		if p.QoS == 2 && !s.have[p.PacketID] && s.rejects != nil && s.rejects(p) {
+			_ = c.send(&packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID, Reason: packet.UnspecifiedError})
+			return nil
+		}
 		if p.QoS < 2 || !s.have[p.PacketID] {
 			s.got[p.Topic] = append(s.got[p.Topic], string(p.Payload))
 			s.n++

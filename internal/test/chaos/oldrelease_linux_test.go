@@ -57,10 +57,7 @@ func TestUpgradeFromARefusedRelease(t *testing.T) {
 	r.start(ctx, second)
 	r.whole(ctx)
 	r.awaitCopies(ctx)
-	for _, f := range loads {
-		f.receive(ctx)
-		r.expectExact(f.finish(ctx))
-	}
+	r.receiveAll(ctx, loads)
 }
 
 // The metadata keeps its old level while a member never starts. The others serve its sessions from its second copy nevertheless.
@@ -81,10 +78,7 @@ func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 		})
 	}
 	starting.Wait()
-	for _, f := range loads {
-		f.receive(ctx)
-		r.expectExact(f.finish(ctx))
-	}
+	r.receiveAll(ctx, loads)
 }
 
 // queueOnEachNode leaves messages for an offline subscriber and for an offline member of a group on each node.

@@ -136,7 +136,7 @@ func networkTable(results map[string]outcome) table {
 func upgradeTable(results map[int]outcome) table {
 	b := table{name: "upgrade", columns: labColumns}
 	for _, size := range upgradeSizes {
-		b.rows = append(b.rows, labRow(fmt.Sprintf("%d nodes: a rolling upgrade", size), results[size]))
+		b.rows = append(b.rows, labRow(fmt.Sprintf("%d nodes: upgrade, go back, upgrade, finalize", size), results[size]))
 	}
 	return b
 }

@@ -267,11 +267,11 @@ func (r *sinkRun) checkTargets(ctx context.Context) {
 
 // checkOnce expects each acknowledged message that belongs in a place to be there once, and nothing else. A QoS 1 message
 // that its publisher has sent again is a new message for the broker, so it may be there once more each time.
-func (r *sinkRun) checkOnce(place string, counts map[string]int, belongs func(payload string) bool) {
-	r.t.Helper()
+func (f *traffic) checkOnce(place string, counts map[string]int, belongs func(payload string) bool) {
+	f.t.Helper()
 	var wrong []string
 	messages, repeats := 0, 0
-	for _, p := range r.pubs {
+	for _, p := range f.pubs {
 		mayRepeat := map[int]int{}
 		if p.qos == 1 {
 			for _, n := range p.resent {
@@ -294,8 +294,8 @@ func (r *sinkRun) checkOnce(place string, counts map[string]int, belongs func(pa
 	for payload := range counts {
 		wrong = append(wrong, fmt.Sprintf("%.40q does not belong there", payload))
 	}
-	r.t.Logf("%s: %d messages and %d repeats", place, messages, repeats)
+	f.t.Logf("%s: %d messages and %d repeats", place, messages, repeats)
 	if len(wrong) > 0 {
-		r.t.Errorf("%s has %d faults, such as:\n%s", place, len(wrong), strings.Join(wrong[:min(len(wrong), 20)], "\n"))
+		f.t.Errorf("%s has %d faults, such as:\n%s", place, len(wrong), strings.Join(wrong[:min(len(wrong), 20)], "\n"))
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
-// TestRollingUpgrade upgrades the nodes of the former release one after the other, under load of QoS 1 and 2 for single subscribers
-// and for shared groups. No message may be lost, and none of QoS 2 may arrive twice.
+// TestRollingUpgrade upgrades the nodes of the former release one after the other, goes back, upgrades them again, and finalizes. The load
+// has QoS 1 and 2 for single subscribers, shared groups, retries and a sink. No message may be lost, and none of QoS 2 may arrive twice.
 func TestRollingUpgrade(t *testing.T) {
 	programs, s, results := findFormerRelease(t), chooseSeed(t), map[int]outcome{}
 	for _, size := range upgradeSizes {
@@ -57,20 +57,22 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	for _, isShared := range []bool{false, true} {
 		loads = append(loads, r.startUpgradeLoad(ctx, hopping, isShared, true), r.startUpgradeLoad(ctx, hopping, isShared, false))
 	}
+	work := r.startRetryLoad(ctx)
+	loads = append(loads, work.traffic)
 	time.Sleep(calmTime)
-	for _, n := range r.others(nil) {
-		r.h.add("FAULT %s stops for its upgrade", n.Name)
-		if err := n.Stop(patience); err != nil {
-			r.t.Fatal(err)
+	for _, programs := range []string{clustertest.Bin(), r.nodes[0].Bin, clustertest.Bin()} {
+		for _, n := range r.others(nil) {
+			r.install(ctx, n, programs)
 		}
-		time.Sleep(calmTime) // its clients continue from its second copy
-		n.Bin = clustertest.Bin()
-		r.start(ctx, n)
-		r.whole(ctx)
-		r.awaitCopies(ctx)
-		time.Sleep(3 * calmTime)
 	}
+	mustRun(ctx, r.t, r.anyNode(), "cluster", "finalize", "--must-change")
+	time.Sleep(calmTime)
+	r.install(ctx, r.anyNode(), clustertest.Bin()) // the first restart with the new formats
 	settle()
+	for _, f := range loads {
+		f.stopSending()
+	}
+	defer work.checkSink(ctx)
 	for _, f := range loads {
 		o := f.finish(ctx)
 		r.t.Logf("%s (shared group: %v): %d acknowledged, %d lost, %d twice", f.name, f.shared, o.Acked, o.Lost, o.Twice+o.Forgotten)
@@ -80,6 +82,19 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 		sum.add(r.expectExact(o))
 	}
 	return sum
+}
+
+// install restarts a node with the programs in a directory, and lets the load run for a while.
+func (r *ring) install(ctx context.Context, n *clustertest.Node, programs string) {
+	r.t.Helper()
+	mustRun(ctx, r.t, n, "node", "safe-to-stop", "--wait")
+	r.h.add("FAULT %s stops to install %s", n.Name, programs)
+	r.stopToInstall(n, programs)
+	time.Sleep(calmTime) // its clients continue from its second copy
+	r.start(ctx, n)
+	r.whole(ctx)
+	r.awaitCopies(ctx)
+	time.Sleep(2 * calmTime)
 }
 
 // startUpgradeLoad adds publishers and a subscriber on each node. The subscribers stay connected once hopping has ended.

@@ -32,7 +32,9 @@ func TestReleasedData(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) { // not parallel, because all archives have the same ports
-			checkReleased(t, startArchivedCluster(t, dir), format, dir, true)
+			nodes := startArchivedCluster(t, dir)
+			checkReleased(t, nodes, format, dir, true)
+			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {

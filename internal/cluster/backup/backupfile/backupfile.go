@@ -36,8 +36,8 @@ const (
 	FormatWithFineLimits = 4
 	// FormatWithSinks keeps a file with Header.HasSinks from the versions that would restore its groups without their sinks.
 	FormatWithSinks = 5
-	// FormatWithQuotas keeps a file with Header.HasQuotas from the versions that would restore its users without their quotas.
-	FormatWithQuotas = 6
+	// FormatV06 keeps a file with Header.NeedsV06 from the versions that would ignore its quotas, or new options of its groups.
+	FormatV06 = 6
 	// window is the size of the zstd window in bytes.
 	window = 1 << 20
 	// maxRecord is the size limit of a record. A message may have 256 MiB, the limit of MQTT.
@@ -89,8 +89,8 @@ type Entry struct {
 
 func formatOf(h *Header) byte {
 	switch {
-	case h.GetHasQuotas():
-		return FormatWithQuotas
+	case h.GetNeedsV06():
+		return FormatV06
 	case h.GetHasSinks():
 		return FormatWithSinks
 	case h.GetHasFineLimits():

@@ -16,7 +16,7 @@ var (
 	// members that skip a command would diverge.
 	ErrUnknownCommand = errors.New("the cluster's metadata log contains an unknown command, because this node runs an older version " +
 		"than the node that wrote it")
-	// ErrOldMember: a member runs a version that cannot apply the command, or the version of a node
+	// ErrOldMember: the level of the cluster is too low for the command, or the version of a node
 	// is too old for the cluster.
 	ErrOldMember = errors.New("a node runs a version that is too old for this; upgrade it first")
 	// ErrNoMember: no such node in the cluster.

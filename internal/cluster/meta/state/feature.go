@@ -6,6 +6,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
+const finalizeAdvice = "when all nodes are upgraded, run: mqadmin cluster finalize"
+
 // LevelOfFeature returns the level from which a cluster has a feature.
 func LevelOfFeature(f feature.Feature) uint32 {
 	switch f { // without a default, so that the linter reports a missing feature
@@ -19,7 +21,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelRetries
 	case feature.FineLimits:
 		return LevelFineLimits
-	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs, feature.DeferredGroups:
+	case feature.Witnesses, feature.ResumedCopies, feature.MessageOrigins, feature.UnwantedJobs, feature.DeferredGroups, feature.BackupsV06:
 		return LevelV06
 	case feature.Sinks:
 		return LevelSinks
@@ -29,16 +31,20 @@ func LevelOfFeature(f feature.Feature) uint32 {
 	return Level
 }
 
-// Supports reports whether all members support a feature. It is for callers that can do without it.
+// Supports reports whether the cluster's level includes a feature. It is for callers that can do without it.
 func (v *View) Supports(f feature.Feature) bool { return v.level >= LevelOfFeature(f) }
 
-// Require returns the refusal for an operator, unless all members support a feature.
+// Require returns the refusal for an operator, unless the cluster's level includes a feature.
 func (v *View) Require(f feature.Feature) error {
 	if v.Supports(f) {
 		return nil
 	}
+	remedy := finalizeAdvice
+	if LevelOfFeature(f) <= LevelOfPreviousRelease { // the level rises that far by itself
+		remedy = "upgrade and start all nodes first"
+	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH,
-		"a node of the cluster runs an older version that does not support "+string(f)+"; upgrade all nodes first")
+		"the cluster keeps the formats of an older release, so it cannot use "+string(f)+"; "+remedy)
 }
 
 // findNewest returns the feature with the higher level.

@@ -9,9 +9,9 @@ import (
 
 // During an upgrade a cluster has members of different versions, and a command that one of them
 // cannot apply would end that member. So each command has a level. A new kind of command, or a new
-// field that changes the effect of a command, belongs to a new level. The leader raises the level
-// of the cluster when every member knows it. Until then nobody proposes such a command, and from
-// then on no older node can join.
+// field that changes the effect of a command, belongs to a new level. Nobody proposes such a command
+// until the cluster has that level, and from then on no older node can join or start. The level therefore
+// rises beyond LevelOfPreviousRelease only when an operator finalizes the upgrade.
 const (
 	// LevelFirst is the level of the first release; its clusters begin with it.
 	LevelFirst uint32 = iota + 7
@@ -93,16 +93,22 @@ func LevelOf(c *metapb.Command) uint32 {
 func featureOfSettings(c *metapb.ChangeSettings) feature.Feature {
 	f := feature.Settings
 	for _, s := range c.GetSet() {
-		switch s.GetKey() {
-		case "client_id_pattern":
-			f = findNewest(f, feature.FineLimits)
-		case "user_quota.max_connections", "user_quota.max_sessions", "user_quota.max_message_rate":
-			f = findNewest(f, feature.Quotas)
-		case "reserve_sessions":
-			f = findNewest(f, feature.AccessLimits)
-		}
+		f = findNewest(f, FeatureOfSetting(s.GetKey()))
 	}
 	return f
+}
+
+// FeatureOfSetting returns the feature that a cluster needs to store a setting.
+func FeatureOfSetting(key string) feature.Feature {
+	switch key {
+	case "client_id_pattern":
+		return feature.FineLimits
+	case "user_quota.max_connections", "user_quota.max_sessions", "user_quota.max_message_rate":
+		return feature.Quotas
+	case "reserve_sessions":
+		return feature.AccessLimits
+	}
+	return feature.Settings
 }
 
 // raiseLevel raises the level of the cluster if all members know the new one.

@@ -36,16 +36,25 @@ func Lines(lines ...string) Source {
 // Start runs a broker until the end of the test, and returns when it serves. An error of the broker fails the test.
 func Start(t testing.TB, source Source) *Running {
 	t.Helper()
-	return runner.Start(t, configuredBroker{source})
+	return StartAtLevel(t, source, 0)
+}
+
+// StartAtLevel is Start with broker.Options.FirstLevel, for a broker that begins like one that was upgraded.
+func StartAtLevel(t testing.TB, source Source, level uint32) *Running {
+	t.Helper()
+	return runner.Start(t, configuredBroker{read: source, firstLevel: level})
 }
 
 // Launch is Start for a broker that several tests share. The caller must stop it.
 func Launch(source Source) (*Running, error) {
-	return runner.Launch(configuredBroker{source})
+	return runner.Launch(configuredBroker{read: source})
 }
 
 // configuredBroker is a broker whose Run also opens and closes its log.
-type configuredBroker struct{ read Source }
+type configuredBroker struct {
+	read       Source
+	firstLevel uint32
+}
 
 func (c configuredBroker) Run(ctx context.Context, onServing func(string)) error {
 	cfg, err := c.read()
@@ -60,7 +69,7 @@ func (c configuredBroker) Run(ctx context.Context, onServing func(string)) error
 	if err != nil {
 		return err
 	}
-	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.read})
+	b, err := broker.New(broker.Options{Config: cfg, Logger: log, Reread: c.read, FirstLevel: c.firstLevel})
 	if err == nil {
 		err = b.Run(ctx, onServing)
 	}

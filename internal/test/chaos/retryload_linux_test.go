@@ -1,0 +1,77 @@
+package chaos
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+)
+
+// retryLoad sends QoS 2 jobs to a declared group and to an HTTP sink. Both fail the first attempt of every tenth job, so that
+// some jobs wait for their retry at any time.
+type retryLoad struct {
+	*traffic
+
+	mu                           sync.Mutex // guards the fields below, whose keys are payloads
+	failedByWorker, failedBySink map[string]bool
+	stored                       map[string]int
+}
+
+func (r *ring) startRetryLoad(ctx context.Context) *retryLoad {
+	l := &retryLoad{traffic: r.ownTraffic(true), failedByWorker: map[string]bool{}, failedBySink: map[string]bool{}, stored: map[string]int{}}
+	target := httptest.NewServer(l)
+	r.t.Cleanup(target.Close)
+	topic := "topic=" + l.root + "/+"
+	mustRun(ctx, r.t, r.nodes[0], "group", "add", "name="+l.name, topic, "retry-delay=3s", "on-reject=retry")
+	mustRun(ctx, r.t, r.nodes[0], "sink", "add", "name=web", topic, "retry-delay=3s", "type=http", "url="+target.URL)
+	for _, n := range r.nodes {
+		s := l.subscriber(ctx, n)
+		s.version = packet.V5
+		s.rejects = func(p *packet.Publish) bool { return l.failOnce(l.failedByWorker, string(p.Payload)) }
+	}
+	l.pacedPublishers(4*paceInterval, r.nodes...)
+	l.pubs = slices.DeleteFunc(l.pubs, func(p *publisher) bool { return p.qos != 2 })
+	l.begin(ctx)
+	return l
+}
+
+// failOnce reports whether an attempt fails, and records that.
+func (l *retryLoad) failOnce(failed map[string]bool, payload string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !strings.HasSuffix(payload, "7") || failed[payload] {
+		return false
+	}
+	failed[payload] = true
+	return true
+}
+
+func (l *retryLoad) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	switch {
+	case r.Method == http.MethodHead: // the sink tests the connection
+	case err != nil || l.failOnce(l.failedBySink, string(body)):
+		w.WriteHeader(http.StatusInternalServerError)
+	default:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.stored[string(body)]++
+	}
+}
+
+// checkSink expects exactly one successful request for each job. The publishers must have stopped.
+func (l *retryLoad) checkSink(ctx context.Context) {
+	mustRun(ctx, l.t, l.nodes[0], "group", "wait", "name=web", "--empty", "--timeout", "2m")
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.checkOnce("the sink", l.stored, func(string) bool { return true })
+	l.t.Logf("the workers have failed %d jobs once, and the sink's target %d", len(l.failedByWorker), len(l.failedBySink))
+	if len(l.failedByWorker) == 0 || len(l.failedBySink) == 0 {
+		l.t.Error("the load had no retries")
+	}
+}
