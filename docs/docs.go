@@ -7,5 +7,5 @@ import "embed"
 //
 //go:embed getting-started/*.md guides/*.md reliability.md
 //go:embed reference/cli-output.md reference/compat.md reference/glossary.md reference/performance.md
-//go:embed reference/permissions.md reference/resources.md reference/sink-details.md
+//go:embed reference/permissions.md reference/resources.md reference/sink-details.md reference/upgrades.md
 var Pages embed.FS

@@ -20,7 +20,7 @@ type Delivery struct {
 	// empty for its own subscriptions.
 	Group, Filter string
 	// Job is set for a message that the group has dispatched. The queue accepts it regardless of its limits, and reports its end to
-	// Config.Groups.
+	// Groups.
 	Job msgstore.Job
 	// Ticket is zero for a new message, which gets its ticket from the queue. See ticket.Set.Judge for Follows.
 	Ticket  ticket.Ticket

@@ -4,7 +4,7 @@
 // messages are in memory. The queue of a clean session is never written to disk.
 //
 // The package does not depend on connections or on Raft. A connection attaches as a Consumer and pulls packets.
-// Expired sessions and wills that are due are reported to the functions in Config.
+// Expired sessions are reported to Cluster and Observer, and wills that are due to Wills.
 package queue
 
 import (

@@ -161,6 +161,7 @@ func TestOperatePages(t *testing.T) {
 	o.follow(repository + "/docs/guides/recovery.md")
 	o.prepare("with 125")
 	o.follow(repository + "/docs/guides/upgrade.md")
+	o.follow(repository + "/docs/reference/upgrades.md")
 }
 
 func (o *operator) follow(page string) {

@@ -34,7 +34,7 @@ func readTutorial(t *testing.T, page string) []block {
 	for _, b := range readBlocks(t, page) {
 		if b.verb != "" {
 			out = append(out, b)
-		} else if b.language == "sh" {
+		} else if b.language == "sh" || b.language == "console" {
 			t.Errorf("%s:%d: a comment <!-- run: … --> must say where these commands run", page, b.line)
 		}
 	}
@@ -89,6 +89,11 @@ func TestSystemReadme(t *testing.T) {
 	t.Parallel()
 	if r := newReader(t, 2); r != nil {
 		r.hosts[0].lab.install(t)
+		docs, err := filepath.Abs(filepath.Join(repository, "docs"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.workstation.ok(t, r.workstation.atHome("ln -s "+docs+" docs"))
 		r.follow(t, "README.md")
 		awaitMembers(t, r.hosts[0].Node, r.hosts[1].Node)
 	}
@@ -178,6 +183,10 @@ func (r *reader) findHosts(t *testing.T, b block) (hosts []*host) {
 
 func (r *reader) followBlock(t *testing.T, h *host, b block) {
 	t.Helper()
+	if b.language == "console" {
+		h.followTranscript(t, b)
+		return
+	}
 	commands := b.commands()
 	if slices.Contains(b.where, "in the background") {
 		last := len(commands) - 1
@@ -189,6 +198,25 @@ func (r *reader) followBlock(t *testing.T, h *host, b block) {
 	}
 	for _, command := range commands {
 		r.run(t, h, b, command)
+	}
+}
+
+// followTranscript runs the lines that begin with "$ ", and expects the lines between them on standard output.
+func (h *host) followTranscript(t *testing.T, b block) {
+	t.Helper()
+	for _, part := range strings.Split("\n"+strings.Join(b.body, "\n"), "\n$ ")[1:] {
+		command, want, _ := strings.Cut(part, "\n")
+		check := func() error {
+			if got := strings.TrimSpace(h.ok(t, h.atHome(command))); got != want {
+				return fmt.Errorf("%s printed %q, not %q", command, got, want)
+			}
+			return nil
+		}
+		if strings.Contains(command, " show") { // an earlier command may still take effect
+			await(t, check)
+		} else if err := check(); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
