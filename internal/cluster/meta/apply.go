@@ -52,6 +52,7 @@ func (s *Store) applyEntry(n *node, l *raft.Log) error {
 		s.cfg.Observer.Apply(l.Index, events)
 	}
 	if slices.ContainsFunc(events, isLevelChange) {
+		s.clearJournal(s.committed())
 		s.updateOwnMember(s.committed())
 	}
 	s.publishIndex(n, awaited || !s.HasLease())
@@ -125,6 +126,7 @@ func (s *Store) onSnapshotRestored(n *node, st *state.State) {
 	s.mu.Unlock()
 	if v != nil {
 		s.cfg.Observer.Reset(v.Index(), v)
+		s.clearJournal(v)
 		s.updateOwnMember(v)
 	}
 	s.publishIndex(n, true)
@@ -174,12 +176,17 @@ func (s *Store) readCommittedIfCurrent() {
 	} else {
 		s.cfg.Observer.Reset(v.Index(), v)
 	}
-	if err := s.journal.clear(); err != nil {
-		s.log.Warn("could not clear the file that holds the changes made during a netsplit", "error", err)
-	}
+	s.clearJournal(v)
 	s.indexes.applied.reset(v.Index())
 	s.advanceStage(stage.ReplaceView)
 	s.updateOwnMember(v)
+}
+
+// clearJournal empties the journal, and gives it the format for the committed state. The caller holds applyMu, and localState is nil.
+func (s *Store) clearJournal(v *state.View) {
+	if err := s.journal.clear(v.Level()); err != nil {
+		s.log.Warn("could not clear the file that holds the changes made during a netsplit", "error", err)
+	}
 }
 
 // updateOwnMember corrects the record of this member. Its configuration may have changed before the start. It runs

@@ -16,7 +16,7 @@ import (
 
 // Apply implements raft.FSM.
 func (n *node) Apply(l *raft.Log) any {
-	if l.Type != raft.LogCommand || n.failed.Load() {
+	if l.Type != raft.LogCommand || n.failure.Load() != nil {
 		return nil
 	}
 	l, err := n.completeEntry(l)
@@ -28,7 +28,7 @@ func (n *node) Apply(l *raft.Log) any {
 		err = n.store.checkLevel(n.state)
 	}
 	if err != nil {
-		n.failed.Store(true)
+		n.failure.Store(new(err))
 		n.store.fatal(err)
 	}
 	return nil
@@ -48,7 +48,7 @@ func (n *node) isSnapshotDue(threshold int64) (due, over bool) {
 
 // Snapshot implements raft.FSM. It shares the state instead of copying it.
 func (n *node) Snapshot() (raft.FSMSnapshot, error) {
-	if n.failed.Load() {
+	if n.failure.Load() != nil {
 		return nil, errors.New("state machine has stopped")
 	}
 	n.store.mu.Lock()

@@ -22,20 +22,37 @@ import (
 // four bytes each, big endian, and an encoded Command.
 const (
 	journalMagic  = "MQOVLY"
-	journalFormat = 1
 	journalHeader = len(journalMagic) + 1
 	frameHeader   = 8
 	// maxFrame bounds one command, as maxRecord does in a snapshot.
 	maxFrame = 257 << 20
 )
 
+// Both formats have the same frames. A node uses the second one while its cluster has state.LevelV06, to keep release 0.5.0 from
+// starting. As a single node, that release notices the level only after it has deleted the queues of all newer sessions. It would
+// repair a file that ends with the format byte, so an empty frame follows.
+const (
+	journalFormatV06 = 2
+	journalStart     = journalMagic + "\x01"
+	journalStartV06  = journalMagic + "\x02\x00\x00\x00\x00\x00\x00\x00\x00"
+)
+
+// findJournalStart returns the bytes that should precede the commands in a file.
+func findJournalStart(b []byte) string {
+	if len(b) >= journalHeader && b[journalHeader-1] == journalFormatV06 {
+		return journalStartV06
+	}
+	return journalStart
+}
+
 var errJournal = errors.New("the file that holds the changes made during a netsplit has an unknown format")
 
 // journal keeps the commands that were answered without a quorum, until a quorum has committed
 // them.
 type journal struct {
-	fs   vfs.FS
-	path string
+	fs    vfs.FS
+	path  string
+	start string // journalStart or journalStartV06
 	// file is nil if it is longer than size, or if its content may not be on disk. Then its valid part is
 	// written anew before anything is appended.
 	file vfs.File
@@ -56,16 +73,16 @@ func openJournal(fs vfs.FS, path string) (*journal, []*metapb.Command, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("opening overlay journal: %w", err)
 	}
-	j := &journal{fs: fs, path: path}
+	j := &journal{fs: fs, path: path, start: findJournalStart(b)}
 	if good == 0 {
-		return j, nil, j.rewrite(append([]byte(journalMagic), journalFormat))
+		return j, nil, j.rewrite([]byte(j.start))
 	}
 	return j, commands, j.rewrite(b[:good])
 }
 
 // decodeJournal decodes the file and returns the length of its valid part.
 func decodeJournal(b []byte) (commands []*metapb.Command, good int, err error) {
-	header := append([]byte(journalMagic), journalFormat)
+	header := []byte(findJournalStart(b))
 	if len(b) < len(header) && bytes.HasPrefix(header, b) {
 		return nil, 0, nil // the header is incomplete
 	}
@@ -151,7 +168,7 @@ func (j *journal) repair() error {
 
 // replace makes commands the only ones in the file.
 func (j *journal) replace(commands []*metapb.Command) error {
-	content, err := appendFrames(append([]byte(journalMagic), journalFormat), commands)
+	content, err := appendFrames([]byte(j.start), commands)
 	if err != nil {
 		return err
 	}
@@ -159,12 +176,17 @@ func (j *journal) replace(commands []*metapb.Command) error {
 	return j.rewrite(content)
 }
 
-// clear deletes all commands. If it fails, the remaining commands do no harm, because the cluster
+// clear deletes all commands, and takes the format for a level. If it fails, the remaining commands do no harm, because the cluster
 // has them.
-func (j *journal) clear() error {
-	if j.size == int64(journalHeader) && j.unwritten == nil {
+func (j *journal) clear(level uint32) error {
+	start := journalStart
+	if level >= state.LevelV06 {
+		start = journalStartV06
+	}
+	if j.start == start && j.size == int64(len(start)) && j.unwritten == nil {
 		return nil
 	}
+	j.start = start
 	return j.replace(nil)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -77,7 +78,7 @@ func TestJournalLosesOnlyItsTornEnd(t *testing.T) {
 	if err != nil || len(got) != 3 || got[2].GetSetRetained() == nil {
 		t.Fatal(len(got), err)
 	}
-	if err := errors.Join(j.clear(), j.close()); err != nil {
+	if err := errors.Join(j.clear(state.Level), j.close()); err != nil {
 		t.Fatal(err)
 	}
 }

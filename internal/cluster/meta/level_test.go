@@ -2,9 +2,12 @@ package meta
 
 import (
 	"errors"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/ban"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -102,6 +105,7 @@ func TestLevelWaitsForFinalize(t *testing.T) {
 			if got := a.store.View().Level(); got != state.LevelOfPreviousRelease {
 				t.Fatalf("the cluster has level %d", got)
 			}
+			expectJournalStart(t, n, journalStart)
 		}
 		restart(a)
 		restart(b)
@@ -113,7 +117,16 @@ func TestLevelWaitsForFinalize(t *testing.T) {
 		if err := a.store.Finalize(t.Context()); err != nil || a.store.IsFinalizePending() || b.store.IsFinalizePending() {
 			t.Errorf("not all members have the new level: %v", err)
 		}
+		expectJournalStart(t, a, journalStartV06)
+		expectJournalStart(t, b, journalStartV06)
 	})
+}
+
+func expectJournalStart(t *testing.T, n *testNode, want string) {
+	t.Helper()
+	if got, err := os.ReadFile(n.store.path(journalFile)); string(got) != want {
+		t.Errorf("the journal of node %d is %q, want %q (%v)", n.id, got, want, err)
+	}
 }
 
 // TestDowngradeStopsTheNode: a member that returns to an older version must stop, and not skip
@@ -121,15 +134,14 @@ func TestLevelWaitsForFinalize(t *testing.T) {
 func TestDowngradeStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t).node(1).start()
+		cfg := n.store.cfg
 		n.stop()
-		n.start(older)
-		select {
-		case err := <-n.fatal:
-			if !errors.Is(err, state.ErrUnknownCommand) {
-				t.Error(err)
-			}
-		case <-time.After(time.Minute):
-			t.Error("it goes on")
+		older(&cfg)
+		_, cfg.Transport = raft.NewInmemTransport(raft.ServerAddress(cfg.Address))
+		if s, err := Open(cfg); err == nil {
+			t.Error("it opens with a part of its log", s.Close())
+		} else if !errors.Is(err, state.ErrUnknownCommand) {
+			t.Error(err)
 		}
 	})
 }

@@ -47,7 +47,8 @@ type node struct {
 	loggedBytes, snapshotBytes atomic.Int64
 	snapshotting               atomic.Bool // from Snapshot to Release
 	closing                    atomic.Bool // snapshots are written at full speed
-	failed                     atomic.Bool // a command could not be applied
+	// failure is why a command could not be applied. No later one is.
+	failure atomic.Pointer[error]
 	// bootstrapped: the directory was empty, so this start began a cluster of one.
 	bootstrapped bool
 	// timeout is how long Raft waits for a leader. It belongs to the run loop.

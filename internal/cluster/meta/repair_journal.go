@@ -21,7 +21,7 @@ func (r *Repair) CheckJournal() error {
 	} else if err != nil {
 		return err
 	}
-	if len(b) > journalHeader && bytes.HasPrefix(b, []byte(journalMagic)) && b[journalHeader-1] > journalFormat {
+	if len(b) > len(journalStartV06) && bytes.HasPrefix(b, []byte(journalMagic)) && b[journalHeader-1] > journalFormatV06 {
 		return nil // a newer version may have written it, so Open refuses it
 	}
 	intact, hasGap := salvageJournal(b)
@@ -45,9 +45,9 @@ func (r *Repair) CheckJournal() error {
 
 // salvageJournal returns a journal with the intact frames of b, and whether one of them follows a damaged frame.
 func salvageJournal(b []byte) (intact []byte, hasGap bool) {
-	intact = append([]byte(journalMagic), journalFormat)
+	intact = []byte(findJournalStart(b))
 	hasSkipped := false
-	b = b[min(journalHeader, len(b)):]
+	b = b[min(len(intact), len(b)):]
 	for len(b) >= frameHeader {
 		size := uint64(frameHeader) + uint64(binary.BigEndian.Uint32(b))
 		if size > uint64(len(b)) {

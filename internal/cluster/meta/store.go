@@ -101,6 +101,9 @@ func Open(cfg Config) (*Store, error) {
 	if s.node.isSoleVoter() {
 		s.awaitOwnLog()
 	}
+	if failure := s.node.failure.Load(); failure != nil { // with a part of the log, the node would delete the queues of all later sessions
+		return nil, errors.Join(*failure, s.Close())
+	}
 	return s, nil
 }
 

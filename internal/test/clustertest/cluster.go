@@ -45,8 +45,10 @@ func (n *Node) AllRunning(ctx context.Context, nodes ...*Node) error {
 	if err != nil {
 		return err
 	}
-	if r.Stderr != "" {
-		return fmt.Errorf("%s warns: %s", n.Name, strings.TrimSpace(r.Stderr))
+	for line := range strings.Lines(r.Stderr) {
+		if !strings.Contains(line, "mqadmin cluster finalize") { // that reminder is not a warning
+			return fmt.Errorf("%s warns: %s", n.Name, strings.TrimSpace(r.Stderr))
+		}
 	}
 	want := map[string]bool{}
 	for _, o := range nodes {
