@@ -183,9 +183,8 @@ type Broker struct {
 func openBroker(o Options) (_ *Broker, err error) {
 	b := &Broker{
 		cfg: o.Config, live: config.NewLive(o.Config), log: o.Logger, reread: o.Reread, sys: o.System, commands: o.Commands, metrics: metrics.New(),
-		firstLevel: o.FirstLevel,
-		name:       o.Config.String("nodename"),
-		losses:     loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
+		name: o.Config.String("nodename"), firstLevel: o.FirstLevel,
+		losses: loss.New(o.Config.Int("losses.topic_levels")), events: event.New(o.Config.Int("events.kept")),
 		left: make(chan struct{}), stopped: make(chan struct{}), fatal: make(chan error, 1), failed: make(chan struct{}), started: time.Now(),
 	}
 	if b.sys == nil {

@@ -90,6 +90,7 @@ func TestJobsOverREST(t *testing.T) {
 		{"admin", "POST /node/uncordon", "", `"changed":true`},
 		{"admin", "POST /cluster/remove", `{"node":"other@127.0.0.1"}`, "NODE_UNKNOWN"},
 		{"admin", "POST /cluster/replace", `{"node":"other@127.0.0.1"}`, "NODE_UNKNOWN"},
+		{"admin", "POST /cluster/finalize", "{}", `"changed":false`},
 	} {
 		route, _, _ := strings.Cut(c.request, "?")
 		method := untested[route]

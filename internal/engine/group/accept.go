@@ -92,12 +92,12 @@ func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
 		p.lastSince = max(j.Since, p.lastSince+1)
 		j.Since = p.lastSince
 	}
-	p.setReceived(&j, ticket.Time(p.m.toWall(j.Since).UnixMicro()))
+	setReceived(&j, ticket.Time(p.m.toWall(j.Since).UnixMicro()))
 	return j
 }
 
 // setReceived sets the result of j.FirstReceived. Most jobs need no field for it.
-func (p *partition) setReceived(j *msgstore.Job, at ticket.Time) {
+func setReceived(j *msgstore.Job, at ticket.Time) {
 	j.ReceivedAt = 0
 	if at != j.Since {
 		j.ReceivedAt = at

@@ -168,7 +168,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 		job := seg.take(tx, it).Stored
 		received := job.Entry.Job.FirstReceived()
 		job.Entry.Job = seg.p.newJob(tx, job.Entry.Job.Policy)
-		seg.p.setReceived(&job.Entry.Job, received)
+		setReceived(&job.Entry.Job, received)
 		seg.p.count(tx).Accepted++
 		seg.p.addStored(tx, classNew, &job)
 		n.Done++
