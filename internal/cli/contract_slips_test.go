@@ -58,7 +58,7 @@ func (r contractRun) checkCommandSlips() {
 		}
 		expectRefusal(try(words[:i], []string{key}, words[i+1:]))
 		expectNoChange(try(words, []string{key + unknown}))
-		if selectsExisting(cmd) && key != "username=" && words[i-1] != "-f" { // these two select nothing
+		if selectsExisting(cmd) && key != "username=" && key != "--socket=" && words[i-1] != "-f" { // these select no object
 			expectNoChange(try(words[:i], []string{key + unknown}, words[i+1:]))
 		}
 	}
