@@ -37,6 +37,8 @@ type record struct {
 	isNew bool
 	// isChanged says that the record has been written since the last commit.
 	isChanged bool
+	// wasKept says that the record has stayed in the buffer during a flush. The next one writes it.
+	wasKept bool
 }
 
 const isSorted = -1
@@ -77,12 +79,16 @@ func (ranges keyRanges) contain(key []byte) bool {
 // degree keeps the nodes of the tree small, because a change after a scan copies those that it touches.
 const degree = 16
 
-// clear removes all records.
-func (x *index) clear() {
+// keepOnly removes all records but the given ones.
+func (x *index) keepOnly(kept []*record) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.byKey, x.sorted = make(map[string]*record, min(len(x.byKey), maxRecords)), btree.NewMap[string, sortedRecord](degree)
-	x.unsorted, x.deleted = nil, nil
+	x.unsorted, x.deleted = kept, nil
+	for i, r := range kept {
+		r.slot, r.wasKept = i, true
+		x.byKey[r.key] = r
+	}
 }
 
 // add returns a new record that has no version yet.

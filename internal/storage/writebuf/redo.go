@@ -3,9 +3,11 @@ package writebuf
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/batchrepr"
 )
 
 // Base identifies the flush that the redo records of a database follow. A database and a copy of it that have the same
@@ -29,6 +31,51 @@ func (b *Buffer) nextRedoKey() []byte {
 		b.hasRedo, b.lastRedo = true, max(b.lastRedo, uint64(time.Now().UnixNano()))
 	}
 	return binary.BigEndian.AppendUint64([]byte{b.prefix}, b.lastRedo)
+}
+
+// needsRedo is false for a record that has come and gone since the last commit.
+func (r *record) needsRedo() bool {
+	return r.latest.state == present || r.committed.state == present || !r.isNew
+}
+
+// appendRedo adds a redo record with the latest versions of records to pb. Its value has the format of a Pebble batch, and is
+// encoded in place, because a second batch would copy every payload once more.
+func (b *Buffer) appendRedo(pb *pebble.Batch, records []*record) {
+	key := b.nextRedoKey()
+	op := pb.SetDeferred(len(key), batchrepr.HeaderLen+sumRedoBytes(records))
+	copy(op.Key, key)
+	redo, count := op.Value[:batchrepr.HeaderLen], uint32(0)
+	for _, r := range records {
+		switch {
+		case r.latest.state == present:
+			redo = appendField(append(redo, byte(pebble.InternalKeyKindSet)), r.key)
+			redo = appendField(redo, r.latest.value)
+			count++
+		case r.needsRedo():
+			redo = appendField(append(redo, byte(pebble.InternalKeyKindDelete)), r.key)
+			count++
+		}
+	}
+	batchrepr.SetSeqNum(redo, 0)
+	batchrepr.SetCount(redo, count)
+}
+
+func appendField[T string | []byte](b []byte, field T) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+}
+
+// sumRedoBytes returns exactly the number of bytes that appendRedo writes after the header.
+func sumRedoBytes(records []*record) (sum int) {
+	fieldBytes := func(n int) int { return (bits.Len(uint(n)|1)+6)/7 + n }
+	for _, r := range records {
+		switch {
+		case r.latest.state == present:
+			sum += 1 + fieldBytes(len(r.key)) + fieldBytes(len(r.latest.value))
+		case r.needsRedo():
+			sum += 1 + fieldBytes(len(r.key))
+		}
+	}
+	return sum
 }
 
 // Load reads the redo records of the database into an empty buffer. Unlike Recover, it writes nothing.

@@ -1,12 +1,11 @@
 // Package writebuf keeps the recent writes of a Pebble database in memory, so that a record that is deleted soon never
 // reaches Pebble's index. The writes are durable nevertheless: each commit is stored as the value of one redo record.
-// A flush writes the buffered records that still exist under their own keys, and deletes the redo records.
+// A flush writes the buffered records that still exist under their own keys, except for young ones, and deletes the redo records.
 package writebuf
 
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -16,7 +15,7 @@ import (
 // space that deleted records keep.
 const (
 	maxBytes   = 6 << 20
-	maxRecords = 8192
+	maxRecords = 16384
 	// maxRedoBytes limits one commit. A larger one would probably be written twice.
 	maxRedoBytes = 1 << 20
 )
@@ -34,14 +33,13 @@ type Buffer struct {
 	// changed has the records that were written since the last commit, and changedBytes is the size of those writes.
 	changed      []*record
 	changedBytes int
-	// bytes counts the committed writes since the last flush, and the values in Pebble that are deleted.
-	bytes int
+	// writtenBytes counts the committed writes since the last flush, and freedBytes the values in Pebble that are deleted.
+	writtenBytes, freedBytes int
 
 	// finder is the iterator of Find, or nil, and findLimit is memory for its searches.
 	finder    *pebble.Iterator
 	findLimit []byte
 
-	redo pebble.Batch // memory for the next redo record
 	// hasRedo: the database has redo records. lastRedo is the number of the last one that was written.
 	hasRedo  bool
 	lastRedo uint64
@@ -50,7 +48,7 @@ type Buffer struct {
 // New returns an empty buffer. Redo records in the database require Load or Recover. No other key may begin with prefix.
 func New(db *pebble.DB, prefix byte) *Buffer {
 	b := &Buffer{db: db, prefix: prefix}
-	b.index.clear()
+	b.index.keepOnly(nil)
 	return b
 }
 
@@ -131,7 +129,7 @@ func (b *Buffer) Delete(key []byte) { b.DeleteSized(key, 0) }
 // DeleteSized is Delete for a value of a known size, which tells Pebble how much a compaction would free.
 func (b *Buffer) DeleteSized(key []byte, size int) {
 	if r := b.write(key, version{hint: uint32(size), state: deleted}, false); !r.isNew {
-		b.bytes += size
+		b.freedBytes += size
 	}
 }
 
@@ -169,89 +167,29 @@ func (b *Buffer) Discard() {
 // Commit makes the writes since the last commit visible in Committed. If there are any, it calls write with one batch, which
 // must be applied to the database. After an error of write, the buffer must not be used for further writes.
 func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
-	isFull := b.bytes+b.changedBytes > maxBytes || len(b.index.byKey) > maxRecords
+	isFull := b.writtenBytes+b.freedBytes+b.changedBytes > maxBytes || len(b.index.byKey) > maxRecords
 	if isFull || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
 		return b.flush(write, true)
 	}
-	b.buildRedo()
+	pb := b.db.NewBatch()
+	defer func() { _ = pb.Close() }()
+	if slices.ContainsFunc(b.changed, (*record).needsRedo) {
+		b.appendRedo(pb, b.changed)
+	}
 	b.publish()
-	if b.redo.Empty() {
+	if pb.Empty() {
 		return nil
 	}
-	pb := b.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	_ = pb.Set(b.nextRedoKey(), b.redo.Repr(), nil)
 	return write(pb)
-}
-
-// buildRedo has only the last write to each key, and none for a record that has come and gone since the last commit.
-func (b *Buffer) buildRedo() {
-	b.redo.Reset()
-	for _, r := range b.changed {
-		switch {
-		case r.latest.state == present:
-			op := b.redo.SetDeferred(len(r.key), len(r.latest.value))
-			copy(op.Key, r.key)
-			copy(op.Value, r.latest.value)
-		case r.committed.state == present || !r.isNew:
-			copy(b.redo.DeleteDeferred(len(r.key)).Key, r.key)
-		}
-	}
-}
-
-// Flush is Commit, after which Pebble has all records under their own keys, and no redo record.
-func (b *Buffer) Flush(write func(*pebble.Batch) error) error { return b.flush(write, false) }
-
-// flush implements Flush. With setsBase it leaves one empty redo record, so that the database has a Base.
-func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
-	b.EndFinds()
-	b.publish() // before the write, because an older version would hide a part of the batch
-	pb := b.db.NewBatch()
-	defer func() { _ = pb.Close() }()
-	b.appendRecords(pb)
-	if b.hasRedo {
-		_ = pb.DeleteRange([]byte{b.prefix}, []byte{b.prefix + 1}, nil)
-	}
-	if b.hasRedo = false; setsBase {
-		_ = pb.Set(b.nextRedoKey(), new(pebble.Batch).Repr(), nil)
-	}
-	if !pb.Empty() {
-		if err := write(pb); err != nil {
-			return err
-		}
-	}
-	b.index.clear()
-	b.deleted, b.bytes = nil, 0
-	return nil
 }
 
 func (b *Buffer) publish() {
 	b.index.commit(b.changed, b.deleted)
-	b.bytes += b.changedBytes
+	b.writtenBytes += b.changedBytes
 	b.forgetChanges()
 }
 
 func (b *Buffer) forgetChanges() {
 	clear(b.changed)
 	b.changed, b.changedBytes = b.changed[:0], 0
-}
-
-// appendRecords adds the committed writes to a batch, in the order in which Pebble inserts them fastest.
-func (b *Buffer) appendRecords(pb *pebble.Batch) {
-	for _, r := range b.deleted {
-		_ = pb.DeleteRange(r.lower, r.upper, nil)
-	}
-	var key []byte
-	for _, name := range slices.Sorted(maps.Keys(b.index.byKey)) {
-		r := b.index.byKey[name]
-		switch key = append(key[:0], name...); {
-		case r.committed.state == present:
-			_ = pb.Set(key, r.committed.value, nil)
-		case r.isNew: // see MarkAbsent
-		case r.committed.hint > 0:
-			_ = pb.DeleteSized(key, r.committed.hint, nil)
-		default:
-			_ = pb.Delete(key, nil)
-		}
-	}
 }

@@ -119,6 +119,15 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 			},
 			"commit": commitWith(func(w func(*pebble.Batch) error) error { return b.Commit(w) }),
 			"flush":  commitWith(func(w func(*pebble.Batch) error) error { return b.Flush(w) }),
+			"flush a full buffer": commitWith(func(w func(*pebble.Batch) error) error {
+				b.writtenBytes += maxBytes + 1
+				return b.Commit(w)
+			}),
+			"reload": func(t *rapid.T) {
+				b.EndFinds()
+				b, work = New(db, redoPrefix), maps.Clone(committed)
+				must(t, b.Load())
+			},
 			"discard": func(*rapid.T) {
 				b.Discard()
 				work = maps.Clone(committed)
@@ -167,6 +176,46 @@ func TestShortLivedRecordsNeverReachTheIndex(t *testing.T) {
 	}
 	if n := len(scan(t, Direct{db}, "z", "{", false)); n > maxBytes/3000 {
 		t.Errorf("%d redo records are kept", n)
+	}
+}
+
+func TestFlushKeepsYoungRecordsOnce(t *testing.T) {
+	db := openDB(t)
+	defer db.Close()
+	b := New(db, redoPrefix)
+	commitAndExpect := func(inIndex int) {
+		t.Helper()
+		must(t, b.Commit(write))
+		if n := len(scan(t, Direct{db}, "a", "y", false)); n != inIndex {
+			t.Errorf("Pebble has %d records under their own keys, want %d", n, inIndex)
+		}
+	}
+	b.Insert([]byte("a"), []byte("young"))
+	for inIndex := range 2 {
+		b.Insert([]byte("b"), make([]byte, maxBytes))
+		b.Delete([]byte("b"))
+		commitAndExpect(inIndex)
+	}
+	b.Insert([]byte("backlog"), make([]byte, maxRedoBytes))
+	commitAndExpect(2)
+}
+
+// The sizes are those at which the length of a field takes another byte.
+func TestRedoRecordIsAPebbleBatch(t *testing.T) {
+	db := openDB(t)
+	defer db.Close()
+	b := New(db, redoPrefix)
+	var want pebble.Batch
+	for _, n := range []int{0, 127, 128, 16383, 16384} {
+		field := strings.Repeat("a", n)
+		b.Set([]byte(field), []byte(field))
+		b.Delete([]byte(field + "b"))
+		must(t, errors.Join(want.Set([]byte(field), []byte(field), nil), want.Delete([]byte(field+"b"), nil)))
+	}
+	must(t, b.Commit(write))
+	const keyBytes = 9
+	if got := scan(t, Direct{db}, "z", "{", false); len(got) != 1 || got[0][keyBytes:] != "="+string(want.Repr()) {
+		t.Error("the redo record differs from the batch with the same writes")
 	}
 }
 
