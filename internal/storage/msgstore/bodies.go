@@ -59,11 +59,12 @@ func (c *bodies) trim() {
 
 // place stores the message for one more queue: in its record when that is small, else shared. The
 // body of the record is valid until the next call.
-func (in *instance) place(m *message.Message, queue, seq uint64) (_ record, err error) {
+func (in *instance) place(o *op, queue uint64) (_ record, err error) {
+	m, seq := o.msg, o.seq
 	known := in.bodies.counts[m.ID]
 	if known.refs == 0 {
 		in.body = m.AppendBinary(in.body[:0])
-		if len(in.body) < in.s.c.EmbedBelow || m.ID.IsZero() {
+		if len(in.body) < in.findEmbedLimit(o.entry) || m.ID.IsZero() {
 			return record{body: in.body, size: len(in.body)}, nil
 		}
 		if known, err = in.findBody(m.ID); err != nil {
@@ -81,6 +82,15 @@ func (in *instance) place(m *message.Message, queue, seq uint64) (_ record, err 
 	in.key = appendRefKey(in.key[:0], m.ID, queue, seq)
 	in.records.Insert(in.key, nil)
 	return record{shared: true, id: m.ID, size: known.size}, nil
+}
+
+// findEmbedLimit returns the encoded size from which a message gets its own record. A job is in one queue at a time, so it gains
+// nothing from that until it is large enough to be read by its ID.
+func (in *instance) findEmbedLimit(e *Entry) int {
+	if e.Job.Since != 0 && in.s.c.EmbedBelow > 0 {
+		return max(in.s.c.EmbedBelow, message.LargeSize)
+	}
+	return in.s.c.EmbedBelow
 }
 
 // writeBody stores in.body. It writes nothing for a message that only moves between two queues, unless the move has changed it.

@@ -57,7 +57,7 @@ func (s *Store) ListQueue(sid message.SessionID, from uint64, limit int) ([]Stor
 // FindLoaded returns a large message that an earlier reader still holds, or nil. It does not read the disk.
 func (s *Store) FindLoaded(id message.ID) *message.Message { return s.loaded.Find(id) }
 
-// ReadMessage returns a message that is in any queue, or nil. It does not find a message below Config.EmbedBelow.
+// ReadMessage returns a message that is in any queue, or nil. It does not find an embedded message; see Config.EmbedBelow.
 func (s *Store) ReadMessage(id message.ID) (m *message.Message, err error) {
 	if m = s.loaded.Find(id); m != nil {
 		return m, nil

@@ -65,3 +65,21 @@ func TestListQueueOmitsLargeMessages(t *testing.T) {
 		t.Errorf("ReadMessage of an unknown ID = %v, %v", m, err)
 	}
 }
+
+func TestJobIsEmbeddedUnlessItIsLarge(t *testing.T) {
+	s := openMem(t)
+	for i, size := range []int{256, message.LargeSize} {
+		seq, e := uint64(i+1), Entry{QoS: 2, Job: Job{Since: 1}}
+		m := msg(seq, size)
+		commit(t, s, func(b *Batch) { b.Enqueue(sid("a"), seq, m, e) })
+		e.State, e.PacketID = Sent, 1
+		commit(t, s, func(b *Batch) { b.SetEntry(sid("a"), seq, e) })
+		if own, err := s.ReadMessage(m.ID); err != nil || (own != nil) != m.IsLarge() {
+			t.Errorf("%d bytes: the job has its own record: %v (%v)", size, own != nil, err)
+		}
+		if page, err := s.ReadQueue(sid("a"), seq, 1); err != nil || len(page) != 1 || len(page[0].Message.Payload) != size {
+			t.Errorf("%d bytes: read %v (%v)", size, page, err)
+		}
+	}
+	mustAudit(t, s)
+}

@@ -81,7 +81,7 @@ type Config struct {
 	PendingBytes int64
 	// EmbedBelow is the encoded size below which a message is copied into each
 	// queue's record, because the reference to a shared one would take as much
-	// space. Negative: every message is shared.
+	// space. For a job it is at least message.LargeSize. Negative: every message is shared.
 	EmbedBelow int
 	// OpenFiles is about how many tables are kept open; 0 for 1000.
 	OpenFiles int

@@ -55,7 +55,7 @@ func (in *instance) enqueue(o *op) error {
 			return err
 		}
 	}
-	r, err := in.place(o.msg, h.queue, o.seq)
+	r, err := in.place(o, h.queue)
 	if err != nil {
 		return err
 	}

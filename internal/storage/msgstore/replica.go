@@ -103,7 +103,11 @@ func (r *Replica) Err() error { return r.db.Err() }
 // has, and may overwrite the bytes of the others.
 func (r *Replica) Apply(list []Changes, p Progress) error {
 	position := r.lineage.Position
-	pb := r.db.NewBatch()
+	size := 4 * progressSize // with its key and framing; a batch that grows is copied
+	for _, c := range list {
+		size += len(c)
+	}
+	pb := r.db.NewBatchWithSize(size)
 	defer func() { _ = pb.Close() }()
 	for _, c := range list {
 		switch {

@@ -56,6 +56,7 @@ func TestJobCosts(t *testing.T) {
 		{"single jobs of 1 KB", 1 << 10, 100, 1, 25 * time.Millisecond},
 		{"lone jobs of 256 bytes", 256, 50, 1, 200 * time.Millisecond},
 		{"bursts of 64 bytes", 64, 5, 200, 25 * time.Millisecond},
+		{"bursts of 256 bytes", 256, 5, 200, 25 * time.Millisecond},
 		{"bursts of 1 KB", 1 << 10, 5, 200, 25 * time.Millisecond},
 	} {
 		o := simulation.Options{Seed: 1, Nodes: 2, SyncTime: time.Millisecond, Settings: map[string]string{"max_inflight_messages": "100"}}
