@@ -12,6 +12,8 @@ import (
 const (
 	maxKeptBytes   = maxBytes / 3
 	maxKeptRecords = maxRecords / 2
+	// keptPerRedo keeps their redo records small. These reach a table, and Pebble holds each in memory several times.
+	keptPerRedo = 64
 )
 
 // Flush is Commit, after which Pebble has all records under their own keys, and no redo record.
@@ -21,7 +23,7 @@ func (b *Buffer) Flush(write func(*pebble.Batch) error) error { return b.flush(w
 //
 //  1. The deleted ranges, and then the records under their own keys.
 //  2. The deletion of the redo records.
-//  3. With setsBase, a new first redo record, so that the database has a Base. It has the young records, which stay in the buffer.
+//  3. With setsBase, an empty redo record that is the new Base, and redo records with the young records, which stay in the buffer.
 //
 // Under load, most young records are about to be deleted. Under its own key, each would cost an insertion, a search and a deletion in Pebble.
 func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
@@ -38,7 +40,10 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 		_ = pb.DeleteRange([]byte{b.prefix}, []byte{b.prefix + 1}, nil)
 	}
 	if b.hasRedo = false; setsBase {
-		b.appendRedo(pb, kept)
+		b.appendRedo(pb, nil)
+	}
+	for part := range slices.Chunk(kept, keptPerRedo) {
+		b.appendRedo(pb, part)
 	}
 	if !pb.Empty() {
 		if err := write(pb); err != nil {
@@ -60,7 +65,7 @@ func (b *Buffer) isBacklog(young []*record) bool {
 // estimateFlushBytes errs on the high side, because a batch that grows is copied into twice the memory.
 func estimateFlushBytes(flushed, kept []*record) int {
 	const rangeBytes = 1 << 10
-	return sumRedoBytes(flushed) + len(flushed)*binary.MaxVarintLen32 + sumRedoBytes(kept) + rangeBytes
+	return sumRedoBytes(flushed) + sumRedoBytes(kept) + (len(flushed)+len(kept))*binary.MaxVarintLen32 + rangeBytes
 }
 
 // splitByAge returns all records. A record is young if it was inserted after the last flush, and still exists.

@@ -190,14 +190,22 @@ func TestFlushKeepsYoungRecordsOnce(t *testing.T) {
 			t.Errorf("Pebble has %d records under their own keys, want %d", n, inIndex)
 		}
 	}
-	b.Insert([]byte("a"), []byte("young"))
-	for inIndex := range 2 {
+	const young = 2*keptPerRedo + 1
+	for i := range young {
+		b.Insert(fmt.Appendf(nil, "a%d", i), nil)
+	}
+	for _, inIndex := range []int{0, young} {
 		b.Insert([]byte("b"), make([]byte, maxBytes))
 		b.Delete([]byte("b"))
 		commitAndExpect(inIndex)
+		loaded := New(db, redoPrefix)
+		must(t, loaded.Load())
+		if n := len(scan(t, loaded, "a", "y", false)); n != young {
+			t.Errorf("a restart finds %d records, want %d", n, young)
+		}
 	}
 	b.Insert([]byte("backlog"), make([]byte, maxRedoBytes))
-	commitAndExpect(2)
+	commitAndExpect(young + 1)
 }
 
 // The sizes are those at which the length of a field takes another byte.
