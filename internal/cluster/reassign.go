@@ -207,12 +207,19 @@ func (m *mover) Adopt(ctx context.Context, id message.SessionID) (int64, error) 
 		return 0, nil
 	case old.IsConnected() && m.node.Port.IsUp(old.Owner):
 		return 0, nil
-	case m.cfg.Replicas.IsRecovering(): // it may be waiting for the removal that moves this session
+	}
+	// A store that is being replaced may be waiting for the removal that moves this session, so the move must not wait for the store.
+	// If no other node can take the session, this one only registers it, and fetches the queue when it has opened its store again.
+	isRecovering := m.cfg.Replicas.IsRecovering()
+	if isRecovering && len(m.findNewOwners()) > 1 {
 		return 0, fmt.Errorf("node %s is replacing its message store, and takes over sessions afterwards", m.node.Name)
 	}
 	defer m.receiver.BeginRegistration(id)()
 	if err := m.adoptRegistration(ctx, old); err != nil && !isSessionGone(err) {
 		return 0, err
+	}
+	if isRecovering {
+		return 0, nil
 	}
 	if err := m.receiver.FetchOffline(ctx, id); err != nil {
 		return 0, err

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -279,5 +280,38 @@ func TestDataNodesJoinAWitness(t *testing.T) {
 		c.must(c.second.Join(c.witness))
 		expect(c.Cluster, c.startWorker(c.second), jobs...)
 		c.Await("a data node leads", func() error { return checkWitnessUnused(c.witness) })
+	})
+}
+
+// The first node lacks the last write of its copy, and waits until the holder returns or is removed. No other node can take the
+// holder's sessions.
+func TestRemovalOfTheHolderEndsTheWaitOfTheLastDataNode(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		c.storeJobs(c.first)
+		sleeper := connect(c.Cluster, "sleeper", 5, true, c.second)
+		subscribe(c.Cluster, sleeper, "news", 2)
+		disconnect(c.Cluster, sleeper)
+		pub := connect(c.Cluster, "pub", 5, false, c.first)
+		publish(c.Cluster, pub, "news", "kept", 2, false)
+		time.Sleep(5 * time.Second)
+
+		release := c.first.HangDisk("messages")
+		pub.Publish("jobs", "only in the copy", 2, false)
+		time.Sleep(10 * time.Millisecond)
+		time.AfterFunc(time.Second, release)
+		c.first.PowerOff()
+		c.startWorker(c.second)
+		time.Sleep(10 * time.Second)
+		c.second.Kill()
+
+		var starting sync.WaitGroup
+		defer starting.Wait()
+		starting.Go(func() { _ = c.first.Start() }) // the process may end, in order to open its store again
+		time.Sleep(10 * time.Second)
+		c.Await("the removal", func() error { return c.witness.Remove(c.second.FullName()) })
+		starting.Wait()
+		reconnectAll(c.Cluster, c.first, sleeper)
+		expect(c.Cluster, sleeper, "kept")
 	})
 }
