@@ -159,7 +159,10 @@ func (f *Failover) DescribeHold() (holder string, until time.Time) {
 	if m, ok := f.cfg.Meta.Member(r.Holder); ok {
 		holder = m.Name
 	}
-	if r.MayGoAlone && f.Phase() == phase.Withholding || f.expectsJoin.Load() {
+	switch {
+	case f.expectsJoin.Load():
+		until = f.findEndOfJoinWait()
+	case r.MayGoAlone && f.Phase() == phase.Withholding:
 		until = f.findEndOfWithholding()
 	}
 	return holder, until

@@ -165,6 +165,34 @@ func TestJobsTakenByARemovedHolderAreNotRepeated(t *testing.T) {
 	})
 }
 
+// A retry that becomes due moves to another segment, which no report of the holder names.
+func TestRemovedNodeHoldsItsRetriesUntilItJoins(t *testing.T) {
+	t.Parallel()
+	o := pairWith("message_store.reassign_after", "0")
+	o.Nodes, o.LeaveTimeout = 3, time.Minute
+	bubble(t, o, func(c *simulation.Cluster) {
+		q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+		q.declare(groupRules{RetryDelay: 5 * time.Second, MaxRetryDelay: 5 * time.Second, RetriesRejected: true})
+		awaitCopies(c)
+		gone, other := c.Nodes[2], c.Nodes[0]
+		failing := q.newWorker("failing", false, 0)
+		failing.Rejects = "once"
+		q.join(failing, gone)
+		q.produce(gone, 2, "once")
+		q.expectFigures(groupFigures{retrying: 1})
+		gone.Kill()
+		c.Await("the removal", func() error { return other.Remove(gone.FullName()) })
+		worker := newWorker(c, "worker", true, other)
+		expect(c, worker, "once")
+		for range 2 { // the first process learns of the removal, and ends
+			startNode(c, gone)
+			time.Sleep(5 * time.Second)
+		}
+		q.must(gone.Join(other))
+		expectOnly(c, worker, "once")
+	})
+}
+
 // The node is back under another id before its holder has begun to empty the replica.
 func TestRemovedNodeReturnsAtOnce(t *testing.T) {
 	t.Parallel()
