@@ -56,7 +56,8 @@ func TestJobsOverREST(t *testing.T) {
 	for _, r := range rest.Routes() {
 		service := string(r.Call.Parent().Name())
 		services := "Identity Readiness BulkSession Maintenance Config Message Doctor User Manifest"
-		if slices.Contains(strings.Fields(services), strings.TrimSuffix(service, "Service")) || r.Call.Name() == "SumMetrics" {
+		isSingleJob := r.Call.Name() == "SumMetrics" || r.Call.Name() == "FinalizeUpgrade"
+		if slices.Contains(strings.Fields(services), strings.TrimSuffix(service, "Service")) || isSingleJob {
 			untested[r.Method+" "+r.Path] = service + "/" + string(r.Call.Name())
 		}
 	}
