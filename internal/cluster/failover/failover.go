@@ -39,6 +39,8 @@ type Primary interface {
 type StandIns interface {
 	// TakeOver sends the outboxes and dispatches the jobs in the replica of a member that is down. It reports whether it does.
 	TakeOver(node message.NodeID, acceptsStale bool) bool
+	// ReadTaken takes over the replica of a member, if it is recent, and returns the jobs that the member has taken from this node.
+	ReadTaken(ctx context.Context, node message.NodeID) (group.Segments, error)
 	// IsStale reports whether a member may have continued without the replica that this node holds.
 	IsStale(node message.NodeID) bool
 }

@@ -111,9 +111,25 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	case !hasHolder || slices.Contains(asked, r.Holder):
 		return phase.Reported
 	case r.MayGoAlone:
-		return phase.HolderAbsent
+		return f.collectFromReplica(ctx, r.Holder)
 	}
 	return phase.ReportMissing
+}
+
+// collectFromReplica reads the report of a holder that has ended from that holder's own replica. The survivor of a pair takes this
+// replica over anyway. The replica of a holder that is only silent is left alone, because the holder may still be serving.
+func (f *Failover) collectFromReplica(ctx context.Context, holder message.NodeID) phase.Event {
+	if !f.cfg.ReachesMajority() && !f.tracker.current().HasServedAlone() { // the link has ended just now, and a new round is about to begin
+		return phase.ReportMissing
+	}
+	if f.findRole() == phase.Survivor && f.HasEnded(holder) {
+		taken, err := f.cfg.StandIns.ReadTaken(ctx, holder)
+		if err != nil { // the takeover logs the same error
+			return phase.ReportMissing
+		}
+		f.cfg.Groups.DeleteTaken(taken)
+	}
+	return phase.HolderAbsent
 }
 
 // deleteTaken asks all reachable members, because the holder may have changed, and returns them.

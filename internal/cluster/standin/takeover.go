@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -90,6 +91,19 @@ func (s *Service) TakeOver(node message.NodeID, acceptsStale bool) bool {
 		s.cfg.Logger.Warn("could not deliver the messages in the second copy of a node that is down; retrying", "node", node.String(), "error", err)
 	}
 	return err == nil
+}
+
+// ReadTaken implements failover.StandIns.
+func (s *Service) ReadTaken(ctx context.Context, node message.NodeID) (group.Segments, error) {
+	in, _, err := s.find(ctx, replica.TakeoverRequest{Node: node})
+	if errors.Is(err, errNoReplica) {
+		return group.Segments{}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer in.release()
+	return s.cfg.Groups.ReadTaken(in.store)
 }
 
 // IsStale implements failover.StandIns.

@@ -183,6 +183,17 @@ func (m *Manager) ListTaken(node message.NodeID) Segments {
 	return segments
 }
 
+// ReadTaken returns the jobs that another node has taken from this one, according to the replica of that node's store.
+func (m *Manager) ReadTaken(replica disklist.Store) (Segments, error) {
+	taken := Segments{}
+	_, err := readStore(replica, func(name message.SessionID, r *fields.Reader) {
+		if segment, ok := parseTaken(name); ok && message.NodeID(r.Number()) == m.cfg.Self {
+			taken[segment] = ticket.ReadSpans(r)
+		}
+	})
+	return taken, err
+}
+
 // hold is the state of Hold.
 type hold struct {
 	edition uint64

@@ -269,3 +269,25 @@ func TestGivenUpNodeReturnsNoJobs(t *testing.T) {
 		expect(c, other, "once")
 	})
 }
+
+// The holder dies as soon as its own copy is current, and before the node that has returned has asked it what it has taken.
+func TestJobsTakenByACrashedHolderAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		jobs := storeBacklog(c, home)
+		home.Kill()
+		worker := newWorker(c, "worker", true, holder)
+		expect(c, worker, jobs...)
+		time.Sleep(5 * time.Second)
+		c.Net.SetDelay(20 * time.Millisecond)
+		startNode(c, home)
+		home.Parts().Meta.Changes().Await(c.T.Context(), func() bool {
+			r, _ := home.Parts().Meta.Replica(holder.Parts().Node)
+			return !r.Behind
+		})
+		holder.Kill()
+		reconnectAll(c, home, worker)
+		expectOnly(c, worker, jobs...)
+	})
+}
