@@ -338,9 +338,10 @@ func TestMoveDoesNotWaitForAnAbsentMember(t *testing.T) {
 	if n := b.Queues.Len(r.ID); n != 7 {
 		t.Errorf("%d of 7 messages moved", n)
 	}
-	if s, _ := b.Meta.Session(r.ID); len(s.Sources) != 0 {
-		t.Errorf("sources %+v", s.Sources)
-	}
+	poll.Until(t, "the source is removed", func() bool {
+		s, _ := b.Meta.Session(r.ID)
+		return len(s.Sources) == 0
+	})
 }
 
 // The queue of a session is opened even if its client has given up the registration.

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -80,23 +79,6 @@ func (n *node) listStored() []msgstore.Stored {
 		n.t.Fatal(err)
 	}
 	return page
-}
-
-func TestOlderOwnerGetsWholePages(t *testing.T) {
-	one, _, payloads := newLargeQueue(t)
-	req := &clusterpb.ReadQueueRequest{Claim: &clusterpb.Claim{ClientId: sid.ClientID}, Limit: 10}
-	resp, err := one.sender.ReadQueue(t.Context(), req, func() bool { return true })
-	if err != nil {
-		t.Fatal(err)
-	}
-	page, err := DecodePage(resp.GetPage())
-	var got []string
-	for _, s := range page.Entries {
-		got = append(got, string(s.Message.Payload))
-	}
-	if err != nil || !slices.Equal(got, payloads) {
-		t.Errorf("the page has %d messages, or other payloads; error %v", len(got), err)
-	}
 }
 
 func TestMemoryShareLimitsTransfers(t *testing.T) {

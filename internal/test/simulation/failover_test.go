@@ -134,6 +134,7 @@ func TestQueueOfDeadNodeComesFromItsCopy(t *testing.T) {
 				c.AwaitSettled()
 				f.check()
 				f.reconnect(f.home)
+				time.Sleep(time.Second) // CONNACK does not wait for the removal of the last source
 				if s, _ := f.home.Parts().Meta.Session(subID); len(s.Sources)+len(s.Copied) > 0 {
 					c.T.Errorf("the session still has %v and %v", s.Sources, s.Copied)
 				}
