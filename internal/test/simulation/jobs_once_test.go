@@ -282,9 +282,12 @@ func TestJobsTakenByACrashedHolderAreNotRepeated(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		c.Net.SetDelay(20 * time.Millisecond)
 		startNode(c, home)
-		home.Parts().Meta.Changes().Await(c.T.Context(), func() bool {
-			r, _ := home.Parts().Meta.Replica(holder.Parts().Node)
-			return !r.Behind
+		c.Await("the holder's copy to be current", func() error {
+			own, _ := holder.Parts().Meta.Replica(holder.Parts().Node)
+			if seen, _ := home.Parts().Meta.Replica(own.Node); seen != own || findCurrentHolder(holder) == 0 {
+				return errors.New("it is not, or only one node knows that")
+			}
+			return nil
 		})
 		holder.Kill()
 		reconnectAll(c, home, worker)
