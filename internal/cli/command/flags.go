@@ -50,7 +50,7 @@ func isSelector(cmd *cobra.Command, flag *pflag.Flag) bool {
 	if isGlobal(cmd, flag) {
 		return slices.Contains([]string{"socket", "address", "context"}, flag.Name)
 	}
-	return slices.Contains([]string{"node", "key", "name", "topic", "file", "only", "offline-for", "filter-client-ids"}, flag.Name)
+	return slices.Contains([]string{"node", "key", "name", "topic", "file", "only", "clients", "offline-for", "filter-client-ids"}, flag.Name)
 }
 
 // isRepeatable reports whether the values of a flag are combined, or whether a later one may override that of a shell alias.
