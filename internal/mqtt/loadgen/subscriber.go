@@ -34,7 +34,7 @@ type subscriber struct {
 	latency Histogram
 }
 
-// source is what a subscriber has received from one publisher.
+// source counts the messages that a subscriber has received from one publisher.
 type source struct {
 	next  int64 // sequence number; not used in a shared group, which may change the order
 	fresh int64 // deliveries that the publisher has not been told about
