@@ -97,7 +97,11 @@ func (in *instance) remove(h *cachedHeader, seq uint64) error {
 		return err
 	}
 	in.key = appendQueueKey(in.key[:0], h.queue, seq)
-	in.records.Delete(in.key)
+	if r.shared {
+		in.records.Delete(in.key)
+	} else {
+		in.records.DeleteSized(in.key, r.size)
+	}
 	h.count -= min(h.count, 1)
 	h.bytes -= min(h.bytes, uint64(r.size))
 	switch {

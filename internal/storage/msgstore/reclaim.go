@@ -3,8 +3,11 @@ package msgstore
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
@@ -20,6 +23,8 @@ const (
 	// A compaction is worth while when garbageBytes could be given back and
 	// they are at least half of all: so it writes no more than it frees.
 	garbageBytes = 4 << 20
+	// maxInspectedBytes is the size of the largest database whose tables are opened to count the garbage.
+	maxInspectedBytes = 256 << 20
 )
 
 // reclaimer gives the disk space of deleted messages back.
@@ -56,13 +61,32 @@ func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
 			return err
 		}
 	}
-	m := r.db.Metrics().Table
-	garbage := m.Garbage.PointDeletionsBytesEstimate + m.Garbage.RangeDeletionsBytesEstimate
-	if garbage < garbageBytes || garbage < m.Local.LiveSize/2 {
-		return nil
+	if isDue, err := r.isMostlyGarbage(); !isDue {
+		return err
 	}
 	if r.compactions != nil {
 		r.compactions.Inc()
 	}
 	return r.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
+}
+
+// isMostlyGarbage reports whether a compaction is worth while. Pebble estimates what a deletion frees from the levels beneath it, so
+// its figure is far too low if the message was still in level 0. That error matters only in a small database.
+func (r reclaimer) isMostlyGarbage() (bool, error) {
+	m := r.db.Metrics().Table
+	size, estimate := m.Local.LiveSize, m.Garbage.PointDeletionsBytesEstimate+m.Garbage.RangeDeletionsBytesEstimate
+	if estimate >= max(garbageBytes, size/2) {
+		return true, nil
+	}
+	const maxUnderestimate = 32
+	if size < garbageBytes || size > maxInspectedBytes || estimate*maxUnderestimate < size/2 {
+		return false, nil
+	}
+	levels, err := r.db.SSTables(pebble.WithProperties())
+	var stored, deleted uint64 // both before compression
+	for _, t := range slices.Concat(levels...) {
+		stored += t.Properties.RawKeySize + t.Properties.RawValueSize
+		deleted += t.Properties.RawPointTombstoneValueSize
+	}
+	return deleted >= max(garbageBytes, stored/2), err
 }

@@ -1,10 +1,12 @@
 package msgstore
 
 import (
+	"crypto/rand"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -66,6 +68,30 @@ func TestSpaceComesBack(t *testing.T) {
 			t.Logf("%d MiB of tables shrank to %d KiB, %d MiB are taken", full>>20, tables()>>10, s.diskBytes()>>20)
 			mustAudit(t, s)
 		})
+	}
+}
+
+// The messages and their deletions are both in level 0, where Pebble underestimates what a deletion frees.
+func TestSpaceOfRecentMessagesComesBack(t *testing.T) {
+	s := openMem(t)
+	db := s.in.db
+	for _, isDeletion := range []bool{false, true} {
+		pb := db.NewBatch()
+		for i := range uint64(600) {
+			key, value := appendMessageKey(nil, msg(i, 0).ID), make([]byte, 10<<10)
+			_, _ = rand.Read(value)
+			if isDeletion {
+				_ = pb.DeleteSized(key, uint32(len(value)), nil)
+			} else {
+				_ = pb.Set(key, value, nil)
+			}
+		}
+		if err := firstError(db.Write(pb, pebble.Sync), pb.Close(), db.FlushAndWait(t.Context()), s.in.reclaimer().reclaimOnce(t.Context(), true)); err != nil {
+			t.Fatal(err)
+		}
+		if size := db.Metrics().Table.Local.LiveSize; (size < garbageBytes) != isDeletion {
+			t.Errorf("the tables have %d KiB; deleted: %v", size>>10, isDeletion)
+		}
 	}
 }
 
