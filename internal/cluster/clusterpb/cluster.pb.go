@@ -152,7 +152,9 @@ type RecoverRequest struct {
 	// Name of an unreachable member.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Time between two progress reports, in milliseconds.
-	IntervalMs    uint32 `protobuf:"varint,2,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	IntervalMs uint32 `protobuf:"varint,2,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	// The members that the caller knows. The called node may not have applied the last joins in its log.
+	Members       []*Member `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +201,13 @@ func (x *RecoverRequest) GetIntervalMs() uint32 {
 		return x.IntervalMs
 	}
 	return 0
+}
+
+func (x *RecoverRequest) GetMembers() []*Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
 }
 
 // Position is an entry of the metadata's log.
@@ -1511,11 +1520,12 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x12mqadmin.cluster.v1\"E\n" +
+	"\rcluster.proto\x12\x12mqadmin.cluster.v1\"{\n" +
 	"\x0eRecoverRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1f\n" +
 	"\vinterval_ms\x18\x02 \x01(\rR\n" +
-	"intervalMs\"4\n" +
+	"intervalMs\x124\n" +
+	"\amembers\x18\x03 \x03(\v2\x1a.mqadmin.cluster.v1.MemberR\amembers\"4\n" +
 	"\bPosition\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"J\n" +
@@ -1677,42 +1687,43 @@ var file_cluster_proto_goTypes = []any{
 	(*AdoptResponse)(nil),     // 25: mqadmin.cluster.v1.AdoptResponse
 }
 var file_cluster_proto_depIdxs = []int32{
-	3,  // 0: mqadmin.cluster.v1.RecognizeRequest.applied:type_name -> mqadmin.cluster.v1.Position
-	0,  // 1: mqadmin.cluster.v1.RecognizeResponse.standing:type_name -> mqadmin.cluster.v1.Standing
-	8,  // 2: mqadmin.cluster.v1.RecognizeResponse.members:type_name -> mqadmin.cluster.v1.Member
-	3,  // 3: mqadmin.cluster.v1.RecognizeResponse.last:type_name -> mqadmin.cluster.v1.Position
-	8,  // 4: mqadmin.cluster.v1.DescribeResponse.self:type_name -> mqadmin.cluster.v1.Member
-	8,  // 5: mqadmin.cluster.v1.DescribeResponse.members:type_name -> mqadmin.cluster.v1.Member
-	8,  // 6: mqadmin.cluster.v1.AdmitRequest.member:type_name -> mqadmin.cluster.v1.Member
-	1,  // 7: mqadmin.cluster.v1.LeaveResponse.phase:type_name -> mqadmin.cluster.v1.LeavePhase
-	23, // 8: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
-	9,  // 9: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
-	13, // 10: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
-	14, // 11: mqadmin.cluster.v1.ClusterService.Import:input_type -> mqadmin.cluster.v1.ImportRequest
-	16, // 12: mqadmin.cluster.v1.ClusterService.Invite:input_type -> mqadmin.cluster.v1.InviteRequest
-	19, // 13: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
-	21, // 14: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
-	24, // 15: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
-	6,  // 16: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
-	4,  // 17: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
-	2,  // 18: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
-	11, // 19: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
-	10, // 20: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
-	18, // 21: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
-	15, // 22: mqadmin.cluster.v1.ClusterService.Import:output_type -> mqadmin.cluster.v1.ImportResponse
-	17, // 23: mqadmin.cluster.v1.ClusterService.Invite:output_type -> mqadmin.cluster.v1.InviteResponse
-	20, // 24: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
-	22, // 25: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
-	25, // 26: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
-	7,  // 27: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
-	5,  // 28: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
-	22, // 29: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
-	12, // 30: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
-	20, // [20:31] is the sub-list for method output_type
-	9,  // [9:20] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	8,  // 0: mqadmin.cluster.v1.RecoverRequest.members:type_name -> mqadmin.cluster.v1.Member
+	3,  // 1: mqadmin.cluster.v1.RecognizeRequest.applied:type_name -> mqadmin.cluster.v1.Position
+	0,  // 2: mqadmin.cluster.v1.RecognizeResponse.standing:type_name -> mqadmin.cluster.v1.Standing
+	8,  // 3: mqadmin.cluster.v1.RecognizeResponse.members:type_name -> mqadmin.cluster.v1.Member
+	3,  // 4: mqadmin.cluster.v1.RecognizeResponse.last:type_name -> mqadmin.cluster.v1.Position
+	8,  // 5: mqadmin.cluster.v1.DescribeResponse.self:type_name -> mqadmin.cluster.v1.Member
+	8,  // 6: mqadmin.cluster.v1.DescribeResponse.members:type_name -> mqadmin.cluster.v1.Member
+	8,  // 7: mqadmin.cluster.v1.AdmitRequest.member:type_name -> mqadmin.cluster.v1.Member
+	1,  // 8: mqadmin.cluster.v1.LeaveResponse.phase:type_name -> mqadmin.cluster.v1.LeavePhase
+	23, // 9: mqadmin.cluster.v1.AdoptRequest.session:type_name -> mqadmin.cluster.v1.SessionID
+	9,  // 10: mqadmin.cluster.v1.ClusterService.Describe:input_type -> mqadmin.cluster.v1.DescribeRequest
+	13, // 11: mqadmin.cluster.v1.ClusterService.Admit:input_type -> mqadmin.cluster.v1.AdmitRequest
+	14, // 12: mqadmin.cluster.v1.ClusterService.Import:input_type -> mqadmin.cluster.v1.ImportRequest
+	16, // 13: mqadmin.cluster.v1.ClusterService.Invite:input_type -> mqadmin.cluster.v1.InviteRequest
+	19, // 14: mqadmin.cluster.v1.ClusterService.Withdraw:input_type -> mqadmin.cluster.v1.WithdrawRequest
+	21, // 15: mqadmin.cluster.v1.ClusterService.Leave:input_type -> mqadmin.cluster.v1.LeaveRequest
+	24, // 16: mqadmin.cluster.v1.ClusterService.Adopt:input_type -> mqadmin.cluster.v1.AdoptRequest
+	6,  // 17: mqadmin.cluster.v1.ClusterService.Resume:input_type -> mqadmin.cluster.v1.ResumeRequest
+	4,  // 18: mqadmin.cluster.v1.ClusterService.Recognize:input_type -> mqadmin.cluster.v1.RecognizeRequest
+	2,  // 19: mqadmin.cluster.v1.ClusterService.Recover:input_type -> mqadmin.cluster.v1.RecoverRequest
+	11, // 20: mqadmin.cluster.v1.ClusterService.Forget:input_type -> mqadmin.cluster.v1.ForgetRequest
+	10, // 21: mqadmin.cluster.v1.ClusterService.Describe:output_type -> mqadmin.cluster.v1.DescribeResponse
+	18, // 22: mqadmin.cluster.v1.ClusterService.Admit:output_type -> mqadmin.cluster.v1.AdmitResponse
+	15, // 23: mqadmin.cluster.v1.ClusterService.Import:output_type -> mqadmin.cluster.v1.ImportResponse
+	17, // 24: mqadmin.cluster.v1.ClusterService.Invite:output_type -> mqadmin.cluster.v1.InviteResponse
+	20, // 25: mqadmin.cluster.v1.ClusterService.Withdraw:output_type -> mqadmin.cluster.v1.WithdrawResponse
+	22, // 26: mqadmin.cluster.v1.ClusterService.Leave:output_type -> mqadmin.cluster.v1.LeaveResponse
+	25, // 27: mqadmin.cluster.v1.ClusterService.Adopt:output_type -> mqadmin.cluster.v1.AdoptResponse
+	7,  // 28: mqadmin.cluster.v1.ClusterService.Resume:output_type -> mqadmin.cluster.v1.ResumeResponse
+	5,  // 29: mqadmin.cluster.v1.ClusterService.Recognize:output_type -> mqadmin.cluster.v1.RecognizeResponse
+	22, // 30: mqadmin.cluster.v1.ClusterService.Recover:output_type -> mqadmin.cluster.v1.LeaveResponse
+	12, // 31: mqadmin.cluster.v1.ClusterService.Forget:output_type -> mqadmin.cluster.v1.ForgetResponse
+	21, // [21:32] is the sub-list for method output_type
+	10, // [10:21] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_cluster_proto_init() }

@@ -39,7 +39,7 @@ const noticeTimeout = 5 * time.Second
 // PlanRecovery returns the effect of a forced removal of a member, or an error with the reason why
 // no recovery is possible or needed.
 func (r *Recovery) PlanRecovery(ctx context.Context, name string) (*pb.PlanRecoveryResponse, error) {
-	gone, remaining, err := r.findLost(ctx, name)
+	gone, remaining, err := r.findLost(ctx, name, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +63,9 @@ func (r *Recovery) PlanRecovery(ctx context.Context, name string) (*pb.PlanRecov
 }
 
 // findLost returns the members that a recovery without the named one gives up, and those that remain,
-// ordered by name.
-func (r *Recovery) findLost(ctx context.Context, name string) (gone, remaining []*state.Member, err error) {
-	members := sortMembers(r.node.Meta.Members())
+// ordered by name. reported has the members that the node which relays the request knows.
+func (r *Recovery) findLost(ctx context.Context, name string, reported []*clusterpb.Member) (gone, remaining []*state.Member, err error) {
+	members := sortMembers(slices.Concat(r.node.Meta.Members(), r.selectUnapplied(reported)))
 	target, err := findMember(members, name)
 	if err != nil {
 		return nil, nil, err
@@ -91,6 +91,16 @@ func (r *Recovery) findLost(ctx context.Context, name string) (gone, remaining [
 		}
 	}
 	return gone, remaining, nil
+}
+
+// selectUnapplied returns the members whose join this node has in its log, but cannot apply without a leader.
+func (r *Recovery) selectUnapplied(reported []*clusterpb.Member) (members []*state.Member) {
+	for _, m := range peerMembers(reported) {
+		if !r.node.Meta.IsMember(m.ID) && !r.node.Meta.WasMember(m.ID) {
+			members = append(members, &state.Member{ID: m.ID, Name: m.Name, Address: m.Address})
+		}
+	}
+	return members
 }
 
 // awaitQuorumLost gives a leader the time to notice that it has lost its majority, and reports whether there is none.
@@ -145,7 +155,7 @@ func (r *Recovery) startRecovery(ctx context.Context, req *pb.LeaveClusterReques
 		return err
 	}
 	defer r.status.endChange()
-	_, remaining, err := r.findLost(ctx, req.GetNode())
+	_, remaining, err := r.findLost(ctx, req.GetNode(), nil)
 	if err != nil {
 		return err
 	}
@@ -153,11 +163,12 @@ func (r *Recovery) startRecovery(ctx context.Context, req *pb.LeaveClusterReques
 	if err != nil {
 		return err
 	}
+	order := &clusterpb.RecoverRequest{Node: req.GetNode(), IntervalMs: milliseconds(req.GetSummaryInterval()), Members: describeMembers(r.node)}
 	if first == r.node.Self {
-		return r.recoverHere(ctx, req.GetNode(), req.GetSummaryInterval().AsDuration(), progress)
+		return r.recoverHere(ctx, order, progress)
 	}
 	_, before := r.node.Meta.View().Cluster()
-	stream, err := r.node.ClientOf(first).Recover(ctx, &clusterpb.RecoverRequest{Node: req.GetNode(), IntervalMs: milliseconds(req.GetSummaryInterval())})
+	stream, err := r.node.ClientOf(first).Recover(ctx, order)
 	if err != nil {
 		return fmt.Errorf("could not ask node %s to recover the cluster: %w", r.node.NameOf(first), err)
 	}
@@ -213,23 +224,24 @@ func (r *Recovery) findMostRecent(ctx context.Context, members []*state.Member) 
 
 // recoverHere begins a new generation without the unreachable members and distributes their
 // durable sessions to the remaining ones. The caller has called beginChange.
-func (r *Recovery) recoverHere(ctx context.Context, name string, interval time.Duration, progress func(*pb.LeaveProgress)) error {
-	ids, err := r.beginGeneration(ctx, name, progress)
+func (r *Recovery) recoverHere(ctx context.Context, req *clusterpb.RecoverRequest, progress func(*pb.LeaveProgress)) error {
+	ids, err := r.beginGeneration(ctx, req, progress)
 	if err != nil {
 		return err
 	}
 	if len(r.node.Meta.DataNodes()) == 0 { // Remover.ReassignUnowned moves the sessions when a data node has joined
 		return nil
 	}
+	interval := time.Duration(req.GetIntervalMs()) * time.Millisecond
 	// A recovery has to finish even if the caller disconnects.
 	return r.cfg.Mover.Reassign(context.WithoutCancel(ctx), r.cfg.Mover.ListUnowned(ids...), interval, progress)
 }
 
 // beginGeneration returns the members that it has given up. The remaining ones follow when it has returned.
-func (r *Recovery) beginGeneration(ctx context.Context, name string, progress func(*pb.LeaveProgress)) (ids []message.NodeID, err error) {
+func (r *Recovery) beginGeneration(ctx context.Context, req *clusterpb.RecoverRequest, progress func(*pb.LeaveProgress)) (ids []message.NodeID, err error) {
 	r.separation.isRecovering.Store(true)
 	defer r.separation.isRecovering.Store(false)
-	gone, _, err := r.findLost(ctx, name)
+	gone, _, err := r.findLost(ctx, req.GetNode(), req.GetMembers())
 	if err != nil {
 		return nil, err
 	}

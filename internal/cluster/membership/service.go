@@ -118,8 +118,7 @@ func (s clusterService) Recover(req *clusterpb.RecoverRequest, stream grpc.Serve
 		return local.ToStatus(err)
 	}
 	defer s.m.Status.endChange()
-	interval := time.Duration(req.GetIntervalMs()) * time.Millisecond
-	return local.ToStatus(s.m.Recovery.recoverHere(stream.Context(), req.GetNode(), interval, sendProgress(stream)))
+	return local.ToStatus(s.m.Recovery.recoverHere(stream.Context(), req, sendProgress(stream)))
 }
 
 // Recognize returns the standing of the caller, which may be of another generation.
