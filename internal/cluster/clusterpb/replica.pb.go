@@ -613,6 +613,61 @@ func (x *FetchReplicaResponse) GetExact() bool {
 	return false
 }
 
+// LastWrites is what a holder keeps on its disk of the deleted replica of a removed node.
+type LastWrites struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The takeover under which the replica was used.
+	Fence *Fence `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	// As in FetchTailResponse.
+	Tail          []byte `protobuf:"bytes,2,opt,name=tail,proto3" json:"tail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastWrites) Reset() {
+	*x = LastWrites{}
+	mi := &file_replica_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastWrites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastWrites) ProtoMessage() {}
+
+func (x *LastWrites) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastWrites.ProtoReflect.Descriptor instead.
+func (*LastWrites) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *LastWrites) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *LastWrites) GetTail() []byte {
+	if x != nil {
+		return x.Tail
+	}
+	return nil
+}
+
 var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
@@ -652,7 +707,11 @@ const file_replica_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x14\n" +
-	"\x05exact\x18\x02 \x01(\bR\x05exact2\xda\x03\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\"Q\n" +
+	"\n" +
+	"LastWrites\x12/\n" +
+	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12\x12\n" +
+	"\x04tail\x18\x02 \x01(\fR\x04tail2\xda\x03\n" +
 	"\x0eReplicaService\x12g\n" +
 	"\x0eDescribeHolder\x12).mqadmin.cluster.v1.DescribeHolderRequest\x1a*.mqadmin.cluster.v1.DescribeHolderResponse\x12I\n" +
 	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse\x12c\n" +
@@ -672,7 +731,7 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_replica_proto_goTypes = []any{
 	(*Fence)(nil),                  // 0: mqadmin.cluster.v1.Fence
 	(*LeaveLogRequest)(nil),        // 1: mqadmin.cluster.v1.LeaveLogRequest
@@ -685,27 +744,29 @@ var file_replica_proto_goTypes = []any{
 	(*HoldResponse)(nil),           // 8: mqadmin.cluster.v1.HoldResponse
 	(*FetchReplicaRequest)(nil),    // 9: mqadmin.cluster.v1.FetchReplicaRequest
 	(*FetchReplicaResponse)(nil),   // 10: mqadmin.cluster.v1.FetchReplicaResponse
+	(*LastWrites)(nil),             // 11: mqadmin.cluster.v1.LastWrites
 }
 var file_replica_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.LeaveLogResponse.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 1: mqadmin.cluster.v1.FetchTailRequest.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 2: mqadmin.cluster.v1.HoldResponse.fence:type_name -> mqadmin.cluster.v1.Fence
 	0,  // 3: mqadmin.cluster.v1.FetchReplicaRequest.fence:type_name -> mqadmin.cluster.v1.Fence
-	5,  // 4: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
-	7,  // 5: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
-	9,  // 6: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
-	1,  // 7: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
-	3,  // 8: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
-	6,  // 9: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
-	8,  // 10: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
-	10, // 11: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
-	2,  // 12: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
-	4,  // 13: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	0,  // 4: mqadmin.cluster.v1.LastWrites.fence:type_name -> mqadmin.cluster.v1.Fence
+	5,  // 5: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
+	7,  // 6: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
+	9,  // 7: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
+	1,  // 8: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
+	3,  // 9: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
+	6,  // 10: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
+	8,  // 11: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
+	10, // 12: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
+	2,  // 13: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
+	4,  // 14: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
+	10, // [10:15] is the sub-list for method output_type
+	5,  // [5:10] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_replica_proto_init() }
@@ -719,7 +780,7 @@ func file_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

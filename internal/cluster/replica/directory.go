@@ -32,7 +32,7 @@ func temporaryPath(cfg *Config, purpose string) string {
 }
 
 // cleanDirectory deletes the temporary files of former processes, and returns the nodes
-// that have a replica here.
+// that have a replica here, or its last writes.
 func cleanDirectory(cfg *Config) (nodes []message.NodeID, err error) {
 	names, err := cfg.FS.List(cfg.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -41,7 +41,7 @@ func cleanDirectory(cfg *Config) (nodes []message.NodeID, err error) {
 	for _, name := range names {
 		if strings.HasSuffix(name, temporarySuffix) {
 			_ = cfg.FS.RemoveAll(cfg.FS.PathJoin(cfg.Dir, name)) // it only takes space, so it must not prevent a start
-		} else if node, err := message.ParseNodeID(strings.TrimSuffix(name, formerSuffix)); err == nil {
+		} else if node, err := message.ParseNodeID(strings.TrimSuffix(strings.TrimSuffix(name, formerSuffix), lastSuffix)); err == nil {
 			nodes = append(nodes, node)
 		}
 	}

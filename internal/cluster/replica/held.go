@@ -31,6 +31,8 @@ type held struct {
 	isRescuing bool
 	// isRemoved: the replica was deleted, and no log has begun since.
 	isRemoved atomic.Bool
+	// hasLastWrites: the file of keepLastWrites may exist.
+	hasLastWrites atomic.Bool
 
 	disk     *semaphore.Weighted // guards the fields below
 	state    protocol.Holder
@@ -192,6 +194,10 @@ func (h *held) removeIf(isUnused func() bool) error {
 	}
 	h.notify(protocol.Released{})
 	defer lock(h.disk)()
+	if err := h.keepLastWrites(); err != nil { // a full disk needs the space of the replica
+		h.cfg.Logger.Warn("could not keep the last writes of a removed node; it may repeat some messages if it joins again",
+			"node", h.cfg.Metadata.NameOf(h.node), "error", err)
+	}
 	h.closeReplica()
 	h.deleteTakeover()
 	err := removeDirectory(h.cfg, replicaPath(h.cfg, h.node))

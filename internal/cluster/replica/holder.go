@@ -24,6 +24,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -48,7 +49,8 @@ func NewHolder(cfg Config) (*Holder, error) {
 		return nil, fmt.Errorf("could not read the copies of other nodes' message stores in %s: %w", cfg.Dir, err)
 	}
 	for _, node := range nodes {
-		h.find(node)
+		replica := h.find(node)
+		replica.hasLastWrites.Store(atomicfile.Exists(cfg.FS, replica.lastPath()))
 	}
 	return h, nil
 }
@@ -131,6 +133,7 @@ func (h *Holder) dispatchConn(ctx context.Context, c net.Conn) {
 // removeUnused deletes the replicas that the metadata no longer needs.
 func (h *Holder) removeUnused() {
 	for _, replica := range h.list() {
+		replica.expireLastWrites()
 		isUnused := func() bool { return !replica.isRemoved.Load() && h.isUnused(replica) }
 		if !isUnused() {
 			continue
@@ -175,6 +178,10 @@ func (s service) DescribeHolder(context.Context, *clusterpb.DescribeHolderReques
 // Hold follows only a log that this node's metadata names. Otherwise removeUnused could delete a replica whose record
 // this node has not applied yet.
 func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
+	if h := s.findRemovedCaller(ctx); h != nil && req.GetLog() == 0 {
+		fence, err := s.h.findLastTakeover(h)
+		return &clusterpb.HoldResponse{Fence: fence}, err
+	}
 	h, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err
@@ -206,6 +213,10 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.
 func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
+	if h := s.findRemovedCaller(ctx); h != nil {
+		fence, err := s.h.findLastTakeover(h)
+		return &clusterpb.LeaveLogResponse{Fence: fence}, err
+	}
 	h, err := s.findCallersReplica(ctx)
 	if err != nil {
 		return nil, err

@@ -166,7 +166,7 @@ func (r *fetchReader) Read(p []byte) (int, error) {
 // FetchReplica sends a checkpoint of the caller's replica. The replica stays until the caller has sent its store again.
 func (s service) FetchReplica(req *clusterpb.FetchReplicaRequest, stream clusterpb.ReplicaService_FetchReplicaServer) error {
 	cfg := &s.h.cfg
-	h, err := s.findCallersReplica(stream.Context())
+	h, err := s.findReadableReplica(stream.Context())
 	if err != nil {
 		return err
 	}

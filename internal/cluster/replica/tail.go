@@ -26,7 +26,7 @@ func (p *Primary) matchReplica(ctx context.Context, a protocol.MatchReplica) pro
 		if p.replaceTail(ctx, a.Holder, a.Takeover) != nil {
 			fetched.Result = protocol.FetchFailed
 		}
-	case !p.cfg.canAsk(a.Holder):
+	case !p.cfg.Metadata.IsMember(a.Holder):
 		fetched.Result = protocol.FetchMissing
 	default:
 		err := p.replaceTail(ctx, a.Holder, a.Takeover)
@@ -59,19 +59,30 @@ func (p *Primary) replaceTail(ctx context.Context, holder message.NodeID, t Take
 
 // FetchTail returns the last writes of the caller's replica.
 func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
-	h, err := s.findCallersReplica(ctx)
+	h, err := s.findReadableReplica(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer lock(h.disk)()
 	switch err := h.open(); {
-	case isMissing(err), err == nil && !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()):
+	case isMissing(err):
+		return h.fetchLastWrites(req.GetFence())
+	case err == nil && !isAtFence(req.GetFence(), h.replica.Progress().Log, h.replica.Position()):
 		return nil, status.Error(codes.NotFound, ErrNoReplica.Error())
 	case err != nil:
 		return nil, err
 	}
 	tail, err := h.replica.ReadTail()
 	return &clusterpb.FetchTailResponse{Tail: tail}, err
+}
+
+// fetchLastWrites is FetchTail after the replica was deleted.
+func (h *held) fetchLastWrites(fence *clusterpb.Fence) (*clusterpb.FetchTailResponse, error) {
+	last, err := h.loadLastWrites()
+	if kept := takeoverFromPB(last.GetFence()); err != nil || !isAtFence(fence, kept.Log, kept.Position) {
+		return nil, status.Error(codes.NotFound, ErrNoReplica.Error())
+	}
+	return &clusterpb.FetchTailResponse{Tail: last.GetTail()}, nil
 }
 
 func isAtFence(f *clusterpb.Fence, log uint64, p msgstore.Position) bool {

@@ -398,3 +398,39 @@ func TestStoredJobOfQoS0IsNotTakenBackFromADeadNode(t *testing.T) {
 		}
 	})
 }
+
+// The cluster has continued from the copy, so a last write that only one side has would repeat its jobs after the next join.
+func TestGivenUpNodeContinuesFromItsCopy(t *testing.T) {
+	t.Parallel()
+	for name, absence := range map[string]time.Duration{"copy in use": 0, "copy deleted": time.Minute} {
+		for _, isInCopy := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/tail in the copy=%v", name, isInCopy), func(t *testing.T) {
+				bubble(t, pairWith(), func(c *simulation.Cluster) { newTailRun(c).checkGivenUp(isInCopy, absence) })
+			})
+		}
+	}
+}
+
+func (r tailRun) checkGivenUp(isInCopy bool, absence time.Duration) {
+	c, before := r.c, r.home.Backup()
+	r.pause(!isInCopy)
+	r.write("tail", 1)
+	if r.home.Kill(); isInCopy {
+		r.home.Restore(before)
+	}
+	c.Await("the recovery", func() error { return r.holder.GiveUp(r.home.FullName()) })
+	if time.Sleep(absence); absence > 0 {
+		powerCycle(c, r.holder)
+	}
+	startNode(c, r.home)
+	c.Await("the join", func() error { return r.home.Join(r.holder) })
+	r.expectKey("tail", isInCopy)
+	awaitCopies(c)
+	r.reconnect(r.home)
+	time.Sleep(10 * time.Second)
+	for _, file := range r.holder.ListFiles() {
+		if strings.HasSuffix(file, ".last") {
+			c.T.Errorf("the holder still has %s", file)
+		}
+	}
+}
