@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 )
@@ -115,7 +116,7 @@ func (w *inflight) resendAll() {
 	w.sentHere = tally{}
 	w.turns.stopDueTimer()
 	w.turns, w.retiredHere = turns{suspects: w.turns.suspects}, 0
-	for _, e := range w.entries() {
+	for _, e := range putReceivedJobsFirst(w.entries()) {
 		if e.isJob() {
 			e.turn, e.isReceivedHere = turnNone, false
 		}
@@ -128,6 +129,16 @@ func (w *inflight) resendAll() {
 		}
 		w.queuePacket(e)
 	}
+}
+
+// putReceivedJobsFirst moves the PUBRELs to the front if one is for a job. Jobs take turns, so a later job would otherwise finish its
+// whole exchange while these wait [MQTT-4.6.0-4].
+func putReceivedJobsFirst(list []*entry) []*entry {
+	i := slices.IndexFunc(list, func(e *entry) bool { return e.state == entryReceived })
+	if i < 0 || !slices.ContainsFunc(list[i:], (*entry).isJob) {
+		return list
+	}
+	return slices.Concat(list[i:], list[:i])
 }
 
 // resendOlder queues the packets again that were sent at the given time

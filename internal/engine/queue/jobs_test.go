@@ -189,3 +189,28 @@ func endDuringReadErrors(r *rig, _ *Attachment, _ *fakeGroups) {
 	store.fails.Store(false)
 	<-q.unregistered.Done()
 }
+
+// After a reconnect the worker may get one job at a time. Many clients begin their work at PUBREL, so the older job has to come first.
+func TestReceivedJobKeepsItsTurnAfterAReconnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, true)
+		defer r.stop()
+		r.m.SetGroups(&fakeGroups{finished: map[fate.Action][]string{}})
+		open := OpenRequest{Subscriptions: func() []message.Subscription { return []message.Subscription{{Filter: "$share/g/t"}} }}
+		a := r.connect(open)
+		for i := range 2 {
+			d := offerOf(i + 1)
+			d.QoS, d.Group, d.Filter, d.Job.Since = 2, "g", "t", 1
+			r.must(r.enqueue(d))
+		}
+		sent := pullAll(a)
+		r.same([]string{"1", "2"}, payloadsOf(sent))
+		r.must(a.Pubrec(sent[0].PacketID, packet.Success))
+		pullAll(a) // stores the PUBREC
+		synctest.Wait()
+		detachDurable(a)
+		if first := pullAll(r.connect(open))[0]; !first.Pubrel || first.PacketID != sent[0].PacketID {
+			t.Errorf("the first packet is %+v", first)
+		}
+	})
+}
