@@ -29,13 +29,21 @@ func (f *Failover) AcceptsOffers() bool { return f.tracker.acceptsOffers.Load() 
 
 // HasCurrentView implements router.Cluster.
 func (f *Failover) HasCurrentView() bool {
-	select {
-	case <-f.cfg.Sessions.Reconciled():
-	default:
+	if !f.isReconciled() {
 		return false
 	}
 	st := f.cfg.Meta.Status()
 	return st.IsCurrent() && st.Overlay == 0 && !f.isBetweenClusters() && f.Phase().ServesClients()
+}
+
+// isReconciled reports whether the stored sessions have been compared with the metadata since the start.
+func (f *Failover) isReconciled() bool {
+	select {
+	case <-f.cfg.Sessions.Reconciled():
+		return true
+	default:
+		return false
+	}
 }
 
 // KnowsAllRegistrations reports whether the metadata of this node has the clients that have connected to other members,
@@ -94,6 +102,8 @@ func (f *Failover) HasLatestState(id message.SessionID, exceptSources bool) bool
 	s, isRegistered := f.cfg.Meta.Session(id)
 	switch {
 	case !p.ServesClients() || f.isBetweenClusters():
+		return false
+	case f.cfg.WasWiped && !f.isReconciled(): // a member looks online while it is registered again
 		return false
 	case isRegistered && s.Owner != f.cfg.Self:
 		return false

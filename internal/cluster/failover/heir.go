@@ -48,11 +48,18 @@ func (f *Failover) finishJobs(ctx context.Context) {
 		if err := f.cfg.Groups.PassOn(ctx, heir, true); err != nil {
 			f.cfg.Log.Warn("some messages of shared subscriptions stay on this node until it starts again", "reason", err)
 		}
+		f.awaitSettled(ctx, heir)
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	_ = f.cfg.Outboxes.FlushAll(ctx)
 	_ = f.cfg.Txns.Flush(ctx) // settlements follow their batches
+}
+
+// awaitSettled waits until the jobs have left the outbox. The heir recognizes a repeated offer, but after a wipe of the metadata this node
+// would not know whom to ask, and would dispatch them again.
+func (f *Failover) awaitSettled(ctx context.Context, heir message.NodeID) {
+	cadence.Await(ctx, passOnPause, func() bool { return !f.CanDispatchTo(heir) || !f.cfg.Outboxes.HasPassedOn(heir) })
 }
 
 // PassOnEverything waits until other members have the jobs and the outboxes of this node, which is about to leave with its disk.

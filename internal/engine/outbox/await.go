@@ -90,6 +90,18 @@ func (m *Manager) FindWaiting() (node message.NodeID) {
 	return node
 }
 
+// HasPassedOn reports whether a node has yet to settle a job that was offered to its partitions, and not to one of its members.
+func (m *Manager) HasPassedOn(node message.NodeID) (has bool) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
+			for _, job := range b.dispatched {
+				has = has || job.item.Entry.To.ClientID == ""
+			}
+		}
+	})
+	return has
+}
+
 // CountDispatched returns the number of entries of the kind ToGroups.
 func (m *Manager) CountDispatched() (n int64) {
 	m.cfg.Txns.Do(func(*txn.Tx) {

@@ -34,3 +34,65 @@ func TestTakenJobsStayDoneAfterAllMetadataIsWiped(t *testing.T) {
 		expect(c, worker, jobs...)
 	})
 }
+
+// wipeAndJoin starts stopped nodes without their metadata, and joins them to the first one.
+func wipeAndJoin(c *simulation.Cluster) {
+	for _, n := range c.Nodes {
+		if err := n.WipeMetadata(); err != nil {
+			c.T.Fatal(err)
+		}
+		mustStart(c, n)
+	}
+	for _, n := range c.Nodes[1:] {
+		mustJoin(c, n, c.Nodes[0])
+	}
+	c.AwaitSettled()
+}
+
+// While a stored session is registered again, it looks like an online member, to which the jobs of an offline one would go.
+func TestWipedNodeKeepsJobsInTheirQueues(t *testing.T) {
+	t.Parallel()
+	o := pairWith()
+	o.SyncTime, o.HasSteadySyncs = 30*time.Millisecond, true
+	bubble(t, o, func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		awaitCopies(c)
+		for _, id := range numbered("absent", 20) {
+			newWorker(c, id, true, home).Disconnect()
+		}
+		slow := newWorker(c, "slow", true, home)
+		slow.Work = time.Hour
+		publish(c, connect(c, "pub", 5, false, home), "jobs", "once", 1, false)
+		expect(c, slow, "once")
+		disconnect(c, slow)
+		home.Stop()
+		worker := newWorker(c, "worker", true, holder)
+		time.Sleep(10 * time.Second)
+		expect(c, worker, "once")
+		holder.Stop()
+		wipeAndJoin(c)
+		mustResume(c, worker, holder)
+		time.Sleep(5 * time.Second)
+		expect(c, worker, "once")
+	})
+}
+
+// A node that stops passes its jobs on over a slow link. After the wipe, it cannot tell which node has them.
+func TestPassedJobsStayDoneAfterAllMetadataIsWiped(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Nodes: 2, Settings: map[string]string{"message_store.copies": "1", "shutdown_timeout": "30s"}}, func(c *simulation.Cluster) {
+		first, heir := c.Nodes[0], c.Nodes[1]
+		worker := newWorker(c, "worker", true, heir)
+		worker.Work = 200 * time.Millisecond
+		jobs := startJobs(connect(c, "pub", 4, true, first), "job", 50)
+		time.Sleep(time.Second)
+		c.Net.SetDelay(100 * time.Millisecond)
+		first.Stop()
+		time.Sleep(30 * time.Second)
+		heir.Stop()
+		wipeAndJoin(c)
+		mustResume(c, worker, heir)
+		time.Sleep(30 * time.Second)
+		expectShared(c, []*simulation.Client{worker}, jobs, 2)
+	})
+}
