@@ -14,9 +14,13 @@ if [ $# = 0 ]; then
 fi
 for name; do
 	file=$patches/$name.patch
-	source=$(sed -n 's|^+++ b/||p' "$file")
-	patch -s -o "$work/$name.go" "$source" "$file" || { echo "sabotage: $file no longer applies; update it" >&2 && exit 2; }
-	printf '{"Replace": {"%s": "%s"}}' "$source" "$work/$name.go" >"$work/overlay.json"
+	replacements=
+	while read -r source; do
+		mkdir -p "$work/source/${source%/*}" && cp "$source" "$work/source/$source"
+		replacements+="${replacements:+, }\"$source\": \"$work/source/$source\""
+	done < <(sed -n 's|^+++ b/||p' "$file")
+	patch -s -p1 -d "$work/source" <"$file" || { echo "sabotage: $file no longer applies; update it" >&2 && exit 2; }
+	echo "{\"Replace\": {$replacements}}" >"$work/overlay.json"
 	$go test -c -vet=off -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
 	workload=$(sed -n 's/^Workload: //p' "$file")
 	expected="seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" verdict=
