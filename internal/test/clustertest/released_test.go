@@ -21,12 +21,13 @@ import (
 
 // TestReleasedData starts today's broker on the data directories of every released data format.
 // Each archive comes from a cluster of three nodes, of which n1 and n2 were stopped and n3 was
-// killed. From format 3 on, an archive also has a backup and an export.
+// killed. From format 3 on, an archive also has a backup and an export, which has quotas from format 6 on.
 // The checks below describe what the cluster contained.
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	for format := 1; format <= 5; format++ {
+	const currentFormat = 6
+	for format := 1; format <= currentFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
@@ -34,7 +35,9 @@ func TestReleasedData(t *testing.T) {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) { // not parallel, because all archives have the same ports
 			nodes := startArchivedCluster(t, dir)
 			checkReleased(t, nodes, format, dir, true)
-			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			if format < currentFormat {
+				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			}
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
