@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
@@ -145,6 +146,8 @@ func (l witnessLab) measureFault(ctx context.Context, fault witnessFault) []stri
 	online, leave := context.WithCancel(ctx)
 	backlog.leave = leave
 	backlog.receiving.Go(func() { backlog.report(worker.run(online, 0)) })
+	// The command below waits for a silent node, and would add that time to the result.
+	cadence.Await(ctx, 10*time.Millisecond, func() bool { return worker.count() >= backlogSize || time.Since(began) > 2*maxBacklogWait })
 	l.await(ctx, func(context.Context) error {
 		if got := worker.count(); got < backlogSize {
 			shown := survivor.Admin(ctx, "group", "show", "name="+backlog.name) // it says where the other jobs are
