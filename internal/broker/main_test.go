@@ -6,4 +6,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// A start that fails does not wait for the key that peer.NewSecret derives in the background. That computation ends by itself.
+func TestMain(m *testing.M) {
+	const argon2 = "golang.org/x/crypto/argon2."
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(argon2+"deriveKey"), goleak.IgnoreAnyFunction(argon2+"processBlocks.func1"))
+}
