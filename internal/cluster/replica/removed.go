@@ -54,9 +54,10 @@ func (h *Holder) findLastTakeover(replica *held) (*clusterpb.Fence, error) {
 		return nil, err
 	case protocol.Intact:
 		return takeoverToPB(replica.state.InForce(view)), nil
+	default:
+		last, err := replica.loadLastWrites()
+		return last.GetFence(), err
 	}
-	last, err := replica.loadLastWrites()
-	return last.GetFence(), err
 }
 
 // keepLastWrites precedes the deletion of a replica. disk is held.
