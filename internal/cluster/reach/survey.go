@@ -21,10 +21,22 @@ const (
 	greetTimeout = 4 * time.Second
 )
 
-// survey has the last answer of one member, or nil if the last call has failed.
+// survey has the last answer of one member, or nil if the member cannot be asked.
 type survey struct {
-	answer *clusterpb.DescribeLinksResponse
-	isOpen bool
+	answer     *clusterpb.DescribeLinksResponse
+	answeredAt time.Time
+	isOpen     bool
+}
+
+// endCall records an answer, or nil for a call that has failed. Both ends close their connections when a node withdraws, and
+// that must not look like the loss of the majority. So such a node keeps the last answer for as long as a call may hang.
+func (s *survey) endCall(answer *clusterpb.DescribeLinksResponse, service Service) {
+	s.isOpen = false
+	if answer != nil {
+		s.answer, s.answeredAt = answer, time.Now()
+	} else if service != Withdrawn || time.Since(s.answeredAt) >= callTimeout {
+		s.answer = nil
+	}
 }
 
 func (m *Monitor) isLinked(node message.NodeID) bool {
@@ -87,7 +99,7 @@ func (m *Monitor) renewSurvey(ctx context.Context, node message.NodeID) *cluster
 			answer := m.askMember(ctx, node)
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			*s = survey{answer: answer}
+			s.endCall(answer, m.Service())
 		})
 	}
 	return s.answer

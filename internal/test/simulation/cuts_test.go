@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -145,6 +146,25 @@ func TestWithdrawnNodeReturnsForTheMajority(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		connect(c, "client", 5, true, c.Nodes[0])
 	})
+}
+
+// When a node withdraws, its calls to the other members break. If it then opened its links again, it would never be declared down.
+func TestWithdrawnNodeKeepsItsLinksClosed(t *testing.T) {
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{0, 200 * time.Millisecond} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+				awaitCopies(c)
+				c.Split(c.Nodes[1:2], c.Nodes[2:])
+				c.Net.SetRoundTrip(roundTrip)
+				time.Sleep(2 * serviceTime)
+				states := c.History.About(20, "part=cluster unreachable=")
+				if strings.Count(states, "state=withdrawn") != 1 || strings.Contains(states, "state=outvoted") {
+					c.T.Errorf("want one node to withdraw, and to remain withdrawn:\n%s", states)
+				}
+			})
+		})
+	}
 }
 
 // storeBacklog returns the jobs, which wait on a node.
