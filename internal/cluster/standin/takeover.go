@@ -144,23 +144,31 @@ func (s *Service) isReachable(ctx context.Context, node message.NodeID) bool {
 		return false
 	}
 	if !port.IsUp(node) {
-		return s.acceptsConnection(ctx, node) && port.Changes().Await(ctx, func() bool { return port.IsUp(node) })
+		return s.needsNewTakeover(node) && s.mayBeConnecting(ctx, node) && port.Changes().Await(ctx, func() bool { return port.IsUp(node) })
 	}
 	return !port.Changes().Await(ctx, func() bool { return !port.IsUp(node) })
 }
 
-// acceptsConnection tries a member only if its replica is about to be used.
-func (s *Service) acceptsConnection(ctx context.Context, node message.NodeID) bool {
+// needsNewTakeover reports whether find would end the present log of a member.
+func (s *Service) needsNewTakeover(node message.NodeID) bool {
 	_, isMember := s.cfg.Meta.Member(node)
 	record, _ := s.cfg.Meta.Replica(node)
 	isUsed := false
-	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node })
-	if !isMember || record.Behind || isUsed {
-		return false
-	}
+	s.eachOpen(func(in *standIn) { isUsed = isUsed || in.node == node && in.matches(record, isMember) })
+	return isMember && !record.Behind && !isUsed
+}
+
+// mayBeConnecting looks for a sign that a member without a link is running. One lost packet makes the probe time out. So it also
+// counts that the member has a link to this node, or that its host has stopped refusing connections.
+func (s *Service) mayBeConnecting(ctx context.Context, node message.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	address, _ := s.cfg.Port.Address(node)
-	remote, err := s.cfg.Port.Greet(ctx, address)
+	port := s.cfg.Port
+	wasRefusing := port.HasEnded(node)
+	address, _ := port.Address(node)
+	remote, err := port.Greet(ctx, address)
+	if ctx.Err() != nil {
+		return wasRefusing || !s.isAbsent(node)
+	}
 	return err == nil && remote.Node == node
 }

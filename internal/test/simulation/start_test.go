@@ -143,3 +143,35 @@ func TestFailedStartLeavesTheSurvivorItsOwnBacklog(t *testing.T) {
 		}
 	})
 }
+
+// The calls of a starting node can reach its holder before the holder has a link to it. Another takeover would make it start again.
+func TestReturningNodeIsNotTakenOverAgain(t *testing.T) {
+	t.Parallel()
+	for offset := time.Duration(0); offset < time.Second; offset += 250 * time.Millisecond { // the holder acts once a second
+		t.Run(offset.String(), func(t *testing.T) {
+			bubble(t, simulation.Options{Seed: 3, Nodes: 3}, func(c *simulation.Cluster) {
+				n := c.Nodes[2]
+				holder, _ := holderOf(c, n)
+				sleeper := connect(c, "sleeper", 5, true, n)
+				subscribe(c, sleeper, "jobs", 2)
+				disconnect(c, sleeper)
+				jobs := queueBacklog(c, n)
+				n.Stop()
+				worker := newWorker(c, "worker", true, holder)
+				expect(c, worker, jobs...)
+				time.Sleep(3*time.Second + offset)
+
+				c.Net.SetRoundTrip(10 * time.Millisecond)
+				time.AfterFunc(time.Second, c.Net.AddFirewall(holder.Name, n.Name, simulation.Drop)) // like a lost SYN
+				time.AfterFunc(time.Second/2, func() { _, _ = sleeper.Connect(holder) })
+				mustStart(c, n)
+				time.Sleep(5 * time.Second)
+				if c.History.About(1, "restarting by itself") != "" {
+					c.T.Errorf("the node has restarted\n%s", c.History.About(30, "part=replica", "link is up", "start"))
+				}
+				expect(c, sleeper, jobs...)
+				expect(c, worker, jobs...)
+			})
+		})
+	}
+}
