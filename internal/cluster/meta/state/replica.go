@@ -111,7 +111,9 @@ func (r Replica) Replace(next Replica) (_ Replica, ok bool) {
 	if r.Fenced != 0 && r.Fenced != next.Fenced {
 		return r, false
 	}
-	if next.Behind || next.Log != r.Log {
+	// A proposal that is repeated after a timeout still names the takeover that its first copy has ended.
+	isFollowed := r.Fenced == 0 && !r.Behind
+	if next.Behind || next.Log != r.Log || isFollowed {
 		next.Fenced = 0
 	}
 	next.FetchedJobs = r.FetchedJobs

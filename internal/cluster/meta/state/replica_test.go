@@ -43,3 +43,20 @@ func TestCopiedSourceLastsUntilItsNodeHasHandedOver(t *testing.T) {
 		t.Errorf("after the hand-over the session has %+v and %+v", s.Sources, s.Copied)
 	}
 }
+
+// A node repeats a proposal that has timed out, and both may be committed.
+func TestRepeatedProposalLeavesTheFenceAsItIs(t *testing.T) {
+	resumed := Replica{Log: 2, Fenced: 40} // the node has seen the takeover of log 1
+	for _, c := range []struct {
+		name         string
+		record, want Replica
+	}{
+		{"first", Replica{Log: 1, Fenced: 40}, Replica{Log: 2}},
+		{"repeated", Replica{Log: 2}, Replica{Log: 2}},
+		{"repeated after another takeover", Replica{Log: 2, Fenced: 40}, Replica{Log: 2, Fenced: 40}},
+	} {
+		if got, ok := c.record.Replace(resumed); !ok || got != c.want {
+			t.Errorf("%s: got %+v, %v; want %+v", c.name, got, ok, c.want)
+		}
+	}
+}
