@@ -136,3 +136,18 @@ func TestOnlyMessagesAreRefusedWithoutCopy(t *testing.T) {
 		commit(t, s, func(b *Batch) { b.Dequeue(sid("a"), 1) })
 	}
 }
+
+func TestReplicaThatBecomesAStoreForgetsItsProgress(t *testing.T) {
+	fs := vfs.NewMem()
+	s := open(t, testConfig(fs))
+	defer closeStore(t, s)
+	s.SetLog(&recordingLog{})
+	commit(t, s, func(*Batch) {})
+	r := openTestReplica(t, fs, s)
+	if err := errors.Join(r.Apply(nil, Progress{Log: 1}), r.MarkComplete()); err != nil {
+		t.Fatal(err)
+	}
+	if v, err := value(writebuf.Direct{Reader: r.db}, appendName(nil, keyStore, storeProgress)); v != nil || err != nil {
+		t.Errorf("the progress is %x, %v; want no record", v, err)
+	}
+}

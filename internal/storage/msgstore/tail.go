@@ -121,7 +121,8 @@ func (r *Replica) IsComplete() bool {
 func (r *Replica) MarkComplete() error {
 	pb := r.db.NewBatch()
 	defer func() { _ = pb.Close() }()
-	return firstError(setGroupEnd(pb, storeChanged, groupEnd{}), r.db.Write(pb, pebble.Sync))
+	err := pb.Delete(appendName(nil, keyStore, storeProgress), nil) // a store follows no log
+	return firstError(err, setGroupEnd(pb, storeChanged, groupEnd{}), r.db.Write(pb, pebble.Sync))
 }
 
 // ErrOtherBase means that a store and its replica differ in more than their tails.
