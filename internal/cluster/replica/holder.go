@@ -179,7 +179,7 @@ func (s service) DescribeHolder(context.Context, *clusterpb.DescribeHolderReques
 // this node has not applied yet.
 func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*clusterpb.HoldResponse, error) {
 	if h := s.findRemovedCaller(ctx); h != nil && req.GetLog() == 0 {
-		fence, err := s.h.findLastTakeover(h)
+		fence, err := s.h.takeOverRemoved(h)
 		return &clusterpb.HoldResponse{Fence: fence}, err
 	}
 	h, err := s.findCallersReplica(ctx)
@@ -214,7 +214,7 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.
 func (s service) LeaveLog(ctx context.Context, req *clusterpb.LeaveLogRequest) (*clusterpb.LeaveLogResponse, error) {
 	if h := s.findRemovedCaller(ctx); h != nil {
-		fence, err := s.h.findLastTakeover(h)
+		fence, err := s.h.takeOverRemoved(h)
 		return &clusterpb.LeaveLogResponse{Fence: fence}, err
 	}
 	h, err := s.findCallersReplica(ctx)

@@ -44,8 +44,9 @@ func (s service) findReadableReplica(ctx context.Context) (*held, error) {
 	return s.findCallersReplica(ctx)
 }
 
-// findLastTakeover returns the takeover of a removed node's replica, or nil if the replica was not usable.
-func (h *Holder) findLastTakeover(replica *held) (*clusterpb.Fence, error) {
+// takeOverRemoved takes over the replica of a removed node, unless that has happened already. It returns the takeover, or nil if
+// the replica was not usable.
+func (h *Holder) takeOverRemoved(replica *held) (*clusterpb.Fence, error) {
 	// The replica is about to be used in any case. The call fails if that is over, and ends the log even if the disk is full.
 	_, _ = h.TakeOver(TakeoverRequest{Node: replica.node})
 	defer lock(replica.disk)()
