@@ -21,10 +21,7 @@ func TestTakenJobsStayDoneAfterAllMetadataIsWiped(t *testing.T) {
 		expect(c, worker, jobs...)
 		holder.Stop()
 		third.Stop()
-		for _, n := range c.Nodes {
-			q.must(n.WipeMetadata())
-			mustStart(c, n)
-		}
+		startWiped(c)
 		for _, n := range []*simulation.Node{third, holder} {
 			mustJoin(c, n, first)
 			time.Sleep(2 * time.Second)
@@ -35,14 +32,19 @@ func TestTakenJobsStayDoneAfterAllMetadataIsWiped(t *testing.T) {
 	})
 }
 
-// wipeAndJoin starts stopped nodes without their metadata, and joins them to the first one.
-func wipeAndJoin(c *simulation.Cluster) {
+// startWiped starts stopped nodes without their metadata.
+func startWiped(c *simulation.Cluster) {
 	for _, n := range c.Nodes {
 		if err := n.WipeMetadata(); err != nil {
 			c.T.Fatal(err)
 		}
 		mustStart(c, n)
 	}
+}
+
+// wipeAndJoin calls startWiped, and joins the other nodes to the first one.
+func wipeAndJoin(c *simulation.Cluster) {
+	startWiped(c)
 	for _, n := range c.Nodes[1:] {
 		mustJoin(c, n, c.Nodes[0])
 	}
