@@ -9,22 +9,21 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-// The dispatcher of an undeclared group passes a QoS 1 job on without a write of its own, and saves its counters once a second. A power
-// failure can therefore keep a job without its count, or the count of a job that the publisher has to send again. Neither loses a job.
+// A job for a durable member is written together with its count. Otherwise a power failure could keep a job without its count, or the
+// count of a job that the publisher has to send again.
 func TestCountsOfAGroupAfterAPowerFailure(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		isDeclared, isMemberDown bool
 		qos                      byte
 		age                      time.Duration
-		maxError                 int
 	}{
 		"declared":              {isDeclared: true, qos: 1, age: 50 * time.Millisecond},
 		"declared, member down": {isDeclared: true, isMemberDown: true, qos: 1, age: 500 * time.Millisecond},
 		"QoS 2":                 {qos: 2, age: 50 * time.Millisecond},
 		"QoS 2, member down":    {isMemberDown: true, qos: 2, age: 500 * time.Millisecond},
-		"QoS 1":                 {qos: 1, age: 50 * time.Millisecond, maxError: 1},
-		"QoS 1, member down":    {isMemberDown: true, qos: 1, age: 500 * time.Millisecond, maxError: 1},
+		"QoS 1":                 {qos: 1, age: 50 * time.Millisecond},
+		"QoS 1, member down":    {isMemberDown: true, qos: 1, age: 500 * time.Millisecond},
 		"QoS 1, older":          {qos: 1, age: 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,7 +55,7 @@ func TestCountsOfAGroupAfterAPowerFailure(t *testing.T) {
 				if got := slices.Compact(payloads(worker)); !slices.Equal(got, []string{"first", "last"}) {
 					c.T.Errorf("the worker has got %v", got)
 				}
-				if open := countUnfinishedJobs(c); max(open, -open) > tc.maxError {
+				if open := countUnfinishedJobs(c); open != 0 {
 					c.T.Errorf("accepted and completed differ by %d", open)
 				}
 			})
