@@ -158,8 +158,8 @@ func (s *Service) needsNewTakeover(node message.NodeID) bool {
 	return isMember && !record.Behind && !isUsed
 }
 
-// mayBeConnecting looks for a sign that a member without a link is running. One lost packet makes the probe time out. So it also
-// counts that the member has a link to this node, or that its host has stopped refusing connections.
+// mayBeConnecting looks for a sign that a member without a link is running. One lost packet makes the probe time out, so it is
+// enough that the member's host has stopped refusing connections.
 func (s *Service) mayBeConnecting(ctx context.Context, node message.NodeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -168,7 +168,7 @@ func (s *Service) mayBeConnecting(ctx context.Context, node message.NodeID) bool
 	address, _ := port.Address(node)
 	remote, err := port.Greet(ctx, address)
 	if ctx.Err() != nil {
-		return wasRefusing || !s.isAbsent(node)
+		return wasRefusing || port.IsUp(node)
 	}
 	return err == nil && remote.Node == node
 }
