@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protojson"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -32,6 +37,25 @@ func awaitJob(t *testing.T, n *clustertest.Node, line, text string) {
 		}
 		return nil
 	})
+}
+
+// checkHealth runs doctor on a node through another one. It may find only that the disks are nearly full, which depends on this machine.
+func checkHealth(ctx context.Context, through, on *clustertest.Node, members int) error {
+	r, report := through.Admin(ctx, "doctor", "--node", on.Name, "--format", "api"), &pb.CheckClusterResponse{}
+	if err := protojson.Unmarshal([]byte(r.Stdout), report); err != nil {
+		return fmt.Errorf("doctor: %w: %+v", err, r)
+	}
+	code := 0
+	for _, p := range report.GetProblems() {
+		if p.GetKind() != string(finding.DiskNearlyFull) {
+			return fmt.Errorf("doctor reports: %s", p.GetText())
+		}
+		code = 8
+	}
+	if paths := members * members; r.Code != code || int(report.GetPathsWorking()) != paths {
+		return fmt.Errorf("doctor: want exit code %d and %d working paths, got %+v", code, paths, r)
+	}
+	return nil
 }
 
 func expectClosedPort(t *testing.T, n *clustertest.Node) {
@@ -96,7 +120,7 @@ func TestJobs(t *testing.T) {
 	})
 
 	t.Run("doctor and configuration", func(t *testing.T) {
-		expectJob(t, n1, "doctor --node "+n2.Name+" --jq .paths_working,[.problems[].check]-[\"status\"]", n1.Admin(t.Context(), "doctor").Code, `^9\n\[\]`)
+		await(t, func() error { return checkHealth(t.Context(), n1, n2, len(nodes)) })
 		expectJob(t, n1, "config diff", 0, "no differences")
 		expectJob(t, n1, "set max_client_id_size=51 --all", 0, "")
 		expectJob(t, n1, "config diff --format csv", 0, `max_client_id_size,file,n2@127.0.0.1,51,\d+,reset --global`)

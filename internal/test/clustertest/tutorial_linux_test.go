@@ -126,7 +126,10 @@ func newReader(t *testing.T, hosts int) *reader {
 	l := newLab(t)
 	r := &reader{workstation: l.newHost(t, "workstation", "10")}
 	for i := range hosts {
-		r.hosts = append(r.hosts, l.newHost(t, "broker", fmt.Sprint(123+i)))
+		h := l.newHost(t, "broker", fmt.Sprint(123+i))
+		// The pages promise that doctor finds nothing, but the disk of this machine may be nearly full.
+		h.ok(t, "mount -t tmpfs -o mode=755 tmpfs /var/lib")
+		r.hosts = append(r.hosts, h)
 	}
 	ssh := "#!/bin/sh\ncase $1 in\n"
 	for _, h := range append(r.hosts, r.workstation) {
