@@ -124,7 +124,7 @@ func (f *Failover) findRole() phase.Role {
 		return phase.Survivor
 	case isSurvivor:
 		return phase.Remainder
-	case st.Leads:
+	case st.Leads && f.cfg.ReachesMajority(): // otherwise a member without a link has voted, so that link is about to connect
 		return phase.Leader
 	case st.Quorum:
 		return phase.Follower

@@ -232,3 +232,26 @@ func TestBacklogOfAStoppedNodeDoesNotWaitForTheGrace(t *testing.T) {
 		})
 	}
 }
+
+// Raft can elect a leader before the link between the nodes has reconnected. The other of two nodes has then just voted, so it is not down.
+func TestPairKeepsItsClientsWhenACutHeals(t *testing.T) {
+	t.Parallel()
+	for kind, cut := range cutKinds {
+		for length := 5800 * time.Millisecond; length < 6400*time.Millisecond; length += 100 * time.Millisecond { // just before an attempt to connect times out
+			t.Run(fmt.Sprint(kind, "/", length), func(t *testing.T) {
+				runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+					q.Net.SetRoundTrip(20 * time.Millisecond)
+					workers := []*simulation.Client{q.join(q.newWorker("wa", true, 0), a), q.join(q.newWorker("wb", true, 0), b)}
+					cut(q.Net, a.Name, b.Name)
+					time.Sleep(length)
+					q.Heal()
+					q.AwaitSettled()
+					awaitCopies(q.Cluster)
+					if q.History.About(1, "node is down; its") != "" || workers[0].Connected() == nil || workers[1].Connected() == nil {
+						q.T.Errorf("a node was declared down\n%s", q.History.About(30, "part=cluster", "part=peer", "election won"))
+					}
+				})
+			})
+		}
+	}
+}

@@ -23,9 +23,9 @@ type Role uint8
 const (
 	// Bystander is a node that has no majority, and is not one of two.
 	Bystander Role = iota
-	// Follower is a node in a majority that another node leads.
+	// Follower is any node in a majority except the Leader.
 	Follower
-	// Leader is the node that leads a majority.
+	// Leader is the node that leads a majority, and has links to one.
 	Leader
 	// Remainder is one of two nodes without a leader, which may not register clients alone.
 	Remainder
