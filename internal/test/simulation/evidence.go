@@ -198,6 +198,7 @@ func (w *witness) attach(ctx context.Context, p broker.Parts) {
 	w.n.c.wg.Go(func() {
 		for cadence.Sleep(ctx, sampleInterval) {
 			w.sampleOutages()
+			w.sampleStart(p)
 		}
 	})
 }
@@ -237,6 +238,16 @@ func (w *witness) sampleOutages() {
 				w.recordOutage(record.NoLink, other.Name)
 			}
 		}
+	}
+}
+
+// sampleStart covers a process that does not serve yet, but already stores the messages of other nodes.
+func (w *witness) sampleStart(p broker.Parts) {
+	if _, serves := w.n.Inspect(); serves || w.host.dead.Load() {
+		return
+	}
+	if r, ok := p.Meta.Replica(p.Node); ok && r.Behind {
+		w.recordOutage(record.NoCopy, "")
 	}
 }
 
