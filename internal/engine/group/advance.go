@@ -129,6 +129,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	e.Job.DispatchID, e.To = tx.NewID(), msgstore.Address{ClientID: w.ClientID, Selector: msgstore.SelectByStamp(w.Stamp)}
 	p.pool.RecordDispatch(w, e.Job.DispatchID)
 	e.Job.LeavesRoom = w.HasRoom()
+	e.Job.Request = 0 // it applied to the previous attempt
 	isKept := p.isKeptByMember(w, it.Message)
 	target := p.targetOf(w, isKept)
 	m.cfg.Cluster.CountDispatch(w.Node)

@@ -16,7 +16,7 @@ func (a *Attachment) EndJobs(pids []uint16, event fate.Event, r fate.Request, er
 			continue
 		}
 		if e.isJob() {
-			e.request = r
+			q.setRequest(e, r)
 			q.finishJob(e, event)
 			end := &q.jobs.finished[len(q.jobs.finished)-1].end
 			end.Error, end.Deferral = errorText, d

@@ -105,7 +105,7 @@ func (q *Queue) endInterrupted(tx *txn.Tx) {
 func (q *Queue) findCulprit() (culprit *entry, rules *groupinfo.Declaration) {
 	for _, e := range q.inflight.entries() {
 		isBehindCulprit := culprit != nil && culprit.state >= e.state
-		if e.turn != turnBegun || e.request != fate.NoRequest || isBehindCulprit {
+		if e.turn != turnBegun || e.request() != fate.NoRequest || isBehindCulprit {
 			continue
 		}
 		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && (d.DeliveryLimit > 0 || d.HasRetries()) {

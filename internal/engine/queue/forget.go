@@ -76,5 +76,6 @@ func ResetDelivery(e msgstore.Entry) msgstore.Entry {
 	}
 	e.State = msgstore.Queued
 	e.PacketID, e.Order = 0, 0
+	e.Job.Request = 0 // the application gets the job again
 	return e
 }

@@ -170,16 +170,19 @@ func (q *Queue) findObstacle(m *message.Message, group, filter string) fate.Even
 }
 
 // finishJob reports the end of e with the next transaction, if e is a job.
-func (c *contents) finishJob(e *entry, event fate.Event) {
+func (q *Queue) finishJob(e *entry, event fate.Event) {
 	if !e.isJob() {
 		return
 	}
 	if e.owned { // the group needs the message for longer than the entry does
 		e.msg.Hold()
 	}
-	n := len(c.jobs.finished)
-	c.jobs.finished = slices.Grow(c.jobs.finished, 1)[:n+1]
-	f := &c.jobs.finished[n] // is zero, and is filled in place because it is large
+	if q.isRequestInDoubt(e) {
+		e.job.Request = 0
+	}
+	n := len(q.jobs.finished)
+	q.jobs.finished = slices.Grow(q.jobs.finished, 1)[:n+1]
+	f := &q.jobs.finished[n] // is zero, and is filled in place because it is large
 	f.Seq, f.Message = e.seq, e.msg
 	f.isOwned = e.owned
 	f.Entry = e.record()

@@ -107,7 +107,8 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	// An exchange that the present connection has begun has to be finished in any case.
 	e := g.window[ours.Seq]
 	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
-	isHigher := pair.Theirs > pair.Ours || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
+	addsRequest := pair.Theirs == pair.Ours && theirs.Entry.Job.Request > ours.Entry.Job.Request
+	isHigher := pair.Theirs > pair.Ours || addsRequest || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
 	winner, loser := &ours, theirs
 	if isHigher && !isOpen {
 		winner, loser = &theirs, ours

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // JobEnd describes how a job has left the queue of a member.
@@ -40,15 +41,25 @@ type attempt struct {
 	// extensions counts the client's requests for more time.
 	extensions uint32
 	turn       turn
-	request    fate.Request
 	code       byte // see JobEnd
 	// isReceivedHere: the PUBREC has arrived on the present connection.
 	isReceivedHere bool
+	// isRequestedHere: the job's request comes from the client, and not from a store.
+	isRequestedHere bool
+}
+
+func (e *entry) request() fate.Request { return fate.Request(e.job.Request) }
+
+// isRequestInDoubt reports whether another owner of the session may have acted on the request for a job. A second retry would
+// repeat the job. q.mu is held.
+func (q *Queue) isRequestInDoubt(e *entry) bool {
+	hasNextOwner := e.qos == 2 && q.att == nil && q.isBeingDrained()
+	return hasNextOwner || q.move.isInDoubt(e) && !e.isRequestedHere
 }
 
 // describeEnd collects the facts from which the group decides the fate of the job.
 func (e *entry) describeEnd(event fate.Event) JobEnd {
-	job := fate.Job{Request: e.request, Failures: e.job.Failures}
+	job := fate.Job{Request: e.request(), Failures: e.job.Failures}
 	isConfirmed := event == fate.Acknowledged && e.isReceivedHere
 	if e.state == entryReceived && !isConfirmed {
 		job.Stage = fate.Received
@@ -76,6 +87,7 @@ var ErrNoSuchJob = errors.New("the client holds no job of a shared group with th
 // one from a former connection that has not been sent again. Otherwise that acknowledgement would complete a job that has failed.
 func (a *Attachment) RecordRequest(pid uint16, r JobRequest) error {
 	q := a.q
+	defer a.wake() // the next Pull commits the change
 	q.lock()
 	defer q.mu.Unlock()
 	e := q.inflight.byID.find(pid)
@@ -84,11 +96,21 @@ func (a *Attachment) RecordRequest(pid uint16, r JobRequest) error {
 	}
 	switch r {
 	case RequestRetry:
-		e.request = fate.WantsRetry
+		q.setRequest(e, fate.WantsRetry)
 	case RequestDeadLetter:
-		e.request = fate.WantsDeadLetter
+		q.setRequest(e, fate.WantsDeadLetter)
 	case RequestMoreTime:
 		e.extensions++
 	}
 	return nil
+}
+
+// setRequest stores the request for a QoS 2 job. Its exchange may end on another node or after a restart, and the application does not
+// see the job again then. q.mu is held.
+func (c *contents) setRequest(e *entry, r fate.Request) {
+	isNew := e.request() != r
+	e.job.Request, e.isRequestedHere = msgstore.Request(r), true
+	if isNew && e.qos == 2 && e.seq != 0 {
+		c.writes.add(write{Stored: e.asStored()}) // no packet waits for it
+	}
 }

@@ -37,12 +37,17 @@ type Job struct {
 	ShowsAttempt bool
 	// LeavesRoom: the partition could have dispatched another job to the member, so the member's window is large enough.
 	LeavesRoom bool
+	// Request is what the member has asked for during the present attempt.
+	Request Request
 	// Death is set in a dead letter.
 	Death *Death
 }
 
 // FirstReceived returns the time on the wall clock at which a group first accepted the message. Unlike Since, it never changes.
 func (j *Job) FirstReceived() ticket.Time { return cmp.Or(j.ReceivedAt, j.Since) }
+
+// Request is the stored form of fate.Request. It has two bits, and 0 stands for no request.
+type Request byte
 
 // Death says why a group has given up a job.
 type Death struct {
@@ -67,6 +72,8 @@ const (
 	jobCode
 	jobReceivedAt
 	jobError
+	jobRequest // this bit and the next one
+	_
 )
 
 func (j *Job) appendFate(b []byte) []byte {
@@ -79,7 +86,8 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
-		fields.Flag(j.Death != nil && j.Death.Error != "")*jobError
+		fields.Flag(j.Death != nil && j.Death.Error != "")*jobError |
+		uint64(j.Request)*jobRequest
 	b = fields.AppendNumbers(b, uint64(j.Failures), uint64(j.Window), flags)
 	if flags&jobDue != 0 {
 		b = fields.AppendNumbers(b, uint64(j.Due))
@@ -107,6 +115,7 @@ func (j *Job) readFate(r *fields.Reader) {
 	j.IsTooLarge = flags&jobTooLarge != 0
 	j.ShowsAttempt = flags&jobShowsAttempt != 0
 	j.LeavesRoom = flags&jobLeavesRoom != 0
+	j.Request = Request(flags / jobRequest % 4)
 	if flags&jobDue != 0 {
 		j.Due = ticket.Time(r.Number())
 	}

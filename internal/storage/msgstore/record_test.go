@@ -71,6 +71,10 @@ func sampleRecords() map[string]record {
 			},
 			shared: true, id: message.ID{Origin: 1, Sequence: 9}, size: 200,
 		},
+		"request": {
+			entry:  Entry{QoS: 2, State: Sent, PacketID: 1, Group: "g", Filter: "a/#", Job: Job{Since: 1 << 50, Request: 2}},
+			shared: true, id: message.ID{Origin: 1, Sequence: 9}, size: 200,
+		},
 		"shared": {
 			entry:  Entry{QoS: 1, State: Sent, PacketID: 1},
 			shared: true, id: message.ID{Origin: 0xfeed, Incarnation: 3, Sequence: 9}, size: 70000,

@@ -159,6 +159,40 @@ func TestWorkerAsksForMoreTimeAndForADeadLetter(t *testing.T) {
 	})
 }
 
+// A library completes the exchange on its next connection, but the application does not repeat its request.
+func TestRequestOutlastsTheNodeOfTheWorker(t *testing.T) {
+	t.Parallel()
+	events := map[string]func(q *workQueue, a, b *simulation.Node) (next *simulation.Node){
+		"move":      func(_ *workQueue, _, b *simulation.Node) *simulation.Node { return b },
+		"kill":      func(q *workQueue, _, _ *simulation.Node) *simulation.Node { return killFirst(q.Cluster) },
+		"power cut": func(q *workQueue, a, _ *simulation.Node) *simulation.Node { powerCycle(q.Cluster, a); return a },
+	}
+	for name, event := range events {
+		for action, want := range map[string]groupFigures{"retry": {retrying: 1}, "dead": {dead: 1, letters: 1}} {
+			for _, isAfterPubrec := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/%s/after PUBREC=%v", name, action, isAfterPubrec), func(t *testing.T) {
+					runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+						q.declare(groupRules{RetryDelay: 30 * time.Second})
+						w := q.newWorker("w", true, 3*time.Second)
+						w.DeliversAtRelease = isAfterPubrec
+						q.join(w, a)
+						q.produce(a, 2, "job")
+						time.Sleep(time.Second)
+						w.Publish(fmt.Sprint("$job/", action, "/", w.Receipts()[0].PacketID), "", 0, false)
+						time.Sleep(time.Second / 2)
+						q.join(w, event(q, a, b))
+						q.expectFigures(want)
+						if action == "retry" { // the request does not apply to the next attempt
+							q.expectFigures(groupFigures{completed: 1})
+							expect(q.Cluster, w, "job", "job")
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
 func TestInterruptedQoS2JobIsUnconfirmed(t *testing.T) {
 	t.Parallel()
 	for buries, want := range map[bool]groupFigures{false: {completed: 5}, true: {completed: 4, dead: 1, letters: 1}} {

@@ -56,7 +56,7 @@ const (
 // Request is what the client has asked for while it held the job.
 type Request byte
 
-// The requests.
+// The requests. The message store keeps their numbers.
 const (
 	NoRequest Request = iota
 	WantsRetry
