@@ -53,8 +53,11 @@ func (e *entry) request() fate.Request { return fate.Request(e.job.Request) }
 // isRequestInDoubt reports whether another owner of the session may have acted on the request for a job. A second retry would
 // repeat the job. q.mu is held.
 func (q *Queue) isRequestInDoubt(e *entry) bool {
-	hasNextOwner := e.qos == 2 && q.att == nil && q.isBeingDrained()
-	return hasNextOwner || q.move.isInDoubt(e) && !e.isRequestedHere
+	if e.isRequestedHere {
+		return e.qos == 2 && q.att == nil && q.isBeingDrained()
+	}
+	// Only the client's connection shows that the store is still in use. Without one, it may be that of a node that was removed.
+	return q.att == nil || q.move.isInDoubt(e)
 }
 
 // describeEnd collects the facts from which the group decides the fate of the job.

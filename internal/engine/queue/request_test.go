@@ -22,6 +22,7 @@ func TestStoredRequestAppliesOnce(t *testing.T) {
 
 		"the next owner has it":       {func(one, two *rig) { two.mergeFrom(one); one.m.Delete(sid) }, fate.Complete},
 		"a missing owner may have it": {func(one, two *rig) { two.mergeFrom(one); finish(two, inDoubt) }, fate.Complete},
+		"the store may be outdated":   {func(one, two *rig) { two.mergeFrom(one); two.m.Delete(sid) }, fate.Complete},
 		"the client repeats it": {func(one, two *rig) {
 			two.mergeFrom(one)
 			a := two.connect(inDoubt)
