@@ -367,34 +367,44 @@ func TestRecoveryHasMissedAMove(t *testing.T) {
 // The node that runs the recovery has the admission of a lost member in its log, but has not learned that it is committed.
 func TestRecoveryOnANodeThatHasNotAppliedAJoin(t *testing.T) {
 	t.Parallel()
-	bubble(t, simulation.Options{Nodes: 4, Spare: 1}, func(c *simulation.Cluster) {
-		leader, joiner := c.Leader(), c.Nodes[4]
-		followers := slices.DeleteFunc(slices.Clone(c.Nodes[:4]), func(n *simulation.Node) bool { return n == leader })
-		mustStart(c, joiner)
-		time.Sleep(5 * time.Second)
-		slices.SortFunc(followers, compareForRecovery)
-		lost, relay, runner := followers[0], followers[1], followers[2]
-		c.Net.SetRoundTrip(20 * time.Millisecond)
-		ended := make(chan error)
-		go func() { ended <- joiner.Join(leader) }()
-		for len(leader.Parts().Meta.Members()) < 5 {
-			time.Sleep(time.Millisecond)
-		}
-		c.Net.Partition(leader.Name, runner.Name)
-		for len(relay.Parts().Meta.Members()) < 5 {
-			time.Sleep(time.Millisecond)
-		}
-		for _, n := range []*simulation.Node{leader, lost, joiner} {
-			n.PowerOff()
-		}
-		<-ended
-		time.Sleep(5 * time.Second)
-		if compareForRecovery(runner, relay) < 0 || len(runner.Parts().Meta.Members()) != 4 {
-			c.T.Fatal("the cut has come too early or too late")
-		}
-		if err := goOn(relay, joiner); err != nil {
-			c.T.Fatal(err)
-		}
-		c.Await("the recovered cluster", members(relay, 2))
-	})
+	hasRecovered := false
+	for attempt := 0; attempt < 5 && !hasRecovered; attempt++ {
+		bubble(t, simulation.Options{Nodes: 4, Spare: 1}, func(c *simulation.Cluster) { hasRecovered = recoverDuringAJoin(c) })
+	}
+	if !hasRecovered {
+		t.Fatal("the cut has always come too early or too late")
+	}
+}
+
+// recoverDuringAJoin returns false if its cut has missed the moment, which depends on the order in which the followers answer.
+func recoverDuringAJoin(c *simulation.Cluster) bool {
+	leader, joiner := c.Leader(), c.Nodes[4]
+	followers := slices.DeleteFunc(slices.Clone(c.Nodes[:4]), func(n *simulation.Node) bool { return n == leader })
+	mustStart(c, joiner)
+	time.Sleep(5 * time.Second)
+	slices.SortFunc(followers, compareForRecovery)
+	lost, relay, runner := followers[0], followers[1], followers[2]
+	c.Net.SetRoundTrip(20 * time.Millisecond)
+	ended := make(chan error)
+	go func() { ended <- joiner.Join(leader) }()
+	for len(leader.Parts().Meta.Members()) < 5 {
+		time.Sleep(time.Millisecond)
+	}
+	c.Net.Partition(leader.Name, runner.Name)
+	for len(relay.Parts().Meta.Members()) < 5 {
+		time.Sleep(time.Millisecond)
+	}
+	for _, n := range []*simulation.Node{leader, lost, joiner} {
+		n.PowerOff()
+	}
+	<-ended
+	time.Sleep(5 * time.Second)
+	if compareForRecovery(runner, relay) < 0 || len(runner.Parts().Meta.Members()) != 4 {
+		return false
+	}
+	if err := goOn(relay, joiner); err != nil {
+		c.T.Fatal(err)
+	}
+	c.Await("the recovered cluster", members(relay, 2))
+	return true
 }
