@@ -99,6 +99,8 @@ func drainInConsole(t *testing.T, b *browser.Browser, n *clustertest.Node) {
 	}
 	expectClosedPort(t, n)
 	b.Picture("nodes-drained", "nodes")
+	// Warnings about the disk of this machine can push the cordon into the folded part of the list.
+	browser.Value[string](b, `sessionStorage['other-problems'] = 'open'`)
 	b.Open("", "#problems")
 	b.Do("reading about the cordon", browser.Click(`//li[contains(.,'is cordoned')]//a[.='Read more']`), browser.WaitVisible("article :target"))
 	b.Picture("manual", "manual/recovery")
