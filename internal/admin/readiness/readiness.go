@@ -4,6 +4,7 @@ package readiness
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -39,11 +40,7 @@ func WaitForCluster(ctx context.Context, fetch Fetch, req *pb.WaitForClusterRequ
 // poll fetches the state of the cluster until check finds no problem or maxWait has passed, and returns the last outcome.
 // It stops early enough for that outcome to reach the caller before the deadline of ctx.
 func poll(ctx context.Context, fetch Fetch, maxWait time.Duration, check func(*pb.ShowClusterResponse) string) (*pb.ShowClusterResponse, string, error) {
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		maxWait = min(maxWait, left-min(left/2, lastCheckTime))
-	}
-	for end := time.Now().Add(maxWait); ; {
+	for end := time.Now().Add(min(maxWait, TimeForChecks(ctx))); ; {
 		view, err := fetch(ctx)
 		if err != nil {
 			return nil, "", err
@@ -56,6 +53,16 @@ func poll(ctx context.Context, fetch Fetch, maxWait time.Duration, check func(*p
 			return nil, "", ctx.Err()
 		}
 	}
+}
+
+// TimeForChecks returns for how long a check can still begin without being hurried by the deadline of ctx.
+func TimeForChecks(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return math.MaxInt64
+	}
+	left := time.Until(deadline)
+	return left - min(left/2, lastCheckTime)
 }
 
 // maxVoters is the number of members that vote in a large cluster. Further members are non-voters by design.

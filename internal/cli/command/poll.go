@@ -22,18 +22,23 @@ func (f *Factory) WaitContext(ctx context.Context) (context.Context, context.Can
 }
 
 // Poll calls ask until isDone accepts its response or ctx ends, and returns the last outcome.
-// It keeps trying after errors, except those that waiting cannot fix.
+// It keeps trying after errors, except those that waiting cannot fix. Just before the deadline, the broker
+// cannot wait for the other nodes and may report them as down. Such a response replaces an earlier one only if isDone accepts it.
 func Poll[Resp any](ctx context.Context, ask func(context.Context) (Resp, error), isDone func(Resp) bool) (resp Resp, err error) {
 	tick := time.NewTicker(readiness.PollInterval)
 	defer tick.Stop()
+	began, timeForChecks := time.Now(), readiness.TimeForChecks(ctx)
 	for isFirst := true; ; isFirst = false {
+		isHurried := !isFirst && time.Since(began) > timeForChecks
 		next, nextErr := ask(ctx)
 		if nextErr != nil && !isFirst && isExpired(ctx) { // the previous outcome says more than "timed out"
 			return resp, err
 		}
-		resp, err = next, nextErr
-		if code := ExitCode(err); err == nil && isDone(resp) || code == ExitUsage || code == ExitNotAllowed || isFinal(err) {
-			return resp, err
+		if code := ExitCode(nextErr); nextErr == nil && isDone(next) || code == ExitUsage || code == ExitNotAllowed || isFinal(nextErr) {
+			return next, nextErr
+		}
+		if !isHurried || err != nil || nextErr != nil {
+			resp, err = next, nextErr
 		}
 		select {
 		case <-tick.C:
