@@ -108,7 +108,8 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	e := g.window[ours.Seq]
 	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
 	addsRequest := pair.Theirs == pair.Ours && theirs.Entry.Job.Request > ours.Entry.Job.Request
-	isHigher := pair.Theirs > pair.Ours || addsRequest || pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
+	bindsJob := pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
+	isHigher := pair.Theirs > pair.Ours || addsRequest || bindsJob
 	winner, loser := &ours, theirs
 	if isHigher && !isOpen {
 		winner, loser = &theirs, ours
