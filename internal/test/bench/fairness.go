@@ -38,12 +38,15 @@ type FairnessRow struct {
 // broker, as they do not where they have machines of their own.
 type priorities struct{ pair, flood []string }
 
-// newPriorities returns none where this process may not set them.
+// newPriorities omits those that this process may not set.
 func newPriorities(ctx context.Context) priorities {
-	if exec.CommandContext(ctx, "chrt", "--fifo", "1", "true").Run() != nil {
-		return priorities{}
+	try := func(policy, level string) []string {
+		if exec.CommandContext(ctx, "chrt", policy, level, "true").Run() != nil {
+			return nil
+		}
+		return []string{"chrt", policy, level}
 	}
-	return priorities{pair: []string{"chrt", "--fifo", "1"}, flood: []string{"chrt", "--idle", "0"}}
+	return priorities{pair: try("--fifo", "1"), flood: try("--idle", "0")}
 }
 
 // Fairness measures an ordinary pair, in turns alone and beside a flood.

@@ -17,12 +17,8 @@ const floodTopic = "bench/flood"
 const floodWrite = 500
 
 // runFlood publishes QoS 0 for Warmup and Measure, as fast as the broker reads. It costs little itself:
-// all packets are the same, its subscriber looks at none of them, and it runs only where a core has
-// nothing else to do.
+// all packets are the same, and its subscriber looks at none of them.
 func runFlood(ctx context.Context, s Spec) (Result, error) {
-	if err := runWhenIdle(); err != nil {
-		return Result{}, err
-	}
 	sub, err := dial(ctx, login{Address: s.Address, Version: s.Version, ID: "bench-flood-sub", Filter: floodTopic})
 	if err != nil {
 		return Result{}, err
@@ -52,7 +48,10 @@ func runFlood(ctx context.Context, s Spec) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	for time.Since(began) < s.Warmup+s.Measure && ctx.Err() == nil {
+	isOver := func() bool { // a busy machine can miss a short measurement entirely
+		return time.Since(began) >= s.Warmup+s.Measure && received.Load() >= int64(len(one))
+	}
+	for !isOver() && ctx.Err() == nil {
 		if _, err := pub.Write(many); err != nil {
 			return Result{}, err
 		}

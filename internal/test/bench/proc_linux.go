@@ -58,25 +58,6 @@ func peakBytes(p *os.ProcessState) int64 {
 	return 0
 }
 
-// runWhenIdle lets this process use only the processors that other processes leave free.
-func runWhenIdle() error {
-	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return err
-	}
-	for _, t := range threads { // threads that start later inherit it
-		id, err := strconv.Atoi(t.Name())
-		if err != nil {
-			return err
-		}
-		attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}
-		if err := unix.SchedSetAttr(id, &attr, 0); err != nil {
-			return os.NewSyscallError("sched_setattr", err)
-		}
-	}
-	return nil
-}
-
 // dieWithUs makes the kernel end the child if this process is killed.
 func dieWithUs(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -19,5 +19,3 @@ func highWaterBytes(int) (int64, error) { return 0, errNoProc }
 func peakBytes(*os.ProcessState) int64 { return 0 }
 
 func dieWithUs(*exec.Cmd) {}
-
-func runWhenIdle() error { return errNoProc }
