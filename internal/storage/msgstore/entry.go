@@ -37,7 +37,7 @@ type Job struct {
 	ShowsAttempt bool
 	// LeavesRoom: the partition could have dispatched another job to the member, so the member's window is large enough.
 	LeavesRoom bool
-	// Request is what the member has asked for during the present attempt.
+	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
 	// Death is set in a dead letter.
 	Death *Death
