@@ -105,7 +105,7 @@ func TestLevelWaitsForFinalize(t *testing.T) {
 			if got := a.store.View().Level(); got != state.LevelOfPreviousRelease {
 				t.Fatalf("the cluster has level %d", got)
 			}
-			expectJournalStart(t, n, journalStart)
+			expectJournalStart(t, n, journalStartV06)
 		}
 		restart(a)
 		restart(b)

@@ -42,11 +42,13 @@ const (
 	LevelSinks
 	// LevelV06 has every command and stored format that release 0.6 adds. From that release on, each has one level.
 	LevelV06
+	// LevelV07 has every command and stored format that release 0.7 adds.
+	LevelV07
 	// Level is the highest level that this version knows.
-	Level = LevelV06
+	Level = LevelV07
 	// LevelOfPreviousRelease is the lowest level that a running member can have, because the handshake refuses older nodes.
 	// The lower levels remain for stored logs and snapshots, which have to be applied as their release did.
-	LevelOfPreviousRelease = LevelSinks
+	LevelOfPreviousRelease = LevelV06
 )
 
 // LevelOf returns the level that a command belongs to.
