@@ -4,9 +4,7 @@
 package advice
 
 import (
-	"flag"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -15,12 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	debug.SetGCPercent(400) // the heap is small, and most of it is garbage
-	simulation.Prepare()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { os.Exit(simulation.Main(m)) }
 
 // row tests one way in which a finding tells the operator to act.
 type row struct {

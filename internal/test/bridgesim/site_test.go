@@ -1,17 +1,14 @@
 package bridgesim
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,15 +17,11 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/bridge"
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	debug.SetGCPercent(400) // the heap is small, and most of it is garbage
-	simulation.Prepare()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { os.Exit(simulation.Main(m)) }
 
 const bridgeKey = "vmq_bridge.tcp.b"
 
@@ -61,7 +54,7 @@ func runSite(t *testing.T, o simulation.Options, lines []string, fn func(*site))
 		}
 		o.Settings[key] = value
 	}
-	synctest.Test(t, func(t *testing.T) {
+	replay.Test(t, o.Seed, func(t *testing.T) {
 		c := simulation.New(t, o)
 		s := &site{Cluster: c, settings: o.Settings, remote: newRemote(c), node: c.Nodes[0]}
 		for _, n := range c.Nodes {

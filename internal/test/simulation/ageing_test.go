@@ -41,7 +41,7 @@ func TestAgeing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := simulation.Options{Seed: *firstSeed, Nodes: 2, Settings: maps.Clone(pairSettings), SyncTime: time.Millisecond}
 			o.Settings["delayed_publish"], o.Settings["shutdown_timeout"] = "on", usualShutdownTimeout
-			bubble(t, o, func(c *simulation.Cluster) { newAgeing(c, name == "survivor").run(name) })
+			bubbleWithoutReplay(t, o, func(c *simulation.Cluster) { newAgeing(c, name == "survivor").run(name) })
 		})
 	}
 }

@@ -4,32 +4,30 @@
 package simulation_test
 
 import (
-	"flag"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	simulation.Prepare()
-	debug.SetGCPercent(400) // the heap is small and most of it is garbage
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { os.Exit(simulation.Main(m)) }
 
-// bubble runs fn with a cluster of so many nodes in virtual time.
+// bubble runs fn with a cluster in virtual time. fn may run in another process; see replay.Test.
 func bubble(t *testing.T, o simulation.Options, fn func(c *simulation.Cluster)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		fn(simulation.New(t, o))
-	})
+	replay.Test(t, o.Seed, func(t *testing.T) { fn(simulation.New(t, o)) })
+}
+
+// bubbleWithoutReplay is for tests that measure batches or the heap, and so need Go's own scheduler and garbage collector.
+func bubbleWithoutReplay(t *testing.T, o simulation.Options, fn func(c *simulation.Cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { fn(simulation.New(t, o)) })
 }
 
 // connect connects a client or ends the test.

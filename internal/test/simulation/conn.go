@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 )
 
 // Errors of connections, in the words of an operating system.
@@ -113,6 +115,7 @@ func (p *pipe) put(b []byte) {
 		at = p.last
 	}
 	p.last = at
+	replay.Observe(p.from.host, p.to.host, b)
 	p.segments = append(p.segments, segment{append([]byte(nil), b...), at})
 	p.size += len(b)
 	p.signal()

@@ -60,7 +60,7 @@ func TestJobCosts(t *testing.T) {
 		{"bursts of 1 KB", 1 << 10, 5, 200, 25 * time.Millisecond},
 	} {
 		o := simulation.Options{Seed: 1, Nodes: 2, SyncTime: time.Millisecond, Settings: map[string]string{"max_inflight_messages": "100"}}
-		bubble(t, o, func(c *simulation.Cluster) { got[w.name] = w.measure(c) })
+		bubbleWithoutReplay(t, o, func(c *simulation.Cluster) { got[w.name] = w.measure(c) })
 		t.Logf("%s: %v", w.name, got[w.name])
 	}
 	if os.Getenv("UPDATE_GOLDEN") != "" {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
@@ -177,8 +176,8 @@ func TestFullGroupBlocksOnlyItsOwnDelayedJobs(t *testing.T) {
 
 func TestDelayedMessagesAreInBackups(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := simulation.New(t, pairWith("delayed_publish", "on"))
+	bubble(t, pairWith("delayed_publish", "on"), func(c *simulation.Cluster) {
+		t := c.T
 		s := &timetable{&workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}, c.Nodes[0], c.Nodes[1], map[string]time.Time{}}
 		s.declare(groupRules{})
 		s.delay(s.a, numbered("a", 20), 5, 40)

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -23,30 +21,29 @@ var linearSeeds = flag.Uint64("linear-seeds", defaultLinearSeeds, "histories to 
 // subscriptions and retained topics, while nodes are killed, lose their power,
 // stop and are cut off, and looks for an order of all that they were answered.
 func TestLinearizable(t *testing.T) {
-	var runs, operations, unknown atomic.Int64
 	runSeeds(t, *linearSeeds, *budget/5, func(t *testing.T, seed uint64) {
+		o := simulation.Options{Seed: seed, Nodes: 3, Loss: usualLoss, Settings: map[string]string{}}
+		for _, key := range netsplitSettings {
+			o.Settings[key] = "off"
+		}
 		l := &ledger{}
 		var story *simulation.History
-		synctest.Test(t, func(t *testing.T) {
-			c := simulation.New(t, simulation.Options{Seed: seed, Nodes: 3, Loss: usualLoss, Settings: map[string]string{
-				"allow_register_during_netsplit": "off", "allow_publish_during_netsplit": "off",
-				"allow_subscribe_during_netsplit": "off", "allow_unsubscribe_during_netsplit": "off",
-			}})
+		bubble(t, o, func(c *simulation.Cluster) {
 			story = c.History
 			race(c, l, seed)
 		})
-		runs.Add(1)
+		if story == nil { // another process has run and checked the seed
+			return
+		}
+		// The search has a timeout, so it runs in real time.
 		for prefix, model := range map[string]porcupine.Model{"topic": retainedValue(), "id": registration()} {
-			n, u := l.check(model, prefix, func(text string) { t.Error(text) })
-			operations.Add(int64(n))
-			unknown.Add(int64(u))
+			operations, unknown := l.check(model, prefix, func(text string) { t.Error(text) })
+			t.Logf("%s: %d operations, %d of them without an answer", prefix, operations, unknown)
 		}
 		if t.Failed() {
 			saveHistory(t, &record.Run{Seed: seed, Events: story.Record()})
-			t.Logf("run it again with -run TestLinearizable -first-seed %d -linear-seeds 1 -count 10", seed)
 		}
 	})
-	t.Logf("%d histories, %d operations, %d of them without an answer", runs.Load(), operations.Load(), unknown.Load())
 }
 
 // race starts the clients, and returns when they and the faults are over.

@@ -17,6 +17,12 @@ import (
 // counters outlive it.
 const longestRetention = 22 * time.Minute
 
+// checksResidue is true for one seed in ten, because the wait triples the time of a run. These seeds are even and odd in turn, so that
+// they include all shapes of clusters.
+func (p *plan) checksResidue() bool {
+	return (p.seed+p.seed/10)%10 == 2 && (p.hardware != nil || p.jobs != nil)
+}
+
 // checkResidue lets all clients leave, and waits until the nodes keep about as much as they did at the start.
 func (w *workload) checkResidue(start simulation.Footprint) {
 	w.deleteEverything()

@@ -2,8 +2,7 @@
 // as in the program, on disks and a network in memory with faults. Everything runs in one bubble of
 // testing/synctest, so minutes pass in milliseconds, without real disks or sockets.
 //
-// A seed fixes the workload, the faults and the delays, but not the order of goroutines: the same seed finds
-// the same defect often, not always. So a failure prints the seed and the events.
+// A seed fixes the workload, the faults and the delays. With package replay, it also fixes the order of goroutines.
 package simulation
 
 import (
@@ -11,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
@@ -18,6 +18,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 )
 
 // Options of a Cluster.
@@ -122,8 +123,12 @@ func New(t *testing.T, o Options) *Cluster {
 	return c
 }
 
-// Prepare does the work that takes real time, once and outside of any bubble.
-func Prepare() { secret() }
+// Main runs the tests of a package that simulates clusters, and returns the exit code.
+func Main(m *testing.M) int {
+	secret().Derive("")     // waits for the key, which takes real time
+	debug.SetGCPercent(400) // the heap is small, and most of it is garbage
+	return replay.Main(m)
+}
 
 // end stops everything, so that the bubble can end. It fails the test if a promise was broken that
 // holds in every simulation.

@@ -16,7 +16,7 @@ var witnessSeeds = flag.Uint64("witness-seeds", defaultRestartSeeds, "number of 
 
 // TestWitnessWorkload runs the pair with a witness and one fault at a time, which excuses no loss and no repeat.
 func TestWitnessWorkload(t *testing.T) {
-	runWorkloads(t, "witness-seeds", *witnessSeeds, newWitnessPlan)
+	runWorkloads(t, "witness", *witnessSeeds)
 }
 
 // newWitnessPlan draws one fault for each of the three nodes or its links. In some seeds a node then loses its disk.

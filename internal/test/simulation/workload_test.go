@@ -179,7 +179,7 @@ func (w *workload) runAndCheck() *record.Run {
 	ctx, stopWatching := context.WithCancel(context.Background())
 	watching.Go(func() { w.watchEffort(ctx) })
 	awaitWholeSecond()
-	checksResidue := *residue && (w.plan.hardware != nil || w.plan.jobs != nil) // the retention times would double the time of the short workloads
+	checksResidue := w.plan.checksResidue()
 	var start simulation.Footprint
 	if checksResidue {
 		w.repeat("measuring the empty nodes", func() (err error) {

@@ -92,6 +92,7 @@ const (
 	KindWillUnwanted Kind = "will-unwanted"
 	KindStart        Kind = "start"
 	KindOperator     Kind = "operator"
+	KindPanic        Kind = "panic"
 	KindStuck        Kind = "stuck"
 )
 
