@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross fuzz nightly bench latency microbench chaos soak sabotage check clean packages image release install
+.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -126,6 +126,12 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 
 soak: ## Test large queues and packets, packages, and random clusters for MINUTES (20) (STEPS, FIRST_SEED, MESSAGES)
 	GO="$(GO)" scripts/soak.sh $(MINUTES) $(STEPS)
+
+replay: ## Run one simulation again with the same history: SEED=N [SCHEDULE=N] [WORKLOAD=pair], or TEST=NAME
+	@GO="$(GO)" scripts/replay.sh replay
+
+shrink: ## Find the smallest plan with which a seed still fails; takes the variables of make replay
+	@GO="$(GO)" scripts/replay.sh shrink
 
 sabotage: ## Check that the simulation catches the patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)

@@ -118,6 +118,9 @@ func (w *workload) remove(n *simulation.Node, via []*simulation.Node, rng *rand.
 // replaceDead crashes nodes, removes them from the cluster, and lets them join again later.
 func (w *workload) replaceDead(s step, dead []*simulation.Node, rng *rand.Rand) {
 	for _, n := range dead {
+		if w.plan.isStrict {
+			w.dropClients(n, clientPatience, rng)
+		}
 		pick(rng, n.Kill, n.PowerOff)()
 		n.ShutOutClients(true)
 	}

@@ -16,6 +16,7 @@ import (
 // builtInMember works in the group of the job plan as a sink does. The checker sees it as a clean subscriber.
 type builtInMember struct {
 	w      *workload
+	name   string
 	node   *simulation.Node
 	fails  func(payload string) bool
 	cancel context.CancelFunc
@@ -25,23 +26,21 @@ type builtInMember struct {
 	history record.Subscriber
 }
 
-const builtInName = "sink"
-
-func (w *workload) startBuiltIn(fails func(string) bool) *builtInMember {
+// startBuiltIn adds a member that needs workTime for each job.
+func (w *workload) startBuiltIn(name string, n *simulation.Node, workTime time.Duration, fails func(string) bool) {
 	ctx, cancel := context.WithCancel(context.Background())
-	b := &builtInMember{w: w, node: w.anyNode(w.source(3)), fails: fails, cancel: cancel}
-	b.history = record.Subscriber{Client: record.Client{ID: message.WorkerPrefix + builtInName, Version: 5}, Topics: jobTopics, Group: jobGroup, QoS: 1}
+	b := &builtInMember{w: w, name: name, node: n, fails: fails, cancel: cancel}
+	b.history = record.Subscriber{Client: record.Client{ID: message.WorkerPrefix + name, Version: 5}, Group: jobGroup, QoS: 1, Work: workTime}
 	b.wg.Go(func() {
 		for cadence.Pause(ctx, time.Second) {
 			b.work(ctx)
 		}
 	})
-	return b
+	w.builtIns = append(w.builtIns, b)
 }
 
-// stop does nothing for a nil member.
-func (b *builtInMember) stop() {
-	if b != nil {
+func (w *workload) stopBuiltIns() {
+	for _, b := range w.builtIns {
 		b.cancel()
 		b.wg.Wait()
 	}
@@ -61,7 +60,7 @@ func (b *builtInMember) work(ctx context.Context) {
 	b.mu.Unlock()
 	defer b.change(func(h *record.Subscriber) { h.Connections[number].To = now() })
 
-	m, err := parts.Workers.Join(ctx, worker.Options{Group: b.w.plan.jobs.rules.Key, Name: builtInName, Window: 8})
+	m, err := parts.Workers.Join(ctx, worker.Options{Group: b.w.plan.jobs.rules.Key, Name: b.name, Window: 8})
 	if err != nil {
 		return
 	}
@@ -71,20 +70,22 @@ func (b *builtInMember) work(ctx context.Context) {
 	})
 	for {
 		jobs, err := m.Receive(ctx, 1)
-		if err != nil {
+		if err != nil || !b.node.Running() { // a killed process runs on for a moment
 			return
 		}
-		r := record.Receipt{Payload: string(simulation.Unpad(jobs[0].Payload)), QoS: 1, At: now(), Completed: now(), Node: c.Node, Connection: number}
+		r := record.Receipt{Payload: string(simulation.Unpad(jobs[0].Payload)), QoS: 1, At: now(), Node: c.Node, Connection: number}
+		r.Completed, r.HasFailed = r.At+b.history.Work, b.fails(r.Payload)
 		b.w.c.History.Add(b.history.ID, "got %s on %s", r.Payload, c.Node)
-		if r.HasFailed = b.fails(r.Payload); r.HasFailed {
-			m.Retry(jobs[0], "", worker.Deferral{})
-		} else {
-			m.Complete(jobs[0])
-		}
 		b.change(func(h *record.Subscriber) {
 			r.Position = len(h.Receipts) + 1
 			h.Receipts = append(h.Receipts, r)
 		})
+		time.Sleep(b.history.Work)
+		if r.HasFailed {
+			m.Retry(jobs[0], "", worker.Deferral{})
+		} else {
+			m.Complete(jobs[0])
+		}
 	}
 }
 
@@ -99,5 +100,6 @@ func (b *builtInMember) recordHistory() *record.Subscriber {
 	defer b.mu.Unlock()
 	h := b.history
 	h.Connections, h.Receipts = slices.Clone(h.Connections), slices.Clone(h.Receipts)
+	h.Topics = b.w.listJobTopics()
 	return &h
 }

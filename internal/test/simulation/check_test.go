@@ -17,6 +17,9 @@ import (
 
 // finish waits until nothing is missing, for a limited time, and returns the history of the run without its events.
 func (w *workload) finish() *record.Run {
+	if w.plan.isStrict {
+		w.awaitBacklogs()
+	}
 	// The subscribers keep their connections at first, because a new connection would hide a queue that is stuck.
 	w.awaitComplete(2 * check.Patience)
 	for _, s := range w.subs {
@@ -62,7 +65,7 @@ func (w *workload) recordRun() *record.Run {
 		Plan: w.plan.summary(), Seed: w.plan.seed, Nodes: w.plan.countMembers(), Settings: w.plan.listEffectiveSettings(),
 		IsExact: w.plan.isExact && w.plan.hasWitness, Delay: w.plan.delay, End: w.c.History.Now(),
 		Faults: w.timeline.listSince(0), Evidence: w.c.Evidence(), Retained: map[string]string{}, Findings: w.listFindings(),
-		Groups: map[string]*record.Group{},
+		Groups: map[string]*record.Group{}, IsStrict: w.plan.isStrict, SlowCommit: w.plan.findSlowCommit(),
 	}
 	if w.hasFailed() { // the clients have not finished, so their messages prove nothing
 		return r
@@ -77,13 +80,15 @@ func (w *workload) recordRun() *record.Run {
 	}
 	for _, s := range w.subs {
 		r.Subscribers = append(r.Subscribers, s.recordHistory())
-		if d, isDeclared := w.declared[s.group]; s.group != "" {
-			dropsJobs := d.MaxMessages > 0 && d.Overflow != groupinfo.Refuse
-			r.Groups[s.group] = &record.Group{IsDeclared: isDeclared, DropsJobs: dropsJobs, Policy: d.Policy}
-		}
 	}
-	if w.builtIn != nil {
-		r.Subscribers = append(r.Subscribers, w.builtIn.recordHistory())
+	for _, b := range w.builtIns {
+		r.Subscribers = append(r.Subscribers, b.recordHistory())
+	}
+	for _, s := range r.Subscribers {
+		if d, isDeclared := w.declared[s.Group]; s.Group != "" {
+			dropsJobs := d.MaxMessages > 0 && d.Overflow != groupinfo.Refuse
+			r.Groups[s.Group] = &record.Group{IsDeclared: isDeclared, DropsJobs: dropsJobs, Policy: d.Policy}
+		}
 	}
 	for _, d := range w.devices {
 		r.Devices = append(r.Devices, d.recordHistory())
@@ -141,19 +146,27 @@ func (in inspection) inspectConnections() {
 	}
 }
 
-// inspectLeftovers checks that no move is incomplete, and that all copies are current.
-func (in inspection) inspectLeftovers() {
-	view := in.w.c.Nodes[0].Parts().Meta.View()
+// listMovingSessions returns the sessions that still wait for the messages of a former node.
+func (w *workload) listMovingSessions() (moving []*state.Session) {
+	view := w.c.Nodes[0].Parts().Meta.View()
 	view.Sessions(message.SessionID{}, func(s *state.Session) bool {
 		for _, source := range s.Sources {
 			_, isMember := view.Member(source.Node)
 			if r, ok := view.Replica(source.Node); isMember || ok && s.NeedsReplica(r) {
-				in.report(record.KindLeftover, s.ID.ClientID, "%s still waits for its former nodes: %+v", s.ID.ClientID, s.Sources)
+				moving = append(moving, s)
 				break
 			}
 		}
 		return true
 	})
+	return moving
+}
+
+// inspectLeftovers checks that no move is incomplete, and that all copies are current.
+func (in inspection) inspectLeftovers() {
+	for _, s := range in.w.listMovingSessions() {
+		in.report(record.KindLeftover, s.ID.ClientID, "%s still waits for its former nodes: %+v", s.ID.ClientID, s.Sources)
+	}
 	for _, n := range in.w.nodes() {
 		in.inspectQueues(n)
 		in.addCounts(n)

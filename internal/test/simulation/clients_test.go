@@ -60,6 +60,10 @@ func (a *actor) move() {
 	if a.stays {
 		return
 	}
+	if a.w.plan.isStrict {
+		a.node = a.chooseNextNode()
+		return
+	}
 	a.node = a.w.anyNode(a.rng)
 	if troubled := a.w.troubledNodes(); a.rng.IntN(3) == 0 && len(troubled) > 0 {
 		a.node = troubled[a.w.c.Number(len(troubled))]
@@ -72,6 +76,8 @@ type publisher struct {
 	stirred chan struct{}
 	sent    []*simulation.Sending
 	feeds   bool // the group of the job plan
+	// counterTopics are the topics that sendCounter has used.
+	counterTopics []string
 }
 
 func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) *publisher {
@@ -82,6 +88,10 @@ func (w *workload) addPublisher(id string, n *simulation.Node, roams bool) *publ
 }
 
 func (p *publisher) run() {
+	if p.w.plan.isStrict {
+		p.runSteadily()
+		return
+	}
 	if p.feeds {
 		p.feed()
 		return
@@ -298,8 +308,8 @@ func (s *subscriber) recordHistory() *record.Subscriber {
 	if s.filter == topics[0] {
 		topics = topics[:1]
 	}
-	if s.group == jobGroup {
-		topics = jobTopics
+	if s.group == jobGroup || s.filter == jobFilter {
+		topics = s.w.listJobTopics()
 	}
 	client := s.Record()
 	if s.recurs {

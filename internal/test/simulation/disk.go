@@ -42,6 +42,9 @@ type defects struct {
 	syncTime time.Duration // see Options.SyncTime
 	isSteady bool          // see Options.HasSteadySyncs
 
+	// metadataDelay is added to each synced write of the Raft log.
+	metadataDelay atomic.Int64
+
 	full atomic.Bool
 	// badReads and badWrites are the percentages of the message store's reads and writes that fail. The
 	// metadata is spared: Raft panics if it cannot read its log, which would end the whole test.
@@ -71,6 +74,9 @@ var _ pebbledb.SlowFS = slowSyncs{}
 // exchanges over the network.
 func (fs slowSyncs) Delay(dir string) {
 	d := fs.defects
+	if strings.HasPrefix(dir, dataDir+"/meta") {
+		time.Sleep(time.Duration(d.metadataDelay.Load()) / 2)
+	}
 	if d.syncTime == 0 || d.isSteady {
 		time.Sleep(d.syncTime / 2)
 		return

@@ -74,6 +74,9 @@ func (n *Node) FailStore(reads, writes int32) {
 	n.defects.badWrites.Store(writes)
 }
 
+// SlowDownMetadata adds a time to each synced write of the Raft log.
+func (n *Node) SlowDownMetadata(by time.Duration) { n.defects.metadataDelay.Store(int64(by)) }
+
 // SpareOpening suspends the errors of FailStore until the next start has opened the stores. Otherwise
 // hardly any start would get as far as running with a bad disk.
 func (n *Node) SpareOpening() { n.defects.suspended.Store(true) }

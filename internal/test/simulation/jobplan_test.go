@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,13 +23,14 @@ type jobPlan struct {
 
 const (
 	jobGroup    = "q"
+	jobFilter   = "j/+"
 	jobInterval = 100 * time.Millisecond
 )
 
 var jobTopics = []string{"j/0", "j/1", "j/2", "j/3", "j/4", "j/5", "j/6", "j/7"}
 
 func drawJobPlan(rng *rand.Rand) *jobPlan {
-	d := groupinfo.NewDeclaration(groupinfo.Key{Name: jobGroup, Filter: "j/+"})
+	d := groupinfo.NewDeclaration(groupinfo.Key{Name: jobGroup, Filter: jobFilter})
 	d.DeliveryLimit = 1000
 	d.Policy = pick(rng, "random", "prefer_local", "by_topic")
 	if rng.IntN(3) > 0 {
@@ -49,13 +51,11 @@ func (j *jobPlan) String() string {
 func (w *workload) addWorkQueue() {
 	j := w.plan.jobs
 	w.declareGroup(j.rules)
-	fails := func(string) bool { return false }
-	if j.rules.HasRetries() {
-		fails = newFailures()
-	}
+	fails := j.newVerdict()
 	qos := byte(2)
 	if j.hasBuiltIn { // it gets every job at QoS 1
-		qos, w.builtIn = 1, w.startBuiltIn(fails)
+		qos = 1
+		w.startBuiltIn("sink", w.anyNode(w.source(3)), 0, fails)
 	}
 	for i, id := range []string{"resident", "nomad", "cron"} {
 		s := w.addSubscriber(id, j.rules.Subscription(), true)
@@ -67,6 +67,23 @@ func (w *workload) addWorkQueue() {
 		}
 	}
 	w.addPublisher("feeder", w.anyNode(w.source(2)), false).feeds = true
+}
+
+// newVerdict returns the function that says whether a worker fails on a job. None does in a group without retries.
+func (j *jobPlan) newVerdict() func(payload string) bool {
+	if j.rules.HasRetries() {
+		return newFailures()
+	}
+	return func(string) bool { return false }
+}
+
+// listJobTopics returns the topics that jobFilter has matched.
+func (w *workload) listJobTopics() []string {
+	topics := slices.Clone(jobTopics)
+	for _, p := range w.pubs {
+		topics = append(topics, p.counterTopics...)
+	}
+	return topics
 }
 
 // newFailures returns the verdict of an application that fails up to three times on three of eight jobs.

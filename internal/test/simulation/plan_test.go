@@ -148,6 +148,10 @@ type plan struct {
 	hasWitness bool
 	// isExact plans have only durable subscribers. With a witness, nothing excuses a lost or repeated message in them.
 	isExact bool
+	// isStrict plans have one event at a time, and clients that reconnect only because of an event.
+	isStrict bool
+	// slowVoter is nil unless one voter takes long for each commit.
+	slowVoter *slowVoter
 	// isSequential plans begin a fault only when the cluster has recovered from the previous one.
 	isSequential bool
 	// lifetime is the expiry of messages and durable sessions in seconds, or 0 for none. clockErrors is as in simulation.Options.

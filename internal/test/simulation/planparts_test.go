@@ -9,13 +9,14 @@ import (
 
 // This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
 
-// The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs and plan.hasWitness.
+// The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs, plan.hasWitness and plan.slowVoter.
 const (
 	partBadStarts = "bad-starts"
 	partFirewalls = "firewalls"
 	partSlowSyncs = "slow-syncs"
 	partHardware  = "hardware"
 	partJobs      = "work-queue"
+	partSlowVoter = "slow-voter"
 	partWitness   = "witness"
 )
 
@@ -32,7 +33,8 @@ func (p *plan) listParts() [][]string {
 		actions = append(actions, s.name())
 	}
 	for _, key := range slices.Sorted(maps.Keys(p.settings)) {
-		if key != "shutdown_timeout" || !p.isSet(key, usualShutdownTimeout) {
+		isUsual := key == "shutdown_timeout" && p.isSet(key, usualShutdownTimeout)
+		if !isUsual && !p.isStrict { // the promises of a strict plan depend on its settings
 			settings = append(settings, key)
 		}
 	}
@@ -54,8 +56,11 @@ func (p *plan) listParts() [][]string {
 	if p.jobs != nil {
 		rest = append(rest, partJobs)
 	}
-	if p.hasWitness {
+	if p.hasWitness && !p.isStrict { // a strict plan may have cuts only because it has a witness
 		rest = append(rest, partWitness)
+	}
+	if p.slowVoter != nil {
+		rest = append(rest, partSlowVoter)
 	}
 	return [][]string{faults, actions, rest, settings}
 }
@@ -80,6 +85,9 @@ func (p *plan) without(names []string) *plan {
 		rest.jobs = nil
 	}
 	rest.hasWitness = p.hasWitness && !isNamed(partWitness)
+	if isNamed(partSlowVoter) || rest.countMembers() < 3 {
+		rest.slowVoter = nil
+	}
 	rest.settings = map[string]string{"shutdown_timeout": usualShutdownTimeout}
 	for key, value := range p.settings {
 		if !isNamed(key) {
@@ -100,6 +108,9 @@ func (p *plan) describe() string {
 	}
 	if p.jobs != nil {
 		fmt.Fprintf(&b, "work queue: %v\n", p.jobs)
+	}
+	if p.slowVoter != nil {
+		fmt.Fprintln(&b, p.slowVoter)
 	}
 	for _, s := range slices.Concat(p.faults, p.actions) {
 		node := fmt.Sprint("n", s.node+1)

@@ -34,6 +34,7 @@ var workloads = map[string]func(seed uint64) plan{
 	"pair":    newPairPlan,
 	"restart": newRestartPlan,
 	"clock":   newClockPlan,
+	"strict":  newStrictPlan,
 	"witness": newWitnessPlan,
 }
 

@@ -76,7 +76,7 @@ func compareFootprint(now, limits simulation.Footprint) (err error) {
 
 // deleteEverything ends all sessions, and deletes the retained messages and the declared groups.
 func (w *workload) deleteEverything() {
-	w.builtIn.stop()
+	w.stopBuiltIns()
 	var wg sync.WaitGroup
 	leave := func(a *actor, topic string) {
 		wg.Go(func() { w.repeat(a.ID+" leaves", func() error { return a.leave(topic) }) })

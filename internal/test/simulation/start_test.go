@@ -25,7 +25,11 @@ func (w *workload) failStarts(s step, n *simulation.Node) {
 		return
 	}
 	rng := rand.New(rand.NewPCG(s.seed, 1+uint64(slices.Index(w.c.Nodes, n))))
-	for range rng.IntN(4) {
+	w.repeatFailedStart(n, rng.IntN(4), rng)
+}
+
+func (w *workload) repeatFailedStart(n *simulation.Node, times int, rng *rand.Rand) {
+	for range times {
 		failure := pick(rng, simulation.StartKilled, simulation.StartPoweredOff, simulation.StartPortInUse)
 		end := w.timeline.begin(faultKill, string(failure), n)
 		defer end()

@@ -11,7 +11,8 @@ import (
 // effects lists how each kind of step can harm messages. A stop, a join, a leave and a new address cannot.
 var effects = map[stepKind][]record.Effect{
 	faultKill: {record.Down}, faultPowerOff: {record.Down}, faultBlackout: {record.Down},
-	faultIsolate: {record.Cut}, faultCutLink: {record.Cut}, faultSplit: {record.Cut},
+	eventPowerCut: {record.Down},
+	faultIsolate:  {record.Cut}, faultCutLink: {record.Cut}, faultSplit: {record.Cut},
 	faultPause: {record.Cut}, faultTear: {record.Cut}, faultSlow: {record.Cut},
 	faultDiskFull: {record.BadDisk}, faultBadDisk: {record.BadDisk},
 	faultClockStep:     {record.ClockStep},

@@ -32,7 +32,7 @@ type workload struct {
 	pubs         []*publisher
 	subs         []*subscriber
 	devices      []*device
-	builtIn      *builtInMember                   // may be nil
+	builtIns     []*builtInMember
 	declared     map[string]groupinfo.Declaration // by name
 
 	mu       sync.Mutex       // guards findings
@@ -193,7 +193,7 @@ func (w *workload) runAndCheck() *record.Run {
 	if isSound {
 		w.checkResidue(start)
 	}
-	w.builtIn.stop()
+	w.stopBuiltIns()
 	stopWatching()
 	watching.Wait()
 	if isSound {
@@ -207,7 +207,11 @@ func (w *workload) runAndCheck() *record.Run {
 func (w *workload) run() {
 	w.c.Net.SetDelay(w.plan.delay)
 	w.c.Net.SetRoundTrip(w.plan.findHardware().roundTrip)
-	w.addClients()
+	addClients, disturb := w.addClients, w.disturb
+	if w.plan.isStrict {
+		addClients, disturb = w.addStrictClients, w.runEvents
+	}
+	addClients()
 	w.connectAll()
 	awaitWholeSecond()
 	w.began = time.Now()
@@ -217,11 +221,11 @@ func (w *workload) run() {
 	for _, p := range w.pubs {
 		w.wg.Go(p.run)
 	}
-	if !w.plan.basic {
+	if !w.plan.basic && !w.plan.isStrict {
 		w.startDevices()
 	}
 	w.wg.Go(w.supervise)
-	w.disturb()
+	disturb()
 	w.wg.Wait()
 	w.repeat("the cluster settles", w.c.CheckSettled)
 	w.connectAll()

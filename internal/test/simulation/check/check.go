@@ -53,6 +53,7 @@ func Run(r *record.Run) Result {
 		for _, flow := range k.listFlows(deliveries) {
 			k.checkOrder(flow)
 		}
+		k.checkLastValues(deliveries)
 		if to.isGroup() {
 			k.checkCounts(k.findGroup(to), deliveries)
 		}
@@ -70,6 +71,7 @@ func Run(r *record.Run) Result {
 		k.checkWill(d)
 	}
 	k.checkEvictions()
+	k.checkService()
 	return k.result
 }
 

@@ -134,7 +134,7 @@ func (k *checker) wasStopped(node string, from, to record.Time) bool {
 }
 
 func isCrash(f record.Fault) bool {
-	return f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout"}, f.Kind)
+	return f.Has(record.Down) && slices.Contains([]string{"kill", "power-off", "blackout", record.PowerCut}, f.Kind)
 }
 
 // findCrash returns the time at which a node next ended abruptly, or record.Never.

@@ -8,17 +8,23 @@ import (
 )
 
 func (k *checker) checkLoss(d delivery) {
-	if !slices.ContainsFunc(d.copies, k.mayEndJob) && k.isPromised(d) {
+	if !d.isDone() && k.isPromised(d) {
 		k.judge(findExcuses(k, d, k.rules.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
 	}
 }
 
-// mayEndJob is false if the application has failed on a message, and the broker is sure to have the request for a retry. That
-// request has QoS 0, so it can be lost with its connection or its node, and the next connection then completes a QoS 2 exchange.
-func (k *checker) mayEndJob(a arrival) bool {
-	until := a.Completed + transit
-	mayLoseRequest := a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until)
-	return !a.HasFailed || a.QoS == 2 && mayLoseRequest
+// isDone reports whether an application has processed the message without a failure.
+func (d delivery) isDone() bool {
+	return slices.ContainsFunc(d.copies, func(a arrival) bool { return !a.HasFailed })
+}
+
+// mayHaveLostRequest reports whether a worker's request for a retry may have been lost with its connection or its node. The request
+// has QoS 0, and the next connection completes a QoS 2 exchange without it.
+func (k *checker) mayHaveLostRequest(d delivery) bool {
+	return slices.ContainsFunc(d.copies, func(a arrival) bool {
+		until := a.Completed + transit
+		return a.QoS == 2 && (a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until))
+	})
 }
 
 // isPromised reports whether a message was acknowledged, and one subscription of the audience lasted from its

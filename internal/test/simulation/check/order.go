@@ -14,8 +14,8 @@ type swap struct {
 }
 
 // listFlows returns the sequences of delivered messages whose order is promised: those of one publisher, topic and QoS
-// at one subscriber. Nothing orders QoS 0 across a publisher's connections, and a group has an order only by_topic,
-// among the jobs that have passed through the same partitions.
+// at one subscriber. Nothing orders QoS 0 across a publisher's connections, and a group has an order only by_topic.
+// Unless the run is strict, that holds only among the jobs that have passed through the same partitions.
 func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
 	type key struct {
 		from, to, topic, route string
@@ -30,7 +30,10 @@ func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
 		if a := d.copies[0]; !a.by.Durable && len(d.Attempts) > 1 && d.First().At < a.by.Connections[a.Connection].Subscribed {
 			continue // it was published before the subscription, and arrived only because it was resent
 		}
-		f := key{from: d.from.ID, to: d.copies[0].by.ID, topic: d.Topic, route: k.describeRoute(d), qos: d.QoS}
+		f := key{from: d.from.ID, to: d.copies[0].by.ID, topic: d.Topic, qos: d.QoS}
+		if !k.IsStrict {
+			f.route = k.describeRoute(d)
+		}
 		if d.QoS == 0 {
 			f.connection = d.First().Connection
 		}

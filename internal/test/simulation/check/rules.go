@@ -52,6 +52,7 @@ type rules struct {
 	lost       []rule[delivery]
 	twice      []rule[duplicate]
 	order      []rule[swap]
+	lastValue  []rule[relapse]
 	late       []rule[delay]
 	unreleased []rule[arrival]
 	reset      []rule[reset]
@@ -65,6 +66,7 @@ func newRules() rules {
 		lost: []rule[delivery]{
 			impossible("lost/destroyed", (*checker).wasDestroyed),
 			impossible("lost/bound-job", (*checker).wasBoundToCleanMember),
+			impossible("lost/retry-request", (*checker).mayHaveLostRequest),
 			chosen("lost/limit", limitQueues, (*checker).wasDroppedAtLimit),
 			chosen("lost/clean-session", limitClean, (*checker).wasForCleanSession),
 			chosen("lost/undeclared-group", limitUndeclared, (*checker).wasInUndeclaredGroup),
@@ -72,11 +74,16 @@ func newRules() rules {
 		},
 		twice: []rule[duplicate]{
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
+			impossible("twice/power-cut", (*checker).wasOpenOnMissingNode),
 			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
 			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
 		},
-		order: []rule[swap]{chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach)},
+		order: []rule[swap]{
+			impossible("order/power-cut", (*checker).wasOvertakenOnMissingNode),
+			chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach),
+		},
+		lastValue: []rule[relapse]{impossible("last-value/power-cut", (*checker).hasComeFromMissingNode)},
 		late: []rule[delay]{
 			impossible("late/unreachable", (*checker).hasWaitedForOutcome),
 			impossible("late/bound-job", (*checker).hasWaitedForMember),
@@ -86,6 +93,7 @@ func newRules() rules {
 		retained:   []rule[staleValue]{impossible("retained/destroyed", (*checker).wasRetainedInLostMetadata)},
 		counts: []rule[imbalance]{
 			impossible("counts/destroyed", (*checker).wasCountedOnLostDisk),
+			impossible("counts/power-cut", (*checker).wasCountedOnMissingNode),
 			chosen("counts/unknown-outcome", limitCounts, (*checker).wasCountedWithoutOutcome),
 		},
 		will: []rule[willFault]{
@@ -99,8 +107,8 @@ func newRules() rules {
 // listRules returns all rules in the order of newRules.
 func listRules() []Rule {
 	r := newRules()
-	return slices.Concat(describe(r.lost), describe(r.twice), describe(r.order), describe(r.late), describe(r.unreleased),
-		describe(r.reset), describe(r.retained), describe(r.counts), describe(r.will))
+	return slices.Concat(describe(r.lost), describe(r.twice), describe(r.order), describe(r.lastValue), describe(r.late),
+		describe(r.unreleased), describe(r.reset), describe(r.retained), describe(r.counts), describe(r.will))
 }
 
 func describe[V any](list []rule[V]) (all []Rule) {
@@ -113,7 +121,8 @@ func describe[V any](list []rule[V]) (all []Rule) {
 // findExcuses returns the names of the rules that apply to a violation.
 func findExcuses[V any](k *checker, violation V, list []rule[V]) (names []string) {
 	for _, r := range list {
-		if r.applies(k, violation) {
+		isInForce := !k.IsStrict || r.Label == Impossible
+		if isInForce && r.applies(k, violation) {
 			names = append(names, r.Name)
 		}
 	}

@@ -21,6 +21,11 @@ type example struct {
 func listLossExamples() []example {
 	return []example{
 		{
+			"lost/retry-request", // the connection lasts
+			func(s story) { s.failJob().move() },
+			func(s story) { s.sub.Connections[0].To = 102 * sec },
+		},
+		{
 			"lost/destroyed", // the message had reached a second disk before the copy fell behind
 			func(s story) { s.lose("m9").lackCopy("n2", 95*sec).disturb("n2", lostDisk...) },
 			func(s story) { s.Outages[0].From, s.Faults[0].From, s.sub.Connections[0].To = 105*sec, 110*sec, 99*sec },
@@ -279,7 +284,7 @@ func listOtherExamples() []example {
 }
 
 func TestEachRuleExcusesOnlyItsCause(t *testing.T) {
-	examples := slices.Concat(listLossExamples(), listDuplicateExamples(), listOtherExamples())
+	examples := slices.Concat(listLossExamples(), listDuplicateExamples(), listOtherExamples(), listPowerCutExamples())
 	for i, e := range examples {
 		s := newStory()
 		e.write(s)
@@ -323,7 +328,7 @@ func TestManualListsTheRules(t *testing.T) {
 		}
 		rows = append(rows, r.Name+" | "+label)
 	}
-	if diff := cmp.Diff(rows, findInPage(t, "internals/allowances.md", `(?m)^\| (\w+/[\w-]+ \| [^|]+) \|`)); diff != "" {
+	if diff := cmp.Diff(rows, findInPage(t, "internals/allowances.md", `(?m)^\| ([\w-]+/[\w-]+ \| [^|]+) \|`)); diff != "" {
 		t.Errorf("the table in allowances.md differs from the code (-code +page):\n%s", diff)
 	}
 	slices.Sort(limits)

@@ -21,6 +21,9 @@ const (
 // PlannedStop is the Kind of a restart for which the operator waited until it was safe.
 const PlannedStop = "restart"
 
+// PowerCut is the Kind of the fault that each node has when all lose their power, and start in any order.
+const PowerCut = "power-cut"
+
 // Fault is a fault or an operator's action, as it really happened.
 type Fault struct {
 	Interval

@@ -33,6 +33,10 @@ type Run struct {
 	Settings map[string]string
 	// IsExact means that no rule excuses a lost or repeated message.
 	IsExact bool
+	// IsStrict means that events have happened one at a time. No chosen rule applies then, and the checker demands more.
+	IsStrict bool
+	// SlowCommit is the time that one voter adds to a commit of the metadata.
+	SlowCommit time.Duration
 	// Delay is the longest time that a network segment ordinarily takes.
 	Delay time.Duration
 	// Latency is the time that distant nodes and slow disks add to a write with its second copy.
@@ -74,6 +78,8 @@ const (
 	KindLost         Kind = "lost"
 	KindTwice        Kind = "twice"
 	KindOrder        Kind = "order"
+	KindLastValue    Kind = "last-value"
+	KindStalled      Kind = "stalled"
 	KindLate         Kind = "late"
 	KindIdle         Kind = "idle"
 	KindEarly        Kind = "early"
@@ -106,5 +112,5 @@ type Finding struct {
 
 // MayPass reports whether a finding can disappear by waiting.
 func (f Finding) MayPass() bool {
-	return slices.Contains([]Kind{KindLost, KindUnreleased, KindOwner, KindLeftover, KindCounts, KindRetained, KindWillLost}, f.Kind)
+	return slices.Contains([]Kind{KindLost, KindLastValue, KindUnreleased, KindOwner, KindLeftover, KindCounts, KindRetained, KindWillLost}, f.Kind)
 }

@@ -1,0 +1,77 @@
+package check
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// This file has the one exception of strict runs: after a power cut, a node may serve while the only copy of newer data is still off.
+
+// absence is a time in which node was still off, although another one had returned from the same power cut.
+type absence struct {
+	record.Interval
+	node string
+	died record.Time
+}
+
+// hasAbsence reports whether an absence matches.
+func (k *checker) hasAbsence(match func(absence) bool) bool {
+	for _, off := range k.Faults {
+		for _, back := range k.Faults {
+			isSameCut := off.Kind == record.PowerCut && back.Kind == record.PowerCut && off.From < back.To && back.To < off.To
+			if isSameCut && match(absence{record.Interval{From: back.To, To: off.To + transit}, off.Nodes[0], off.From}) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// wasHandledDuring reports whether another node than the missing one has taken a step with a message, or has delivered it.
+func (k *checker) wasHandledDuring(d delivery, a absence) bool {
+	steps := k.listSteps(d, a.To)
+	for _, arrived := range d.copies {
+		steps = append(steps, arrived.asStep())
+	}
+	return slices.ContainsFunc(steps, func(s step) bool { return s.node != a.node && a.Contains(s.at) })
+}
+
+// wasOpenOnMissingNode reports whether the exchange with the publisher or the subscriber was open when its node died, and another
+// node has handled the message before that one was back.
+func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
+	return k.hasAbsence(func(a absence) bool {
+		wasPublishing := d.Completed > a.died && slices.ContainsFunc(d.Attempts, func(x record.Attempt) bool { return x.Node == a.node && x.At <= a.died })
+		wasDelivering := d.first.Node == a.node && d.first.At < a.died+transit && d.first.Completed > a.died-transit
+		return (wasPublishing || wasDelivering) && k.wasHandledDuring(d.delivery, a)
+	})
+}
+
+func (k *checker) wasRepeatedForMissingNode(d delivery) bool {
+	for i := 1; i < len(d.copies); i++ {
+		if !d.copies[i-1].HasFailed && k.wasOpenOnMissingNode(duplicate{d, d.copies[i-1], d.copies[i]}) {
+			return true
+		}
+	}
+	return false
+}
+
+// wasOvertakenOnMissingNode reports whether a step of the message was only on a missing node while another one handled the later message.
+func (k *checker) wasOvertakenOnMissingNode(s swap) bool {
+	return k.hasAbsence(func(a absence) bool {
+		isOnlyThere := func(x step) bool { return x.node == a.node && k.hasOnlyCopy(a.node, x.at, a.died) }
+		return slices.ContainsFunc(k.listSteps(s.delivery, a.died), isOnlyThere) && k.wasHandledDuring(s.later, a)
+	})
+}
+
+// hasComeFromMissingNode applies the rule for repeats if the old value had been processed before, and otherwise that for order.
+func (k *checker) hasComeFromMissingNode(r relapse) bool {
+	if slices.ContainsFunc(r.copies, func(a arrival) bool { return !a.HasFailed && a.isBefore(r.final) }) {
+		return k.wasRepeatedForMissingNode(r.delivery)
+	}
+	return k.wasOvertakenOnMissingNode(r.swap)
+}
+
+func (k *checker) wasCountedOnMissingNode(b imbalance) bool {
+	return b.isWithin(k.wasRepeatedForMissingNode)
+}

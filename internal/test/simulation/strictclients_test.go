@@ -1,0 +1,141 @@
+package simulation_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/check"
+)
+
+const (
+	// clientPatience is the longest time for which a client stays with a node that has fallen silent.
+	clientPatience = 5 * time.Second
+	// Each publisher of a strict plan sends a message at this interval.
+	strictInterval = 250 * time.Millisecond
+	// A counter has only a few values, so that some counters end during each event. Later values would hide a wrong one.
+	counterValues, openCounters = 4, 3
+)
+
+// addStrictClients gives each data node the same kinds of clients. All have durable sessions, and all groups are declared.
+func (w *workload) addStrictClients() {
+	rng := w.source(0)
+	// With the longer times, consumers fall further behind for as long as the events last.
+	drawWork := func() time.Duration { return pick(rng, 0, strictInterval/2, strictInterval*3/2, 2*strictInterval) }
+	addConsumer := func(id, filter string, n *simulation.Node, work time.Duration) *subscriber {
+		s := w.addSubscriber(id+"-"+n.Name, filter, true)
+		s.node, s.steady, s.Work, s.Window = n, true, work, pick[uint16](rng, 1, 20, 1000)
+		return s
+	}
+	plain, work := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t/+"}), drawWork()
+	w.declareGroup(plain)
+	for _, n := range w.dataNodes() {
+		w.addPublisher("publisher-"+n.Name, n, true)
+		addConsumer("worker", plain.Subscription(), n, work).group = plain.Name
+	}
+	addConsumer("reader", "t/#", w.anyNode(rng), drawWork()/2)
+	if j := w.plan.jobs; j != nil {
+		w.declareGroup(j.rules)
+		fails, work := j.newVerdict(), drawWork()
+		for _, n := range w.dataNodes() {
+			w.addPublisher("device-"+n.Name, n, true).feeds = true
+			if j.hasBuiltIn {
+				w.startBuiltIn("sink-"+n.Name, n, work, fails)
+				continue
+			}
+			s := addConsumer("member", j.rules.Subscription(), n, work)
+			s.group, s.Fails = jobGroup, func(r simulation.Received) bool { return fails(r.Payload) }
+		}
+		addConsumer("watcher", jobFilter, w.anyNode(rng), drawWork()/2)
+	}
+	for _, a := range w.listActors() {
+		a.Timeout = 10*time.Second + 10*w.plan.findSlowCommit()
+	}
+}
+
+func (w *workload) listActors() (all []*actor) {
+	for _, p := range w.pubs {
+		all = append(all, &p.actor)
+	}
+	for _, s := range w.subs {
+		all = append(all, &s.actor)
+	}
+	return all
+}
+
+// dropClients ends the present connections to a node, each at a random moment within a time.
+func (w *workload) dropClients(n *simulation.Node, within time.Duration, rng *rand.Rand) {
+	for _, a := range w.listActors() {
+		gone, delay := a.Gone(), between(rng, 0, within)
+		if a.Connected() != n {
+			continue
+		}
+		w.wg.Go(func() {
+			select {
+			case <-gone:
+			case <-time.After(delay):
+				a.Drop()
+			}
+		})
+	}
+}
+
+// chooseNextNode acts as a load balancer that takes the running nodes in turn.
+func (a *actor) chooseNextNode() *simulation.Node {
+	nodes := a.w.dataNodes()
+	next := slices.Index(nodes, a.node) + 1
+	for _, n := range slices.Concat(nodes[next:], nodes[:next]) {
+		if n.Running() && !slices.Contains(a.w.troubledNodes(), n) {
+			return n
+		}
+	}
+	return nodes[next%len(nodes)]
+}
+
+// runSteadily publishes until the last event is over, and leaves a node only if that closes the connection or does not answer.
+func (p *publisher) runSteadily() {
+	_, _ = p.dial(p.Connect) // the loop tries again
+	for ; !p.w.over(); pause(p.rng, p.w.pace(2*strictInterval)) {
+		switch {
+		case p.Connected() == nil || p.isStuck():
+			p.move()
+			_, _ = p.dial(p.Connect)
+		case p.feeds:
+			p.sendCounter()
+		default:
+			p.send()
+		}
+	}
+}
+
+func (p *publisher) sendCounter() {
+	if p.Open() >= 6 {
+		return
+	}
+	topic := fmt.Sprintf("j/%s.%d", p.ID, len(p.sent)/counterValues+p.rng.IntN(openCounters))
+	if !slices.Contains(p.counterTopics, topic) {
+		p.counterTopics = append(p.counterTopics, topic)
+	}
+	p.sent = append(p.sent, p.Publish(topic, fmt.Sprintf("%s:%s:q2:%04d", p.ID, topic, len(p.sent)), 2, false))
+}
+
+// awaitBacklogs returns when the consumers have stopped completing messages.
+func (w *workload) awaitBacklogs() {
+	countDone := func() (done int) {
+		for _, s := range w.subs {
+			done += len(s.Done())
+		}
+		for _, b := range w.builtIns {
+			done += len(b.recordHistory().Receipts)
+		}
+		return done
+	}
+	const limit = 10 * time.Minute // for a broker that repeats messages for ever
+	for before, began := -1, time.Now(); countDone() > before && time.Since(began) < limit; time.Sleep(check.Patience / 2) {
+		before = countDone()
+		w.connectAll()
+	}
+}

@@ -1,0 +1,176 @@
+package simulation_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+var strictSeeds = flag.Uint64("strict-seeds", 0, "number of strict workloads to run")
+
+// TestStrictWorkload runs one event at a time, which excuses no loss, repeat, disorder or wrong count.
+func TestStrictWorkload(t *testing.T) {
+	if *strictSeeds == 0 {
+		t.Skip("the broker does not pass it yet; run it with make soak STEPS=strict")
+	}
+	runWorkloads(t, "strict", *strictSeeds)
+}
+
+// The steps that only strict plans have.
+const (
+	eventReconnect   stepKind = "reconnect" // the clients of a node move to others
+	eventDrain       stepKind = "drain"
+	eventFailedStart stepKind = "failed-start"
+	eventPowerCut    stepKind = record.PowerCut
+)
+
+// slowVoter is the third node. Its disk is slow for metadata, or it is a distant witness.
+type slowVoter struct {
+	commit    time.Duration
+	isDistant bool
+}
+
+func (v *slowVoter) String() string {
+	return fmt.Sprintf("n3 adds %v to a commit, by its distance: %t", v.commit, v.isDistant)
+}
+
+func (p *plan) findSlowCommit() time.Duration {
+	if p.slowVoter == nil {
+		return 0
+	}
+	return p.slowVoter.commit
+}
+
+// newStrictPlan uses the pair for even seeds. Odd ones have the pair with a witness, and three nodes, in turn.
+func newStrictPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 70))
+	p := drawCluster(rng, seed, seed%4 != 3)
+	p.isStrict, p.hasWitness = true, seed%4 == 1
+	p.settings["max_online_messages"], p.settings["max_offline_messages"] = "-1", "-1"
+	p.jobs = &jobPlan{rules: drawJobPlan(rng).rules, burst: 1, hasBuiltIn: rng.IntN(3) == 0}
+	p.jobs.rules.MaxMessages, p.jobs.rules.Policy = 0, pick(rng, "by_topic", "by_topic", "random")
+
+	kinds := []stepKind{
+		eventReconnect, eventDrain, faultRestart, faultRestart, faultKill, faultKill, faultPowerOff, eventFailedStart, actionReplaceDead,
+		faultDiskFull, eventPowerCut, eventPowerCut,
+	}
+	if p.countMembers() == 3 {
+		kinds = append(kinds, faultPause, faultIsolate, faultCutLink)
+		if rng.IntN(3) == 0 {
+			p.slowVoter = &slowVoter{between(rng, 100*time.Millisecond, 2*time.Second), p.hasWitness && rng.IntN(2) == 0}
+		}
+	}
+	p.drawSequence(rng, 1+rng.IntN(3), time.Minute, kinds...)
+	for i := range p.faults {
+		p.faults[i].hitsWitness = rng.IntN(5) == 0
+		p.faults[i].lasts += 20 * p.findSlowCommit() // otherwise the event would end before a slow takeover is due
+	}
+	return p
+}
+
+// runEvents replaces disturb. The time of a step counts from the moment at which the cluster is whole again.
+func (w *workload) runEvents() {
+	defer w.ended.Store(true)
+	if v := w.plan.slowVoter; v != nil && v.isDistant {
+		w.c.Net.MoveAway(w.c.Nodes[2].Name, v.commit)
+	} else if v != nil {
+		w.c.Nodes[2].SlowDownMetadata(v.commit)
+	}
+	for _, s := range w.plan.faults {
+		time.Sleep(s.at)
+		w.repeat("waiting until the cluster is whole", w.checkWhole)
+		if w.hasFailed() {
+			return
+		}
+		w.runEvent(s, rand.New(rand.NewPCG(s.seed, 0)))
+		w.repeat("recovering from "+s.name(), w.checkWhole)
+	}
+	time.Sleep(3 * time.Second)
+}
+
+// checkWhole returns an error unless all nodes serve with current copies, all clients are connected, and no session is moving.
+func (w *workload) checkWhole() error {
+	for _, n := range w.nodes() {
+		if !n.Running() {
+			return fmt.Errorf("%s: %w", n.Name, simulation.ErrDown)
+		}
+	}
+	for _, a := range w.listActors() {
+		if a.Connected() == nil {
+			return fmt.Errorf("%s is not connected", a.ID)
+		}
+	}
+	if moving := w.listMovingSessions(); len(moving) > 0 {
+		return fmt.Errorf("%s is still moving", moving[0].ID.ClientID)
+	}
+	return w.checkSafeToStop()
+}
+
+func (w *workload) runEvent(s step, rng *rand.Rand) {
+	if s.node == theLeader { // the clients below and the fault must agree on the node
+		s.node = slices.Index(w.c.Nodes, w.target(step{node: theLeader}, rng))
+	}
+	n := w.target(s, rng)
+	switch s.kind {
+	case eventReconnect:
+		defer w.timeline.begin(s.kind, "", w.c.Nodes[s.node])()
+		w.dropClients(w.c.Nodes[s.node], time.Second, rng)
+		time.Sleep(time.Second)
+	case eventDrain:
+		w.drain(s, w.c.Nodes[s.node])
+	case eventFailedStart:
+		w.takeDown(s, func(n *simulation.Node) {
+			n.Stop()
+			w.repeatFailedStart(n, 1+rng.IntN(3), rng)
+		}, []*simulation.Node{n})
+	case eventPowerCut:
+		w.cutAllPower(rng)
+	case actionReplaceDead:
+		w.runAction(s, rng)
+	case faultPowerOff, faultPause, faultIsolate, faultCutLink:
+		w.dropClients(n, clientPatience, rng)
+		w.injectFault(s, rng)
+	default:
+		w.injectFault(s, rng)
+	}
+}
+
+func (w *workload) drain(s step, n *simulation.Node) {
+	defer w.timeline.begin(s.kind, "", n)()
+	w.repeat("draining "+n.Name, func() error { return n.Drain(w.c.T.Context()) })
+	time.Sleep(s.lasts / 4)
+	w.repeat("uncordoning "+n.Name, func() error { return n.Uncordon(w.c.T.Context()) })
+}
+
+// cutAllPower lets the nodes die together or seconds apart, and start in another order.
+func (w *workload) cutAllPower(rng *rand.Rand) {
+	nodes := w.nodes()
+	w.reserve(nodes...)
+	ends := make([]func(), len(nodes))
+	drawGap := func() time.Duration {
+		return pick(rng, 0, between(rng, 0, 5*time.Second), between(rng, 5*time.Second, 20*time.Second))
+	}
+	for _, i := range rng.Perm(len(nodes)) {
+		ends[i] = w.timeline.begin(eventPowerCut, "", nodes[i])
+		w.dropClients(nodes[i], clientPatience, rng)
+		nodes[i].PowerOff()
+		time.Sleep(drawGap())
+	}
+	var starts sync.WaitGroup // a start may wait for the next one
+	for _, i := range rng.Perm(len(nodes)) {
+		time.Sleep(drawGap())
+		starts.Go(func() {
+			w.restart(nodes[i])
+			ends[i]()
+			w.release(nodes[i])
+		})
+	}
+	starts.Wait()
+}
