@@ -80,6 +80,7 @@ func (b *builtInMember) work(ctx context.Context) {
 			r.Position = len(h.Receipts) + 1
 			h.Receipts = append(h.Receipts, r)
 		})
+		b.w.builtInJobs.Add(1)
 		time.Sleep(b.history.Work)
 		if r.HasFailed {
 			m.Retry(jobs[0], "", worker.Deferral{})

@@ -57,7 +57,9 @@ func (w *workload) watchEffort(ctx context.Context) {
 		multiple *= 10
 	}
 	for cadence.Pause(ctx, time.Second) {
-		samples = append(samples, w.c.Effort())
+		sample := w.c.Effort()
+		sample.Requests += w.builtInJobs.Load() // a built-in member acknowledges without a packet
+		samples = append(samples, sample)
 		if err := checkEffort(samples, multiple); err != nil {
 			w.fail(record.KindCost, "at %.0f: %v", w.c.History.Now().Seconds(), err)
 			for _, n := range w.nodes() {

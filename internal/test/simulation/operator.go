@@ -101,6 +101,8 @@ func (n *Node) leave(r *pb.LeaveClusterRequest) error {
 
 // Drain is `node drain`: the node sends its clients away, and accepts none until Uncordon.
 func (n *Node) Drain(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // otherwise a finalizer would end the stream from outside the bubble
 	conn, err := n.DialAdmin(ctx)
 	if err != nil {
 		return err

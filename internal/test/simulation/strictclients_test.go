@@ -128,10 +128,7 @@ func (w *workload) awaitBacklogs() {
 		for _, s := range w.subs {
 			done += len(s.Done())
 		}
-		for _, b := range w.builtIns {
-			done += len(b.recordHistory().Receipts)
-		}
-		return done
+		return done + int(w.builtInJobs.Load())
 	}
 	const limit = 10 * time.Minute // for a broker that repeats messages for ever
 	for before, began := -1, time.Now(); countDone() > before && time.Since(began) < limit; time.Sleep(check.Patience / 2) {

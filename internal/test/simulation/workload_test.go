@@ -33,6 +33,7 @@ type workload struct {
 	subs         []*subscriber
 	devices      []*device
 	builtIns     []*builtInMember
+	builtInJobs  atomic.Int64                     // received by all of them
 	declared     map[string]groupinfo.Declaration // by name
 
 	mu       sync.Mutex       // guards findings
