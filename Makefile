@@ -15,7 +15,7 @@ export GOFLAGS += -trimpath -tags=grpcnotrace
 MINUTES ?= 20
 
 .DEFAULT_GOAL := help
-.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
+.PHONY: help build demo test test-long test-system test-short race lint fmt proto generated released pictures man cross cross-tests fuzz nightly bench latency microbench chaos soak replay shrink sabotage check clean packages image release install
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -30,19 +30,16 @@ bin/ferretdb: scripts/ferretdb/build.sh scripts/ferretdb/go.mod # replaces Mongo
 demo: build ## Start a three-node cluster, check that no message is lost, and keep it running until Ctrl-C
 	@if [ -t 0 ] && [ -t 1 ]; then set -m; fi; $(GO) run ./scripts/demo -bin bin; exit $$?
 
-test: ## Run the tests that need no other programs, except the long ones; TEST_FLAGS=-count=1 passes flags to go test
-	GO="$(GO)" scripts/test.sh own $(MODULES)
+test: ## Run the unit tests, the command scripts and one real pair; TEST_FLAGS=-count=1 passes flags to go test
+	GO="$(GO)" scripts/test.sh short .
 
-test-long: ## Run the tests with random schedules and faults, and the long scripts (scripts/long-tests.txt)
+test-long: ## Run the simulations, the other clusters and the slow tests
 	GO="$(GO)" scripts/test.sh long $(MODULES)
 
 test-system: ## Run the tests that need root or other programs, such as mosquitto, Paho, databases and Chromium
 	GO="$(GO)" scripts/test.sh system $(MODULES)
 
-# The tests in internal/test and scripts start broker processes.
-test-short: ## Run the unit tests and a few simulation seeds; needs no root and no servers
-	$(GO) test -short -vet=off -ldflags=-w -skip '^TestSystem[A-Z]' $$($(GO) list ./internal/... | grep -v /internal/test/) ./internal/test/manual
-	$(GO) test -short -vet=off -ldflags=-w ./internal/test/simulation -run '^TestBasicWorkload$$' -basic-seeds 3
+test-short: test
 
 race: ## Run the tests with the race detector; RACE=./internal/engine/queue selects packages
 	CGO_ENABLED=1 $(GO) test -race -tags pebblegozstd -vet=off -ldflags=-w $(RACE_FLAGS) $(or $(RACE),./...)
@@ -96,6 +93,12 @@ cross: ## Compile for the other supported systems; CROSS=windows/amd64 selects o
 		GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -o /dev/null ./cmd/mqadmin || exit 1; \
 	done
 
+cross-tests: ## Check that the tests compile for macOS and Windows; CROSS selects the systems
+	@for t in $(or $(CROSS),darwin/arm64 windows/amd64); do \
+		echo "check $$t"; \
+		for m in $(MODULES); do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) -C $$m vet -buildtag ./... || exit 1; done; \
+	done
+
 fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time
 	scripts/fuzz.sh $(or $(FUZZTIME),5s)
 
@@ -136,7 +139,7 @@ shrink: ## Find the smallest plan with which a seed still fails; takes the varia
 sabotage: ## Check that the simulation catches the patches that break the broker on purpose (PATCHES)
 	GO="$(GO)" scripts/sabotage.sh $(PATCHES)
 
-check: test test-long test-system race lint generated cross fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
+check: test test-long test-system race lint generated cross cross-tests fuzz ## Run the tests, the race detector, the linters, the cross builds and a short fuzz run
 
 clean: ## Remove the build output and ./data
 	rm -rf bin dist data

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go} test=${TEST:-TestSeed}
 [ -n "${SEED:-}${TEST:-}" ] || { echo "name a seed or a test, as in: make $1 SEED=1" >&2 && exit 2; }
-file=$(grep -l "^func ${test%%/*}(" internal/test/{simulation,bridgesim,advice,replay}/*_test.go | sed -n 1p) ||
+file=$(grep -l "^func ${test%%/*}(" internal/test/{simulation,bridgesim,replay}/*_test.go | sed -n 1p) ||
 	{ echo "no simulation has the test ${test%%/*}" >&2 && exit 2; }
 package=${file%/*}
 program=$PWD/bin/replay/${package##*/}.test

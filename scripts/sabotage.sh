@@ -5,7 +5,7 @@
 # The histories of failed seeds are kept if HISTORY names a directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=200 batch=5 status=0
+go=${GO:-go} patches=internal/test/simulation/testdata/sabotage seeds=200 batch=2 status=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -14,19 +14,18 @@ if [ $# = 0 ]; then
 fi
 for name; do
 	file=$patches/$name.patch
-	replacements=
+	rm -rf "$work/source"
 	while read -r source; do
 		mkdir -p "$work/source/${source%/*}" && cp "$source" "$work/source/$source"
-		replacements+="${replacements:+, }\"$source\": \"$work/source/$source\""
 	done < <(sed -n 's|^+++ b/||p' "$file")
 	patch -s -p1 -d "$work/source" <"$file" || { echo "sabotage: $file no longer applies; update it" >&2 && exit 2; }
-	echo "{\"Replace\": {$replacements}}" >"$work/overlay.json"
-	$go test -c -vet=off -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
+	$go run ./scripts/replay -go "$go" -patched "$work/source" -o "$work"
+	$go test -c -vet=off -ldflags=-s -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
 	workload=$(sed -n 's/^Workload: //p' "$file")
 	expected="seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" verdict=
 	for ((first = 1; first <= seeds && ${#verdict} == 0; first += batch)); do
 		"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -first-seed $first -seeds $batch -basic-seeds $batch -pair-seeds $batch -restart-seeds $batch -clock-seeds $batch \
-			-product-seeds $batch -repeats 0 -history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
+			-product-seeds $batch -history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
 		verdict=$(grep -Eo -m1 "$expected" "$work/log") || true
 	done
 	if [ -n "$verdict" ]; then

@@ -13,13 +13,16 @@ seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
 
+# Each seed gets a process of its own, and can be replayed.
+simulate() { $go run ./scripts/replay -go "$go" && $go test -count=1 -v -vet=off -timeout 0 -overlay bin/replay/overlay.json "$@"; }
+
 # Prints the seconds that are left for random workloads. They get a tenth of the budget even after a long test.
 count_seconds_left() { echo $((budget - SECONDS > budget / 10 ? budget - SECONDS : budget / 10)); }
 
 simulate_bridges() {
 	local end=$((SECONDS + $(count_seconds_left) / 5)) first
 	for ((first = seed; SECONDS < end; first += 24)); do
-		run_tests ./internal/test/bridgesim -run RandomFaults -first-seed $first -seeds 24 || return
+		simulate ./internal/test/bridgesim -run RandomFaults -first-seed $first -seeds 24 || return
 	done
 }
 
@@ -28,7 +31,7 @@ run_step() {
 	case $1 in
 	growth) run_tests ./internal/test/chaos -run BacklogsKeepToTheBudget -growth-table ;;
 	quotas) run_tests ./internal/test/clustertest -run GreedyUser -greedy-user ;;
-	damage) run_tests ./internal/test/simulation -run DamagedFile -damages 200 ;;
+	damage) simulate ./internal/test/simulation -run DamagedFile -damages 200 ;;
 	queues) run_tests ./internal/engine/queue -run 'Long|Burst' -messages "${MESSAGES:-1000000}" ;;
 	hostile) run_tests ./internal/test/hostile -soak ;;
 	raftlog) run_tests ./internal/storage/raftlog -torn-every 1 -rapid.checks 2000 ;;
@@ -46,19 +49,20 @@ run_step() {
 	phases) run_tests ./internal/cluster/failover/phase -run AllHistories -faults 3 ;;
 	joins)
 		run_tests ./internal/cluster/membership/stage -run AllHistories -deep &&
-			run_tests ./internal/test/simulation -run JoinsInRandomOrder -join-seeds 200
+			simulate ./internal/test/simulation -run JoinsInRandomOrder -join-seeds 200
 		;;
 	replicas) run_tests ./internal/cluster/replica/protocol -run AllStates -deep ;;
 	topics) run_tests ./internal/engine/group/order -run NoFault -deep ;;
 	delayed) run_tests ./internal/test/chaos -run 'DelayedMessagesWait|DelayedLateness' -delayed 1000000 -delayed-timed 20000 ;;
 	rates) run_tests ./internal/test/workers -run SystemRates -rates ;;
 	steady) run_tests ./internal/test/workers -run SystemSteadyWork -steady 20m ;;
+	strict) simulate ./internal/test/simulation -run StrictWorkload -first-seed "$seed" -strict-seeds "${SEEDS:-100}" ;;
 	bridgesim) simulate_bridges ;;
 	simulation) # the four smaller tests add seven tenths to the time
-		$go test -count=1 -v -vet=off -timeout 0 ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover|ForgetfulWorkers|TopicsKeep' \
+		simulate ./internal/test/simulation -run 'RandomWorkload|Linearizable|MemberTurnover|ForgetfulWorkers|TopicsKeep' \
 			-first-seed "$seed" -budget "$(($(count_seconds_left) * 10 / 17))s"
 		;;
-	*) echo "unknown step $1; the steps are: ${fixed[*]} bridgesim simulation" >&2 && exit 2 ;;
+	*) echo "unknown step $1; the steps are: ${fixed[*]} strict bridgesim simulation" >&2 && exit 2 ;;
 	esac || failed+=("$1")
 }
 

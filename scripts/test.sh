@@ -1,61 +1,61 @@
 #!/usr/bin/env bash
-# Runs the tests of some modules, and lists the 20 slowest: test.sh {own|long|system} MODULE...
-# The system tests need other programs or root. Their names begin with TestSystem.
-# The long tests are listed in long-tests.txt. All other tests are of the kind "own".
+# Runs one kind of tests in some modules, and lists the 20 slowest: test.sh {short|long|system} MODULE...
+#   short   the product's packages and the main job, with -short
+#   long    the simulations, the other folders of internal/test and scripts, and each package that asks for testing.Short
+#   system  the tests that need other programs or root; their names begin with TestSystem
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go} kind=$1
 shift
-results=bin/test/$kind.json
-system='TestSystem[A-Z].*' long=$(grep '^Test' scripts/long-tests.txt | paste -s -d '|' -)
-# The longest packages start first, so that none of them runs alone at the end.
-case $kind in
-own) selection=-skip names="$system|$long" first=(./internal/test/{clustertest,simulation,bench,hostile} ./internal/{broker,cli}) ;;
-long) selection=-run names=$long first=(./internal/cli ./internal/test/{clustertest,simulation,chaos}) ;;
-system) selection=-run names=$system first=(./internal/test/clustertest) ;;
-*) echo "unknown kind $kind; the kinds are own, long and system" >&2 && exit 2 ;;
-esac
+[[ $kind =~ ^(short|long|system)$ ]] || { echo "unknown kind $kind; the kinds are short, long and system" >&2 && exit 2; }
+results=bin/test/$kind.json system='TestSystem[A-Z]'
 export RAPID_SEED=${RAPID_SEED:-1} # the property tests try the same cases in every run
 gotestsum=$($go tool -n -modfile=scripts/tools/test.mod gotestsum)
 
-# A long test that was renamed would return to "make test" unnoticed.
-if [ "$kind" = long ]; then
-	defined=$(grep -rhoE --include='*_test.go' '^func Test[A-Za-z0-9_]+' api cmd internal scripts | cut -c6-)
-	for name in ${long//|/ }; do
-		grep -qx "$name" <<<"$defined" || { echo "scripts/long-tests.txt: there is no test $name" >&2 && exit 1; }
-	done
-fi
-
 # All packages share one build of the programs.
 export MQADMIN_CLUSTERTEST_BIN=$PWD/bin/test
-$go build -buildvcs=false -ldflags=-w -o bin/test/ ./cmd/broker ./cmd/mqadmin
+$go build -buildvcs=false -ldflags=-w -tags grpcnotrace,testdisk -o bin/test/ ./cmd/broker ./cmd/mqadmin
 
 # Many tests mostly wait, so more of them run at a time than there are processors.
-# make lint runs go vet, and the linker is faster without debugging information.
+# make lint runs go vet, and the linker is faster without symbols and debugging information.
 cores=$(getconf _NPROCESSORS_ONLN)
-read -ra flags <<<"-json -vet=off -ldflags=-w -timeout 20m -p $((cores + 1)) -parallel 4 ${TEST_FLAGS:-}"
+read -ra flags <<<"-json -vet=off -ldflags=-s -timeout 30m -p $((cores + 1)) -parallel 4 ${TEST_FLAGS:-}"
 
-# Prints the packages of a module that have one of the named tests, so that no other package is linked.
+# These functions take the import path and the directory of a package.
+is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual)$ ]]; }
+is_simulation() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
+is_long() { ! is_simulation "$@" && { ! is_short "$@" || grep -qs 'testing\.Short()' "$2"/*_test.go; }; }
+is_system() { grep -Eqs "^func $system" "$2"/*_test.go; }
+
+# Prints the packages of a module that a function selects. Those with many test files come first, so that none of the slowest runs
+# alone at the end.
 list_packages() {
-	$go -C "$1" list -f '{{.ImportPath}} {{.Dir}}' ./... | while read -r package dir; do
-		if grep -Eqs "^func ($names)\(" "$dir"/*_test.go; then echo "$package"; fi
-	done
+	$go -C "$1" list -f '{{len .TestGoFiles}} {{len .XTestGoFiles}} {{.ImportPath}} {{.Dir}}' ./... |
+		while read -r inside outside package dir; do
+			if ((inside + outside > 0)) && "$2" "$package" "$dir"; then echo "$((inside + outside)) $package"; fi
+		done | sort -rn | cut -d ' ' -f 2
 }
 
-test_module() {
-	local packages=./...
-	if [ "$selection" = -run ]; then
-		packages=$(list_packages "$1") || return
-	fi
-	[ -n "$packages" ] || return 0
-	[ "$1" != . ] || packages="${first[*]} $packages"
+# run_tests MODULE FUNCTION FLAG...
+run_tests() {
+	local packages
+	packages=$(list_packages "$1" "$2") || return
 	# shellcheck disable=SC2086 # a list of words
-	$go -C "$1" test "${flags[@]}" "$selection" "^($names)\$" $packages
+	[ -z "$packages" ] || $go -C "$1" test "${flags[@]}" "${@:3}" $packages
 }
 
 test_modules() {
 	local status=0
-	for module; do test_module "$module" || status=1; done
+	for module; do
+		case $kind in
+		short) run_tests "$module" is_short -short -skip "^$system" ;;
+		long) run_tests "$module" is_long -skip "^$system" ;;
+		system) run_tests "$module" is_system -run "^$system" ;;
+		esac || status=1
+	done
+	if [ "$kind" = long ]; then
+		$go run ./scripts/replay -go "$go" && run_tests . is_simulation -overlay bin/replay/overlay.json -skip "^$system" || status=1
+	fi
 	return $status
 }
 

@@ -25,7 +25,7 @@ jobs:
           cache: false
       - name: Compare the tag with the version in the source
         run: test "$GITHUB_REF_NAME" = "v$(scripts/version.sh)"
-      - run: make test-short
+      - run: make test
       - run: make release
       # A maintainer adds the notes from CHANGELOG.md and publishes the draft.
       - name: Create a draft release

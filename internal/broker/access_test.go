@@ -21,8 +21,8 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -34,7 +34,7 @@ func TestKeysOpenEveryMember(t *testing.T) {
 	}
 	ca := certtest.NewCA()
 	certFile, keyFile := ca.Issue("broker").Files(t)
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,8 +27,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -99,7 +99,7 @@ func serveTwoMembers(t *testing.T, lines ...string) (a, b *Broker, conn *grpc.Cl
 	t.Helper()
 	ca := certtest.NewCA()
 	certFile, keyFile := ca.Issue("broker").Files(t)
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

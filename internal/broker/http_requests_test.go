@@ -9,7 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // A query that cannot be read completely is refused, because the rest of it asks for more.
@@ -75,7 +75,7 @@ func TestEveryRESTErrorIsJSON(t *testing.T) {
 func TestCommandsOverHTTP(t *testing.T) {
 	b := serveBroker(t, everyModule)
 	c := newHTTPCaller(t, b, key(t, b, apikey.Management, ""))
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

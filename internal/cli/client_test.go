@@ -14,15 +14,15 @@ import (
 	"github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

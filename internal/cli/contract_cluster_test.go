@@ -28,8 +28,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
@@ -63,9 +63,9 @@ func startContractCluster(t *testing.T) *contractCluster {
 		c.check(os.WriteFile(filepath.Join(c.variables["dir"], name), []byte(text), 0o600))
 	}
 	for i := 1; i <= 5; i++ {
-		mqtt, err := clustertest.FreeAddress() // with port 0, the address would change at the end of a cordon
+		mqtt, err := machine.FreeAddress() // with port 0, the address would change at the end of a cordon
 		c.check(err)
-		admin, err := clustertest.FreeAddress()
+		admin, err := machine.FreeAddress()
 		c.check(err)
 		n := newRealNode(t, i, "listener.tcp.default = "+mqtt, "plugins.vmq_webhooks = on", "plugins.vmq_bridge = on",
 			"listener.http.default.http_modules = [rest_api,console]", "listener.http.default.http_module.rest_api.auth.mode = noauth",
@@ -87,7 +87,7 @@ func startContractCluster(t *testing.T) *contractCluster {
 		t.Cleanup(func() { conn.Close() })
 		c.callers[role] = conn
 	}
-	free, err := clustertest.FreeAddress()
+	free, err := machine.FreeAddress()
 	c.check(err)
 	c.variables["port"] = strings.TrimPrefix(free, "127.0.0.1:")
 	c.variables["cluster"] = "n1@" + strings.TrimSpace(run(t, c.nodes[0], "cluster", "show", "--jq", ".members[0].address"))

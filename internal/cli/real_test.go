@@ -15,9 +15,9 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cli/migratecmd/vernemqtest"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -85,7 +85,7 @@ func TestRealScript(t *testing.T) {
 	}
 	ca.Issue("nobody").FilesIn(t, certs, "nobody")
 	certFile, keyFile := ca.Issue("broker").Files(t)
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestRealScript(t *testing.T) {
 		},
 	}).Start(t)
 	env := map[string]string{"ADMIN": address, "CERTS": certs, "VERNEMQ": old.Address, "VERNEMQ_API": old.API}
-	if env["CLOSED"], err = clustertest.FreeAddress(); err != nil {
+	if env["CLOSED"], err = machine.FreeAddress(); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {

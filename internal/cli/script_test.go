@@ -29,6 +29,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 func TestMain(m *testing.M) {
@@ -38,7 +39,7 @@ func TestMain(m *testing.M) {
 		defer stop()
 		os.Exit(Run(ctx, os.Args, Process()))
 	}
-	testscript.Main(m, map[string]func(){"mqadmin": run, "vmq-admin": run})
+	testscript.Main(machine.Isolate(m), map[string]func(){"mqadmin": run, "vmq-admin": run})
 }
 
 // quickEnd is for GORACE: with the race detector each command would rest a

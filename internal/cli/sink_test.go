@@ -13,7 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // webService is the target of sinks. It refuses the body "bad", and records the others that it accepts.
@@ -75,7 +75,7 @@ func TestSinkScript(t *testing.T) {
 		for _, operation := range []string{"register", "publish", "subscribe", "unsubscribe"} {
 			settings = append(settings, "allow_"+operation+"_during_netsplit = on")
 		}
-		address, err := clustertest.FreeAddress()
+		address, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,13 +5,15 @@ import (
 	"net"
 	"os"
 	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // TestMain runs all tests twice: with raw system calls, and without them.
 func TestMain(m *testing.M) {
 	for _, off := range []bool{false, true} {
 		rawCallsOff.Store(off)
-		if code := m.Run(); code != 0 {
+		if code := machine.Isolate(m).Run(); code != 0 {
 			fmt.Println("raw system calls were switched off:", off)
 			os.Exit(code)
 		}

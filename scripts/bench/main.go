@@ -300,7 +300,7 @@ func prepare(ctx context.Context, o options, needsNATS bool, dir string, out io.
 	}
 	if l.Bin == "" {
 		l.Bin = dir
-		if err := clustertest.Build(ctx, dir, false); err != nil {
+		if err := clustertest.Build(ctx, dir); err != nil {
 			return nil, err
 		}
 	}

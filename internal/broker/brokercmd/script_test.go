@@ -8,11 +8,11 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(leakChecked{m}, map[string]func(){
+	testscript.Main(machine.Isolate(leakChecked{m}), map[string]func(){
 		"broker":     main,
 		"vernemq":    main,
 		"vmq-passwd": main,
@@ -44,7 +44,7 @@ func TestScripts(t *testing.T) {
 		RequireUniqueNames:  true,
 		Setup: func(e *testscript.Env) error {
 			for _, name := range []string{"MQTT", "CLUSTER", "HTTP"} {
-				addr, err := clustertest.FreeAddress()
+				addr, err := machine.FreeAddress()
 				if err != nil {
 					return err
 				}

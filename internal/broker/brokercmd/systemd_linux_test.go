@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // unitValues returns the values of all lines with a key in the packaged unit.
@@ -42,7 +42,7 @@ func TestUnderSystemd(t *testing.T) {
 	cmd := exec.Command("sh", "-c", "ulimit -c 0; exec broker console --data-dir data --run-dir run --log-dir log")
 	cmd.Dir, cmd.Env = dir, append(append(os.Environ(), unitValues(t, "Environment")...), "NOTIFY_SOCKET="+systemd.LocalAddr().String())
 	for _, key := range []string{"LISTENER__TCP__DEFAULT", "LISTENER__VMQ__CLUSTERING", "LISTENER__HTTP__DEFAULT", "CLUSTER__SEEDS"} {
-		address, err := clustertest.FreeAddress()
+		address, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,6 +20,8 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // The test binary plays the child: DAEMON_TEST_ROLE says which.
@@ -29,7 +31,7 @@ func TestMain(m *testing.M) {
 	if role := os.Getenv(envRole); role != "" {
 		os.Exit(child(role, os.Args[1:]))
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(machine.Isolate(m))
 }
 
 func child(role string, args []string) int {

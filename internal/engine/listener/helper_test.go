@@ -14,10 +14,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(machine.Isolate(m)) }
 
 // echo serves connections by returning their data, and reports each connection.
 type echo struct {

@@ -169,6 +169,7 @@ func TestRotateBySize(t *testing.T) {
 
 func TestRotateByClockAndCompress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2000, time.January, 3, 0, 0, 0, 0, time.Local))) // virtual time begins at midnight in UTC
 		dir := t.TempDir()
 		r, err := openRotating(File{Path: filepath.Join(dir, "a.log"), Schedule: "$D0", Keep: 5, Compress: true})
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // TestAnswers: the effect of each form of an answer on a CONNECT.
@@ -136,11 +137,10 @@ func TestBadEndpoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
+	dead, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead.Close()
 	status := func(code int) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Location", "/there")
@@ -156,7 +156,7 @@ func TestBadEndpoints(t *testing.T) {
 	plain, _ := answering(t, `{"result":"ok"}`)
 	for url, want := range map[string]string{
 		"http://" + silent.Addr().String():           "no response within 100ms: make the endpoint faster, or raise its response_timeout",
-		"http://" + dead.Addr().String():             "connection refused; check that it is running",
+		"http://" + dead:                             "connection refused; check that it is running",
 		status(http.StatusFound):                     "the endpoint redirects (status 302 Found)",
 		status(http.StatusNoContent):                 "status 204 No Content instead of 200",
 		status(http.StatusUnauthorized):              "denied access",

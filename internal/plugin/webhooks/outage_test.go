@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -29,9 +30,12 @@ type restartable struct {
 }
 
 func newRestartable(t *testing.T, handler http.HandlerFunc) *restartable {
-	r := &restartable{t: t, address: "127.0.0.1:0", handler: handler}
+	address, err := machine.FreeAddress()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &restartable{t: t, address: address, handler: handler}
 	r.start()
-	r.address = r.server.Listener.Addr().String()
 	t.Cleanup(func() { r.kill() })
 	return r
 }
@@ -46,8 +50,9 @@ func (r *restartable) start() {
 	r.server.Start()
 }
 
+// kill closes the listener first. Otherwise a repeated request could overtake the handler of its first attempt, which still runs.
 func (r *restartable) kill() {
-	r.server.CloseClientConnections()
+	r.server.Config.Close()
 	r.server.Close()
 }
 

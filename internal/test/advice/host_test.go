@@ -12,9 +12,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
@@ -38,7 +38,7 @@ func runOnHost(t *testing.T, r row) {
 	h.kind = r.kind
 	r.runReal(h)
 	h.expectGone()
-	h.expectQuiet(finding.GroupNoMembers, finding.DiskNearlyFull) // it is the disk of the machine that runs the test
+	h.expectQuiet(finding.GroupNoMembers)
 	g, err := h.inspectGroup()
 	if h.check(err); g.GetWaiting() != hostJobs {
 		h.fail("%d of %d jobs are left", g.GetWaiting(), hostJobs)
@@ -56,7 +56,7 @@ func startHost(t *testing.T, settings map[string]string) *host {
 		t: t, socket: filepath.Join(dir, "run", "admin.sock"), pause: 100 * time.Millisecond, limit: 2 * time.Minute,
 		onPause: func() {}, describe: func() string { return "" },
 	}}
-	h.address, err = clustertest.FreeAddress()
+	h.address, err = machine.FreeAddress()
 	h.check(err)
 	hash, err := authfile.HashPassword([]byte("secret"))
 	h.check(err)

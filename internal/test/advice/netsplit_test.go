@@ -3,10 +3,10 @@ package advice
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
-	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -55,7 +55,7 @@ func listNetsplitRows() []row {
 // The commands in the warnings of join lead from one node to a pair with failover, and on to three nodes with the default settings.
 func TestJoinAdvisesNetsplitSettings(t *testing.T) {
 	t.Parallel()
-	replay.Test(t, 1, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := simulation.New(t, simulation.Options{Nodes: 4, Apart: true})
 		o := newSite(t, c).operator
 		for i, want := range []string{"cannot survive the failure of a node", "netsplit settings are still on", ""} {

@@ -6,13 +6,13 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/broker"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
-	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -48,11 +48,11 @@ func setNetsplit(value string) map[string]string {
 // inSite runs a test that has no finding.
 func inSite(t *testing.T, r row, test func(*site)) {
 	t.Parallel()
-	replay.Test(t, 1, func(t *testing.T) { test(startSite(t, r)) })
+	synctest.Test(t, func(t *testing.T) { test(startSite(t, r)) })
 }
 
 func runOnSite(t *testing.T, r row) {
-	replay.Test(t, 1, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := startSite(t, r)
 		r.run(s)
 		if !s.isRemarkLeft {

@@ -15,12 +15,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // serve runs a mochi server in this process and returns its address.
 func serve(t *testing.T, hooks ...mqtt.Hook) string {
 	t.Helper()
-	addr, err := clustertest.FreeAddress()
+	addr, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

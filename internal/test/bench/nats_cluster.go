@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // natsStream is the JetStream stream in which nats-server keeps MQTT messages of QoS 1 and 2.
@@ -29,7 +30,7 @@ func (n natsStarter) start(ctx context.Context, dir string, size int) (_ replica
 	if n.program == "" {
 		return nil, errNotInstalled
 	}
-	free, err := findFreeAddresses(3 * size)
+	free, err := machine.FreeAddresses(3 * size)
 	if err != nil {
 		return nil, err
 	}

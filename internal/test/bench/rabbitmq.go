@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // rabbitCluster is a replicatedCluster of RabbitMQ with quorum queues. It has its own Erlang port mapper and cookie, and so
@@ -57,7 +58,7 @@ func (l *Launcher) startRabbitMQ(ctx context.Context, dir string, size int) (_ r
 
 // startMapper prepares the environment of all Erlang programs, and starts epmd.
 func (c *rabbitCluster) startMapper(ctx context.Context) error {
-	address, err := clustertest.FreeAddress()
+	address, err := machine.FreeAddress()
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (c *rabbitCluster) startMapper(ctx context.Context) error {
 }
 
 func (c *rabbitCluster) startNode(name string, members []string) error {
-	free, err := findFreeAddresses(2)
+	free, err := machine.FreeAddresses(2)
 	if err != nil {
 		return err
 	}

@@ -102,15 +102,3 @@ func (p processes) await(ctx context.Context) error {
 	}
 	return nil
 }
-
-// findFreeAddresses returns n addresses on the loopback interface.
-func findFreeAddresses(n int) (addresses []string, err error) {
-	for range n {
-		address, err := clustertest.FreeAddress()
-		if err != nil {
-			return nil, err
-		}
-		addresses = append(addresses, address)
-	}
-	return addresses, nil
-}

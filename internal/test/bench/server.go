@@ -14,6 +14,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // The brokers that are compared.
@@ -88,7 +89,7 @@ func (l *Launcher) Start(ctx context.Context, name string) (*Server, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	addr, err := clustertest.FreeAddress()
+	addr, err := machine.FreeAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // relay forwards the connections to the cluster port of one node, which announces the relay's address. It lets a test cut or
@@ -48,7 +49,7 @@ func newRelayedRing(ctx context.Context, t *testing.T, seed uint64, nodes int, s
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	addr, err := clustertest.FreeAddress()
+	addr, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // webService is the unreliable target of an HTTP sink. It verifies each signature.
@@ -47,7 +47,7 @@ func newWebService(t *testing.T) *webService {
 	if err := os.WriteFile(s.secretFile, []byte(secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if s.address, err = clustertest.FreeAddress(); err != nil {
+	if s.address, err = machine.FreeAddress(); err != nil {
 		t.Fatal(err)
 	}
 	s.start()

@@ -17,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // benchRun is "mqadmin bench" in the background.
@@ -134,7 +135,7 @@ func TestBenchScripts(t *testing.T) {
 	env := map[string]string{"CA": ca.File(t), "PATH": bin()}
 	for _, name := range []string{"TLS", "OLD", "CLOSED"} {
 		var err error
-		if env[name], err = clustertest.FreeAddress(); err != nil {
+		if env[name], err = machine.FreeAddress(); err != nil {
 			t.Fatal(err)
 		}
 	}

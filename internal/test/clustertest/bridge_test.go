@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // bridged is the number of messages that cross a bridge in each direction; `make soak` sends 20000.
@@ -251,7 +252,7 @@ func startMosquittoWith(t *testing.T, settings string) (addr string, restart fun
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("mosquitto is not installed (Debian package mosquitto)")
 	}
-	if addr, err = clustertest.FreeAddress(); err != nil {
+	if addr, err = machine.FreeAddress(); err != nil {
 		t.Fatal(err)
 	}
 	host, port, _ := net.SplitHostPort(addr)
@@ -338,7 +339,7 @@ func TestBridgesToEachOther(t *testing.T) {
 
 func bridgeEachOther(t *testing.T, direction string, times int) {
 	t.Helper()
-	addr, err := clustertest.FreeAddress()
+	addr, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

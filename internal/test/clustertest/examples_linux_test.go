@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // example is a section of a guide: the files that it shows, and its commands.
@@ -163,7 +163,7 @@ func (e *example) follow(t *testing.T) {
 			case port == "5432":
 				free[port] = strconv.Itoa(databasetest.Postgres(t).Settings.Port)
 			default:
-				address, err := clustertest.FreeAddress()
+				address, err := machine.FreeAddress()
 				if err != nil {
 					t.Fatal(err)
 				}

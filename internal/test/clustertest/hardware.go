@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // DelaySyncs makes the broker run under strace, which adds a delay to each sync. With -D, the broker remains a child of this process.
@@ -32,7 +34,7 @@ exec strace -Df --seccomp-bpf -qq -o /dev/null -e trace=fsync,fdatasync -e injec
 // DelayLinks makes the other nodes reach this one through a relay with the given round trip, because many kernels lack netem.
 // The relay listens until ctx ends, and its connections end with the node.
 func (c *Config) DelayLinks(ctx context.Context, roundTrip time.Duration) error {
-	target, err := FreeAddress()
+	target, err := machine.FreeAddress()
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 )
 
@@ -39,21 +38,14 @@ func awaitJob(t *testing.T, n *clustertest.Node, line, text string) {
 	})
 }
 
-// checkHealth runs doctor on a node through another one. It may find only that the disks are nearly full, which depends on this machine.
+// checkHealth runs doctor on a node through another one.
 func checkHealth(ctx context.Context, through, on *clustertest.Node, members int) error {
 	r, report := through.Admin(ctx, "doctor", "--node", on.Name, "--format", "api"), &pb.CheckClusterResponse{}
 	if err := protojson.Unmarshal([]byte(r.Stdout), report); err != nil {
 		return fmt.Errorf("doctor: %w: %+v", err, r)
 	}
-	code := 0
-	for _, p := range report.GetProblems() {
-		if p.GetKind() != string(finding.DiskNearlyFull) {
-			return fmt.Errorf("doctor reports: %s", p.GetText())
-		}
-		code = 8
-	}
-	if paths := members * members; r.Code != code || int(report.GetPathsWorking()) != paths {
-		return fmt.Errorf("doctor: want exit code %d and %d working paths, got %+v", code, paths, r)
+	if paths := members * members; r.Code != 0 || int(report.GetPathsWorking()) != paths {
+		return fmt.Errorf("doctor: want exit code 0 and %d working paths, got %+v", paths, r)
 	}
 	return nil
 }

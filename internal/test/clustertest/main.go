@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // envBin names the directory with the built programs. scripts/test.sh sets it, so that all packages
@@ -43,7 +45,8 @@ func isModule(dir string) bool {
 // Main builds the programs, with the race detector if the test has it, runs
 // the tests and returns the exit code for TestMain. A race that one of the
 // programs reported fails the run.
-func Main(m interface{ Run() int }) int {
+func Main(m machine.Tests) int {
+	m = machine.Isolate(m)
 	if os.Getenv(envBin) != "" {
 		return m.Run()
 	}
@@ -53,7 +56,7 @@ func Main(m interface{ Run() int }) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	err = Build(context.Background(), dir, RaceEnabled)
+	err = Build(context.Background(), dir, "-tags=grpcnotrace,testdisk", fmt.Sprint("-race=", RaceEnabled))
 	// Races in the programs are reported into files, because most of them are
 	// killed; and they need not wait a second at their end.
 	races := filepath.Join(dir, "race")

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -58,7 +59,7 @@ func New(cfg Config) (*Node, error) {
 		if *addr != "" {
 			continue
 		}
-		free, err := FreeAddress()
+		free, err := machine.FreeAddress()
 		if err != nil {
 			return nil, err
 		}
@@ -257,12 +258,9 @@ func Run(ctx context.Context, name string, args ...string) Result {
 	return r
 }
 
-// Build compiles both programs into dir.
-func Build(ctx context.Context, dir string, race bool) error {
-	args := []string{"build", "-ldflags=-w", "-o", dir}
-	if race {
-		args = append(args, "-race")
-	}
+// Build compiles both programs into dir, with further flags of go build.
+func Build(ctx context.Context, dir string, flags ...string) error {
+	args := append([]string{"build", "-ldflags=-w", "-o", dir}, flags...)
 	args = append(args, "github.com/mqadmin/mqadmin/cmd/broker", "github.com/mqadmin/mqadmin/cmd/mqadmin")
 	if r := Run(ctx, "go", args...); r.Code != 0 {
 		return fmt.Errorf("building the programs:\n%s", r.Stderr)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // TestReleasedData starts today's broker on the data directories of every released data format.
@@ -26,18 +26,16 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	const currentFormat = 6
-	for format := 1; format <= currentFormat; format++ {
+	const lastFormat = 6
+	for format := 1; format <= lastFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
 		}
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) { // not parallel, because all archives have the same ports
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			nodes := startArchivedCluster(t, dir)
 			checkReleased(t, nodes, format, dir, true)
-			if format < currentFormat {
-				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
-			}
+			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
@@ -186,19 +184,20 @@ func expectOutput(t *testing.T, n *clustertest.Node, want string, args ...string
 	}
 }
 
-// startArchivedCluster starts the nodes of the three data directories in dir together.
+// startArchivedCluster starts the nodes of the three data directories in dir together. Their former ports may be in use, so
+// they get new ones, and find each other through cluster.seeds.
 func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	t.Helper()
-	lockReleasedPorts(t)
+	addresses, err := machine.FreeAddresses(3)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var nodes []*clustertest.Node
 	for i, name := range []string{"n1", "n2", "n3"} {
-		address := fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort+i)
-		ln, err := net.Listen("tcp", address)
-		if err != nil {
-			t.Fatalf("the archived nodes need their original cluster ports: %v", err)
-		}
-		ln.Close()
-		n, err := clustertest.New(clustertest.Config{Bin: bin(), Dir: filepath.Join(dir, name), Name: name + "@127.0.0.1", Cluster: address})
+		n, err := clustertest.New(clustertest.Config{
+			Bin: bin(), Dir: filepath.Join(dir, name), Name: name + "@127.0.0.1", Cluster: addresses[i],
+			Settings: []string{"cluster.seeds = " + strings.Join(addresses, ", ")},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -216,19 +215,6 @@ func startArchivedCluster(t *testing.T, dir string) []*clustertest.Node {
 	}
 	awaitMembers(t, nodes...)
 	return nodes
-}
-
-// lockReleasedPorts waits until no other run of this test on the machine uses the archived ports. As in
-// FreeAddress, the UDP port of the same number is the lock.
-func lockReleasedPorts(t *testing.T) {
-	t.Helper()
-	await(t, func() error {
-		lock, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", clustertest.ReleasedPort))
-		if err == nil {
-			t.Cleanup(func() { lock.Close() })
-		}
-		return err
-	})
 }
 
 func unpack(archive, dir string) error {

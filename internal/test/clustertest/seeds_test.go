@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // TestSeeds: three processes that start at the same moment are one cluster without a join, and one
@@ -16,7 +17,7 @@ func TestSeeds(t *testing.T) {
 	t.Parallel()
 	var addresses []string
 	for range 3 {
-		a, err := clustertest.FreeAddress()
+		a, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

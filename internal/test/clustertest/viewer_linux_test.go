@@ -23,6 +23,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
@@ -110,7 +111,7 @@ func newViewerLab(t *testing.T) *viewerLab {
 	cert, key := ca.Issue("localhost").Files(t)
 	lab := &viewerLab{caFile: ca.File(t), grpcAddress: map[*clustertest.Node]string{}}
 	for _, name := range []string{"n1", "n2"} {
-		address, err := clustertest.FreeAddress()
+		address, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // Documented exit codes of mqadmin and broker.
@@ -69,7 +70,7 @@ func TestWrongMembership(t *testing.T) {
 	start(t, thief)
 	namesake := newNode(t, "n1")
 	start(t, namesake)
-	nobody, err := clustertest.FreeAddress()
+	nobody, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

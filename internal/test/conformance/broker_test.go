@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/plugin/authfile"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // outside is the whole broker, with its listeners on loopback, shared by the
@@ -43,20 +43,6 @@ func theBroker(t testing.TB) *outside {
 	return shared.o
 }
 
-// freePorts reserves names of listeners on loopback.
-func freePorts(n int) ([]string, error) {
-	var out []string
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		out = append(out, l.Addr().String())
-	}
-	return out, nil
-}
-
 func startBroker() (_ *outside, err error) {
 	dir, err := os.MkdirTemp("", "conformance")
 	if err != nil {
@@ -67,7 +53,7 @@ func startBroker() (_ *outside, err error) {
 			os.RemoveAll(dir)
 		}
 	}()
-	ports, err := freePorts(3)
+	ports, err := machine.FreeAddresses(3)
 	if err != nil {
 		return nil, err
 	}

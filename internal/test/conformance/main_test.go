@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // update makes the tests write docs/reference/conformance.md.
@@ -14,7 +16,7 @@ var update = os.Getenv("UPDATE_GOLDEN") != ""
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	code := m.Run()
+	code := machine.Isolate(m).Run()
 	if shared.o != nil {
 		shared.o.stop()
 	}

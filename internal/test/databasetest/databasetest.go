@@ -8,7 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/plugin/dbpool"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
@@ -264,12 +265,11 @@ func openIn(dir string, open func(dir string, port int) (*Server, error)) (*Serv
 }
 
 func freePort() (int, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := machine.FreeAddress()
 	if err != nil {
 		return 0, err
 	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port, nil
+	return int(netip.MustParseAddrPort(address).Port()), nil
 }
 
 // program returns the path of a server.

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 var (
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 	if *soak {
 		os.Exit(clustertest.Main(leakless{m}))
 	}
-	os.Exit(leakless{m}.Run())
+	os.Exit(machine.Isolate(leakless{m}).Run())
 }
 
 // leakless fails a run after which goroutines are left.

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/netio"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/brokertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -36,7 +37,7 @@ func serve(t *testing.T, settings ...string) *server {
 	dir := t.TempDir()
 	s := &server{t: t, logs: filepath.Join(dir, "log")}
 	for _, addr := range []*string{&s.addr, &s.http} {
-		free, err := clustertest.FreeAddress()
+		free, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

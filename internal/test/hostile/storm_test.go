@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 // envStorm makes this program many clients at once: their number and the address.
@@ -81,7 +81,7 @@ func TestHandshakeStorm(t *testing.T) {
 	cert, key := certtest.SelfSigned("broker", certtest.RSA()).Files(t) // RSA is common, and slow to sign with
 	n := scaled(800, 5000)
 	countWaiting := func(bound int) int64 {
-		addr, err := clustertest.FreeAddress()
+		addr, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

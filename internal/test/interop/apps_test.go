@@ -18,6 +18,7 @@ import (
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -208,7 +209,7 @@ func startBridge(t *testing.T, b *broker, e echo) string {
 	if _, err := os.Stat(program); err != nil {
 		return "mosquitto is not installed (Debian package mosquitto)"
 	}
-	addr, err := clustertest.FreeAddress()
+	addr, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

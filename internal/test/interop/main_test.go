@@ -11,6 +11,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }
@@ -36,7 +37,7 @@ func startBroker(t *testing.T) *broker {
 	b := &broker{addr: map[string]string{}, caFile: ca.File(t), roots: ca.Pool()}
 	settings := []string{"allow_anonymous = on", "log.crash = on"}
 	for transport, kind := range map[string]string{"tls": "ssl", "ws": "ws", "wss": "wss"} {
-		addr, err := clustertest.FreeAddress()
+		addr, err := machine.FreeAddress()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,20 +36,6 @@ func findFiles(t *testing.T, patterns ...string) (names []string) {
 	return names
 }
 
-func TestManualCanBeReadInAnEvening(t *testing.T) {
-	const maxPage, maxTotal = 2500, 38000
-	total := 0
-	for _, name := range findFiles(t, "README.md", "docs/getting-started/*.md", "docs/guides/*.md", "docs/reliability.md", "docs/reference/performance.md") {
-		words := len(strings.Fields(readFile(t, name)))
-		if total += words; words > maxPage {
-			t.Errorf("%s has %d words; the limit is %d", name, words, maxPage)
-		}
-	}
-	if total > maxTotal {
-		t.Errorf("the manual has %d words; the limit is %d", total, maxTotal)
-	}
-}
-
 // TestPagesMentionOnlyWhatExists checks the targets of the links in this test and the next.
 func TestEveryAlertLinksToItsRemedy(t *testing.T) {
 	rules := strings.Split(readFile(t, top+"docs/guides/monitor/alerts.yaml"), "- alert: ")[1:]

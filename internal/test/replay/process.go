@@ -45,8 +45,8 @@ func (p Process) Run() Outcome {
 	// The test is always verbose, because that flag changes which locks t.Log takes.
 	cmd := exec.Command(program, append([]string{"-test.v", "-test.parallel=1", "-test.timeout=20m", "-test.run=" + pattern}, p.Flags...)...)
 	cmd.Env = append(os.Environ(), testVariable+"="+p.Test)
-	if IsExact() {
-		cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=off", "GODEBUG=", "TZ=UTC")
+	if IsExact() { // the memory limit protects the machine; a test that reaches it does not replay
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "GOGC=off", "GOMEMLIMIT=2GiB", "GODEBUG=", "TZ=UTC")
 	}
 	output, err := cmd.CombinedOutput()
 	outcome := Outcome{Output: progressLine.ReplaceAllString(string(output), ""), Err: err}

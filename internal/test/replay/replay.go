@@ -19,7 +19,7 @@ var (
 )
 
 // Main runs the tests of a package, and returns the exit code.
-func Main(m *testing.M) int {
+func Main(m interface{ Run() int }) int {
 	flag.Parse()
 	if *selected == "" {
 		return m.Run()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 	"github.com/mqadmin/mqadmin/internal/test/replay"
 )
 
@@ -127,7 +128,7 @@ func New(t *testing.T, o Options) *Cluster {
 func Main(m *testing.M) int {
 	secret().Derive("")     // waits for the key, which takes real time
 	debug.SetGCPercent(400) // the heap is small, and most of it is garbage
-	return replay.Main(m)
+	return replay.Main(machine.Isolate(m))
 }
 
 // end stops everything, so that the bubble can end. It fails the test if a promise was broken that

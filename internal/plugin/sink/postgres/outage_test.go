@@ -19,6 +19,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
 
 func TestSystemCrashAndStandby(t *testing.T) {
@@ -167,12 +168,10 @@ func TestServerHangs(t *testing.T) {
 
 // The driver tries each address with and without TLS, and names the user, which is hidden wherever the URL is shown.
 func TestRefusedConnectionIsReportedOnce(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := machine.FreeAddress()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := listener.Addr().String()
-	listener.Close()
 	target, err := New("test", groupinfo.Sink{Table: "t", URL: redact.Secret("postgres://u:hunter2@" + address)})
 	if err != nil {
 		t.Fatal(err)

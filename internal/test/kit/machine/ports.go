@@ -1,4 +1,4 @@
-package clustertest
+package machine
 
 import (
 	"fmt"
@@ -14,10 +14,6 @@ const (
 	portCount = 20000
 )
 
-// ReleasedPort is the first of the three cluster ports that are stored in the data of released
-// versions (testdata/released). FreeAddress leaves them free.
-const ReleasedPort = 24881
-
 // reservations keeps the sockets of reserveAddress from being closed by the garbage collector.
 var reservations sync.Map
 
@@ -26,16 +22,24 @@ var reservations sync.Map
 func FreeAddress() (string, error) {
 	var err error
 	for range 100 {
-		port := firstPort + rand.IntN(portCount)
-		if port >= ReleasedPort && port < ReleasedPort+3 {
-			continue
-		}
-		address := fmt.Sprint("127.0.0.1:", port)
+		address := fmt.Sprint("127.0.0.1:", firstPort+rand.IntN(portCount))
 		if err = reserveAddress(address); err == nil {
 			return address, nil
 		}
 	}
 	return "", fmt.Errorf("finding a free port: %w", err)
+}
+
+// FreeAddresses returns the results of several calls of FreeAddress.
+func FreeAddresses(count int) (addresses []string, err error) {
+	for range count {
+		address, err := FreeAddress()
+		if err != nil {
+			return nil, err
+		}
+		addresses = append(addresses, address)
+	}
+	return addresses, nil
 }
 
 // reserveAddress binds the UDP port of the same number, as a lock that all processes see.

@@ -1,0 +1,10 @@
+package main
+
+import (
+	"os"
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
+)
+
+func TestMain(m *testing.M) { os.Exit(machine.Isolate(m).Run()) }
