@@ -37,15 +37,12 @@ func Main(m interface{ Run() int }) int {
 func Schedule() uint64 { return *schedule }
 
 // Test runs body in a bubble of testing/synctest. With the overlay, the whole of t runs again in a new process, and only that process
-// calls body. So the code that needs the results of body must be inside it.
+// calls body. A test that needs the results of body afterwards begins with Delegate.
 func Test(t *testing.T, seed uint64, body func(*testing.T)) {
 	t.Helper()
-	switch {
-	case !IsExact():
+	if !IsExact() {
 		synctest.Test(t, body)
-	case FindOwnTest() == "":
-		delegate(t)
-	default:
+	} else if !Delegate(t) {
 		runSeeded(t, seed, body)
 	}
 }
@@ -53,10 +50,14 @@ func Test(t *testing.T, seed uint64, body func(*testing.T)) {
 // delegated has the tests whose process has run. It has run all their bubbles.
 var delegated sync.Map
 
-func delegate(t *testing.T) {
+// Delegate runs t in a new process. It returns false if the caller has to run the test itself.
+func Delegate(t *testing.T) bool {
 	t.Helper()
+	if !IsExact() || FindOwnTest() != "" {
+		return false
+	}
 	if _, hasRun := delegated.LoadOrStore(t, true); hasRun {
-		return
+		return true
 	}
 	p := Process{Test: t.Name(), Flags: ListFlags()}
 	outcome := p.Run()
@@ -64,6 +65,7 @@ func delegate(t *testing.T) {
 	if outcome.Err != nil {
 		t.Fatalf("%v\nrun it with: %s", outcome.Err, p.formatCommand())
 	}
+	return true
 }
 
 // FindOwnTest returns the name of the test for which a Process has started this program, or "".

@@ -84,9 +84,9 @@ func TestJobCosts(t *testing.T) {
 
 // TestMoveCosts counts the syncs for which the client of an empty session waits when it changes nodes.
 func TestMoveCosts(t *testing.T) {
-	t.Parallel()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in TestJobCosts
 	const syncTime, maxSyncs = 50 * time.Millisecond, 6
-	bubble(t, simulation.Options{Seed: 1, Nodes: 2, SyncTime: syncTime, HasSteadySyncs: true}, func(c *simulation.Cluster) {
+	bubbleWithoutReplay(t, simulation.Options{Seed: 1, Nodes: 2, SyncTime: syncTime, HasSteadySyncs: true}, func(c *simulation.Cluster) {
 		awaitCopies(c)
 		c.Net.SetDelay(0)
 		worker := connect(c, "worker", 4, true, c.Nodes[0])

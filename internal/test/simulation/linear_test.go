@@ -11,6 +11,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -22,6 +23,9 @@ var linearSeeds = flag.Uint64("linear-seeds", defaultLinearSeeds, "histories to 
 // stop and are cut off, and looks for an order of all that they were answered.
 func TestLinearizable(t *testing.T) {
 	runSeeds(t, *linearSeeds, *budget/5, func(t *testing.T, seed uint64) {
+		if replay.Delegate(t) {
+			return
+		}
 		o := simulation.Options{Seed: seed, Nodes: 3, Loss: usualLoss, Settings: map[string]string{}}
 		for _, key := range netsplitSettings {
 			o.Settings[key] = "off"
@@ -32,9 +36,6 @@ func TestLinearizable(t *testing.T) {
 			story = c.History
 			race(c, l, seed)
 		})
-		if story == nil { // another process has run and checked the seed
-			return
-		}
 		// The search has a timeout, so it runs in real time.
 		for prefix, model := range map[string]porcupine.Model{"topic": retainedValue(), "id": registration()} {
 			operations, unknown := l.check(model, prefix, func(text string) { t.Error(text) })

@@ -15,6 +15,7 @@ import (
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
+	"github.com/mqadmin/mqadmin/internal/test/replay"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
@@ -367,9 +368,12 @@ func TestRecoveryHasMissedAMove(t *testing.T) {
 // The node that runs the recovery has the admission of a lost member in its log, but has not learned that it is committed.
 func TestRecoveryOnANodeThatHasNotAppliedAJoin(t *testing.T) {
 	t.Parallel()
+	if replay.Delegate(t) {
+		return
+	}
 	hasRecovered := false
-	for attempt := 0; attempt < 5 && !hasRecovered; attempt++ {
-		bubble(t, simulation.Options{Nodes: 4, Spare: 1}, func(c *simulation.Cluster) { hasRecovered = recoverDuringAJoin(c) })
+	for seed := uint64(0); seed < 20 && !hasRecovered; seed++ {
+		bubble(t, simulation.Options{Seed: seed, Nodes: 4, Spare: 1}, func(c *simulation.Cluster) { hasRecovered = recoverDuringAJoin(c) })
 	}
 	if !hasRecovered {
 		t.Fatal("the cut has always come too early or too late")
