@@ -96,7 +96,7 @@ cross: ## Compile for the other supported systems; CROSS=windows/amd64 selects o
 cross-tests: ## Check that the tests compile for macOS and Windows; CROSS selects the systems
 	@for t in $(or $(CROSS),darwin/arm64 windows/amd64); do \
 		echo "check $$t"; \
-		for m in $(MODULES); do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) -C $$m vet -buildtag ./... || exit 1; done; \
+		$(GO) run -exec "env GOOS=$${t%/*} GOARCH=$${t#*/}" ./scripts/typecheck $(MODULES) || exit 1; \
 	done
 
 fuzz: ## Run every fuzz target for FUZZTIME (5s), two at a time

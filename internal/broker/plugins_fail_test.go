@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -61,8 +62,9 @@ func TestEveryPluginFailsClosed(t *testing.T) {
 	}
 	const control = "no broken plugin"
 	password := token(t, jwtlib.MapClaims{"sub": "ann"})
-	for _, g := range append(guards, brokenGuard{name: control}, brokenGuard{name: control, atTopics: true}) {
-		t.Run(g.name, func(t *testing.T) {
+	for i, g := range append(guards, brokenGuard{name: control}, brokenGuard{name: control, atTopics: true}) {
+		// Go would add "#01" to a repeated name, and so to data_dir, where it begins a comment.
+		t.Run(fmt.Sprint(i, " ", g.name), func(t *testing.T) {
 			t.Parallel()
 			b := serveBroker(t, append([]string{"allow_anonymous = " + map[bool]string{true: "on", false: "off"}[g.atTopics]}, g.lines...)...)
 			if g.metadata != nil {

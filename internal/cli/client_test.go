@@ -69,6 +69,9 @@ func TestClientFailsOver(t *testing.T) {
 
 // TestClientExample runs the example program of package client against a broker with one client.
 func TestClientExample(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds a program; not with -short")
+	}
 	t.Parallel()
 	mqtt := freeAddress(t)
 	n := newRealNode(t, 1, "listener.tcp.example = "+mqtt)

@@ -85,7 +85,7 @@ func child(role string, args []string) int {
 		return 0
 	case "environment":
 		for _, e := range os.Environ() {
-			if strings.HasPrefix(e, "MQADMIN_") && !strings.HasPrefix(e, "MQADMIN_CLUSTERTEST_") { // make test sets that one
+			if strings.HasPrefix(e, envReadyFD) || strings.HasPrefix(e, envOutput) {
 				n.Failed(errors.New("inherited " + e))
 				return 1
 			}

@@ -132,6 +132,9 @@ func searchCuts(m model) string {
 }
 
 func TestEverySetOfCutsSettles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	for nodes := message.NodeID(3); nodes <= maxNodes; nodes++ {
 		for _, hasCopies := range []bool{false, true} {
 			if fault := searchCuts(model{nodes: nodes, leader: 2, hasCopies: hasCopies, choose: view.chooseService}); fault != "" {

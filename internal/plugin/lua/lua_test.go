@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/plugin/vernemq"
+	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
 
 // update makes the tests write golden files.
@@ -352,21 +352,15 @@ func BenchmarkHook(b *testing.B) {
 			p := start(b, Options{}, "testdata/scripts/"+c.script)
 			m := &hook.Publish{}
 			b.ReportAllocs()
-			before := cpuTime()
-			for b.Loop() {
-				*m = hook.Publish{Client: hook.Client{Username: "alice", HasUsername: true, Version: 4}, Topic: c.topic, Payload: []byte("21.5"), QoS: 1}
-				if !p.chain.AuthOnPublish(context.Background(), m).Allowed() {
-					b.Fatal("refused")
+			used := suite.CPUTime(b, func() {
+				for b.Loop() {
+					*m = hook.Publish{Client: hook.Client{Username: "alice", HasUsername: true, Version: 4}, Topic: c.topic, Payload: []byte("21.5"), QoS: 1}
+					if !p.chain.AuthOnPublish(context.Background(), m).Allowed() {
+						b.Fatal("refused")
+					}
 				}
-			}
-			b.ReportMetric(float64(cpuTime()-before)/float64(b.N), "cpu-ns/op")
+			})
+			b.ReportMetric(float64(used)/float64(b.N), "cpu-ns/op")
 		})
 	}
-}
-
-// cpuTime returns the CPU time of the process.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // of oneself it is always possible
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/mqtttest"
 )
 
 // newNode configures a node below a directory of the test. It is killed at the end, and its output
@@ -207,4 +209,26 @@ func (b *lockedBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.buf.String()
+}
+
+// dialPlain connects a client that reads only when it is told to, and sends without a window, which no client library does.
+func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, filter string) *mqtttest.Conn {
+	t.Helper()
+	c, err := mqtttest.Dial(t.Context(), n.MQTT)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	c.Timeout = 5 * time.Minute
+	hello := &packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: 65535}
+	if isDurable {
+		hello.SessionExpiry, hello.HasSessionExpiry = 3600, true
+	}
+	if _, err = c.Connect(hello); err == nil && filter != "" {
+		err = c.Subscribe(filter, 2)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/mqadmin/mqadmin/internal/test/kit/machine"
 )
@@ -46,6 +47,10 @@ func isModule(dir string) bool {
 // the tests and returns the exit code for TestMain. A race that one of the
 // programs reported fails the run.
 func Main(m machine.Tests) int {
+	if runtime.GOOS == "windows" {
+		fmt.Println("skipped: these tests control brokers with the signals of Unix")
+		return 0
+	}
 	m = machine.Isolate(m)
 	if os.Getenv(envBin) != "" {
 		return m.Run()

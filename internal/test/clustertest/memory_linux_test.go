@@ -24,28 +24,6 @@ var (
 	memoryLoad   = flag.Float64("memory-load", 0, "how many times its budget TestMemoryBudget offers; 0 runs a sample")
 )
 
-// dialPlain connects a client that reads only when it is told to, and sends without a window, which no client library does.
-func dialPlain(t *testing.T, n *clustertest.Node, id string, isDurable bool, filter string) *mqtttest.Conn {
-	t.Helper()
-	c, err := mqtttest.Dial(t.Context(), n.MQTT)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	c.Timeout = 5 * time.Minute
-	hello := &packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: 65535}
-	if isDurable {
-		hello.SessionExpiry, hello.HasSessionExpiry = 3600, true
-	}
-	if _, err = c.Connect(hello); err == nil && filter != "" {
-		err = c.Subscribe(filter, 2)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
 // flood publishes p count times, and counts the messages that the broker accepts.
 func flood(c *mqtttest.Conn, p packet.Publish, count int, accepted *atomic.Int64) error {
 	go func() {

@@ -1,5 +1,3 @@
-//go:build unix
-
 // Package databasetest starts temporary database servers for tests, on free loopback ports. A test
 // is skipped if the server that it needs is not installed.
 package databasetest
@@ -17,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -65,12 +62,7 @@ func (s *Server) kill() error {
 		return nil
 	}
 	s.process = nil
-	// The server is paused while its children die. Otherwise they would go on answering queries when new connections are
-	// refused already, which a client sees as many short outages.
-	_ = p.Process.Signal(syscall.SIGSTOP) // Kill reports the error
-	for _, pid := range childrenOf(p.Process.Pid) {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended by itself
-	}
+	killChildren(p.Process)
 	err := p.Process.Kill()
 	<-s.ended
 	return err
@@ -297,7 +289,7 @@ func as(c *exec.Cmd, name string) (*exec.Cmd, error) {
 	}
 	uid, err1 := strconv.ParseUint(u.Uid, 10, 32)
 	gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
+	setUser(c, uint32(uid), uint32(gid))
 	c.Dir = "/"
 	return c, errors.Join(err1, err2)
 }

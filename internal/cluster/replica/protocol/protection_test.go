@@ -91,6 +91,9 @@ func listCounterexamples() []counterexample {
 }
 
 func TestEachProtectionIsNeeded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	for _, c := range listCounterexamples() {
 		t.Run(string(c.removed), func(t *testing.T) {
 			if c.bounds.faults > 2 { // TestAllStates includes the other bounds

@@ -41,6 +41,9 @@ func TestFirstMessageOfANewStoreSurvivesItsDisk(t *testing.T) {
 }
 
 func TestAllStates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	for nodes := 2; nodes <= 3; nodes++ {
 		list := []bounds{{nodes: nodes, writes: 1, takeovers: 1, faults: 2, kinds: allFaults}}
 		if *isDeep {

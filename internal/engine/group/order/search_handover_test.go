@@ -171,6 +171,9 @@ func (m *model) offerToSession(w world, from, member int) {
 }
 
 func TestSearchFindsNoFaultWhenASessionMoves(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	models := []model{
 		{jobs: twoJobs, route: []int{1, 0}, servesEarly: true, budget: budget{moves: 1, questions: 1}},
 		{jobs: twoJobs, route: []int{1, 2}, servesEarly: true, budget: budget{disconnects: 1}},

@@ -478,6 +478,9 @@ var (
 )
 
 func TestSearchFindsNoFault(t *testing.T) {
+	if testing.Short() {
+		t.Skip("searches many states; not with -short")
+	}
 	models := []model{
 		{nodes: 2, jobs: threeJobs, budget: budget{moves: 1, disconnects: 1, stalls: 1}},
 		{nodes: 2, jobs: mixedJobs, budget: budget{moves: 1, disconnects: 2}},
