@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
@@ -195,13 +196,29 @@ func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
 	return nil
 }
 
-// commit limits the wait for a change of the metadata, because the state machine may have something else to do by then.
+// commit waits for a change of the metadata, however slow the majority is. It gives up only if the state machine has something else to do.
 func (p *Primary) commit(ctx context.Context, propose func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, tickInterval)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	err := propose(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
-		p.wake()
+	result := make(chan error)
+	go func() { result <- propose(ctx) }()
+	for {
+		select {
+		case err := <-result:
+			return err
+		case <-time.After(tickInterval):
+			if !p.isCommitWorthWaiting() {
+				cancel()
+				p.wake()
+				return <-result
+			}
+		}
 	}
-	return err
+}
+
+// isCommitWorthWaiting is false without a majority, after a takeover, and while the node may open its gate without the change.
+func (p *Primary) isCommitWorthWaiting() bool {
+	m := p.readMetadata()
+	mayOpenGate := m.record.MayGoAlone && !p.gate.state().isOpen
+	return m.isCurrent && !mayOpenGate && p.reported.Load() == nil
 }
