@@ -10,6 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -226,13 +227,30 @@ type ownMetadata struct {
 
 // readMetadata reads isCurrent first, so the record is not older than the confirmation of the leader.
 func (p *Primary) readMetadata() ownMetadata {
-	// The record waits until a witness has passed the leadership on. Two nodes without a link could otherwise both record Behind, and
-	// the one that loses its majority next would leave no usable replica.
 	st := p.cfg.Metadata.Status()
-	m := ownMetadata{isCurrent: st.IsCurrent() && !p.cfg.Metadata.IsWitness(st.Leader), members: len(p.cfg.Metadata.Members())}
+	m := ownMetadata{isCurrent: st.IsCurrent() && p.hasLastingMajority(st), members: len(p.cfg.Metadata.Members())}
 	m.record, m.hasRecord = p.cfg.Metadata.Replica(p.cfg.Self)
 	m.canAskHolder = p.cfg.canAsk(m.record.Holder)
 	return m
+}
+
+// hasLastingMajority is false while the leader is about to change. The record waits then, because a node that records Behind and
+// then loses its majority leaves no usable replica. A witness passes the leadership on, and among three or more voters, a leader to
+// which no majority can connect loses it.
+func (p *Primary) hasLastingMajority(st meta.Status) bool {
+	if p.cfg.Metadata.IsWitness(st.Leader) {
+		return false
+	}
+	if !st.Leads || len(st.Voters) < 3 {
+		return true
+	}
+	heard := 1 // this node
+	for _, voter := range st.Voters {
+		if p.cfg.Port.IsHeard(voter) {
+			heard++
+		}
+	}
+	return 2*heard > len(st.Voters)
 }
 
 func (p *Primary) isCopyWanted() bool {

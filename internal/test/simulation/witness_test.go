@@ -315,3 +315,18 @@ func TestRemovalOfTheHolderEndsTheWaitOfTheLastDataNode(t *testing.T) {
 		expect(c.Cluster, sleeper, "kept")
 	})
 }
+
+// A leader to which nobody can connect keeps its votes for a moment. If it used them to go on without its copy, the next majority
+// would have neither its jobs nor its publishers' open exchanges.
+func TestUnreachableLeaderLeavesItsCopyCurrent(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		jobs := c.storeJobs(c.first)
+		c.Net.AddFirewall(c.witness.Name, c.first.Name, simulation.Reject)
+		c.Net.AddFirewall(c.second.Name, c.first.Name, simulation.Reject)
+		time.Sleep(500 * time.Millisecond)
+		c.cut(c.first, c.second) // interrupts the copy, as a takeover by the holder does
+		time.Sleep(10 * time.Second)
+		expectOnly(c.Cluster, c.startWorker(c.second), jobs...)
+	})
+}
