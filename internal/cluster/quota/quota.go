@@ -67,7 +67,7 @@ type Keeper struct {
 // New returns a Keeper; Run starts its reports to the other members.
 func New(meta Metadata, peers Peers, s *Settings, r *metrics.Registry) *Keeper {
 	k := &Keeper{meta: meta, peers: peers}
-	k.rates.byUser, k.rates.inUse = map[string]*bucket{}, make(chan struct{}, 1)
+	k.rates.inUse = make(chan struct{}, 1)
 	k.settings.Store(s)
 	k.accounts.Store(&account.Table{})
 	for resource := range account.NumResources {

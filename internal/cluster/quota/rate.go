@@ -9,6 +9,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/base/ratelimit"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 )
@@ -18,95 +19,44 @@ import (
 // reports delays their next messages. A lost report only lets the user publish more.
 
 const (
-	// burst is the time whose messages a user may publish at once.
-	burst          = time.Second
 	reportInterval = 200 * time.Millisecond
 	reportTimeout  = time.Second
 )
 
-// bucket is the rate of one user. Unlike rate.Limiter, it can take more than a burst in one step.
-type bucket struct {
+// userRate has the limit in it, so that a changed limit begins with a full bucket for which nobody waits.
+type userRate struct {
+	user  string
 	limit int32
-	// fullAt is when the rate will have covered all counted messages.
-	fullAt     time.Time
-	unreported uint32
-}
-
-// predictFull returns fullAt after n further messages.
-func (b *bucket) predictFull(n uint32, now time.Time) time.Time {
-	return now.Add(max(b.fullAt.Sub(now), 0) + time.Duration(n)*time.Second/time.Duration(b.limit))
 }
 
 type rates struct {
-	mu     sync.Mutex // guards byUser and its values
-	byUser map[string]*bucket
-	inUse  chan struct{} // capacity 1: byUser is not empty
+	buckets ratelimit.Table[userRate]
+	inUse   chan struct{} // capacity 1: unreported is not empty
+
+	mu         sync.Mutex        // guards unreported
+	unreported map[string]uint32 // by user
 }
 
-// openBucket returns the bucket of a user. A changed limit begins with a full one. r.mu is held.
-func (r *rates) openBucket(user string, limit int32) *bucket {
-	b := r.byUser[user]
-	if b == nil || b.limit != limit {
-		b = &bucket{limit: limit}
-		r.byUser[user] = b
+// addToReport counts a message that has passed on this node.
+func (r *rates) addToReport(user string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.unreported == nil {
+		r.unreported = map[string]uint32{}
 		latch.Signal(r.inUse)
 	}
-	return b
+	r.unreported[user]++
 }
 
-// takeMessage returns how long a message of this node has to wait. It counts the message unless it has to wait and cannot.
-func (r *rates) takeMessage(user string, limit int32, canWait bool) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	b, now := r.openBucket(user, limit), time.Now()
-	fullAt := b.predictFull(1, now)
-	wait := max(fullAt.Sub(now)-burst, 0)
-	if wait == 0 || canWait {
-		b.fullAt = fullAt
-		b.unreported++
-	}
-	return wait
-}
-
-// takeReported counts the messages of another node.
-func (r *rates) takeReported(user string, limit int32, n uint32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	b := r.openBucket(user, limit)
-	b.fullAt = b.predictFull(n, time.Now())
-}
-
-// collectReport returns the messages since the last call, and deletes the buckets that are full.
+// collectReport returns the messages since the last call.
 func (r *rates) collectReport() (report []*clusterpb.UserMessages) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := time.Now()
-	for user, b := range r.byUser {
-		if b.unreported > 0 {
-			report = append(report, &clusterpb.UserMessages{User: []byte(user), Count: b.unreported})
-			b.unreported = 0
-		}
-		if b.fullAt.Before(now) {
-			delete(r.byUser, user)
-		}
+	for user, count := range r.unreported {
+		report = append(report, &clusterpb.UserMessages{User: []byte(user), Count: count})
 	}
-	if len(r.byUser) > 0 {
-		latch.Signal(r.inUse)
-	}
+	r.unreported = nil
 	return report
-}
-
-// CountMessage implements session.Quotas.
-func (k *Keeper) CountMessage(user string) time.Duration {
-	limit := k.findLimit(user, account.MessageRate)
-	if limit == 0 {
-		return 0
-	}
-	wait := k.rates.takeMessage(user, limit, true)
-	if wait > 0 {
-		k.recordHit(hit{user, account.MessageRate, limit})
-	}
-	return wait
 }
 
 // TryMessage implements session.Quotas.
@@ -115,12 +65,26 @@ func (k *Keeper) TryMessage(user string) error {
 	if limit == 0 {
 		return nil
 	}
-	if wait := k.rates.takeMessage(user, limit, false); wait == 0 {
+	if k.rates.buckets.Open(userRate{user, limit}).TryTake(int(limit)) {
+		k.rates.addToReport(user)
 		return nil
 	}
 	h := hit{user, account.MessageRate, limit}
 	k.recordHit(h)
 	return k.explainHit(h)
+}
+
+// AwaitMessage implements session.Quotas.
+func (k *Keeper) AwaitMessage(ctx context.Context, user string) bool {
+	limit := k.findLimit(user, account.MessageRate)
+	if limit == 0 {
+		return true
+	}
+	hasPassed := k.rates.buckets.Open(userRate{user, limit}).Wait(ctx, int(limit))
+	if hasPassed {
+		k.rates.addToReport(user)
+	}
+	return hasPassed
 }
 
 // Run reports the messages of this node until ctx ends. It sleeps while no user with a limited rate publishes.
@@ -165,7 +129,7 @@ func (s service) ReportMessages(_ context.Context, req *clusterpb.ReportMessages
 	for _, u := range req.GetUsers() {
 		user := string(u.GetUser())
 		if limit := s.k.findLimit(user, account.MessageRate); limit > 0 {
-			s.k.rates.takeReported(user, limit, u.GetCount())
+			s.k.rates.buckets.Open(userRate{user, limit}).Add(int(limit), int(u.GetCount()))
 		}
 	}
 	return &clusterpb.ReportMessagesResponse{}, nil

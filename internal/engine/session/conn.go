@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
+	"github.com/mqadmin/mqadmin/internal/base/ratelimit"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -40,10 +41,10 @@ type conn struct {
 	sessionData
 	settings *Settings // those at the begin of the connection, with the modifiers of plugins
 	client   hook.Client
-	auth     *authExchange  // enhanced authentication; nil without
-	batch    *publishBatch  // nil unless PUBLISHes are being handled
-	partial  *partialPacket // nil unless a large packet is being received
-	rate     *rateLimit     // nil until a limit applies
+	auth     *authExchange     // enhanced authentication; nil without
+	batch    *publishBatch     // nil unless PUBLISHes are being handled
+	partial  *partialPacket    // nil unless a large packet is being received
+	rate     *ratelimit.Bucket // nil until max_message_rate applies
 	// jobAnswers has the results of the requests that applyJobRequestEarly has applied, until their packets are handled.
 	jobAnswers fifo.Queue[error]
 

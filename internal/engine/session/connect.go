@@ -85,9 +85,6 @@ func (c *conn) acceptClient(p *packet.Connect, assigned string) bool {
 	if !ok {
 		return false
 	}
-	if c.settings.MaxUserMessageRate > 0 && c.client.Username != "" {
-		c.rate = &rateLimit{user: c.m.users.acquire(c.client.ID.Mountpoint, c.client.Username, c.settings.MaxUserMessageRate)}
-	}
 	c.finishConnect(p, r, assigned, present)
 	c.startProbationTimer()
 	return true

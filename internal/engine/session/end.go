@@ -75,9 +75,6 @@ func (c *conn) finish() {
 	if c.epoch.Load() != nil { // registered
 		c.detachSession(e)
 	}
-	if c.rate != nil && c.rate.user != nil {
-		c.m.users.release(c.rate.user)
-	}
 	c.finished.Close()
 	<-c.Finished()
 	if c.mustLinger() {

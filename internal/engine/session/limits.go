@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -121,92 +119,4 @@ func (c *conn) pauseFrequentClient() bool {
 	c.m.count.slowed.Inc()
 	c.m.journal.write(c.newIncident(clientSlowed, "the client connected more than max_connect_rate times in one minute"))
 	return cadence.Pause(c.ctx, c.settings.ConnectPause)
-}
-
-// rateLimit counts the PUBLISHes of the current second, and has the limit of the user.
-type rateLimit struct {
-	since time.Time
-	n     int
-	user  *userRate // nil without max_message_rate_per_user
-}
-
-// throttleReader delays the next read. The reason is max_message_rate, max_message_rate_per_user,
-// or a plugin that requested the delay d.
-func (c *conn) throttleReader(d time.Duration) {
-	if limit := c.settings.MaxMessageRate; limit > 0 {
-		if c.rate == nil {
-			c.rate = &rateLimit{}
-		}
-		now := time.Now()
-		if now.Sub(c.rate.since) >= time.Second {
-			c.rate.since, c.rate.n = now, 0
-		}
-		c.rate.n++
-		if c.rate.n >= limit {
-			d = max(d, time.Second-now.Sub(c.rate.since))
-			c.m.count.throttled[c.versionIndex()].Inc()
-		}
-	}
-	if c.rate != nil && c.rate.user != nil {
-		if wait := c.rate.user.add(c.settings.MaxUserMessageRate); wait > 0 {
-			d = max(d, wait)
-			c.m.count.userThrottled.Inc()
-		}
-	}
-	if d <= 0 {
-		return
-	}
-	c.round.Yield()
-	cadence.Pause(c.ctx, d)
-}
-
-// userRates limit the PUBLISHes of all clients of a user on this node.
-type userRates struct {
-	mu sync.Mutex // guards by and userRate.clients
-	by map[message.SessionID]*userRate
-}
-
-// userRate is the limit of one user.
-type userRate struct {
-	key     message.SessionID // mountpoint and user
-	clients int               // number of connections that use it
-	tokens  *rate.Limiter     // holds the messages of one second
-}
-
-// acquire returns the rate of a user for one more connection. release must follow.
-func (r *userRates) acquire(mountpoint, user string, limit int) *userRate {
-	key := message.SessionID{Mountpoint: mountpoint, ClientID: user}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	u := r.by[key]
-	if u == nil {
-		u = &userRate{key: key, tokens: rate.NewLimiter(rate.Limit(limit), limit)}
-		r.by[key] = u
-	}
-	u.clients++
-	return u
-}
-
-func (r *userRates) release(u *userRate) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	u.clients--
-	if u.clients == 0 {
-		delete(r.by, u.key)
-	}
-}
-
-// add counts a PUBLISH and returns the delay for its client, so that the user publishes at most
-// limit messages per second. Bursts of one second's messages are not delayed.
-func (u *userRate) add(limit int) time.Duration {
-	return u.withLimit(limit).Reserve().Delay()
-}
-
-// withLimit returns the user's tokens under the caller's limit, which is a setting that can change at run time.
-func (u *userRate) withLimit(limit int) *rate.Limiter {
-	if u.tokens.Burst() != limit {
-		u.tokens.SetLimit(rate.Limit(limit))
-		u.tokens.SetBurst(limit)
-	}
-	return u.tokens
 }

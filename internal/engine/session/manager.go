@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/base/ratelimit"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -167,8 +168,8 @@ type Manager struct {
 	admission    admission
 	probations   probations
 	readTurn     chan struct{} // full while a connection reads a large packet although Budget.Incoming is full
-	users        userRates
-	requestRates userRates // max_message_rate of clients without a connection
+	userRates    ratelimit.Table[rateKey]
+	requestRates ratelimit.Table[rateKey] // max_message_rate of clients without a connection
 
 	lines        lines
 	publishPause atomic.Pointer[publishPause] // nil while clients may publish, see PausePublishes; mu serializes changes
@@ -191,7 +192,6 @@ func New(cfg Config) *Manager {
 		cfg: cfg, log: cfg.Logger, conns: map[*conn]struct{}{}, slots: map[message.SessionID]*slot{},
 	}
 	m.journal = newJournal(m.log, cfg.Events, cfg.Settings, cfg.Metrics)
-	m.users.by, m.requestRates.by = map[message.SessionID]*userRate{}, map[message.SessionID]*userRate{}
 	m.connects.seed, m.connects.counts = maphash.MakeSeed(), map[uint64]int{}
 	m.ackSlots.New = newAckSlot
 	m.batches.New = func() any { return &publishBatch{} }

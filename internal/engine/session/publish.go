@@ -36,8 +36,9 @@ func (c *conn) onPublish(p *packet.Publish) bool {
 	var jobAnswer error
 	if isJobRequest(p.Topic) {
 		jobAnswer = c.takeJobAnswer(p.Topic, hasAliasOnly)
-	} else {
-		c.awaitMessageQuota()
+	}
+	if !c.admitPublish(p) {
+		return false
 	}
 	if c.ignorePublish(p) {
 		return true

@@ -3,9 +3,7 @@ package session
 import (
 	"context"
 	"errors"
-	"time"
 
-	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -22,10 +20,10 @@ type Quotas interface {
 	CheckRank(user string, r Rank) error
 	// AdmitFilters returns a function that decides about each new filter in one request of a durable session.
 	AdmitFilters() func(filter string) error
-	// CountMessage returns how long a message has to wait.
-	CountMessage(user string) time.Duration
-	// TryMessage is CountMessage for a message that is refused instead of waiting.
+	// TryMessage counts a message, unless the user has exceeded the rate.
 	TryMessage(user string) error
+	// AwaitMessage counts a message as soon as the rate allows it. If ctx ends before, it counts nothing and returns false.
+	AwaitMessage(ctx context.Context, user string) bool
 }
 
 // Rank says that a registration was the user's nth connection and session. A number that it did not raise is 0.
@@ -72,17 +70,6 @@ func (c *conn) limitDurableFilters(filters []requestedFilter) {
 			f.reason, f.cause = packet.QuotaExceeded, err.Error()
 			c.m.count.subscriptionsRefused[c.versionIndex()].Inc()
 		}
-	}
-}
-
-// awaitMessageQuota precedes the routing of a message, so that it also slows down a client that connects for each one.
-func (c *conn) awaitMessageQuota() {
-	if c.client.Username == "" || !c.hasQuotas() {
-		return
-	}
-	if wait := c.m.cfg.Quotas.CountMessage(c.client.Username); wait > 0 {
-		c.round.Yield()
-		cadence.Pause(c.ctx, wait)
 	}
 }
 

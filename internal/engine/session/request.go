@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
@@ -108,36 +106,6 @@ func checkRequestMessage(p *packet.Publish, s *Settings) error {
 		}
 	}
 	return nil
-}
-
-// countRequest counts a message against max_message_rate, max_message_rate_per_user and the quota. The rate of a user
-// is shared with the user's connections.
-func (m *Manager) countRequest(c *hook.Client, s *Settings) error {
-	// With the user in the key, nobody can use up the rate of another user's client.
-	if s.MaxMessageRate > 0 && !m.requestRates.tryAdd(c.ID.Mountpoint, c.Username+"\x00"+c.ID.ClientID, s.MaxMessageRate) {
-		return fmt.Errorf("%w: max_message_rate is %d per second", ErrRateExceeded, s.MaxMessageRate)
-	}
-	if s.MaxUserMessageRate > 0 && c.Username != "" && !m.users.tryAdd(c.ID.Mountpoint, c.Username, s.MaxUserMessageRate) {
-		m.count.userThrottled.Inc()
-		return fmt.Errorf("%w: max_message_rate_per_user is %d per second", ErrRateExceeded, s.MaxUserMessageRate)
-	}
-	if m.cfg.Quotas != nil {
-		if err := m.cfg.Quotas.TryMessage(c.Username); err != nil {
-			return fmt.Errorf("%w: %w", ErrRateExceeded, err)
-		}
-	}
-	return nil
-}
-
-// tryAdd counts a message unless userRate.add would delay it, and reports whether it did.
-func (r *userRates) tryAdd(mountpoint, name string, limit int) bool {
-	u := r.acquire(mountpoint, name, limit)
-	if !u.withLimit(limit).Allow() {
-		r.release(u)
-		return false
-	}
-	time.AfterFunc(time.Second, func() { r.release(u) }) // the count must outlive the request until the bucket has refilled
-	return true
 }
 
 // routeRequest routes an authorized message and waits for the result.
