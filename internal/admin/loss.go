@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -50,7 +52,7 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 	switch {
 	case since <= 0 || since > loss.MaxSince:
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT,
-			"the period must be between 1m and 24h, because losses are kept for one day", "argument", "since")
+			"the period must be between 1m and 30d, because losses are kept for 30 days", "argument", "since")
 	case pb.LossKey_name[int32(req.GetBy())] == "":
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_INVALID_ARGUMENT, "losses can only be grouped by reason, client, topic or node", "argument", "by")
 	case byKey && req.GetClientId() != "":
@@ -70,7 +72,7 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 		s:     v.s,
 		local: func(context.Context) (*pb.ShowLossesResponse, error) { return v.local(req, since) },
 		remote: func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.ShowLossesResponse, error) {
-			return pb.NewLossServiceClient(conn).ShowLosses(ctx, &pb.ShowLossesRequest{
+			return askForLosses(ctx, conn, &pb.ShowLossesRequest{
 				By: req.GetBy(), Since: durationpb.New(since), ClientId: req.GetClientId(), Mountpoint: req.GetMountpoint(), LocalOnly: true,
 			})
 		},
@@ -83,6 +85,17 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 		sum.add(a)
 	}
 	return sum.result(int(cmp.Or(req.GetLimit(), defaultLossRows))), nil
+}
+
+// askForLosses takes the one day that a node of release 0.6 has, if that node refuses a longer period.
+func askForLosses(ctx context.Context, conn grpc.ClientConnInterface, req *pb.ShowLossesRequest) (*pb.ShowLossesResponse, error) {
+	const day = 24 * time.Hour
+	resp, err := pb.NewLossServiceClient(conn).ShowLosses(ctx, req)
+	if status.Code(err) != codes.InvalidArgument || req.GetSince().AsDuration() <= day {
+		return resp, err
+	}
+	req.Since = durationpb.New(day)
+	return pb.NewLossServiceClient(conn).ShowLosses(ctx, req)
 }
 
 // local has all rows of this node.

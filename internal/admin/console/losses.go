@@ -11,11 +11,12 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 // lossPage is which messages did not arrive.
 type lossPage struct {
-	// By is reason, client, topic or node; Since 15m, 1h or 24h.
+	// By is reason, client, topic or node; Since is a key of spans.
 	By, Since string
 	Answer    *pb.ShowLossesResponse
 }
@@ -23,7 +24,7 @@ type lossPage struct {
 // lossKeys are the choices of By, and spans those of Since.
 var (
 	lossKeys = map[string]pb.LossKey{"reason": pb.LossKey_LOSS_KEY_REASON, "client": pb.LossKey_LOSS_KEY_CLIENT, "topic": pb.LossKey_LOSS_KEY_TOPIC, "node": pb.LossKey_LOSS_KEY_NODE}
-	spans    = map[string]time.Duration{"15m": 15 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour}
+	spans    = map[string]time.Duration{"15m": 15 * time.Minute, "1h": time.Hour, "24h": 24 * time.Hour, "7d": 7 * 24 * time.Hour, "30d": loss.MaxSince}
 )
 
 // Tabs are links to the same losses by other keys.
@@ -38,7 +39,7 @@ func (p lossPage) Tabs() []tab {
 // Spans are links to the losses of other times.
 func (p lossPage) Spans() []tab {
 	var out []tab
-	for _, s := range [][2]string{{"15m", "15 min"}, {"1h", "1 hour"}, {"24h", "24 hours"}} {
+	for _, s := range [][2]string{{"15m", "15 min"}, {"1h", "1 hour"}, {"24h", "24 hours"}, {"7d", "7 days"}, {"30d", "30 days"}} {
 		out = append(out, tab{s[1], Path + "losses?" + url.Values{"by": {p.By}, "since": {s[0]}}.Encode(), s[0] == p.Since})
 	}
 	return out

@@ -16,6 +16,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/output"
+	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
 // New returns the command "losses".
@@ -44,7 +45,7 @@ func newShow(f *command.Factory) *cobra.Command {
 		Use:   "show",
 		Short: "Count lost messages by reason, client, topic or node",
 		Long: "Counts the messages that were lost anywhere in the cluster during the last hour. Use --since to\n" +
-			"choose another period, up to 24h. The output ranks clients or topics by their number of lost\n" +
+			"choose another period, up to 30d. The output ranks clients or topics by their number of lost\n" +
 			"messages. The last row shows the total of the losses that are not listed in the rows above it. The\n" +
 			"counts survive a restart of a node.",
 		Example: "  mqadmin losses show\n" +
@@ -56,12 +57,16 @@ func newShow(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(cmd.Context(), f, req)
+			err = show(cmd.Context(), f, req)
+			if err == nil && o.since == "" && f.IsForTerminal() {
+				f.Note("this is the last hour; for earlier losses, add since=30d")
+			}
+			return err
 		},
 	}
 	kv.Bind(cmd,
 		kv.Arg{Key: "by", Usage: "how to group the losses", Value: &o.by, Enum: []string{"reason", "client", "topic", "node"}},
-		kv.Arg{Key: "since", Usage: "period to report, such as 10m or 24h (default 1h)", Value: &o.since},
+		kv.Arg{Key: "since", Usage: "period to report, such as 10m or 30d (default 1h)", Value: &o.since},
 		kv.Arg{Key: "client-id", Usage: "show only the losses of this client", Value: &o.client},
 		kv.Arg{Key: "mountpoint", Usage: "mountpoint of the client", Value: &o.mountpoint})
 	fs := cmd.Flags()
@@ -78,8 +83,8 @@ func newShow(f *command.Factory) *cobra.Command {
 func (o *showOptions) request(single bool) (*pb.ShowLossesRequest, error) {
 	since, err := kv.ParseDuration(cmp.Or(o.since, "1h"))
 	switch {
-	case err != nil || since <= 0 || since > 24*time.Hour:
-		return nil, command.Usage("since= must be a duration of at most 24h, such as 10m")
+	case err != nil || since <= 0 || since > loss.MaxSince:
+		return nil, command.Usage("since= must be a duration of at most 30d, such as 10m")
 	case o.limit == 0:
 		return nil, command.Usage("--limit must be a positive number of rows")
 	case o.client != "" && (o.by == "client" || o.by == "topic"):

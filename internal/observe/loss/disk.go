@@ -24,7 +24,7 @@ func (l *Ledger) AddDisk(node string, sessions int) {
 	l.disks = append(l.disksSince(MaxSince), Disk{Node: node, Sessions: sessions, At: time.Now()})
 }
 
-// Disks returns the disks that were lost in the last time, a day at most, the oldest first.
+// Disks returns the disks that were lost in the last time, MaxSince at most, the oldest first.
 func (l *Ledger) Disks(since time.Duration) []Disk {
 	if l == nil {
 		return nil

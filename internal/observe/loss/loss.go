@@ -3,7 +3,6 @@
 package loss
 
 import (
-	"container/heap"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,13 +46,15 @@ const (
 	BridgeDropped
 	// DeadLetter: a shared group gave up a job.
 	DeadLetter
+	// UnconfirmedDropped: a group deleted the dead letter of an unconfirmed job to make room.
+	UnconfirmedDropped
 
 	reasons = iota
 )
 
 var names = [reasons]string{
 	"queue_full", "expired", "offline", "session_ended", "purged", "too_large", "not_authorized", "no_member", "publish_denied", "publish_failed",
-	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter",
+	"node_unreachable", "spool_full", "not_retained", "bridge_dropped", "dead_letter", "unconfirmed_dropped",
 }
 
 func (r Reason) String() string { return names[r] }
@@ -79,7 +80,7 @@ type Key struct{ Mountpoint, Name string }
 type Row struct {
 	Key
 	Counts [reasons]uint64
-	// Last is when the last of them was counted, to the minute.
+	// Last is when the last of them was counted. It is less exact for older losses.
 	Last time.Time
 	// Partial: the key had no row for a part of the time. Its losses in that part are only in the
 	// total.
@@ -99,7 +100,7 @@ func (r Row) Sum() (n uint64) {
 // counted before.
 const tracked = 400
 
-// Ledger counts the losses of a day. Its methods may be called from any goroutine, and under any
+// Ledger counts the losses of 30 days. Its methods may be called from any goroutine, and under any
 // lock. A nil Ledger counts nothing.
 type Ledger struct {
 	// topicLevels is the number of levels of a topic that make a row.
@@ -107,17 +108,18 @@ type Ledger struct {
 	observer    atomic.Pointer[func(Loss)]
 	changes     atomic.Uint64
 
-	mu      sync.Mutex // guards the fields below
-	all     series
-	clients table
-	topics  table
-	disks   []Disk
-	quarter uint32 // when the tables were last thinned out
+	mu         sync.Mutex // guards the fields below
+	day, month history
+	disks      []Disk
 }
 
 // New returns an empty Ledger, which distinguishes topics by the given number of levels.
 func New(topicLevels int) *Ledger {
-	return &Ledger{topicLevels: topicLevels, clients: newTable(), topics: newTable()}
+	return &Ledger{
+		topicLevels: topicLevels,
+		day:         newHistory(scale{exact: hour, step: quarter, span: day}),
+		month:       newHistory(scale{step: 6 * hour, span: month}),
+	}
 }
 
 // Observe lets fn see every further loss, in addition to earlier observers. fn is called under any lock
@@ -139,28 +141,21 @@ func (l *Ledger) Add(x Loss) {
 		(*fn)(x)
 	}
 	n := uint64(max(x.Messages, 1))
+	client, topic := Key{x.Client.Mountpoint, x.Client.ClientID}, Key{x.Client.Mountpoint, prefix(x.Topic, l.topicLevels)}
 	now := minuteOf(time.Now())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.changes.Add(1)
-	l.thin(now)
-	l.all.add(now, x.Reason, n)
-	if x.Client.ClientID != "" {
-		l.clients.add(Key{x.Client.Mountpoint, x.Client.ClientID}, now, x.Reason, n)
-	}
-	if x.Topic != "" {
-		l.topics.add(Key{x.Client.Mountpoint, prefix(x.Topic, l.topicLevels)}, now, x.Reason, n)
-	}
+	l.day.add(now, client, topic, x.Reason, n)
+	l.month.add(now, client, topic, x.Reason, n)
 }
 
-// thin deletes counts older than a day, every quarter of an hour. l.mu is held.
-func (l *Ledger) thin(now uint32) {
-	if q := now / quarter; q != l.quarter {
-		l.quarter = q
-		l.all.fold(now)
-		l.clients.thin(now)
-		l.topics.thin(now)
+// chooseHistory returns the most exact history that covers a time.
+func (l *Ledger) chooseHistory(since time.Duration) *history {
+	if since <= day*time.Minute {
+		return &l.day
 	}
+	return &l.month
 }
 
 // maxPrefix limits the part of a topic in a row, in bytes.
@@ -196,17 +191,17 @@ type Report struct {
 	Rows []Row
 }
 
-// Total returns the losses of the last time, a day at most.
+// Total returns the losses of the last time, MaxSince at most.
 func (l *Ledger) Total(since time.Duration) Report { return l.report(since, nil) }
 
 // Clients returns them by client.
 func (l *Ledger) Clients(since time.Duration) Report {
-	return l.report(since, func() *table { return &l.clients })
+	return l.report(since, func(h *history) *table { return &h.clients })
 }
 
 // Topics returns them by the first levels of the topic.
 func (l *Ledger) Topics(since time.Duration) Report {
-	return l.report(since, func() *table { return &l.topics })
+	return l.report(since, func(h *history) *table { return &h.topics })
 }
 
 // Client returns the losses of one client. It has no row if it lost nothing, or if too many other
@@ -218,135 +213,34 @@ func (l *Ledger) Client(id message.SessionID, since time.Duration) Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := minuteOf(time.Now())
-	from := begin(now, since)
+	h := l.chooseHistory(since)
+	from := h.scale.findStart(now, since)
 	r := Report{From: timeOf(from)}
-	if e := l.clients.by[Key{id.Mountpoint, id.ClientID}]; e != nil {
-		r.Total = e.row(now, from)
+	if e := h.clients.by[Key{id.Mountpoint, id.ClientID}]; e != nil {
+		r.Total = e.row(h.scale, now, from)
 	}
 	return r
 }
 
-func (l *Ledger) report(since time.Duration, of func() *table) Report {
+func (l *Ledger) report(since time.Duration, of func(*history) *table) Report {
 	if l == nil {
 		return Report{}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := minuteOf(time.Now())
-	from := begin(now, since)
-	l.all.fold(now)
+	h := l.chooseHistory(since)
+	from := h.scale.findStart(now, since)
+	h.all.fold(h.scale, now)
 	r := Report{From: timeOf(from)}
-	r.Total.Counts, r.Total.Last = l.all.sum(from)
+	r.Total.Counts, r.Total.Last = h.all.sum(from)
 	if of == nil {
 		return r
 	}
-	for _, e := range of().heap {
-		if row := e.row(now, from); row.Sum() > 0 {
+	for _, e := range of(h).heap {
+		if row := e.row(h.scale, now, from); row.Sum() > 0 {
 			r.Rows = append(r.Rows, row)
 		}
 	}
 	return r
-}
-
-// table has the keys with the most losses. A new key replaces the one with the fewest, and gets its
-// rank. So a key that goes on losing messages stays, even if many others lose one each
-// (Space-Saving, Metwally et al. 2005). The counts are those of the key alone.
-type table struct {
-	by   map[Key]*entry
-	heap ranking
-	// full: keys have lost their place, so those that come may have been there before.
-	full bool
-}
-
-type entry struct {
-	key  Key
-	rank uint64
-	at   int // in the heap
-	// entered is the minute in which the key got its place, 0 if it was never without.
-	entered uint32
-	series  series
-}
-
-func newTable() table { return table{by: map[Key]*entry{}} }
-
-func (t *table) add(k Key, now uint32, r Reason, n uint64) {
-	e := t.by[k]
-	if e == nil {
-		e = t.enter(k, now)
-	}
-	e.series.add(now, r, n)
-	e.rank += n
-	heap.Fix(&t.heap, e.at)
-}
-
-func (t *table) enter(k Key, now uint32) *entry {
-	e := &entry{key: Key{strings.Clone(k.Mountpoint), strings.Clone(k.Name)}} // not the packet that they are a part of
-	if len(t.heap) < tracked {
-		if t.full {
-			e.entered = now
-		}
-		heap.Push(&t.heap, e)
-	} else {
-		t.full = true
-		least := t.heap[0]
-		delete(t.by, least.key)
-		e.rank, e.at, e.entered = least.rank, 0, now
-		t.heap[0] = e
-	}
-	t.by[e.key] = e
-	return e
-}
-
-// thin removes the keys without losses, and ranks the others anew.
-func (t *table) thin(now uint32) {
-	kept := t.heap[:0]
-	for _, e := range t.heap {
-		e.series.fold(now)
-		if row := e.row(now, 0); row.Sum() > 0 {
-			e.rank = row.Sum()
-			kept = append(kept, e)
-		} else {
-			delete(t.by, e.key)
-		}
-	}
-	clear(t.heap[len(kept):])
-	t.heap = kept
-	for i, e := range kept {
-		e.at = i
-	}
-	heap.Init(&t.heap)
-	t.full = t.full && len(kept) > 0
-}
-
-func (e *entry) row(now, from uint32) Row {
-	e.series.fold(now)
-	r := Row{Key: e.key, Partial: e.entered > from}
-	r.Counts, r.Last = e.series.sum(from)
-	return r
-}
-
-// ranking is a heap with the lowest rank first.
-type ranking []*entry
-
-func (r ranking) Len() int           { return len(r) }
-func (r ranking) Less(i, j int) bool { return r[i].rank < r[j].rank }
-func (r ranking) Swap(i, j int) {
-	r[i], r[j] = r[j], r[i]
-	r[i].at, r[j].at = i, j
-}
-
-// Push implements heap.Interface.
-func (r *ranking) Push(x any) {
-	e := x.(*entry)
-	e.at = len(*r)
-	*r = append(*r, e)
-}
-
-// Pop implements heap.Interface.
-func (r *ranking) Pop() any {
-	old := *r
-	e := old[len(old)-1]
-	old[len(old)-1] = nil
-	*r = old[:len(old)-1]
-	return e
 }

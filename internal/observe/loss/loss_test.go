@@ -69,7 +69,7 @@ func TestLossesAreKnownForADay(t *testing.T) {
 		}
 		time.Sleep(25 * time.Hour)
 		l.Add(of("b", "t", QueueFull))
-		if got := l.Clients(MaxSince); got.Total.Sum() != 1 || len(got.Rows) != 1 || len(l.clients.by) != 1 {
+		if got := l.Clients(24 * time.Hour); got.Total.Sum() != 1 || len(got.Rows) != 1 || len(l.day.clients.by) != 1 {
 			t.Errorf("two days later: %+v", got)
 		}
 	})
@@ -87,7 +87,7 @@ func TestManyClients(t *testing.T) {
 		}
 		r := l.Clients(time.Hour)
 		busy := find(r, "busy")
-		if len(r.Rows) > tracked || len(l.clients.by) != len(l.clients.heap) {
+		if len(r.Rows) > tracked || len(l.day.clients.by) != len(l.day.clients.heap) {
 			t.Errorf("%d rows", len(r.Rows))
 		}
 		if r.Total.Sum() != 50*tracked+tracked/2 || busy.Sum() == 0 || busy.Counts[Offline] != 0 {

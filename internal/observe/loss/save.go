@@ -2,6 +2,7 @@ package loss
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -11,9 +12,15 @@ import (
 
 // savedLedger is the stored form of a Ledger, as compressed JSON. The checksum of gzip reveals damage.
 type savedLedger struct {
+	savedHistory // of the day
+	// Month is absent in the files of releases before 0.7, which also ignore it.
+	Month *savedHistory
+	Disks []Disk
+}
+
+type savedHistory struct {
 	All             savedSeries
 	Clients, Topics savedTable
-	Disks           []Disk
 }
 
 type savedTable struct {
@@ -42,7 +49,7 @@ func (l *Ledger) Changes() uint64 { return l.changes.Load() }
 // Encode returns the counts in the form that Restore reads.
 func (l *Ledger) Encode() ([]byte, error) {
 	l.mu.Lock()
-	saved := savedLedger{All: l.all.save(), Clients: l.clients.save(), Topics: l.topics.save(), Disks: l.disksSince(MaxSince)}
+	saved := savedLedger{savedHistory: l.day.save(), Month: new(l.month.save()), Disks: l.disksSince(MaxSince)}
 	l.mu.Unlock()
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
@@ -66,9 +73,19 @@ func (l *Ledger) Restore(encoded []byte) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all, l.clients, l.topics, l.disks = saved.All.restore(), saved.Clients.restore(), saved.Topics.restore(), saved.Disks
-	l.quarter = 0 // the next Add ranks the rows
+	l.day = saved.restore(l.day.scale)
+	l.month = cmp.Or(saved.Month, &saved.savedHistory).restore(l.month.scale)
+	l.disks = saved.Disks
 	return nil
+}
+
+func (h *history) save() savedHistory {
+	return savedHistory{All: h.all.save(), Clients: h.clients.save(), Topics: h.topics.save()}
+}
+
+// restore leaves the ranking of the rows to the next loss.
+func (s *savedHistory) restore(sc scale) history {
+	return history{scale: sc, all: s.All.restore(), clients: s.Clients.restore(sc), topics: s.Topics.restore(sc)}
 }
 
 func (t *table) save() savedTable {
@@ -79,8 +96,8 @@ func (t *table) save() savedTable {
 	return saved
 }
 
-func (s savedTable) restore() table {
-	t := newTable()
+func (s savedTable) restore(sc scale) table {
+	t := newTable(sc)
 	for _, row := range s.Rows {
 		e := t.enter(row.Key, 0)
 		e.entered, e.series = row.Entered, row.Series.restore()
@@ -89,7 +106,7 @@ func (s savedTable) restore() table {
 	return t
 }
 
-func (s *series) save() savedSeries { return savedSeries{saveCells(s.minutes), saveCells(s.quarters)} }
+func (s *series) save() savedSeries { return savedSeries{saveCells(s.minutes), saveCells(s.periods)} }
 
 func (s savedSeries) restore() series {
 	return series{restoreCells(s.Minutes), restoreCells(s.Quarters)}

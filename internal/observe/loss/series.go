@@ -2,45 +2,48 @@ package loss
 
 import "time"
 
-// Times are minutes since 1970. Of the last hour each minute is known, of the day
-// before each quarter of an hour.
+// Times are minutes since 1970.
 const (
+	quarter = 15
 	hour    = 60
 	day     = 24 * hour
-	quarter = 15
+	month   = 30 * day
 )
 
 // MaxSince is how far back losses are known.
-const MaxSince = day * time.Minute
+const MaxSince = month * time.Minute
+
+// scale bounds the size of a series. The series has each of the last exact minutes, and periods of one step up to the age span.
+type scale struct{ exact, step, span uint32 }
 
 func minuteOf(t time.Time) uint32 { return uint32(t.Unix() / 60) }
 
 func timeOf(minute uint32) time.Time { return time.Unix(int64(minute)*60, 0) }
 
-// begin is the minute from which on losses count that are asked for of the last time.
-func begin(now uint32, since time.Duration) uint32 {
+// findStart returns the first minute of a report on the last time.
+func (sc scale) findStart(now uint32, since time.Duration) uint32 {
 	minutes := uint32(min(since+time.Minute-1, MaxSince) / time.Minute)
-	if minutes <= hour {
+	if minutes <= sc.exact {
 		return now - minutes
 	}
-	return (now - minutes) / quarter * quarter
+	return (now - minutes) / sc.step * sc.step
 }
 
-// cell has the losses for one reason within one minute, or one quarter of an hour.
+// cell has the losses for one reason within one minute, or one step.
 type cell struct {
 	at     uint32 // where it begins
 	reason Reason
 	n      uint64
 }
 
-// series has the losses of a day: only of times in which there were some.
+// series has cells only for the times in which there were losses.
 type series struct {
-	minutes, quarters []cell // oldest first
+	minutes, periods []cell // oldest first
 }
 
-func (s *series) add(now uint32, r Reason, n uint64) {
-	if len(s.minutes) > 0 && s.minutes[0].at+hour < now {
-		s.fold(now)
+func (s *series) add(sc scale, now uint32, r Reason, n uint64) {
+	if len(s.minutes) > 0 && s.minutes[0].at+sc.exact < now {
+		s.fold(sc, now)
 	}
 	s.minutes = put(s.minutes, now, r, n)
 }
@@ -56,20 +59,19 @@ func put(cells []cell, at uint32, r Reason, n uint64) []cell {
 	return append(cells, cell{at, r, n})
 }
 
-// fold combines minutes older than an hour into quarters of an hour, and deletes counts older than
-// a day.
-func (s *series) fold(now uint32) {
+// fold combines old minutes into periods, and deletes the periods that are too old.
+func (s *series) fold(sc scale, now uint32) {
 	old := 0
-	for ; old < len(s.minutes) && s.minutes[old].at+hour < now; old++ {
+	for ; old < len(s.minutes) && s.minutes[old].at+sc.exact < now; old++ {
 		c := s.minutes[old]
-		s.quarters = put(s.quarters, c.at/quarter*quarter, c.reason, c.n)
+		s.periods = put(s.periods, c.at/sc.step*sc.step, c.reason, c.n)
 	}
 	s.minutes = drop(s.minutes, old)
 	old = 0
-	for old < len(s.quarters) && s.quarters[old].at+day+quarter <= now {
+	for old < len(s.periods) && s.periods[old].at+sc.span+sc.step <= now {
 		old++
 	}
-	s.quarters = drop(s.quarters, old)
+	s.periods = drop(s.periods, old)
 }
 
 // drop removes the first n cells and keeps the room that they had.
@@ -83,7 +85,7 @@ func drop(cells []cell, n int) []cell {
 // sum returns the counts of the periods that began at from or later.
 func (s *series) sum(from uint32) (counts [reasons]uint64, last time.Time) {
 	newest := uint32(0)
-	for _, cells := range [][]cell{s.quarters, s.minutes} {
+	for _, cells := range [][]cell{s.periods, s.minutes} {
 		for _, c := range cells {
 			if c.at >= from {
 				counts[c.reason] += c.n
