@@ -19,6 +19,8 @@ const (
 	recentSeconds = 15 * 60
 	// maxCommandBytes limits a command line in a finding, because clients choose the names in it.
 	maxCommandBytes = 1000
+	// subscribeAdvice has an example, because most libraries use QoS 0 unless the call names another.
+	subscribeAdvice = "Subscribe with QoS 1 or 2, as in subscribe(topic, qos=1)."
 )
 
 // formatCommand returns a command line for a group, or "" if a name cannot be copied from a screen. start ends with the key
@@ -174,8 +176,8 @@ func judgeQoS0(g *pb.Group) *pb.GroupFinding {
 		subject = "The members " + subject + " have"
 	}
 	return &pb.GroupFinding{
-		Kind: KindQoS0, IsProblem: g.GetDeclared(), Text: subject + " subscribed with QoS 0, so jobs count as completed as soon as they are sent.",
-		Help: "Such a worker takes the whole backlog at once, and loses it when it stops. Subscribe with QoS 1 or 2.",
+		Kind: KindQoS0, IsProblem: g.GetDeclared(), Text: subject + " subscribed with QoS 0, so jobs leave the group unconfirmed as soon as they are sent.",
+		Help: "Such a worker takes the whole backlog at once, and leaves it undone when it stops. " + subscribeAdvice,
 	}
 }
 
@@ -203,13 +205,13 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 	}
 	f := &pb.GroupFinding{
 		Kind: KindUnconfirmed,
-		Text: plural.Count(g.GetUnconfirmed(), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted.",
+		Text: plural.Count(g.GetUnconfirmed(), "unconfirmed job") + " may not have been done, because a QoS 2 worker was interrupted or a worker had QoS 0.",
 	}
 	if g.LastUnconfirmedSeconds != nil {
-		f.Text += " This last happened " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
+		f.Text += " A worker was last interrupted " + FormatSeconds(g.GetLastUnconfirmedSeconds()) + " ago."
 	}
 	if groupspec.BuriesUnconfirmed(g.GetSettings()) {
-		f.Help = "The group keeps such jobs as dead letters."
+		f.Help = subscribeAdvice + " The group keeps such jobs as dead letters, within max_dead_letters."
 		return f
 	}
 	verb := "set"
@@ -217,6 +219,7 @@ func judgeUnconfirmed(g *pb.Group) *pb.GroupFinding {
 		verb = "add"
 	}
 	f.IsProblem = g.LastUnconfirmedSeconds != nil && g.GetLastUnconfirmedSeconds() < recentSeconds
-	f.Help, f.Command = "Such jobs count as completed. With unconfirmed=dead, they become dead letters.", formatCommand("group "+verb+" name", g, "unconfirmed=dead")
+	f.Help = subscribeAdvice + " Such jobs count as completed. With unconfirmed=dead, they become dead letters."
+	f.Command = formatCommand("group "+verb+" name", g, "unconfirmed=dead")
 	return f
 }

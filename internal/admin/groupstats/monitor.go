@@ -59,7 +59,8 @@ type sample struct {
 	at time.Time
 	groupinfo.Counters
 	waiting, backlog, backlogBytes int64
-	// unconfirmedAt and deadAt are the times at which Unconfirmed and Dead last grew, or zero.
+	interrupted                    uint64
+	// unconfirmedAt and deadAt are the times at which interrupted and Dead last grew, or zero.
 	unconfirmedAt, deadAt time.Time
 	// completedBy omits the members that have completed nothing.
 	completedBy map[string]uint64
@@ -128,6 +129,7 @@ func (m *Monitor) takeSample() {
 
 func (g *group) toSample(now time.Time) sample {
 	s := sample{at: now, Counters: g.Own, waiting: g.Waiting, backlog: g.countBacklog(), backlogBytes: g.measureBacklog()}
+	s.interrupted = g.countInterrupted()
 	for _, member := range g.Members {
 		if member.Completed == 0 {
 			continue
@@ -149,13 +151,17 @@ func (m *Monitor) findBaseline(g *group, now time.Time) sample {
 	return g.toSample(now)
 }
 
-// findLastUnconfirmed returns the time at which this process last saw a job become unconfirmed, or zero. m.mu is held.
+// countInterrupted returns a number that grows with each interrupted QoS 2 exchange. Jobs that are sent at QoS 0 are normal in many
+// groups, and must not keep doctor failing.
+func (g *group) countInterrupted() uint64 { return g.Own.Unconfirmed - g.Downgraded }
+
+// findLastUnconfirmed returns the time at which this process last saw an interrupted exchange, or zero. m.mu is held.
 func (m *Monitor) findLastUnconfirmed(g *group, now time.Time) time.Time {
 	kept := m.recent[g.Key]
 	if len(kept) == 0 {
 		return time.Time{}
 	}
-	if last := kept[len(kept)-1]; g.Own.Unconfirmed <= last.Unconfirmed {
+	if last := kept[len(kept)-1]; g.countInterrupted() <= last.interrupted {
 		return last.unconfirmedAt
 	}
 	return now

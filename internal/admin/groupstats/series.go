@@ -42,7 +42,7 @@ func (s *series) listMetrics() []metric {
 		{"group_jobs_dropped", "Jobs of a shared group that were dropped at a limit, expired or were purged.", &c.Dropped, nil},
 		{"group_jobs_refused", "Messages that were refused because a shared group was full.", &c.Refused, nil},
 		{"group_jobs_moved", "Jobs that an operator has moved from a shared group to another.", &c.Moved, nil},
-		{"group_jobs_unconfirmed", "QoS 2 jobs of a shared group that may not have been done, because their worker was interrupted.", &c.Unconfirmed, nil},
+		{"group_jobs_unconfirmed", "Jobs of a shared group that may not have been done, because their worker was interrupted or had QoS 0.", &c.Unconfirmed, nil},
 		{"group_jobs_waiting", "Jobs of a shared group that wait for a member.", nil, &g.waiting},
 		{"group_jobs_retrying", "Jobs of a shared group that wait for the time of their next attempt.", nil, &g.retrying},
 		{"group_jobs_held", "Waiting and retrying jobs that are held back until the node with their second copy answers.", nil, &g.held},

@@ -30,3 +30,8 @@ const (
 	BackupsV06         Feature = "backups with quotas, retired groups, or the new options of groups and sinks"
 	MovingClaims       Feature = "the order of topics when a worker changes nodes"
 )
+
+// The features of release 0.7.
+const (
+	UnconfirmedOverflow Feature = "unconfirmed_overflow=drop_old"
+)

@@ -164,6 +164,9 @@ func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.
 		return p.openRetrySegment(tx, j.Due, r.id.Run)
 	}
 	j.Due = 0
+	if p.isExpendable(j) {
+		return p.findSegment(nameExpendableSegment(p.key, r.id))
+	}
 	return p.findSegment(nameSegment(p.key, c, r.id))
 }
 

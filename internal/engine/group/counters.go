@@ -104,6 +104,7 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 		tx.LazyBatch().DeleteSession(p.countersName)
 	}
 	p.counters, p.inherited = groupinfo.Counters{}, nil
+	p.downgraded = 0
 	p.isUnsaved, p.isStored = false, false
 }
 

@@ -44,7 +44,11 @@ func (p *partition) findLastRefuser(j *msgstore.Job) string {
 	return ""
 }
 
-func (s *segment) hasOwnDead() bool { return s.isDead() && s.isOwn() }
+func (s *segment) hasOwnDead() bool         { return s.isDead() && s.isOwn() }
+func (s *segment) hasOwnOrdinaryDead() bool { return s.hasOwnDead() && !s.isExpendable }
+
+// isTrimmed leaves out the expendable dead letters that are held. They cannot be deleted, and the newer ones need a limit meanwhile.
+func (s *segment) isTrimmed() bool { return s.hasOwnDead() && !(s.isExpendable && s.isHeld) }
 
 // keepsAllDead reports whether the group has promised not to delete jobs at a limit. The setting 0 asks for no dead letters at all.
 func (p *partition) keepsAllDead() bool {
@@ -56,7 +60,7 @@ func (p *partition) keepsAllDead() bool {
 
 // hasNoRoomForDead reports whether the members on this node have to stop, because each job that they fail would add a dead letter.
 func (p *partition) hasNoRoomForDead() bool {
-	dead := p.measure((*segment).hasOwnDead)
+	dead := p.measure((*segment).hasOwnOrdinaryDead)
 	if dead.count == 0 || !p.keepsAllDead() {
 		return false
 	}
@@ -64,25 +68,39 @@ func (p *partition) hasNoRoomForDead() bool {
 	return dead.count >= int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes >= s.MaxDeadLetterBytes
 }
 
-func (p *partition) hasSurplusDead(tx *txn.Tx) bool {
-	if p.isForgettable(tx) {
+// hasSurplusDead reports whether the partition has too many dead letters of the kind that s has.
+func (p *partition) hasSurplusDead(tx *txn.Tx, s *segment) bool {
+	switch {
+	case p.isForgettable(tx):
 		return true
+	case p.roster == nil: // the declaration may only be unknown
+		return false
+	case s.isExpendable:
+		return p.exceedsDeadLimit(p.measure((*segment).isTrimmed))
 	}
-	dead, s := p.measure((*segment).hasOwnDead), p.m.cfg.Settings.GroupSettings()
-	isOverLimit := dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
-	return isOverLimit && p.roster != nil && !p.keepsAllDead() // without a roster, the declaration may only be unknown
+	return p.exceedsDeadLimit(p.measure((*segment).hasOwnOrdinaryDead)) && !p.keepsAllDead()
 }
 
-// trimDeadLetters deletes dead letters beyond the limits, if s has the oldest ones.
+func (p *partition) exceedsDeadLimit(dead amount) bool {
+	s := p.m.cfg.Settings.GroupSettings()
+	return dead.count > int64(s.MaxDeadLetters) || s.MaxDeadLetterBytes > 0 && dead.bytes > s.MaxDeadLetterBytes
+}
+
+// trimDeadLetters deletes dead letters beyond the limits, if s has the oldest ones of its kind.
 func (p *partition) trimDeadLetters(tx *txn.Tx, s *segment) {
-	oldest := slices.IndexFunc(p.segments, func(s *segment) bool { return s.hasOwnDead() && s.Len() > 0 })
+	oldest := slices.IndexFunc(p.segments, func(other *segment) bool {
+		return other.isTrimmed() && other.Len() > 0 && other.isExpendable == s.isExpendable
+	})
 	if s.isHeld || oldest < 0 || p.segments[oldest] != s {
 		return
 	}
-	for n := 0; p.hasSurplusDead(tx) && s.loadFirst(tx) != nil; n++ {
+	for n := 0; p.hasSurplusDead(tx, s) && s.loadFirst(tx) != nil; n++ {
 		if n == maxMoves {
 			p.continueLater(tx)
 			return
+		}
+		if s.isExpendable && !p.isForgettable(tx) {
+			p.countExpended(&s.Front()[0].Stored)
 		}
 		s.take(tx, s.Front()[0])
 		p.m.evicted.Inc()

@@ -20,7 +20,13 @@ func (m *Manager) findDeclaration(k Key) *groupinfo.Declaration {
 
 // FindDeclaration implements queue.Groups.
 func (m *Manager) FindDeclaration(job *msgstore.Stored) *groupinfo.Declaration {
-	return m.findDeclaration(keyOf(job))
+	d := m.findDeclaration(keyOf(job))
+	if d != nil && d.DropsOldUnconfirmed && m.cfg.Settings.GroupSettings().MaxDeadLetters == 0 {
+		// The dead letter of an interrupted job would be deleted at once, so the queue has to send the job again.
+		d = new(*d)
+		d.BuriesUnconfirmed = false
+	}
+	return d
 }
 
 func (p *partition) isPaused() bool { return p.declared != nil && p.declared.Paused }

@@ -30,10 +30,11 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 	if f.Action == fate.Complete {
 		a.completed, a.lastAck = a.completed+1, tx.Now()
 	}
-	if isConfirmed && isKnown {
+	hasEndedNormally := isConfirmed || end.Event == fate.Downgraded
+	if hasEndedNormally && isKnown {
 		a.RecordCompletion(dispatched, describeCompletion(tx, job, end.Timing))
 	}
-	m.settle(tx, id, !isConfirmed || a.declared != nil) // the counters of a declared group have to survive a crash
+	m.settle(tx, id, !hasEndedNormally || a.declared != nil) // the counters of a declared group have to survive a crash
 }
 
 // applyFate counts a job that is in no queue or segment, and stores it unless it has ended. member is the client that had it last.
@@ -43,7 +44,10 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 		queue.CountFailure(tx, j, p.m.findDeclaration(p.key))
 	}
 	if f.IsUnconfirmed {
-		p.countUnconfirmed(tx)
+		p.countUnconfirmed(tx, end.Event, member)
+	}
+	if end.Event == fate.Downgraded {
+		end.Error = downgradedText
 	}
 	if f.ExcludesMember {
 		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(member))
@@ -83,12 +87,6 @@ func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
 	} else {
 		p.applyFate(tx, f, member, &it.Stored, end)
 	}
-}
-
-func (p *partition) countUnconfirmed(tx *txn.Tx) {
-	p.m.unconfirmed.Inc()
-	p.unloggedUnconfirmed++
-	p.count(tx).Unconfirmed++
 }
 
 // IsBound reports whether no other member may get a job that may have reached its member [MQTT-4.8.2-5]. Only QoS 1 may repeat,

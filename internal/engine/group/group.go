@@ -106,7 +106,7 @@ type Manager struct {
 	isDeferred, hasMail bool
 }
 
-type meters struct{ noMember, returned, lost, evicted, timeouts, retried, unconfirmed *metrics.Counter }
+type meters struct{ noMember, returned, lost, evicted, timeouts, retried, unconfirmed, downgraded *metrics.Counter }
 
 // New returns a Manager with the partitions that a store has. Their jobs are held back until Release.
 func New(cfg Config) (*Manager, error) {
@@ -139,6 +139,7 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.timeouts = r.Counter("job_ack_timeouts", "Jobs that were not acknowledged within the ack timeout of their group.")
 	m.retried = r.Counter("job_retries", "Jobs that a member has refused, and that their group tries again.")
 	m.unconfirmed = r.Counter("job_unconfirmed", "QoS 2 jobs whose exchange was interrupted, so that the work may not have been done.")
+	m.downgraded = r.Counter("job_downgraded", "Jobs of QoS 1 or 2 that were sent at QoS 0, so that the work may not have been done.")
 	r.Counter("router_shared_copies_full", "Always 0, because a message waits in its shared subscription until a subscriber has room.")
 }
 

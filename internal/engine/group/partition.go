@@ -37,9 +37,11 @@ type partition struct {
 	lastSince ticket.Time
 	wakeUp    txn.Alarm // see wakeAt
 	recheck   txn.Alarm // see startTimer
+	// downgraded counts the jobs that this process has sent at QoS 0.
+	downgraded uint64
 	// These keep the log short; see logWarnings.
-	unloggedUnconfirmed int
-	hasLoggedNoRoom     bool
+	unlogged        unlogged
+	hasLoggedNoRoom bool
 
 	counters     groupinfo.Counters
 	countersName message.SessionID // in the store
@@ -208,6 +210,7 @@ func (p *partition) isReachable(m *dispatch.Member) bool {
 // tick repeats the questions whose answers may be lost, saves the counters, and deletes what is no longer used.
 func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
+	p.logWarnings(tx)
 	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool { return s.dropIfUnused(tx) })
 	if p.forgetIfEnded(tx) && len(p.segments) == 0 {
 		delete(p.m.partitions, p.key)
@@ -224,22 +227,16 @@ func (p *partition) tick(tx *txn.Tx) {
 	}
 	p.checkClaims(tx)
 	p.unloadIdleSegments()
-	p.logWarnings()
 	p.save(tx)
 	p.schedule(tx)
 }
 
 // logWarnings logs what has happened since the last tick and needs an operator.
-func (p *partition) logWarnings() {
-	log := p.m.cfg.Logger
-	if p.unloggedUnconfirmed > 0 {
-		log.Warn("the exchange of some QoS 2 jobs was interrupted, so their work may not have been done",
-			"group", p.key.String(), "jobs", p.unloggedUnconfirmed)
-		p.unloggedUnconfirmed = 0
-	}
+func (p *partition) logWarnings(tx *txn.Tx) {
+	p.logUnconfirmed(tx.Now())
 	hasNoRoom := p.hasNoRoomForDead()
 	if hasNoRoom && !p.hasLoggedNoRoom {
-		log.Warn("the dead letters of a group have reached max_dead_letters or max_dead_letter_bytes; "+
+		p.m.cfg.Logger.Warn("the dead letters of a group have reached max_dead_letters or max_dead_letter_bytes; "+
 			"its members on this node get no jobs until you replay or delete some", "group", p.key.String())
 	}
 	p.hasLoggedNoRoom = hasNoRoom

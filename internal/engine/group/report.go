@@ -85,6 +85,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 	}
 	r := s.findReport(p.key)
 	r.Counters, r.Own = p.sumCounters(), p.counters
+	r.Downgraded = p.downgraded
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes
 	r.DeadLetters, r.DeadLetterBytes = dead.count, dead.bytes

@@ -18,6 +18,8 @@ type segment struct {
 	*disklist.List
 	p     *partition
 	class class
+	// isExpendable: its dead letters use only the room that others leave; see unconfirmed.go.
+	isExpendable bool
 	// isOpen: new jobs of its class are appended to it.
 	isOpen bool
 	// isHeld: another node may have dispatched its jobs from the replica; see Manager.Hold.
@@ -66,6 +68,7 @@ func (s *segment) isLimited() bool { return s.isOwn() && s.hasJobs() }
 func (p *partition) addSegment(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *segment {
 	on.Bytes += int64(on.Messages) * disklist.DecodedBytes // so that limits mean the same after a restart
 	s := &segment{List: disklist.New(store, p.m.memory, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixSegment)])}
+	s.isExpendable = s.isDead() && strings.Contains(s.id(), expendableMark)
 	if s.isDelayed() {
 		s.bucket, s.run = parseBucket(s.id())
 	}
@@ -112,7 +115,7 @@ func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment
 	case j.Due != 0:
 		c, j.Due = classReturned, 0
 	}
-	return p.openSegment(tx, c)
+	return p.openSegment(tx, c, p.isExpendable(j))
 }
 
 // addStored appends a job that comes from a member or from another segment.
@@ -128,11 +131,18 @@ func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
 	p.add(tx, c, &disklist.Item{Stored: *job, IsStored: true})
 }
 
-func (p *partition) openSegment(tx *txn.Tx, c class) *segment {
-	if i := slices.IndexFunc(p.segments, func(s *segment) bool { return s.isOpen && s.class == c }); i >= 0 {
-		return p.segments[i]
+func (p *partition) openSegment(tx *txn.Tx, c class, isExpendable bool) *segment {
+	for _, s := range p.segments {
+		if s.isOpen && s.class == c && s.isExpendable == isExpendable {
+			return s
+		}
 	}
-	s := p.addSegment(p.m.cfg.Store, nameSegment(p.key, c, tx.NewID()), msgstore.QueueInfo{})
+	id := tx.NewID()
+	name := nameSegment(p.key, c, id)
+	if isExpendable {
+		name = nameExpendableSegment(p.key, id)
+	}
+	s := p.addSegment(p.m.cfg.Store, name, msgstore.QueueInfo{})
 	s.isOpen = true
 	return s
 }

@@ -40,6 +40,13 @@ func nameSegment(k Key, c class, id ticket.ID) message.SessionID {
 	return nameOf(fmt.Sprintf("%s%c%014x%x", prefixSegment, c, id.Time, id.Run), k)
 }
 
+// expendableMark is not a hexadecimal digit. It is inside the ID, whose beginning orders segments and whose end identifies a restore.
+const expendableMark = "u"
+
+func nameExpendableSegment(k Key, id ticket.ID) message.SessionID {
+	return nameOf(fmt.Sprintf("%s%c%014x%s%x", prefixSegment, classDead, id.Time, expendableMark, id.Run), k)
+}
+
 // ParseSegment returns the group whose waiting jobs are in a queue of the message store, and false for any other queue.
 func ParseSegment(name message.SessionID) (Key, bool) { return parseName(prefixSegment, name) }
 

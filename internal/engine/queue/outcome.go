@@ -60,6 +60,14 @@ func (q *Queue) isRequestInDoubt(e *entry) bool {
 	return q.att == nil || q.move.isInDoubt(e)
 }
 
+// findEventAtQoS0 returns the event for a job that has been sent at QoS 0.
+func (e *entry) findEventAtQoS0() fate.Event {
+	if e.msg.QoS > 0 {
+		return fate.Downgraded
+	}
+	return fate.Acknowledged
+}
+
 // describeEnd collects the facts from which the group decides the fate of the job.
 func (e *entry) describeEnd(event fate.Event) JobEnd {
 	job := fate.Job{Request: e.request(), Failures: e.job.Failures}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
-	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
@@ -89,7 +88,7 @@ func (a *Attachment) sendWaiting(p *pull) {
 			q.discardEntry(e, loss.Expired)
 		case e.qos == 0:
 			q.inflight.sendPacket(packetOut{e: e}, p)
-			q.finishJob(e, fate.Acknowledged)
+			q.finishJob(e, e.findEventAtQoS0())
 			q.freeEntry(e)
 		default:
 			q.inflight.assignID(e)

@@ -89,6 +89,9 @@ var originPlaceholder = regexp.MustCompile(`\$\{\s*(username|peerhost|flags\.ret
 // FeatureOfGroup returns the newest feature that a declaration uses. An older node would store it without its sink, or without the
 // settings for retries.
 func FeatureOfGroup(g *metapb.Group) feature.Feature {
+	if g.GetDropsOldUnconfirmed() {
+		return feature.UnconfirmedOverflow
+	}
 	if g.GetRetired() {
 		return feature.RetiredGroups
 	}
@@ -127,6 +130,7 @@ func DeclarationToPB(d *groupinfo.Declaration) *metapb.Group {
 		RetryDelay: d.RetryDelay.Milliseconds(), MaxRetryDelay: d.MaxRetryDelay.Milliseconds(),
 		RetriesRejected: d.RetriesRejected, BuriesUnconfirmed: d.BuriesUnconfirmed, Sink: sinkToPB(d.Sink),
 		Retired: d.Retirement.IsRetired, NewFilter: d.Retirement.NewFilter, DropsOldDead: d.DropsOldDead,
+		DropsOldUnconfirmed: d.DropsOldUnconfirmed,
 	}
 }
 
@@ -140,6 +144,7 @@ func DeclarationFromPB(p *metapb.Group) *groupinfo.Declaration {
 		RetryDelay: groupinfo.FromMillis(p.GetRetryDelay()), MaxRetryDelay: groupinfo.FromMillis(p.GetMaxRetryDelay()),
 		RetriesRejected: p.GetRetriesRejected(), BuriesUnconfirmed: p.GetBuriesUnconfirmed(), Sink: sinkFromPB(p.GetSink()),
 		Retirement: groupinfo.Retirement{IsRetired: p.GetRetired(), NewFilter: p.GetNewFilter()}, DropsOldDead: p.GetDropsOldDead(),
+		DropsOldUnconfirmed: p.GetDropsOldUnconfirmed(),
 	}
 }
 

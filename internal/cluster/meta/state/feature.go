@@ -27,6 +27,8 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelSinks
 	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
 		return LevelV06
+	case feature.UnconfirmedOverflow:
+		return LevelV07
 	}
 	return Level
 }

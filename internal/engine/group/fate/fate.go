@@ -11,8 +11,10 @@ type Event byte
 const (
 	// None: the job stays.
 	None Event = iota
-	// Acknowledged: the client has acknowledged the job, or has been sent it at QoS 0.
+	// Acknowledged: the client has acknowledged the job, or has been sent one that was published at QoS 0.
 	Acknowledged
+	// Downgraded: a job of QoS 1 or 2 was sent at QoS 0, so the client will not acknowledge it.
+	Downgraded
 	// Rejected: the client has answered with an error code.
 	Rejected
 	// Unavailable: the member is offline or stalled, or its session or node has ended.
@@ -113,7 +115,12 @@ func Decide(e Event, j Job, d *groupinfo.Declaration) Fate {
 	}
 	switch e {
 	case Acknowledged:
-		return decideAcknowledged(j, d)
+		if j.Stage == Received {
+			return decideUnconfirmed(d)
+		}
+		return Fate{Action: Complete}
+	case Downgraded:
+		return decideUnconfirmed(d)
 	case Rejected: // no other member may get the job [MQTT-4.8.2-6], unless the operator has asked for that
 		return decideFailure(j, d, d != nil && d.RetriesRejected)
 	case Forbidden:
@@ -140,11 +147,8 @@ func Decide(e Event, j Job, d *groupinfo.Declaration) Fate {
 	return decideUnavailable(j, d)
 }
 
-func decideAcknowledged(j Job, d *groupinfo.Declaration) Fate {
-	switch {
-	case j.Stage != Received:
-		return Fate{Action: Complete}
-	case d != nil && d.BuriesUnconfirmed:
+func decideUnconfirmed(d *groupinfo.Declaration) Fate {
+	if d != nil && d.BuriesUnconfirmed {
 		return Fate{Action: Bury, Reason: groupinfo.ReasonUnconfirmed, IsUnconfirmed: true}
 	}
 	return Fate{Action: Complete, IsUnconfirmed: true}

@@ -82,6 +82,8 @@ type Declaration struct {
 	BuriesUnconfirmed bool
 	// DropsOldDead (dead-overflow=drop_old): the oldest dead letters are deleted at their limit, even if Overflow is Refuse.
 	DropsOldDead bool
+	// DropsOldUnconfirmed (unconfirmed-overflow=drop_old): the dead letters of interrupted jobs use only the room that others leave.
+	DropsOldUnconfirmed bool
 	// Sink is the zero value unless the broker delivers the jobs itself.
 	Sink Sink
 	// Retirement is the zero value unless the group was pruned or has got another topic.
@@ -115,7 +117,7 @@ func (d *Declaration) PauseAfter(failures int) time.Duration {
 	return d.RetryDelay << doublings
 }
 
-// NewDeclaration returns a declaration with the default settings.
+// NewDeclaration returns the defaults that all groups and sinks share. Packages groupspec and sinkspec add their own.
 func NewDeclaration(k Key) Declaration {
 	return Declaration{Key: k, Overflow: Refuse, DeliveryLimit: DefaultDeliveryLimit}
 }

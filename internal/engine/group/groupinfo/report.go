@@ -20,8 +20,8 @@ type Counters struct {
 	Refused uint64
 	// Moved counts the jobs that an operator has moved to another group, which counts them as accepted.
 	Moved uint64
-	// Unconfirmed counts the QoS 2 jobs whose exchange was interrupted, so that the broker cannot know whether the work was done.
-	// Each is also in Completed or in Dead.
+	// Unconfirmed counts the jobs that may not have been done, because their QoS 2 exchange was interrupted or they were sent
+	// at QoS 0. Each is also in Completed or in Dead.
 	Unconfirmed uint64
 }
 
@@ -31,6 +31,8 @@ type Report struct {
 	Counters
 	// Own is Counters without those that this node reports for nodes that are down or removed. Rates are computed from it.
 	Own Counters
+	// Downgraded is the part of Own.Unconfirmed that this process has sent at QoS 0.
+	Downgraded uint64
 	// Waiting and WaitingBytes describe the jobs that wait for a member.
 	Waiting, WaitingBytes int64
 	// Retrying and RetryingBytes describe the jobs that wait for the time of their next attempt. They count against the limits too.
@@ -62,7 +64,7 @@ type Report struct {
 type MemberReport struct {
 	ClientID string
 	Online   bool
-	// QoS is that of the subscription. With 0, a job counts as completed when it is sent.
+	// QoS is that of the subscription. With 0, a job leaves the group when it is sent.
 	QoS byte
 	// IsPublishing: a PUBLISH of the member waits for a full destination, so the member gets no further jobs.
 	IsPublishing bool

@@ -73,4 +73,6 @@ type SinkReport struct {
 	// Error is the last error, without secrets. It may be about an outage that has ended, or about a single job.
 	Error   string
 	ErrorAt time.Time
+	// SuccessAt is the time of the last attempt that stored a job, and FailingSince that of the first attempt after it. Each may be zero.
+	SuccessAt, FailingSince time.Time
 }
