@@ -71,7 +71,9 @@ func (p *declarationPage) GroupURL() string {
 // declaration shows the form for the group in the address, or for a new group.
 func (s *Console) declaration(r *request) error {
 	q, p := r.URL.Query(), &declarationPage{}
-	settings := groupspec.ToProto(new(groupinfo.NewDeclaration(groupinfo.Key{})))
+	defaults := groupinfo.NewDeclaration(groupinfo.Key{})
+	groupspec.FillDefaults(&defaults, nil, nil)
+	settings := groupspec.ToProto(&defaults)
 	if q.Has("name") {
 		resp, err := pb.NewGroupServiceClient(r.conn).InspectGroup(r.Context(),
 			&pb.InspectGroupRequest{Name: q.Get("name"), Topic: q.Get("topic"), Mountpoint: q.Get("mountpoint")})

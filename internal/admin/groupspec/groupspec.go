@@ -26,16 +26,17 @@ const (
 	endComplete = "complete"
 )
 
-// The values of dead_overflow.
+// The values of dead_overflow and unconfirmed_overflow.
 const (
 	deadStop    = "stop"
 	deadDropOld = "drop_old"
+	deadInherit = "inherit"
 )
 
 // Text has settings as an operator writes them. An empty value was not given.
 type Text struct {
 	MaxMessages, MaxBytes, Overflow, DeliveryLimit, AckTimeout, MessageExpiry, Window, Policy string
-	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed, DeadOverflow                            string
+	RetryDelay, MaxRetryDelay, OnReject, Unconfirmed, DeadOverflow, UnconfirmedOverflow       string
 }
 
 // Field describes one setting of a Text.
@@ -60,8 +61,9 @@ func (t *Text) Fields() []Field {
 		{"retry_delay", "pause after a job's first failed attempt, which then doubles; 0 is none", &t.RetryDelay, nil},
 		{"max_retry_delay", "longest pause between two attempts; 0 is 10m", &t.MaxRetryDelay, nil},
 		{"on_reject", "what becomes of a job that a member answers with an error code", &t.OnReject, []string{endDead, endRetry}},
-		{"unconfirmed", "what becomes of a QoS 2 job that may not have been done", &t.Unconfirmed, []string{endComplete, endDead}},
+		{"unconfirmed", "what becomes of a job that may not have been done", &t.Unconfirmed, []string{endComplete, endDead}},
 		{"dead_overflow", "action at the limit of dead letters, if overflow is refuse", &t.DeadOverflow, []string{deadStop, deadDropOld}},
+		{"unconfirmed_overflow", "action for interrupted jobs at the limit of dead letters", &t.UnconfirmedOverflow, []string{deadDropOld, deadInherit}},
 	}
 }
 
@@ -110,6 +112,9 @@ func (t *Text) Parse() (s *pb.GroupSettings, err error) {
 	if t.DeadOverflow != "" {
 		s.DeadOverflow = new(t.DeadOverflow)
 	}
+	if t.UnconfirmedOverflow != "" {
+		s.UnconfirmedOverflow = new(t.UnconfirmedOverflow)
+	}
 	if t.Overflow != "" {
 		s.Overflow = new(t.Overflow)
 	}
@@ -134,7 +139,7 @@ func parseDuration(text string) (int64, bool) {
 	return int64(d), ok
 }
 
-// Format returns the text of a group's settings. It omits those that are off, as they are by default.
+// Format returns the text of a group's settings. It omits those that are off.
 func Format(s *pb.GroupSettings) *Text {
 	count := func(n int64) string { return strings.TrimPrefix(strconv.FormatInt(n, 10), "0") }
 	duration := func(d *durationpb.Duration) string { return strings.TrimPrefix(d.AsDuration().String(), "0s") }
@@ -149,7 +154,8 @@ func Format(s *pb.GroupSettings) *Text {
 		RetryDelay: duration(s.GetRetryDelay()), MaxRetryDelay: duration(s.GetMaxRetryDelay()),
 		// Older versions can read a manifest without these keys.
 		OnReject: strings.TrimPrefix(s.GetOnReject(), endDead), Unconfirmed: strings.TrimPrefix(s.GetUnconfirmed(), endComplete),
-		DeadOverflow: strings.TrimPrefix(s.GetDeadOverflow(), deadStop),
+		DeadOverflow:        strings.TrimPrefix(s.GetDeadOverflow(), deadStop),
+		UnconfirmedOverflow: strings.TrimPrefix(s.GetUnconfirmedOverflow(), deadInherit),
 	}
 }
 
@@ -157,7 +163,7 @@ func Format(s *pb.GroupSettings) *Text {
 func FormatAll(s *pb.GroupSettings) *Text {
 	t := Format(s)
 	t.Policy, t.OnReject, t.Unconfirmed = cmp.Or(t.Policy, defaultPolicy), cmp.Or(t.OnReject, endDead), cmp.Or(t.Unconfirmed, endComplete)
-	t.DeadOverflow = cmp.Or(t.DeadOverflow, deadStop)
+	t.DeadOverflow, t.UnconfirmedOverflow = cmp.Or(t.DeadOverflow, deadStop), cmp.Or(t.UnconfirmedOverflow, deadInherit)
 	for _, f := range t.Fields() {
 		if f.Words == nil {
 			*f.Value = cmp.Or(*f.Value, "0")
@@ -178,12 +184,16 @@ func ToProto(d *groupinfo.Declaration) *pb.GroupSettings {
 	if d.BuriesUnconfirmed {
 		unconfirmed = endDead
 	}
+	unconfirmedOverflow := deadInherit
+	if d.DropsOldUnconfirmed {
+		unconfirmedOverflow = deadDropOld
+	}
 	return &pb.GroupSettings{
 		MaxMessages: new(d.MaxMessages), MaxBytes: new(d.MaxBytes), Overflow: new(string(d.Overflow)), DeliveryLimit: new(int64(d.DeliveryLimit)),
 		AckTimeout: durationpb.New(d.AckTimeout), MessageExpiry: durationpb.New(d.MessageExpiry), Window: new(int64(d.Window)),
 		Policy: new(d.Policy), Paused: new(d.Paused),
 		RetryDelay: durationpb.New(d.RetryDelay), MaxRetryDelay: durationpb.New(d.MaxRetryDelay), OnReject: &onReject, Unconfirmed: &unconfirmed,
-		DeadOverflow: &deadOverflow,
+		DeadOverflow: &deadOverflow, UnconfirmedOverflow: &unconfirmedOverflow,
 	}
 }
 
@@ -196,6 +206,7 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 		MaxMessages: s.GetMaxMessages(), MaxBytes: s.GetMaxBytes(), Overflow: groupinfo.Overflow(s.GetOverflow()),
 		DeliveryLimit: int(s.GetDeliveryLimit()), Window: int(s.GetWindow()), Policy: s.GetPolicy(), Paused: s.GetPaused(),
 		RetriesRejected: s.GetOnReject() == endRetry, BuriesUnconfirmed: BuriesUnconfirmed(s), DropsOldDead: s.GetDeadOverflow() == deadDropOld,
+		DropsOldUnconfirmed: s.GetUnconfirmedOverflow() == deadDropOld,
 		// Merge combines the seconds and nanoseconds of two durations, and ignores 0.
 		AckTimeout:    cmp.Or(changes.GetAckTimeout(), s.GetAckTimeout()).AsDuration(),
 		MessageExpiry: cmp.Or(changes.GetMessageExpiry(), s.GetMessageExpiry()).AsDuration(),
@@ -209,6 +220,8 @@ func Apply(d groupinfo.Declaration, changes *pb.GroupSettings) (groupinfo.Declar
 		return d, &groupinfo.FieldError{Field: "unconfirmed", Rule: "must be complete or dead"}
 	case !d.DropsOldDead && s.GetDeadOverflow() != deadStop:
 		return d, &groupinfo.FieldError{Field: "dead_overflow", Rule: "must be stop or drop_old"}
+	case !d.DropsOldUnconfirmed && s.GetUnconfirmedOverflow() != deadInherit:
+		return d, &groupinfo.FieldError{Field: "unconfirmed_overflow", Rule: "must be drop_old or inherit"}
 	}
 	return d, d.Validate()
 }

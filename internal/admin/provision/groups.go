@@ -1,12 +1,14 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/impact"
 	"github.com/mqadmin/mqadmin/internal/admin/manifest"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 )
@@ -16,14 +18,14 @@ import (
 func exportGroups(v *state.View) (out []manifest.Group) {
 	for _, d := range groupinfo.KeepActive(v.Declarations()) {
 		if !d.IsSink() {
-			out = append(out, exportGroup(d))
+			out = append(out, exportGroup(d, groupspec.FormatForManifest))
 		}
 	}
 	return out
 }
 
-func exportGroup(d *groupinfo.Declaration) manifest.Group {
-	return manifest.Group{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Settings: *groupspec.Format(groupspec.ToProto(d))}
+func exportGroup(d *groupinfo.Declaration, format func(*pb.GroupSettings) *groupspec.Text) manifest.Group {
+	return manifest.Group{Name: d.Name, Topic: d.Filter, Mountpoint: d.Mountpoint, Settings: *format(groupspec.ToProto(d))}
 }
 
 // planDeclarations plans the sections groups and sinks. A manifest neither lists nor prunes retired groups.
@@ -46,7 +48,7 @@ func (a *applier) planGroups(ctx context.Context) error {
 	a.report.Groups = &pb.ChangeCount{}
 	keys := listed{}
 	for _, e := range a.manifest.Groups {
-		d, err := parseGroup(e)
+		d, err := a.parseGroup(e)
 		if err == nil && a.view.Declaration(d.Key) == nil {
 			err = d.ValidateNew(a.service.Settings.Config().Int("topic_max_depth"))
 		}
@@ -97,12 +99,16 @@ func keyOf(e manifest.Group) groupinfo.Key {
 	return groupinfo.Key{Mountpoint: e.Mountpoint, Name: e.Name, Filter: e.Topic}
 }
 
-func parseGroup(e manifest.Group) (groupinfo.Declaration, error) {
+func (a *applier) parseGroup(e manifest.Group) (groupinfo.Declaration, error) {
 	settings, err := e.Settings.Parse()
 	if err != nil {
 		return groupinfo.Declaration{}, err
 	}
-	return groupspec.Apply(groupinfo.NewDeclaration(keyOf(e)), settings)
+	d, err := groupspec.Apply(groupinfo.NewDeclaration(keyOf(e)), settings)
+	if a.view.Supports(feature.UnconfirmedOverflow) {
+		groupspec.FillDefaults(&d, settings, cmp.Or(a.predecessors[d.Key], a.view.Declaration(d.Key)))
+	}
+	return d, err
 }
 
 func listedGroup(k groupinfo.Key) string { return k.Mountpoint + "\x00" + k.Subscription() }

@@ -22,7 +22,7 @@ func exportSinks(v *state.View, omitSecrets bool) (out []manifest.Sink, exposed 
 		if !d.IsSink() {
 			continue
 		}
-		e := manifest.Sink{Group: exportGroup(d), Target: *sinkspec.Format(sinkspec.Reveal(d.Sink))}
+		e := manifest.Sink{Group: exportGroup(d, groupspec.Format), Target: *sinkspec.Format(sinkspec.Reveal(d.Sink))}
 		// A missing key would stand for the default of a sink, which is not that of a group.
 		all := groupspec.FormatAll(groupspec.ToProto(d))
 		e.Settings.RetryDelay, e.Settings.Policy = all.RetryDelay, all.Policy

@@ -47,10 +47,11 @@ func newAdd(f *command.Factory) *cobra.Command {
 			"The limits apply to each node, which stores the jobs that its own clients publish. By default there\n" +
 			"is no limit, overflow is refuse, and delivery-limit is 20. With refuse, a full group slows\n" +
 			"publishers down and then refuses their messages, so it never drops a job that it has acknowledged.\n\n" +
-			"By default a failed job is delivered again at once, and a job that a worker rejects with an error\n" +
-			"code becomes a dead letter. With retry-delay, a failed job waits first. With on-reject=retry, a\n" +
-			"rejection counts as a failed attempt too. With unconfirmed=dead, a QoS 2 job becomes a dead letter\n" +
-			"if its worker was interrupted during the job, before or after it confirmed the receipt.",
+			"By default a failed job waits for a second, and twice as long after each further failure. A job that\n" +
+			"a worker rejects with an error code becomes a dead letter, unless you set on-reject=retry.\n\n" +
+			"A job that may not have been done becomes a dead letter too: its QoS 2 worker was interrupted, or its\n" +
+			"worker has subscribed with QoS 0. At max_dead_letters, the oldest of these are deleted. If you give\n" +
+			"unconfirmed=dead or unconfirmed-overflow=inherit, interrupted jobs count like other dead letters.",
 		Example: "  mqadmin group add name=billing topic=jobs/#\n  mqadmin group add name=mail topic=mail/+ max-bytes=500MB ack-timeout=5m delivery-limit=3\n" +
 			"  mqadmin group add name=sync topic=sync/# retry-delay=5s max-retry-delay=10m on-reject=retry",
 		RunE: func(cmd *cobra.Command, _ []string) error {

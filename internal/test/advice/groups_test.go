@@ -87,6 +87,7 @@ func runUnconfirmed(s *site) {
 		s.leave(hung)
 		return hung.Got()[0].Payload
 	}
+	s.run("mqadmin group set billing unconfirmed=complete")
 	lost := interruptJob()
 	s.jobs = slices.DeleteFunc(s.jobs, func(job *simulation.Sending) bool { return job.Payload == lost })
 	s.find().runCommand()

@@ -1,0 +1,36 @@
+package groupspec
+
+import (
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+// defaultRetryDelay makes the default number of attempts last for almost two hours.
+const defaultRetryDelay = time.Second
+
+// FillDefaults makes d keep the jobs that may not have been done, except where the given settings say otherwise. The cluster must
+// support feature.UnconfirmedOverflow.
+//
+// former is the declaration that an entry of a manifest replaces, or nil. If it has an omitted setting turned off, that setting stays
+// off, because the exports of releases before 0.7 omit it.
+func FillDefaults(d *groupinfo.Declaration, given *pb.GroupSettings, former *groupinfo.Declaration) {
+	if given.GetRetryDelay() == nil && (former == nil || former.RetryDelay > 0) {
+		d.RetryDelay = defaultRetryDelay
+		if d.MaxRetryDelay > 0 {
+			d.RetryDelay = min(d.RetryDelay, d.MaxRetryDelay)
+		}
+	}
+	if given.GetUnconfirmed() == "" && (former == nil || former.BuriesUnconfirmed) {
+		// Nobody has asked for these dead letters, so they must not stop the group.
+		d.BuriesUnconfirmed, d.DropsOldUnconfirmed = true, given.GetUnconfirmedOverflow() != deadInherit
+	}
+}
+
+// FormatForManifest is Format with the settings that FillDefaults would otherwise turn on in another cluster.
+func FormatForManifest(s *pb.GroupSettings) *Text {
+	t, all := Format(s), FormatAll(s)
+	t.RetryDelay, t.Unconfirmed = all.RetryDelay, all.Unconfirmed
+	return t
+}

@@ -1,0 +1,49 @@
+package groupspec
+
+import (
+	"testing"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+)
+
+func declareWithDefaults(t *testing.T, text *Text, former *groupinfo.Declaration) *groupinfo.Declaration {
+	t.Helper()
+	given, err := text.Parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := Apply(groupinfo.NewDeclaration(groupinfo.Key{Name: "billing", Filter: "jobs"}), given)
+	if err != nil {
+		t.Fatal(err)
+	}
+	FillDefaults(&d, given, former)
+	return &d
+}
+
+func TestDefaultsKeepJobsAndExportsKeepTheirMeaning(t *testing.T) {
+	const keeping = ", unconfirmed dead, unconfirmed_overflow drop_old"
+	for name, c := range map[string]struct {
+		given  Text
+		former *groupinfo.Declaration
+		want   string
+	}{
+		"new":             {Text{}, nil, ", retry_delay 1s" + keeping},
+		"short pauses":    {Text{MaxRetryDelay: "200ms"}, nil, ", retry_delay 200ms, max_retry_delay 200ms" + keeping},
+		"turned off":      {Text{RetryDelay: "0", Unconfirmed: "complete"}, nil, ""},
+		"asked for":       {Text{Unconfirmed: "dead"}, nil, ", retry_delay 1s, unconfirmed dead"},
+		"never deleted":   {Text{UnconfirmedOverflow: "inherit"}, nil, ", retry_delay 1s, unconfirmed dead"},
+		"export of 0.6":   {Text{}, &groupinfo.Declaration{}, ""},
+		"key was deleted": {Text{}, declareWithDefaults(t, &Text{RetryDelay: "5s"}, nil), ", retry_delay 1s" + keeping},
+	} {
+		d := declareWithDefaults(t, &c.given, c.former)
+		if got := Format(ToProto(d)).String(); got != "overflow refuse, delivery_limit 20"+c.want {
+			t.Errorf("%s: the settings are %s", name, got)
+		}
+		if again := declareWithDefaults(t, &c.given, d); *again != *d {
+			t.Errorf("%s: a second apply changes %+v to %+v", name, d, again)
+		}
+		if copied := declareWithDefaults(t, FormatForManifest(ToProto(d)), nil); *copied != *d {
+			t.Errorf("%s: the export of %+v declares %+v", name, d, copied)
+		}
+	}
+}
