@@ -83,8 +83,11 @@ func (s *Server) acquireSlot(ctx context.Context, of class) (*slot, error) {
 	return &slot{pool: calls}, nil
 }
 
-// admitRequest applies the limits that depend on the request of a call.
-func (s *Server) admitRequest(c *call, req proto.Message) error {
+// admitRequest applies the rights and limits that depend on the request of a call.
+func (s *Server) admitRequest(ctx context.Context, c *call, req proto.Message) error {
+	if err := s.guardSinks(ctx, c, req); err != nil {
+		return err
+	}
 	if s.roles[c.method] == pb.Role_ROLE_VIEWER {
 		if err := s.checkLists(req); err != nil {
 			return err

@@ -83,7 +83,7 @@ func (s *Server) interceptUnary(ctx context.Context, req any, info *grpc.UnarySe
 	var resp any
 	m, _ := req.(proto.Message)
 	err := s.runCall(ctx, method, func() proto.Message { return m }, func(ctx context.Context, c *call) (err error) {
-		if err := s.admitRequest(c, m); err != nil {
+		if err := s.admitRequest(ctx, c, m); err != nil {
 			return err
 		}
 		if method == pb.IdentityService_ShowIdentity_FullMethodName {
@@ -119,7 +119,7 @@ func (s *Server) interceptStream(srv any, ss grpc.ServerStream, info *grpc.Strea
 				stop := context.AfterFunc(s.stopping, func() { cancel(errStopping) })
 				context.AfterFunc(ctx, func() { stop() })
 			}
-			return s.admitRequest(c, req)
+			return s.admitRequest(ctx, c, req)
 		}
 		defer func() {
 			if errors.Is(context.Cause(ctx), errStopping) {
