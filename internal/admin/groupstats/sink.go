@@ -19,7 +19,11 @@ const KindSinkUnavailable = "sink_unavailable"
 const (
 	sinkDegraded = "degraded" // the target is unavailable on only some nodes
 	sinkStopped  = "stopped"  // the dead letters of a node have reached their limit
+	sinkFailing  = "failing"  // see measureFailing
 )
+
+// minFailingSeconds lets a few retries pass before a sink is shown as failing.
+const minFailingSeconds = 10
 
 // describeSink adds the state of the group's sink on this node to its figures.
 func (m *Monitor) describeSink(out *pb.Group, d *groupinfo.Declaration, now time.Time) {
@@ -27,7 +31,11 @@ func (m *Monitor) describeSink(out *pb.Group, d *groupinfo.Declaration, now time
 	out.SinkType = d.Sink.Type
 	out.SinkRunners = []*pb.SinkRunner{{
 		Node: m.cfg.Node, State: string(r.State), StateSeconds: secondsSince(r.Since, now), Error: r.Error, ErrorSeconds: secondsSince(r.ErrorAt, now),
+		FailingSeconds: secondsSince(r.FailingSince, now),
 	}}
+	if !r.SuccessAt.IsZero() {
+		out.SinkRunners[0].SuccessSeconds = new(secondsSince(r.SuccessAt, now))
+	}
 }
 
 func isSink(g *pb.Group) bool { return g.GetSinkType() != "" }
@@ -49,10 +57,38 @@ func SummarizeSink(g *pb.Group) (state, lastError string) {
 		return string(groupinfo.SinkUnavailable), lastError
 	case full != nil:
 		return sinkStopped, strings.TrimSuffix(full.GetText(), ".")
+	case isRunning && measureFailing(g) >= minFailingSeconds:
+		return sinkFailing, lastError
 	case isRunning:
 		return string(groupinfo.SinkRunning), lastError
 	}
 	return string(groupinfo.SinkStarting), lastError
+}
+
+// measureFailing returns the seconds for which the attempts of all nodes have failed, or 0 if no job is left. Each node may have
+// seen too few messages to blame the target.
+func measureFailing(g *pb.Group) (seconds float64) {
+	if CountBacklog(g)+g.GetInFlight() == 0 {
+		return 0
+	}
+	var sinceSuccess *float64
+	for _, r := range g.GetSinkRunners() {
+		seconds, sinceSuccess = max(seconds, r.GetFailingSeconds()), earlier(sinceSuccess, r.SuccessSeconds)
+	}
+	return *earlier(&seconds, sinceSuccess)
+}
+
+// judgeSinkAttempts finds no problem, because a single bad message in a quiet sink looks the same.
+func judgeSinkAttempts(g *pb.Group) *pb.GroupFinding {
+	state, lastError := SummarizeSink(g)
+	if state != sinkFailing {
+		return nil
+	}
+	return &pb.GroupFinding{
+		Kind: KindFailing, Command: formatCommand("sink test name", g),
+		Text: fmt.Sprintf("All attempts of the sink have failed for %s: %s.", FormatSeconds(measureFailing(g)), lastError),
+		Help: "The jobs use up their attempts, and then become dead letters. Check the target and the messages.",
+	}
 }
 
 // findLastFailed returns the runner with the latest error, or nil.

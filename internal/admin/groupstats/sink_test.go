@@ -50,3 +50,25 @@ func TestOnlyNewDeadLettersAreAProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestSinkWhoseAttemptsAllFailIsNotRunning(t *testing.T) {
+	for name, c := range map[string]struct {
+		retrying     int64
+		failing      float64
+		otherSuccess *float64
+		want         string
+	}{
+		"no success":           {8, 60, nil, "failing"},
+		"an earlier success":   {8, 60, new(90.0), "failing"},
+		"the other node works": {8, 60, new(1.0), "running"},
+		"a first failure":      {8, 1, nil, "running"},
+		"no job is left":       {0, 60, nil, "running"},
+	} {
+		g := &pb.Group{SinkType: "http", Retrying: c.retrying, SinkRunners: []*pb.SinkRunner{
+			{State: "running", Error: "500", FailingSeconds: c.failing}, {State: "running", SuccessSeconds: c.otherSuccess},
+		}}
+		if got, _ := SummarizeSink(g); got != c.want {
+			t.Errorf("%s: the state is %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -37,7 +37,7 @@ const (
 	KindRetired = "retired"
 	// KindQoS0: a member has subscribed with QoS 0.
 	KindQoS0 = "qos0"
-	// KindUnconfirmed: QoS 2 jobs may not have been done.
+	// KindUnconfirmed: jobs may not have been done.
 	KindUnconfirmed = "unconfirmed"
 )
 
@@ -83,7 +83,7 @@ func addForecast(g *pb.Group) {
 
 // judgeGroup returns the verdict, which has at least one finding.
 func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
-	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g)}
+	findings := []*pb.GroupFinding{judgeRetirement(g), judgePause(g), judgeSink(g), judgeFailing(g), judgeSinkAttempts(g)}
 	for _, p := range g.GetPartitions() {
 		findings = append(findings, judgeHeld(p))
 	}
@@ -107,6 +107,14 @@ func judgeGroup(g *pb.Group, isPartial bool) []*pb.GroupFinding {
 	findings = append(append(findings, judgeTrend(g), judgeRetries(g)), remarks...)
 	findings = append(findings, judgeDeadLetters(g))
 	return slices.DeleteFunc(findings, func(f *pb.GroupFinding) bool { return f == nil })
+}
+
+// IsNoteworthy reports whether a finding is about work that may be undone, so that doctor mentions it even if it is not a problem.
+func IsNoteworthy(g *pb.Group, f *pb.GroupFinding) bool {
+	if f.GetKind() == KindUnconfirmed { // the count never falls, but an operator can deal with the dead letters
+		return g.GetDeadLetters() > 0 || !groupspec.BuriesUnconfirmed(g.GetSettings())
+	}
+	return f.GetKind() == KindDeadLetters || f.GetKind() == KindFailing
 }
 
 func judgePause(g *pb.Group) *pb.GroupFinding {

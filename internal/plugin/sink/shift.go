@@ -161,6 +161,7 @@ func (s *shift) applyResult(ctx, writes context.Context, r result) {
 		}
 	default:
 		s.status.failures.Add(s.pacer.Finish(r.attempt, r.outcomes))
+		s.status.recordAttempt(r.outcomes)
 		s.reportOutage()
 		if i := slices.IndexFunc(r.outcomes, func(o Outcome) bool { return o.Verdict != Stored }); i >= 0 && s.outage == nil {
 			s.status.setError(r.outcomes[i].Err.Error())

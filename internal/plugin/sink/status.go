@@ -87,6 +87,16 @@ func (s *status) setError(text string) {
 	s.report.Error, s.report.ErrorAt = text, time.Now()
 }
 
+func (s *status) recordAttempt(outcomes []Outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.ContainsFunc(outcomes, func(o Outcome) bool { return o.Verdict == Stored }) {
+		s.report.SuccessAt, s.report.FailingSince = time.Now(), time.Time{}
+	} else if s.report.FailingSince.IsZero() {
+		s.report.FailingSince = time.Now()
+	}
+}
+
 // exportError lets an alert quote the cause of an outage. The empty text removes the series.
 func (s *status) exportError(text string) {
 	if s.errorLabels != nil {

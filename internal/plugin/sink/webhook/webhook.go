@@ -111,6 +111,8 @@ func (t *target) Test(ctx context.Context) (string, error) {
 	}
 	switch r.status {
 	case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
+	case http.StatusInternalServerError:
+		return "", t.judgeResponse(r).Err
 	case http.StatusUnauthorized:
 		mayWantSignature := len(t.keys) > 0 && r.header.Get("WWW-Authenticate") == ""
 		if !mayWantSignature {

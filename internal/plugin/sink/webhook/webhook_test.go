@@ -270,6 +270,8 @@ func TestTestSendsNoMessage(t *testing.T) {
 		{401, newSecret("1"), false},
 		{401, "", true},
 		{302, "", true},
+		{500, "", true},
+		{501, "", false},
 		{503, "", true},
 	} {
 		target := serve(t, groupinfo.Sink{Secret: redact.Secret(c.secret)}, func(w http.ResponseWriter, r *http.Request) {
