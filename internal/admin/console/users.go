@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"strconv"
+	"strings"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 )
@@ -166,4 +167,17 @@ func describeAccess(access string) string {
 		return text
 	}
 	return strconv.Quote(access)
+}
+
+// DescribeQuotas lists the quotas of a user that differ from the defaults.
+func (userList) DescribeQuotas(u *pb.MqttUser) string {
+	var own []string
+	for _, q := range []struct{ label, value string }{
+		{"connections", u.GetMaxConnections()}, {"sessions", u.GetMaxSessions()}, {"messages/s", u.GetMaxMessageRate()},
+	} {
+		if q.value != "" {
+			own = append(own, q.label+": "+q.value)
+		}
+	}
+	return strings.Join(own, ", ")
 }

@@ -18,12 +18,12 @@ func (s *Service) Accounts() *account.Table { return s.Meta.View().Accounts() }
 
 // AddUser adds a user, unless the user exists with this password.
 func (s *Service) AddUser(ctx context.Context, r *pb.AddUserRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, r.GetName(), r.GetPassword(), r.GetClientId(), r.GetDryRun(), true)
+	return s.putPassword(ctx, r, true)
 }
 
 // SetPassword changes the password of an existing user.
 func (s *Service) SetPassword(ctx context.Context, r *pb.SetPasswordRequest) (*pb.ChangeReport, error) {
-	return s.putPassword(ctx, r.GetName(), r.GetPassword(), "", r.GetDryRun(), false)
+	return s.putPassword(ctx, &pb.AddUserRequest{Name: r.GetName(), Password: r.GetPassword(), DryRun: r.GetDryRun()}, false)
 }
 
 // SetUser changes the client id pattern and the quotas of an existing user.
@@ -55,21 +55,26 @@ func unknownUser(name string) error {
 	return apierror.New(pb.ErrorReason_ERROR_REASON_USER_UNKNOWN, fmt.Sprintf("the cluster has no user %q", name), "name", name)
 }
 
-// putPassword keeps the client id pattern of the user if clientID is empty.
-func (s *Service) putPassword(ctx context.Context, name, password, clientID string, dryRun, isNew bool) (*pb.ChangeReport, error) {
+// putPassword keeps the client id pattern and the quotas of the user that r leaves empty.
+func (s *Service) putPassword(ctx context.Context, r *pb.AddUserRequest, isNew bool) (*pb.ChangeReport, error) {
+	name, password, clientID := r.GetName(), r.GetPassword(), r.GetClientId()
 	if err := cmp.Or(checkName(name), checkIDPattern(clientID)); err != nil {
 		return nil, invalidArgument(err)
 	}
 	if password == "" || len(password) > maxString {
 		return nil, invalidArgument(fmt.Errorf("the password must have 1 to %d bytes", maxString))
 	}
-	return s.change(ctx, dryRun, func(p *plan) error {
+	return s.change(ctx, r.GetDryRun(), func(p *plan) error {
 		p.report.Users, p.report.Warnings = &pb.ChangeCount{}, append(s.Node.UserWarnings(""), findIDPatternMistakes(clientID)...)
 		former := p.view.Accounts().User(name)
 		pattern := account.NewIDPattern(cmp.Or(clientID, string(former.ClientID)))
 		p.command.IfAccount = state.AccountToPB(former) // a concurrent call may add or delete the user
+		quotas, texts := former.Quotas, quotaTexts{r.GetMaxConnections(), r.GetMaxSessions(), r.GetMaxMessageRate()}
+		if err := texts.parseInto(&quotas); err != nil {
+			return invalidArgument(err)
+		}
 		if stored, err := authfile.ParsePassword(former.Hash); err == nil && stored.Matches([]byte(password)) {
-			p.putUser(account.User{Name: name, Hash: former.Hash, ClientID: pattern, Quotas: former.Quotas})
+			p.putUser(account.User{Name: name, Hash: former.Hash, ClientID: pattern, Quotas: quotas})
 			return nil
 		}
 		switch {
@@ -82,7 +87,7 @@ func (s *Service) putPassword(ctx context.Context, name, password, clientID stri
 		if err != nil {
 			return err
 		}
-		p.putUser(account.User{Name: name, Hash: hash, ClientID: pattern, Quotas: former.Quotas})
+		p.putUser(account.User{Name: name, Hash: hash, ClientID: pattern, Quotas: quotas})
 		return nil
 	})
 }

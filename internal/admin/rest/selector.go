@@ -11,9 +11,7 @@ import (
 // empty string as an absent one, so only this package can see that a script has sent an unset variable.
 func listOptionalSelectors(call protoreflect.MethodDescriptor) []string {
 	switch call.Name() {
-	case "AddUser":
-		return []string{"client_id"}
-	case "SetUser":
+	case "AddUser", "SetUser":
 		return []string{"client_id", "max_connections", "max_sessions", "max_message_rate"}
 	case "SetGroup":
 		return []string{"topic", "new_topic"}

@@ -17,6 +17,14 @@ func clientIDArg(pattern *string) kv.Arg {
 	return kv.Arg{Key: "client-id", Usage: "client ids that the user may use; * stands for any text", Value: pattern}
 }
 
+func listQuotaArgs(connections, sessions, messageRate *string) []kv.Arg {
+	return []kv.Arg{
+		{Key: "max-connections", Usage: "quota of connected clients", Value: connections},
+		{Key: "max-sessions", Usage: "quota of sessions, online or offline", Value: sessions},
+		{Key: "max-message-rate", Usage: "quota of published messages per second", Value: messageRate},
+	}
+}
+
 func newSet(f *command.Factory) *cobra.Command {
 	req := &pb.SetUserRequest{}
 	cmd := &cobra.Command{
@@ -35,10 +43,8 @@ func newSet(f *command.Factory) *cobra.Command {
 			return change(cmd.Context(), f, pb.UserServiceClient.SetUser, req)
 		},
 	}
-	kv.Bind(cmd, nameArg(f, &req.Name, true), clientIDArg(&req.ClientId),
-		kv.Arg{Key: "max-connections", Usage: "quota of connected clients", Value: &req.MaxConnections},
-		kv.Arg{Key: "max-sessions", Usage: "quota of sessions, online or offline", Value: &req.MaxSessions},
-		kv.Arg{Key: "max-message-rate", Usage: "quota of published messages per second", Value: &req.MaxMessageRate})
+	args := []kv.Arg{nameArg(f, &req.Name, true), clientIDArg(&req.ClientId)}
+	kv.Bind(cmd, append(args, listQuotaArgs(&req.MaxConnections, &req.MaxSessions, &req.MaxMessageRate)...)...)
 	command.MarkChanging(cmd)
 	command.MarkHTTP(cmd, "client-id", "max-connections", "max-message-rate", "max-sessions", "name")
 	return cmd

@@ -54,7 +54,7 @@ func newAdd(f *command.Factory) *cobra.Command {
 		Long: "Adds a user on all nodes. The command asks for the password, or reads it with --password-stdin. If\n" +
 			"the user exists with the same password, nothing changes. If the user exists with another password,\n" +
 			"the command fails. To change a password, use \"user passwd\". With client-id=, the user can connect\n" +
-			"only with matching client ids; see \"user set\".",
+			"only with matching client ids. \"user set\" describes this pattern and the quotas.",
 		Example: "  mqadmin user add name=ann --password-stdin",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("client-id") || req.GetClientId() != "" {
@@ -68,7 +68,8 @@ func newAdd(f *command.Factory) *cobra.Command {
 			return change(cmd.Context(), f, pb.UserServiceClient.AddUser, req)
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true}, clientIDArg(&req.ClientId))
+	args := []kv.Arg{{Key: "name", Usage: "user name", Value: &req.Name, Required: true, Bare: true}, clientIDArg(&req.ClientId)}
+	kv.Bind(cmd, append(args, listQuotaArgs(&req.MaxConnections, &req.MaxSessions, &req.MaxMessageRate)...)...)
 	addPasswordFlag(cmd, &fromStdin)
 	command.MarkChanging(cmd)
 	return cmd
@@ -129,6 +130,7 @@ func newShow(f *command.Factory) *cobra.Command {
 	}
 	kv.Bind(cmd, nameArg(f, &name, false))
 	command.MarkReading(cmd)
+	command.MarkMinor(cmd, "rules")
 	command.MarkHTTP(cmd, "name")
 	return cmd
 }
@@ -136,6 +138,7 @@ func newShow(f *command.Factory) *cobra.Command {
 func showUsers(ctx context.Context, f *command.Factory, name string) error {
 	req := &pb.ShowUsersRequest{Name: name, Limit: pageSize}
 	t, all := f.Table("name", "rules", "client_id", "max_connections", "max_sessions", "max_message_rate"), []command.Message{}
+	t.OmitOnlyMinor() // each quota may be the one that refuses a client
 	for {
 		resp, err := command.Ask(ctx, f, pb.NewUserServiceClient, pb.UserServiceClient.ShowUsers, req)
 		if err != nil {
