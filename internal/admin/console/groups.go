@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"math"
 	"net/http"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/groupspec"
 	"github.com/mqadmin/mqadmin/internal/admin/groupstats"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
@@ -188,44 +186,6 @@ func (s *Console) confirmOnNodes(r *request, backURL, doneKey string, effect *pb
 		doneKey = "unchanged"
 	}
 	return s.confirm(r, backURL, doneKey, append(warnings, effect.GetWarnings()...))
-}
-
-// shownGroups is the number of groups whose problems are listed.
-const shownGroups = 10
-
-// startGroupCheck runs findGroupProblems in the background, so that a silent node delays the caller only once.
-func (r *request) startGroupCheck() <-chan []problem {
-	found := make(chan []problem, 1)
-	go func() { found <- r.findGroupProblems() }()
-	return found
-}
-
-// findGroupProblems returns the problems of the groups that need attention most. It reports no error, because the status
-// of a node that does not answer is a problem of its own.
-func (r *request) findGroupProblems() (problems []problem) {
-	ctx, cancel := context.WithTimeout(r.Context(), memberTimeout)
-	defer cancel()
-	resp, _ := pb.NewGroupServiceClient(r.conn).ShowGroups(ctx, &pb.ShowGroupsRequest{Ranked: true, Limit: shownGroups})
-	for _, g := range resp.GetGroups() {
-		for _, f := range g.GetVerdict() {
-			if !f.GetIsProblem() {
-				continue
-			}
-			p := problem{
-				kind: finding.OfGroup(f.GetKind()), Manual: findGroupRemedy(f),
-				severity: upcoming, amount: groupstats.CountBacklog(g), Help: f.GetHelp(), Command: f.GetCommand(), Link: groupURL(g), Label: "Show the group",
-				Text: "Group " + name(groupspec.KeyOf(g).String()) + ": " + strings.TrimSuffix(f.GetText(), "."),
-			}
-			switch f.GetKind() {
-			case groupstats.KindFull:
-				p.severity = losing
-			case groupstats.KindDeadLettersFull, groupstats.KindSinkUnavailable, groupstats.KindFailing:
-				p.severity = faulty
-			}
-			problems = append(problems, p)
-		}
-	}
-	return problems
 }
 
 func findGroupRemedy(f *pb.GroupFinding) string {

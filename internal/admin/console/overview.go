@@ -13,10 +13,10 @@ import (
 
 // overviewPage is the cluster at a glance.
 type overviewPage struct {
-	Cluster  *pb.ShowClusterResponse
-	Problems problemList
-	Range    timeRange
-	Charts   []chart
+	Cluster         *pb.ShowClusterResponse
+	Problems, Notes problemList
+	Range           timeRange
+	Charts          []chart
 	// Start is the time of the first point of the charts and Step the distance between points, in milliseconds.
 	Start, Step int64
 	// Missing are the nodes without data in a part of the range.
@@ -62,7 +62,7 @@ func (s *Console) overview(r *request) error {
 		return err
 	}
 	now := time.Now()
-	ofGroups := r.startGroupCheck()
+	surveyed := r.startSurvey()
 	answers := askAll(r.Context(), running, func(ctx context.Context, name string) (state, error) { return s.stateOf(ctx, r, name) })
 	histories, troubles := map[string]*pb.MetricHistory{}, map[string]string{}
 	for _, a := range answers {
@@ -85,7 +85,7 @@ func (s *Console) overview(r *request) error {
 		p.Nodes = append(p.Nodes, nodeLines{m.GetNode(), w.drawSparks(m.GetNode()), troubles[m.GetNode()]})
 	}
 	p.Charts, p.Missing = w.drawCharts(p.Queued), w.missing
-	p.Problems = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued), <-ofGroups...)
+	p.Problems, p.Notes = problemsOf(view, answers, s.queuesNearLimit(r, p.Queued), <-surveyed...).splitNotes()
 	s.render(r, http.StatusOK, "overview", "Overview", p)
 	return nil
 }

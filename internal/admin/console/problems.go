@@ -19,8 +19,10 @@ type severity int
 
 // The severities, from the least to the most severe. The last three are critical.
 const (
-	// minor problems may be intended, or may be the fault of one client.
-	minor severity = iota
+	// noted is not a problem, but something that an operator should know. It changes no exit code.
+	noted severity = iota - 1
+	// minor problems may be intended, or may be the fault of one client. It is the zero value.
+	minor
 	// upcoming problems have no effect yet.
 	upcoming
 	// losing problems drop messages because of a configured limit.
@@ -49,6 +51,9 @@ type problem struct {
 
 // IsCritical reports whether clients notice the problem now, or will soon.
 func (p problem) IsCritical() bool { return p.severity >= faulty }
+
+// IsNote reports whether the cluster counts as healthy in spite of p.
+func (p problem) IsNote() bool { return p.severity == noted }
 
 // problemList has problems, the most severe first.
 type problemList []problem

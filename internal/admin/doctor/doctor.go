@@ -63,8 +63,8 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	}
 	e.result.Running = uint32(len(e.running))
 	var wg sync.WaitGroup
-	var majors, minors []*pb.Problem
-	wg.Go(func() { majors, minors = console.ListProblems(ctx, conn, view) })
+	var majors, minors, notes []*pb.Problem
+	wg.Go(func() { majors, minors, notes = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.checkRules(ctx) })
 	wg.Go(func() { onEachNode(ctx, e.running, e.checkClock) })
@@ -74,6 +74,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	}
 	wg.Wait()
 	e.result.Problems = sortProblems(majors, e.result.GetProblems(), minors)
+	e.result.Notes = slices.Concat(notes, e.result.GetNotes())
 	return e.result, ctx.Err()
 }
 

@@ -59,6 +59,7 @@ const (
 	QueueNearlyFull    Kind = "queue_nearly_full"
 	QueueFull          Kind = "queue_full"
 	MessagesDropped    Kind = "messages_dropped"
+	EarlierLosses      Kind = "earlier_losses"
 	ConnectionsRefused Kind = "connections_refused"
 	BridgeDisconnected Kind = "bridge_disconnected"
 	BridgeStalled      Kind = "bridge_stalled"

@@ -2,6 +2,7 @@
 package doctorcmd
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,8 @@ func New(f *command.Factory) *cobra.Command {
 			"more than one second between the clocks of two nodes is reported as a problem. The command also\n" +
 			"reports settings that differ between nodes, or that differ from a node's configuration file, and\n" +
 			"ACL rules that probably do not have the intended effect.\n\n" +
+			"Notes mention the losses of the last 30 days, and the dead letters of all groups. They do not change\n" +
+			"the exit code. Of the machine-readable formats, only --format api includes them.\n\n" +
 			"The command exits with code 8 if it finds a problem. With --nagios, the command behaves like a\n" +
 			"Nagios plugin. The Nagios exit codes are 0 (OK), 1 (warning), 2 (critical, which includes a broker\n" +
 			"that does not respond) and 3 (wrong arguments or missing permissions).",
@@ -58,13 +61,13 @@ func summarize(r *pb.CheckClusterResponse) string {
 
 func printProblems(f *command.Factory, r *pb.CheckClusterResponse) error {
 	if len(r.GetProblems()) == 0 && f.OutputFormat() == output.Human {
-		return f.Done("No problems found: " + summarize(r))
+		return cmp.Or(printNotes(f, r.GetNotes()), f.Done("No problems found: "+summarize(r)))
 	}
 	printAll := printTable
 	if f.IsForTerminal() {
 		printAll = printParagraphs
 	}
-	if err := printAll(f, r.GetProblems()); err != nil || len(r.GetProblems()) == 0 {
+	if err := cmp.Or(printAll(f, r.GetProblems()), printNotes(f, r.GetNotes())); err != nil || len(r.GetProblems()) == 0 {
 		return err
 	}
 	return command.CheckFailed("found " + plural.Count(len(r.GetProblems()), "problem") + "; " + summarize(r))

@@ -15,15 +15,28 @@ import (
 func printParagraphs(f *command.Factory, problems []*pb.Problem) error {
 	var b strings.Builder
 	for _, p := range problems {
-		writeParagraph(&b, f, p)
+		writeParagraph(&b, f, severityOf(p), p)
 	}
 	_, err := io.WriteString(f.IO.Out, b.String())
 	return err
 }
 
-func writeParagraph(w io.Writer, f *command.Factory, p *pb.Problem) {
+// printNotes leaves the notes out of tables for scripts, which take each row for a problem.
+func printNotes(f *command.Factory, notes []*pb.Problem) error {
+	if len(notes) == 0 || f.OutputFormat() != output.Human || f.NoHeaders {
+		return nil
+	}
+	var b strings.Builder
+	for _, p := range notes {
+		writeParagraph(&b, f, "note", p)
+	}
+	_, err := io.WriteString(f.IO.Out, b.String())
+	return err
+}
+
+func writeParagraph(w io.Writer, f *command.Factory, severity string, p *pb.Problem) {
 	const indent = "  "
-	room, label := f.Room(), severityOf(p)+":"
+	room, label := f.Room(), severity+":"
 	title := output.WrapMessage(label+" "+output.Escape(p.GetText()), room)
 	fmt.Fprintln(w, f.Highlight(label, p.GetCritical())+strings.TrimPrefix(title, label))
 	advice, commandLine := splitAdvice(p)

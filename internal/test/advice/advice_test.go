@@ -44,6 +44,7 @@ func listRows() []row {
 		listWitnessRows(),
 		listGroupRows(),
 		listSinkRows(),
+		listNoteRows(),
 		listReadinessRows(),
 		listResourceRows(),
 		listNetworkRows(),
