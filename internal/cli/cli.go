@@ -164,15 +164,15 @@ func newRoot(f *command.Factory) *cobra.Command {
 func newTree(f *command.Factory) *cobra.Command {
 	root := command.NewGroup(f.Name, "Manage a cluster of MQTT brokers",
 		"Inspects and manages a cluster of MQTT brokers. To reach another host, use --address or --context.",
-		"  mqadmin cluster show\n  mqadmin session show")
+		"  mqadmin doctor\n  mqadmin cluster show\n  mqadmin group add name=billing topic=jobs/#")
 	addCommands(f, root)
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.DisableSuggestions = true // command.Subcommand suggests, at every level
 	root.SetOut(f.IO.Out)
 	root.SetErr(f.IO.Err)
 	root.SetIn(f.IO.In)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { help(cmd, f.IO.Out, f.IO.Room(f.IO.OutTTY)) })
-	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err, f.IO.Room(f.IO.ErrTTY)); return nil })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { help(cmd, f.IO.Out, measureHelpRoom(f.IO)) })
+	root.SetUsageFunc(func(cmd *cobra.Command) error { help(cmd, f.IO.Err, measureHelpRoom(f.IO)); return nil })
 	root.SetFlagErrorFunc(flagError)
 	globals(f, root)
 	kv.ExtendDurations(root.PersistentFlags())

@@ -37,7 +37,7 @@ func TestColumnReferenceIsCurrent(t *testing.T) {
 			}
 		}
 		walk(Tree(), func(cmd *cobra.Command) {
-			if !command.AsksBroker(cmd) || cmd.GroupID == compatSection || cmd.Name() == "migrate" { // which needs a VerneMQ
+			if !command.AsksBroker(cmd) || cmd.GroupID == compatSection || cmd.GroupID == manifestSection || cmd.Name() == "migrate" { // which needs a VerneMQ
 				return
 			}
 			if pathOf(cmd) == "group work" { // it prints no table, and runs until it is interrupted

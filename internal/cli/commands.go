@@ -44,6 +44,8 @@ import (
 // Sections of the help that other code refers to.
 const (
 	programSection = "This program"
+	// manifestSection has the short forms of three verbs of cluster, which users look for by name.
+	manifestSection = "Configuration as a file"
 	// compatSection has the commands that only "help compat" lists, because a noun has the same task.
 	compatSection = "Other spellings"
 )
@@ -64,8 +66,9 @@ func addCommands(f *command.Factory, root *cobra.Command) {
 	add("Diagnosis", doctorcmd.New(f), consolecmd.New(f), topcmd.New(f), eventscmd.New(f), lossescmd.New(f), metricscmd.New(f), tracecmd.New(f), logcmd.New(f),
 		benchcmd.New(f))
 	add("Settings", settingcmd.New(f), listenercmd.New(f), plugincmd.New(f), bridgecmd.New(f), scriptcmd.New(f), webhookscmd.New(f))
+	add(manifestSection, usercmd.NewManifestVerbs(f)...)
 	add(programSection, profilecmd.New(f), newVersion(f))
-	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), usercmd.NewManifestVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)
+	add(compatSection, append(slices.Concat(settingcmd.NewVerbs(f), legacycmd.New(f)), backupcmd.NewRestore(f))...)
 	root.SetCompletionCommandGroupID(programSection)
 	root.AddCommand(newManualTopic(), newGrammarTopic(), newFlagsTopic(), newCompatTopic(), newExitCodes(), newEnvironment())
 	command.AddSynonyms(root)

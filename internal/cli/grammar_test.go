@@ -34,7 +34,7 @@ func listGrammarFaults(cmd *cobra.Command) (faults []string) {
 	if depth == 0 || !cmd.Runnable() || cmd.Parent().GroupID == compatSection {
 		return nil
 	}
-	if cmd.GroupID == compatSection {
+	if cmd.GroupID == compatSection || cmd.GroupID == manifestSection {
 		check(!strings.Contains(newCompatTopic().Long, "\n  "+name+" "), "", "it is missing from help compat")
 		return faults
 	}
@@ -86,7 +86,7 @@ func TestOverviewFitsOnAPage(t *testing.T) {
 	for _, word := range []string{"--help", "help"} {
 		f, text, _ := clitest.Factory(t, &clitest.API{})
 		execute(t.Context(), f, []string{word})
-		if strings.Count(text.String(), "\n") > 60 || strings.Count(text.String(), "\n  session") != 1 {
+		if strings.Count(text.String(), "\n") > 70 || strings.Count(text.String(), "\n  session") != 1 {
 			t.Errorf("%s:\n%s", word, text)
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -34,6 +35,14 @@ func help(cmd *cobra.Command, out io.Writer, room int) {
 	fmt.Fprint(out, output.Reflow(text.String(), room))
 }
 
+// measureHelpRoom also limits help that goes to a pipe, which is usually a pager. Only the generated references have no limit.
+func measureHelpRoom(streams command.IO) int {
+	if streams.Size == nil {
+		return 0
+	}
+	return cmp.Or(streams.Room(true), output.DefaultRoom)
+}
+
 func page(cmd *cobra.Command, w io.Writer) {
 	program := cmd.Root().Name()
 	fmt.Fprintf(w, "%s\n", strings.TrimSpace(cmd.Long))
@@ -55,9 +64,7 @@ func page(cmd *cobra.Command, w io.Writer) {
 		fmt.Fprintf(w, "\nAliases:\n"+
 			"  %s\n", strings.Join(cmd.Aliases, ", "))
 	}
-	if cmd.Example != "" {
-		fmt.Fprintf(w, "\nExamples:\n%s\n", strings.ReplaceAll(cmd.Example, "  mqadmin ", "  "+program+" "))
-	}
+	printExamples(w, cmd)
 	subcommands(w, cmd)
 	section(w, "Keys", cmd.LocalFlags(), func(f *pflag.Flag) bool { return f.Annotations[kv.KeyFlag] != nil })
 	section(w, "Fields", cmd.LocalFlags(), isField)
@@ -67,11 +74,18 @@ func page(cmd *cobra.Command, w io.Writer) {
 	fmt.Fprintf(w, "\nFor global flags, such as --format and --timeout, see: %s help flags\n", program)
 }
 
+func printExamples(w io.Writer, cmd *cobra.Command) {
+	if cmd.Example != "" {
+		fmt.Fprintf(w, "\nExamples:\n%s\n", strings.ReplaceAll(cmd.Example, "  mqadmin ", "  "+cmd.Root().Name()+" "))
+	}
+}
+
 // grammar is the form of a command, after the program's name.
 const grammar = "NOUN VERB [NAME] [key=value]... [flags]"
 
 // printOverview prints the program's own help, which lists each task once.
 func printOverview(w io.Writer, root *cobra.Command) {
+	printExamples(w, root)
 	fmt.Fprintf(w, "\nUsage:\n  %s %s\n", root.Name(), grammar)
 	rows, width := map[string][][2]string{}, 0
 	var topics []string

@@ -20,6 +20,9 @@ func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
 	entry := &pb.AuditEntry{
 		Caller: "API key 7d865e959b2466f9 (deploy)", Method: "ManifestService/ApplyManifest", Code: "PermissionDenied", Time: timestamppb.Now(),
 	}
+	group := &pb.Group{Name: "billing-europe", Topic: "jobs/invoices/#", Dead: 4711, Verdict: []*pb.GroupFinding{{Kind: "no_members"}}}
+	letter := &pb.GroupJob{Id: "065f1c2a3b4d5eu9f8e7d6c5b4a3921-00000001", Group: "billing", Reason: "unconfirmed", Topic: "jobs/invoice"}
+	user := &pb.MqttUser{Name: "production-device", ClientId: "device-*", MaxConnections: "10", MaxSessions: "20", MaxMessageRate: "4711"}
 	for _, c := range []struct {
 		line     string
 		response proto.Message
@@ -29,13 +32,16 @@ func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
 			"session show", &pb.ShowSessionsResponse{Rows: []*pb.SessionRow{session, session}, Summary: &pb.ShowSessionsSummary{}},
 			[]string{"192.168.100.200", "production-device-user"},
 		},
+		{"group show", &pb.ShowGroupsResponse{Groups: []*pb.Group{group, group}}, []string{"billing-europe", "4711", "no members online"}},
+		{"dead-letter show", &pb.SearchDeadLettersResponse{DeadLetters: []*pb.GroupJob{letter, letter}}, []string{letter.GetId(), "unconfirmed"}},
+		{"user show", &pb.ShowUsersResponse{Users: []*pb.MqttUser{user, user}}, []string{"production-device", "4711"}},
 		{"audit show", &pb.ShowAuditResponse{Entries: []*pb.AuditEntry{entry, entry}}, []string{"(deploy)", "PermissionDenied"}},
 	} {
 		var out strings.Builder
 		Run(t.Context(), strings.Fields("mqadmin "+c.line), System{
 			Out: &out, Err: &out, OutTTY: true, Size: func() (int, int) { return terminalWidth, 24 }, Getenv: func(string) string { return "" },
 			Dial: func(context.Context) (grpc.ClientConnInterface, error) {
-				return &failingNode{response: c.response, calls: 2}, nil // its failures are over
+				return answeringNode{&failingNode{response: c.response, calls: 2}}, nil // its failures are over
 			},
 		})
 		for _, want := range c.want {
@@ -44,4 +50,12 @@ func TestNarrowTerminalKeepsTheIdentifyingColumns(t *testing.T) {
 			}
 		}
 	}
+}
+
+// answeringNode also gives its response to unary calls.
+type answeringNode struct{ *failingNode }
+
+func (n answeringNode) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.CallOption) error {
+	proto.Merge(reply.(proto.Message), n.response)
+	return nil
 }

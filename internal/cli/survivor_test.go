@@ -19,6 +19,8 @@ func TestPipelineScript(t *testing.T) { runPairScript(t, "pipeline.txtar") }
 
 func TestDelayedScript(t *testing.T) { runPairScript(t, "delayed.txtar") }
 
+func TestGuessesScript(t *testing.T) { runPairScript(t, "guesses.txtar") }
+
 func runPairScript(t *testing.T, file string) {
 	if testing.Short() {
 		t.Skip("slow; not with -short")

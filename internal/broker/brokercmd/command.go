@@ -3,6 +3,7 @@
 package brokercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func execute(ctx context.Context, args []string, stdio Stdio) int {
 	c := &command{name: strings.TrimSuffix(filepath.Base(args[0]), ".exe"), installed: sysdir.ConfigFile(), stdio: stdio}
 	words := c.translate(args[1:])
 	root := c.root()
-	fitHelp(root, output.MeasureRoom(stdio.Out))
+	fitHelp(root, cmp.Or(output.MeasureRoom(stdio.Out), output.MeasureRoom(stdio.Err), output.DefaultRoom))
 	root.SetArgs(words)
 	root.SetIn(stdio.In)
 	root.SetOut(stdio.Out)
@@ -100,7 +101,7 @@ func (c *command) root() *cobra.Command {
 			"If the file does not exist, the broker runs with its default settings. If you give --data-dir or\n" +
 			"--run-dir, the broker does not read that file. With the default settings, the broker accepts\n" +
 			"connections from this machine only, and its data directory is ./data.",
-		Example:       "  " + c.name + " start\n  " + c.name + " console --config broker.conf",
+		Example:       "  " + c.name + " init 10.0.0.1 10.0.0.2 --dir cluster\n  " + c.name + " deploy --dir cluster\n  " + c.name + " start",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          noArgs,
@@ -129,6 +130,7 @@ func (c *command) root() *cobra.Command {
 	})
 	root.AddCommand(c.configCommand(), c.passwdCommand(), c.initCommand(), c.deployCommand())
 	root.AddCommand(c.serviceCommands()...)
+	arrangeHelp(root)
 	return root
 }
 
@@ -146,7 +148,9 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	}
 	cmd.SuggestionsMinimumDistance = 2 // the default of cobra's own message
 	text := fmt.Sprintf("unknown command %q for %q", args[0], cmd.CommandPath())
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+	if args[0] == "status" && !cmd.HasParent() { // the nearest word would be start
+		text += ` (did you mean ping, or "mqadmin node status"?)`
+	} else if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 		text += fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
 	}
 	return &usageError{errors.New(text)}

@@ -26,6 +26,7 @@ func listVerbs() []verbGroup {
 func listNounSynonyms() map[string][]string {
 	return map[string][]string{
 		"doctor": {"health"}, "tls": {"cert", "certs", "certificate", "certificates"}, "dead-letter": {"dlq"}, "retain": {"retained"},
+		"pub": {"publish"}, "sub": {"subscribe"},
 	}
 }
 

@@ -19,10 +19,28 @@ func Subcommand(cmd *cobra.Command, words []string) error {
 		Message: fmt.Sprintf("unknown command %q", words[0]),
 		Hint:    fmt.Sprintf("run %q to list the commands", cmd.CommandPath()+" --help"),
 	}
-	if s := suggest(cmd, words[0]); s != "" {
+	if advice := adviseOnGuess(cmd, words[0]); advice != "" {
+		e.Hint = fmt.Sprintf(advice, cmd.Root().Name())
+	} else if s := suggest(cmd, words[0]); s != "" {
 		e.Message += fmt.Sprintf(" (did you mean %q?)", s)
 	}
 	return e
+}
+
+// adviseOnGuess returns the hint for a word that resembles no command, although its task has one. %s stands for the program's name.
+func adviseOnGuess(parent *cobra.Command, word string) string {
+	if parent.HasParent() {
+		word = parent.Name() + " " + word
+	}
+	switch word {
+	case "quota", "quotas":
+		return "quotas belong to users; to change them, use: %s user set"
+	case "group peek", "group browse", "group jobs":
+		return "to see the oldest jobs of a group, use: %s group inspect"
+	case "dead-letter retry", "dead-letter requeue", "dead-letter redrive":
+		return "to turn dead letters into jobs again, use: %s dead-letter replay"
+	}
+	return ""
 }
 
 // harm is the possible damage of a command that is run by mistake.

@@ -39,7 +39,7 @@ func newShowDead(f *command.Factory) *cobra.Command {
 	args[0].Required, args[0].Usage = false, "name of the group (default: all)"
 	bindArgs(cmd, args...)
 	command.MarkReading(cmd)
-	command.MarkMinor(cmd, "attempts", "code", "member", "id", "payload")
+	command.MarkMinor(cmd, "attempts", "code", "member", "payload")
 	command.MarkWide(cmd, "group_topic", "mountpoint", "node", "accepted_at", "dead_at", "expires_at", "content_type", "response_topic",
 		"correlation_data", "user_properties", "payload_size")
 	return cmd

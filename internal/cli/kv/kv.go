@@ -93,20 +93,30 @@ func Bind(cmd *cobra.Command, args ...Arg) {
 			CompleteFlag(cmd, a.Key, flagCompleter(*a))
 		}
 		f.Annotations = map[string][]string{KeyFlag: {"true"}}
-		word := a.Key + "="
-		if a.Bare {
-			word = "[" + word + "]"
-		}
-		word += "<" + strings.ReplaceAll(a.Key, "-", " ") + ">"
-		if !a.Required {
-			word = "[" + word + "]"
-		}
-		cmd.Use += " " + word
 	}
 	cmd.DisableFlagsInUseLine = true
-	cmd.Use += " [flags]"
+	cmd.Use += formatUsage(args) + " [flags]"
 	cmd.Args = func(cmd *cobra.Command, words []string) error { return set(cmd, args, words) }
 	cmd.ValidArgsFunction = completer(args)
+}
+
+// formatUsage names the required keys, and the words that need no key. The help lists the other keys below.
+func formatUsage(args []Arg) string {
+	var named, others string
+	for _, a := range args {
+		value := "<" + strings.ReplaceAll(a.Key, "-", " ") + ">"
+		switch {
+		case a.Required && a.Bare:
+			named += " [" + a.Key + "=]" + value
+		case a.Required:
+			named += " " + a.Key + "=" + value
+		case a.Bare:
+			named += " [" + value + "]"
+		default:
+			others = " [key=value]..."
+		}
+	}
+	return named + others
 }
 
 func set(cmd *cobra.Command, args []Arg, words []string) error {

@@ -59,8 +59,8 @@ func NewPub(f *command.Factory) *cobra.Command {
 				command.Figure{Name: "bytes", Value: resp.GetBytes()}, command.Figure{Name: "dry_run", Value: f.DryRun})
 		},
 	}
-	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true},
-		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text})
+	kv.Bind(cmd, kv.Arg{Key: "topic", Usage: "topic of the message", Value: &req.Topic, Required: true, Bare: true},
+		kv.Arg{Key: "message", Usage: "payload of the message", Value: &text, Bare: true})
 	fs := cmd.Flags()
 	fs.Uint32VarP(&req.Qos, "qos", "q", 1, "QoS of the message: 0, 1 or 2")
 	fs.BoolVarP(&req.Retain, "retain", "r", false, "make it the retained message of the topic")

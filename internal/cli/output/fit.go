@@ -37,7 +37,12 @@ func (c column) fullWidth() int { return c.width }
 // readableWidth is the least width at which the words of a column stay whole.
 func (c column) readableWidth() int { return max(c.leastWidth(), min(c.word, longestWord)) }
 
-func (c column) leastWidth() int { return max(min(c.width, narrowest), width(c.name)) }
+func (c column) leastWidth() int {
+	if c.name == "id" { // it is only useful if it can be copied
+		return c.width
+	}
+	return max(min(c.width, narrowest), width(c.name))
+}
 
 func (c column) isEmpty() bool { return c.word == 0 }
 
@@ -55,7 +60,7 @@ func measureBox(columns []column, measure func(column) int) int {
 }
 
 // chooseOmitted returns the names of the columns for which the terminal has no room. The first column stays, unless
-// OmitFirst has named it.
+// OmitFirst has named it. The essential ones always stay.
 func (t *Table) chooseOmitted(columns []column) (omitted []string) {
 	if t.keepsColumns {
 		return nil
@@ -70,7 +75,7 @@ func (t *Table) chooseOmitted(columns []column) (omitted []string) {
 	omit := func(names []string, measure func(column) int) {
 		for _, name := range names {
 			shown := without(columns, omitted)
-			canGo := len(shown) > 1 && slices.ContainsFunc(shown, func(c column) bool { return c.name == name })
+			canGo := len(shown) > 1 && slices.ContainsFunc(shown, func(c column) bool { return c.name == name && !c.isEssential() })
 			if canGo && !t.hasRoom(shown, measure) {
 				omitted = append(omitted, name)
 			}

@@ -12,6 +12,9 @@ import (
 // In this file, room is the number of columns of the terminal, and 0 means that lines may have any width. A word is never
 // broken, because it may be a key, a path or a link that the user copies.
 
+// DefaultRoom is the width of help if that of the terminal is unknown.
+const DefaultRoom = 80
+
 // MeasureRoom returns the number of columns of the terminal behind w, or 0 if there is none.
 func MeasureRoom(w io.Writer) (room int) {
 	if file, ok := w.(*os.File); ok {

@@ -8,11 +8,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/shellword"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/cli/kv"
 	"github.com/mqadmin/mqadmin/internal/cli/list"
+	"github.com/mqadmin/mqadmin/internal/cli/output"
 	"github.com/mqadmin/mqadmin/internal/cli/sessioncmd"
 )
 
@@ -73,13 +77,26 @@ func newShow(f *command.Factory) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(cmd.Context(), f, o, req)
+			err = show(cmd.Context(), f, o, req)
+			if status.Code(err) == codes.NotFound && f.OutputFormat() == output.Human {
+				noteGroup(cmd.Context(), f, req.GetClientId())
+			}
+			return err
 		},
 	}
 	o.Bind(cmd, list.Columns[*pb.QueueRow](), defaults)
 	command.MarkReading(cmd)
 	command.MarkHTTP(cmd)
 	return cmd
+}
+
+// noteGroup helps a user who has named a work queue instead of a client.
+func noteGroup(ctx context.Context, f *command.Factory, name string) {
+	req := &pb.ShowGroupsRequest{Name: name, Limit: 1}
+	resp, err := command.Ask(command.Unrecorded(ctx), f, pb.NewGroupServiceClient, pb.GroupServiceClient.ShowGroups, req)
+	if err == nil && len(resp.GetGroups()) > 0 {
+		f.Note("a group has this name; to see its jobs, run: %s group inspect name=%s", f.Name, shellword.Quote(name))
+	}
 }
 
 // showQueues lists the sessions that have messages.

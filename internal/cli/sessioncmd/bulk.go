@@ -223,7 +223,7 @@ func isClientIDWord(w string) bool { return strings.HasPrefix(w, "client-id=") }
 // bindSelection lets "session disconnect" take filters and - in addition to its key client-id.
 func (o *disconnectOptions) bindSelection(cmd *cobra.Command, bulk *bulkOptions) {
 	parseKey := cmd.Args
-	cmd.Use = strings.Replace(cmd.Use, "[client-id=<client id>] [flags]", "[[client-id=]<client id>] [<field>=<value>]... [-] [flags]", 1)
+	cmd.Use = strings.Replace(cmd.Use, "[key=value]... [flags]", "[[client-id=]<client id>] [<field>=<value>]... [-] [flags]", 1)
 	cmd.Args = func(cmd *cobra.Command, words []string) error {
 		others := slices.DeleteFunc(slices.Clone(words), isClientIDWord)
 		if err := parseKey(cmd, slices.DeleteFunc(slices.Clone(words), func(w string) bool { return !isClientIDWord(w) })); err != nil {
