@@ -13,6 +13,9 @@ import (
 // mqadmin-interop in the user's cache directory, where .ci/run installs it.
 const envModules = "MQADMIN_NODE_MODULES"
 
+// debianModules has the modules of packages such as node-mqtt, for machines without access to npm.
+const debianModules = "/usr/share/nodejs"
+
 // FindPaho returns a Python interpreter that has Paho, or the missing part.
 func FindPaho(ctx context.Context) (python string, err error) {
 	for _, program := range []string{"/usr/bin/python3", "python3"} { // Debian's packages belong to the first
@@ -37,9 +40,10 @@ func FindNodeModule(name string) (program, modules string, err error) {
 		}
 		dir = filepath.Join(cache, "mqadmin-interop")
 	}
-	modules = filepath.Join(dir, "node_modules")
-	if _, err := os.Stat(filepath.Join(modules, name)); err != nil {
-		return "", "", fmt.Errorf("%s is not installed: npm install --prefix %s %s, or name another directory in %s", name, dir, name, envModules)
+	for _, modules := range []string{filepath.Join(dir, "node_modules"), debianModules} {
+		if _, err := os.Stat(filepath.Join(modules, name)); err == nil {
+			return program, modules, nil
+		}
 	}
-	return program, modules, nil
+	return "", "", fmt.Errorf("%s is not installed: npm install --prefix %s %s, or name another directory in %s", name, dir, name, envModules)
 }
