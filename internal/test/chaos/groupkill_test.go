@@ -34,12 +34,15 @@ func TestGroupSurvivesAKill(t *testing.T) {
 	}
 }
 
+// resumesExchanges is the setting for workers that keep their state across connections, and must get each QoS 2 job exactly once.
+const resumesExchanges = "unconfirmed=complete"
+
 func killUnderGroup(t *testing.T, victim int, keepsDisk, isDeclared bool) {
 	ctx := t.Context()
 	r := newRing(ctx, t, chooseSeed(t), 2, clustertest.PairSettings()...)
 	f := r.ownTraffic(true)
 	if isDeclared {
-		mustRun(ctx, t, r.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+")
+		mustRun(ctx, t, r.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+", resumesExchanges)
 	}
 	for _, n := range r.nodes {
 		f.subscriber(ctx, n)

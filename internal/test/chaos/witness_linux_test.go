@@ -63,7 +63,7 @@ func TestWitnessFaults(t *testing.T) {
 func (l witnessLab) declareJobs(ctx context.Context) *traffic {
 	f := l.traffic(true)
 	f.root = f.name
-	mustRun(ctx, l.t, l.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+")
+	mustRun(ctx, l.t, l.nodes[0], "group", "add", "name="+f.name, "topic="+f.root+"/+", resumesExchanges)
 	return f
 }
 
