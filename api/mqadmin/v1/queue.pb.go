@@ -758,8 +758,11 @@ type ImportedPacket struct {
 	Properties *MessageProperties `protobuf:"bytes,9,opt,name=properties,proto3" json:"properties,omitempty"`
 	// MQTT 5 subscription identifiers.
 	SubscriptionIds []uint32 `protobuf:"varint,10,rep,packed,name=subscription_ids,json=subscriptionIds,proto3" json:"subscription_ids,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If true, the other broker gives a message a new packet identifier on each connection, as
+	// VerneMQ does before 1.8. A repetition is then recognized by DUP and its content.
+	Renumbered    bool `protobuf:"varint,11,opt,name=renumbered,proto3" json:"renumbered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImportedPacket) Reset() {
@@ -860,6 +863,13 @@ func (x *ImportedPacket) GetSubscriptionIds() []uint32 {
 		return x.SubscriptionIds
 	}
 	return nil
+}
+
+func (x *ImportedPacket) GetRenumbered() bool {
+	if x != nil {
+		return x.Renumbered
+	}
+	return false
 }
 
 // ImportQueueResponse confirms that the packets of a request are stored durably.
@@ -1004,7 +1014,7 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"mountpoint\x18\x02 \x01(\tR\n" +
 	"mountpoint\x124\n" +
 	"\apackets\x18\x03 \x03(\v2\x1a.mqadmin.v1.ImportedPacketR\apackets\x12&\n" +
-	"\fpayload_part\x18\x04 \x01(\fB\x03\x80\x01\x01R\vpayloadPart\"\xb8\x02\n" +
+	"\fpayload_part\x18\x04 \x01(\fB\x03\x80\x01\x01R\vpayloadPart\"\xd8\x02\n" +
 	"\x0eImportedPacket\x12\x1b\n" +
 	"\tpacket_id\x18\x01 \x01(\rR\bpacketId\x12\x16\n" +
 	"\x06pubrel\x18\x02 \x01(\bR\x06pubrel\x12\x14\n" +
@@ -1018,7 +1028,10 @@ const file_mqadmin_v1_queue_proto_rawDesc = "" +
 	"properties\x18\t \x01(\v2\x1d.mqadmin.v1.MessagePropertiesR\n" +
 	"properties\x12)\n" +
 	"\x10subscription_ids\x18\n" +
-	" \x03(\rR\x0fsubscriptionIds\"M\n" +
+	" \x03(\rR\x0fsubscriptionIds\x12\x1e\n" +
+	"\n" +
+	"renumbered\x18\v \x01(\bR\n" +
+	"renumbered\"M\n" +
 	"\x13ImportQueueResponse\x12\x18\n" +
 	"\acreated\x18\x01 \x01(\rR\acreated\x12\x1c\n" +
 	"\tunchanged\x18\x02 \x01(\rR\tunchanged2\xff\x03\n" +

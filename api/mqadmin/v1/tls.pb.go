@@ -160,7 +160,10 @@ type RevocationList struct {
 	// When the list was issued.
 	ThisUpdate *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=this_update,json=thisUpdate,proto3" json:"this_update,omitempty"`
 	// When the list expires; unset if it never does. An expired list stays in use.
-	NextUpdate    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_update,json=nextUpdate,proto3" json:"next_update,omitempty"`
+	NextUpdate *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_update,json=nextUpdate,proto3" json:"next_update,omitempty"`
+	// If true, the list applies to nobody, because no listener that names its file asks clients for
+	// a certificate. The issuer and the times are unset if those listeners have no CA file.
+	Unused        bool `protobuf:"varint,5,opt,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,6 +224,13 @@ func (x *RevocationList) GetNextUpdate() *timestamppb.Timestamp {
 		return x.NextUpdate
 	}
 	return nil
+}
+
+func (x *RevocationList) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
 }
 
 // FileFailure is a file that cannot be used.
@@ -466,14 +476,15 @@ const file_mqadmin_v1_tls_proto_rawDesc = "" +
 	"\tnot_after\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\x12\x0e\n" +
 	"\x02cn\x18\x04 \x01(\tR\x02cn\x12\x16\n" +
 	"\x06issuer\x18\x05 \x01(\tR\x06issuer\x12\x10\n" +
-	"\x03san\x18\x06 \x03(\tR\x03san\"\xb6\x01\n" +
+	"\x03san\x18\x06 \x03(\tR\x03san\"\xce\x01\n" +
 	"\x0eRevocationList\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x16\n" +
 	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12;\n" +
 	"\vthis_update\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"thisUpdate\x12;\n" +
 	"\vnext_update\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"nextUpdate\";\n" +
+	"nextUpdate\x12\x16\n" +
+	"\x06unused\x18\x05 \x01(\bR\x06unused\";\n" +
 	"\vFileFailure\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\"\x81\x02\n" +
