@@ -51,6 +51,8 @@ type link struct {
 // certificate is one of a node's certificates.
 type certificate struct {
 	*pb.Certificate
+	// listFault is set if the row stands for a revocation list with a problem.
+	listFault *problem
 	// Bad is the error of a certificate that cannot be used.
 	Bad string
 }
@@ -171,6 +173,6 @@ func (s *Console) certificatesOf(ctx context.Context, r *request, name string) (
 		for _, f := range resp.GetFailures() {
 			out = append(out, certificate{Certificate: &pb.Certificate{File: f.GetFile()}, Bad: f.GetMessage()})
 		}
-		return out, nil
+		return append(out, findFaultyLists(resp)...), nil
 	})
 }

@@ -262,6 +262,8 @@ func (c certificate) problem() (problem, bool) {
 		severity: upcoming, Help: "Replace the file; the broker reloads it automatically.", Link: Path + "nodes#certificates", Label: "Certificates",
 	}
 	switch {
+	case c.listFault != nil:
+		return *c.listFault, true
 	case c.Bad != "":
 		p.kind = finding.CertificateUnreadable
 		p.severity, p.Text = faulty, fmt.Sprintf("%s cannot be read: %s", name(c.GetFile()), name(c.Bad))

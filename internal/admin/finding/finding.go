@@ -52,6 +52,8 @@ const (
 	CertificateUnreadable Kind = "certificate_unreadable"
 	CertificateExpired    Kind = "certificate_expired"
 	CertificateExpiring   Kind = "certificate_expiring"
+	RevocationListExpired Kind = "revocation_list_expired"
+	RevocationListUnused  Kind = "revocation_list_unused"
 )
 
 // Findings about clients and bridges.

@@ -22,6 +22,7 @@ const (
 	Losses           = "docs/guides/losses.md#reasons-for-lost-messages"
 	Refusals         = "docs/guides/client-problems.md#1-check-the-events"
 	Certificates     = "docs/guides/tls.md#renewing-certificates"
+	Revocation       = "docs/guides/tls.md#revoking-certificates"
 	AuthFiles        = "docs/guides/access.md#password-and-acl-files"
 	Rules            = "docs/guides/users.md#warnings-about-rules"
 	Bridge           = "docs/guides/bridges.md#when-messages-are-not-forwarded"

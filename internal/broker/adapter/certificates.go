@@ -52,12 +52,20 @@ func (a Certificates) ListRevocations() (out []*pb.RevocationList) {
 	for _, s := range a.Secrets() {
 		lists = append(lists, s.RevocationLists()...)
 	}
+	isUsed := map[string]bool{} // listeners without client certificates may only have inherited the file
+	for _, l := range lists {
+		isUsed[l.Path] = isUsed[l.Path] || !l.IsUnused
+	}
+	lists = slices.DeleteFunc(lists, func(l listener.RevocationList) bool { return l.IsUnused && isUsed[l.Path] })
 	compare := func(x, y listener.RevocationList) int {
 		return cmp.Or(strings.Compare(x.Path, y.Path), strings.Compare(x.Issuer, y.Issuer), x.ThisUpdate.Compare(y.ThisUpdate), x.NextUpdate.Compare(y.NextUpdate))
 	}
 	slices.SortFunc(lists, compare)
 	for _, l := range slices.CompactFunc(lists, func(x, y listener.RevocationList) bool { return compare(x, y) == 0 }) {
-		list := &pb.RevocationList{File: l.Path, Issuer: l.Issuer, ThisUpdate: timestamppb.New(l.ThisUpdate)}
+		list := &pb.RevocationList{File: l.Path, Issuer: l.Issuer, Unused: l.IsUnused}
+		if !l.ThisUpdate.IsZero() {
+			list.ThisUpdate = timestamppb.New(l.ThisUpdate)
+		}
 		if !l.NextUpdate.IsZero() {
 			list.NextUpdate = timestamppb.New(l.NextUpdate)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/cli/command"
@@ -70,11 +71,7 @@ func show(ctx context.Context, f *command.Factory) error {
 		}
 	}
 	for _, l := range resp.GetRevocationLists() {
-		var expires any
-		if l.GetNextUpdate() != nil {
-			expires = l.GetNextUpdate().AsTime()
-		}
-		if err := t.Row(l.GetFile(), l.GetThisUpdate().AsTime(), expires, "", l.GetIssuer(), "", "crl"); err != nil {
+		if err := t.Row(l.GetFile(), convertTime(l.GetThisUpdate()), convertTime(l.GetNextUpdate()), "", l.GetIssuer(), "", "crl"); err != nil {
 			return err
 		}
 	}
@@ -85,6 +82,14 @@ func show(ctx context.Context, f *command.Factory) error {
 		return err
 	}
 	return failed(resp.GetFailures())
+}
+
+// convertTime returns the cell for a time that may be unset.
+func convertTime(t *timestamppb.Timestamp) any {
+	if t == nil {
+		return nil
+	}
+	return t.AsTime()
 }
 
 // defaultValidity is vmq-admin's: two days.
@@ -98,7 +103,8 @@ func newCheck(f *command.Factory) *cobra.Command {
 		Long: "Prints \"All fine\" if every certificate is valid now and will stay valid for the period given with\n" +
 			"--validity. If any certificate fails this check, the command lists it and exits with code 8. For\n" +
 			"each listed certificate, the output shows two times in seconds: how long until the certificate\n" +
-			"expires, and how long until it becomes valid. A revocation list fails the check once it has expired.\n\n" +
+			"expires, and how long until it becomes valid. A revocation list fails the check once it has expired,\n" +
+			"or if it applies to nobody, because its listeners ask for no client certificate.\n\n" +
 			"The command checks the certificates in use. If they pass, but their files cannot be loaded as they\n" +
 			"are now, it exits with code 3, because the broker could not start again.",
 		Example: "  mqadmin tls check\n  mqadmin tls check -v 604800",
@@ -135,15 +141,18 @@ func check(ctx context.Context, f *command.Factory, validity time.Duration) erro
 		problems = append(problems, "certificates expire soon, have expired, or are not valid yet")
 	}
 	for _, l := range resp.GetRevocationLists() { // validity does not apply, because many lists are issued for a single day
+		if l.GetUnused() {
+			problems = append(problems, "a revocation list in "+l.GetFile()+" applies to nobody: set cafile and require_certificate = on for its listener")
+		}
 		if l.GetNextUpdate() != nil && l.GetNextUpdate().AsTime().Before(now) {
 			bad = append(bad, &pb.Certificate{File: l.GetFile(), NotBefore: l.GetThisUpdate(), NotAfter: l.GetNextUpdate()})
 			problems = append(problems, "a revocation list in "+l.GetFile()+" has expired: get a current one from "+l.GetIssuer())
 		}
 	}
-	if err := failed(resp.GetFailures()); err != nil && bad == nil {
+	if err := failed(resp.GetFailures()); err != nil && problems == nil {
 		return err
 	}
-	if bad == nil {
+	if problems == nil {
 		return f.Done("All fine")
 	}
 	t := f.Table("File", "Not_Before", "Not_After", "SecExp", "SecToVal")

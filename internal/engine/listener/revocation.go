@@ -18,6 +18,8 @@ type RevocationList struct {
 	Path, Issuer string
 	// NextUpdate is zero if the list has none. An overdue list stays in use.
 	ThisUpdate, NextUpdate time.Time
+	// IsUnused: the port asks for no client certificate. If it has no CA file either, only Path is known.
+	IsUnused bool
 }
 
 // revocations are the (issuer, serial number) pairs that CRLs name.
@@ -38,15 +40,29 @@ func parseCRL(path string, data []byte, cas []*x509.Certificate) (revocations, [
 	revoked := revocations{}
 	var described []RevocationList
 	for _, list := range lists {
-		if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }) {
+		issuers := listIssuerNames(list, cas)
+		if issuers == nil {
 			return nil, nil, errors.New("revocation list is not signed by a CA in cafile")
 		}
 		for _, e := range list.RevokedCertificateEntries {
-			revoked[[2]string{string(list.RawIssuer), e.SerialNumber.String()}] = struct{}{}
+			for _, issuer := range issuers {
+				revoked[[2]string{issuer, e.SerialNumber.String()}] = struct{}{}
+			}
 		}
-		described = append(described, RevocationList{path, list.Issuer.String(), list.ThisUpdate, list.NextUpdate})
+		described = append(described, RevocationList{Path: path, Issuer: list.Issuer.String(), ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	}
 	return revoked, described, nil
+}
+
+// listIssuerNames returns the encodings of the name of the CA that has signed a list, or nil if none of cas has. A verified certificate
+// repeats the bytes of its CA's subject, but tools such as cfssl write that name with another string type in a list.
+func listIssuerNames(list *x509.RevocationList, cas []*x509.Certificate) (names []string) {
+	for _, ca := range cas {
+		if list.CheckSignatureFrom(ca) == nil {
+			names = append(names, string(ca.RawSubject), string(list.RawIssuer))
+		}
+	}
+	return slices.Compact(names)
 }
 
 // verifyChains returns an error unless one of the chains is short enough and free of revoked

@@ -178,13 +178,16 @@ func (s *secrets) ciphers(c *tls.Config) error {
 	return nil
 }
 
-// clients sets how client certificates are verified, and returns the revocation lists that apply.
+// clients sets how client certificates are verified, and returns the revocation lists.
 func (s *secrets) clients(c *tls.Config) (lists []RevocationList, err error) {
 	if s.cfg.CAFile == "" {
 		if s.cfg.RequireCertificate {
 			return nil, s.fail("cafile", fmt.Errorf("a CA file must be set when require_certificate is on: %w", ErrConfig))
 		}
-		return nil, nil
+		if s.cfg.CRLFile != "" {
+			lists = []RevocationList{{Path: s.cfg.CRLFile, IsUnused: true}}
+		}
+		return lists, nil
 	}
 	data, err := s.read(s.cfg.CAFile)
 	if err != nil {
@@ -213,6 +216,9 @@ func (s *secrets) clients(c *tls.Config) (lists []RevocationList, err error) {
 		if err != nil {
 			return nil, s.fail("crlfile", fmt.Errorf("%s: %w", s.cfg.CRLFile, err))
 		}
+	}
+	for i := range lists {
+		lists[i].IsUnused = c.ClientAuth == tls.NoClientCert
 	}
 	depth := s.cfg.Depth
 	// Called for resumed sessions too, unlike VerifyPeerCertificate.

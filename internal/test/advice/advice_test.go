@@ -48,6 +48,7 @@ func listRows() []row {
 		listResourceRows(),
 		listNetworkRows(),
 		listFileRows(),
+		listRevocationRows(),
 	)
 }
 
