@@ -70,7 +70,7 @@ func (s *Server) importBatch(stream importStream, im *queue.Import) error {
 		if err := s.checkImportedPacket(p); err != nil {
 			return err
 		}
-		packets[i] = queue.ImportedPacket{PacketID: uint16(p.GetPacketId()), Dup: p.GetDup(), SubscriptionIDs: p.GetSubscriptionIds()}
+		packets[i] = queue.ImportedPacket{PacketID: uint16(p.GetPacketId()), Dup: p.GetDup(), SubscriptionIDs: p.GetSubscriptionIds(), IsRenumbered: p.GetRenumbered()}
 		if !p.GetPubrel() {
 			packets[i].Message = s.convertImportedMessage(im.ID().Mountpoint, p)
 			messages++
@@ -97,6 +97,9 @@ func receivePackets(stream importStream, memory *budget.Reservation) ([]*pb.Impo
 			return nil, refusePackets("a request must have either packets or a part of a payload")
 		}
 		if len(packets) > 0 {
+			if size+len(packets[0].GetPayload()) > maxVariableInteger {
+				break
+			}
 			packets[0].Payload = slices.Concat(append(parts, packets[0].GetPayload())...)
 			return packets, nil
 		}

@@ -68,23 +68,17 @@ func (r *Router) ImportPackets(ctx context.Context, im *queue.Import, packets []
 }
 
 // importPacket adds a message and its packet identifier to the same transaction. job is nil unless the message belongs to a group.
-func (r *Router) importPacket(tx *txn.Tx, im *queue.Import, p queue.ImportedPacket, job *group.Arrival) (isRepeated bool, _ error) {
+func (r *Router) importPacket(tx *txn.Tx, im *queue.Import, p queue.ImportedPacket, job *group.Arrival) (isRepeated bool, err error) {
 	if p.Message == nil {
 		return false, im.Pubrel(tx, p.PacketID)
 	}
-	if job != nil {
-		if err := r.groups.Check(tx, job); err != nil {
-			return false, err
-		}
+	var placement queue.Placement
+	if job == nil {
+		placement, err = im.Publish(tx, p, nil)
+	} else {
+		placement, err = r.groups.ImportJob(tx, im, p, job)
 	}
-	placement, err := im.Publish(tx, p, job != nil)
-	if err != nil {
-		return false, err
-	}
-	if placement == queue.PlaceInGroup {
-		r.groups.Accept(tx, job)
-	}
-	return placement == queue.PlacedEarlier, nil
+	return placement == queue.PlacedEarlier, err
 }
 
 // findImportedJob returns nil unless a shared subscription is the only one that matches. A PUBLISH does not name its subscription,

@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -24,6 +25,14 @@ type Import struct {
 	q *Queue
 	// connectedAt is the ledger's value until a client or another import claims the inbound identifiers.
 	connectedAt uint64
+	// earlier has the identifiers that former imports have left open, by the hash of their content. It is read at the first
+	// renumbered packet.
+	earlier map[uint32][]heldID
+}
+
+type heldID struct {
+	pid     uint16
+	message message.ID
 }
 
 // ImportedPacket is a PUBLISH of another broker at QoS 1 or 2, or its PUBREL if Message is nil.
@@ -32,6 +41,14 @@ type ImportedPacket struct {
 	Dup             bool
 	Message         *message.Message
 	SubscriptionIDs []uint32
+	// IsRenumbered: the other broker assigns new identifiers on each connection, so the client cannot hold this one.
+	IsRenumbered bool
+}
+
+// ImportedJob has the fields that make an imported message a job in flight.
+type ImportedJob struct {
+	Group, Filter string
+	Job           msgstore.Job
 }
 
 // Placement is the result of importing a PUBLISH.
@@ -41,7 +58,7 @@ type Placement byte
 const (
 	// PlacedEarlier: the PUBLISH is a repetition.
 	PlacedEarlier Placement = iota
-	// PlacedInQueue: the queue has stored the message.
+	// PlacedInQueue: the queue has stored the message. If it is a job, it is in flight, and the caller has to count it.
 	PlacedInQueue
 	// PlaceInGroup: the caller has to add the job to its group, in the same transaction.
 	PlaceInGroup
@@ -76,9 +93,9 @@ func (m *Manager) OpenImport(id message.SessionID) (*Import, error) {
 // ID returns the session.
 func (im *Import) ID() message.SessionID { return im.q.id }
 
-// Publish stores a message regardless of the limits, because the other broker has already acknowledged it. isJob says that it
+// Publish stores a message regardless of the limits, because the other broker has already acknowledged it. job is nil unless it
 // belongs to a shared group.
-func (im *Import) Publish(tx *txn.Tx, p ImportedPacket, isJob bool) (Placement, error) {
+func (im *Import) Publish(tx *txn.Tx, p ImportedPacket, job *ImportedJob) (Placement, error) {
 	q, m := im.q, p.Message
 	q.lock()
 	defer q.mu.Unlock()
@@ -92,17 +109,23 @@ func (im *Import) Publish(tx *txn.Tx, p ImportedPacket, isJob bool) (Placement, 
 			return PlacedEarlier, nil
 		}
 	}
-	if !p.Dup && im.isAmongOpenExchanges() {
-		q.ledger.add(ticket.Ticket{ID: ticket.ID{Run: unsentRun, Time: 1}})
+	if !p.Dup {
+		im.endOpenExchanges()
 	}
+	isInFlight := m.QoS == 2 && im.isAmongOpenExchanges() && !p.IsRenumbered
 	e := msgstore.Entry{QoS: m.QoS, Retain: m.Retain, SubscriptionIDs: p.SubscriptionIDs}
 	switch {
-	case m.QoS == 2 && im.isAmongOpenExchanges():
-		e.State, e.PacketID = msgstore.Sent, p.PacketID
-	case isJob:
+	case job == nil:
+		q.m.messagesIn.Inc()
+	case isInFlight:
+		e.Group, e.Filter = job.Group, job.Filter
+		e.Job = job.Job
+	default:
 		return PlaceInGroup, nil
 	}
-	q.m.messagesIn.Inc()
+	if isInFlight {
+		e.State, e.PacketID = msgstore.Sent, p.PacketID
+	}
 	im.appendEntry(tx, Stored{Message: m, Entry: e})
 	return PlacedInQueue, nil
 }
@@ -116,7 +139,13 @@ func (im *Import) Pubrel(tx *txn.Tx, pid uint16) error {
 	if err := im.prepareChange(); err != nil {
 		return err
 	}
-	if q.inbound.byID.find(pid) == nil && im.isAmongOpenExchanges() {
+	isOwn := q.inbound.byID.find(pid) != nil
+	if isOwn && im.earlier != nil {
+		// The client's PUBRELs have preceded this one. If its repetition became a release, the client could deliver a message
+		// that it holds under the same identifier, and that it also gets under a new one.
+		im.endOpenExchanges()
+	}
+	if !isOwn && im.isAmongOpenExchanges() {
 		im.appendEntry(tx, newRelease(q.id.Mountpoint, importTopic, pid)) // loadInFlight drops it if it is a repetition
 	}
 	q.inbound.removeID(pid)
@@ -135,18 +164,56 @@ func (im *Import) prepareChange() error {
 
 func (im *Import) isAmongOpenExchanges() bool { return im.q.ledger.seen.Index(unsentRun) < 0 }
 
+func (im *Import) endOpenExchanges() {
+	if im.isAmongOpenExchanges() {
+		im.q.ledger.add(ticket.Ticket{ID: ticket.ID{Run: unsentRun, Time: 1}})
+	}
+}
+
 // storeID stores the identifier of a QoS 2 message, unless the message is a repetition. The identifier alone does not prove that,
 // because VerneMQ forgets its identifiers when it restarts.
 func (im *Import) storeID(tx *txn.Tx, p ImportedPacket) (isNew bool) {
 	q, m := im.q, p.Message
 	record := msgstore.Inbound{ID: m.ID, Sum: hashContent(importTopic+m.Topic, m.Payload), Routed: true}
-	if held := q.inbound.byID.find(p.PacketID); held != nil && p.Dup && held.sum == record.Sum {
+	isRepeated := false
+	if p.IsRenumbered {
+		isRepeated = im.takeEarlierID(tx, p, record.Sum)
+	} else if held := q.inbound.byID.find(p.PacketID); held != nil && p.Dup && held.sum == record.Sum {
 		return false
 	}
 	q.inbound.removeID(p.PacketID)
 	q.inbound.restoreID(p.PacketID, record, false)
 	tx.Batch().PutInbound(q.id, p.PacketID, record)
-	return true
+	return !isRepeated
+}
+
+// takeEarlierID reports whether a former import has stored a renumbered message, and deletes the identifier that it had then. Each
+// identifier stands for one message, so equal messages stay distinct.
+func (im *Import) takeEarlierID(tx *txn.Tx, p ImportedPacket, sum uint32) bool {
+	q := im.q
+	if im.earlier == nil {
+		im.indexEarlierIDs()
+	}
+	for p.Dup && len(im.earlier[sum]) > 0 {
+		first := im.earlier[sum][0]
+		im.earlier[sum] = im.earlier[sum][1:]
+		if held := q.inbound.byID.find(first.pid); held != nil && held.id == first.message {
+			q.inbound.removeID(first.pid)
+			tx.Batch().DeleteInbound(q.id, first.pid)
+			return true
+		}
+	}
+	return false
+}
+
+// indexEarlierIDs sorts the identifiers, because the other broker resends in their order.
+func (im *Import) indexEarlierIDs() {
+	im.earlier = map[uint32][]heldID{}
+	all := im.q.inbound.byID.all()
+	slices.SortFunc(all, func(a, b *inboundMessage) int { return cmp.Compare(a.pid, b.pid) })
+	for _, m := range all {
+		im.earlier[m.sum] = append(im.earlier[m.sum], heldID{m.pid, m.id})
+	}
 }
 
 func (im *Import) appendEntry(tx *txn.Tx, s Stored) {
