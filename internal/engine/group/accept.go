@@ -71,6 +71,7 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 		p.drop(tx, &it, loss.NoMember)
 		return false
 	}
+	m.cfg.Queues.CountJobIn()
 	if p.measure((*segment).isWaiting).count == 0 && m.isRunning && !p.isPaused() {
 		if w := p.choose(tx, &it); w != nil {
 			p.dispatch(tx, w, &it, a.IsOwned)

@@ -133,6 +133,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	isKept := p.isKeptByMember(w, it.Message)
 	target := p.targetOf(w, isKept)
 	m.cfg.Cluster.CountDispatch(w.Node)
+	m.cfg.Queues.CountJobOut()
 	if m.cfg.Tracer != nil {
 		m.cfg.Tracer.OnDispatched(w.Member, it.Message)
 	}

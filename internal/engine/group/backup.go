@@ -148,6 +148,7 @@ func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 				continue
 			}
 			p.count(tx).Accepted++
+			m.countArrival(&job)
 			if e.Job.Death != nil {
 				p.count(tx).Dead++
 				c = classDead

@@ -53,6 +53,7 @@ func (p *partition) addReturned(tx *txn.Tx, job *msgstore.Stored, d queue.Deferr
 	if d.Pause > 0 {
 		j.Due = max(j.Due, tx.Time()+toTicketTime(d.Pause))
 	}
+	p.m.cfg.Queues.CountJobIn()
 	p.addStored(tx, c, job)
 }
 

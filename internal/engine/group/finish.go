@@ -69,6 +69,7 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 
 // discard ends a job that has left its segment because no member will get it.
 func (p *partition) discard(tx *txn.Tx, it *disklist.Item, why loss.Reason) {
+	p.m.cfg.Queues.CountJobDiscarded(why)
 	end, member := queue.JobEnd{Job: fate.Job{Stage: fate.Unwanted}}, ""
 	switch why {
 	case loss.TooLarge:

@@ -51,6 +51,7 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 		return nil
 	case m.intake.settled.Has(e.Ticket.ID):
 	case e.To.ClientID == "":
+		m.countArrival(job)
 		m.findPartition(keyOf(job)).addStored(tx, classNew, job)
 	case e.To.Run() != m.cfg.Txns.Run(): // the member has ended with a previous process, or the job is a probe
 		m.OnUndelivered(tx, outbox.ToGroups, job, e.InDoubt)

@@ -87,6 +87,9 @@ func (m *Manager) PassOn(ctx context.Context, to message.NodeID, onlyWanted bool
 		return s.isOwn() && (!onlyWanted || isWanted)
 	}
 	send := func(tx *txn.Tx, _ *segment, it *disklist.Item) {
+		if isBacklog(&it.Stored) {
+			m.cfg.Queues.CountJobOut()
+		}
 		it.Entry.Job.DispatchID = tx.NewID()
 		m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: to}, &disklist.Item{Stored: it.Stored, IsStored: true, Done: it.Done}, 1)
 	}

@@ -170,6 +170,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 		job.Entry.Job = seg.p.newJob(tx, job.Entry.Job.Policy)
 		setReceived(&job.Entry.Job, received)
 		seg.p.count(tx).Accepted++
+		m.cfg.Queues.CountJobIn()
 		seg.p.addStored(tx, classNew, &job)
 		n.Done++
 		return nil

@@ -22,8 +22,9 @@ func (m *Manager) registerMetrics(r *metrics.Registry) {
 	m.teardown = r.Counter("queue_teardown", "Queues removed because their session ended.")
 	m.initialized = r.Counter("queue_initialized_from_storage", "Queues of durable sessions restored from the message store at startup.")
 	m.messagesIn = r.Counter("queue_message_in", "Messages that were routed to queues. "+
-		"The count includes messages that a queue then dropped because of a limit.")
-	m.messagesOut = r.Counter("queue_message_out", "Messages passed from queues to connections, including retransmissions.")
+		"The count includes messages that a queue then dropped because of a limit. A job counts when it enters its shared group, and each time that it returns.")
+	m.messagesOut = r.Counter("queue_message_out", "Messages passed from queues to connections, including retransmissions. "+
+		"A job counts on the node where it has waited, when its group dispatches it.")
 	m.dropped = r.Counter("queue_message_drop", "Messages dropped because a queue was at its limit.")
 	m.droppedBytes = r.Counter("queue_message_drop_bytes", "Messages dropped because a queue had reached max_online_bytes or max_offline_bytes. "+
 		"These messages are also counted in queue_message_drop.")

@@ -86,7 +86,9 @@ func (w *inflight) sendPacket(o packetOut, p *pull) {
 		out.Attempt = uint32(e.job.Failures) + 1
 	}
 	p.bytes += len(e.msg.Payload)
-	p.publishes++
+	if !out.IsJob { // see CountJobOut
+		p.publishes++
+	}
 	if e.qos == 0 {
 		return
 	}

@@ -147,7 +147,6 @@ func (in *arrival) acceptJob() bool {
 	isInDoubt := d.Stamp < q.move.missing && e.qos == 2
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
-		q.m.messagesIn.Inc()
 		if event != fate.None {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}

@@ -1,0 +1,18 @@
+package group
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// isBacklog reports whether an entry of a segment is a job, and neither a dead letter nor a delayed message.
+func isBacklog(s *msgstore.Stored) bool {
+	return s.Entry.Job.Death == nil && !groupinfo.IsDelayedGroup(s.Entry.Group, s.Entry.Filter)
+}
+
+// countArrival adds an entry from another node or from a backup to the metrics of the queues.
+func (m *Manager) countArrival(s *msgstore.Stored) {
+	if isBacklog(s) {
+		m.cfg.Queues.CountJobIn()
+	}
+}
