@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/mqadmin/mqadmin/internal/netio"
+	"github.com/mqadmin/mqadmin/internal/plugin/pghosts"
 )
 
 // OpenPostgres returns a pool for PostgreSQL or CockroachDB. It does not connect yet.
@@ -32,12 +33,13 @@ func OpenPostgres(s Settings) (*SQL, error) {
 // postgresConnector makes connections for package sql, which only keeps the pool.
 type postgresConnector struct {
 	config *pgconn.Config
-	pooled atomic.Bool // a pooler in between hands out other connections for each query
+	hosts  pghosts.Chooser // a name can have several addresses
+	pooled atomic.Bool     // a pooler in between hands out other connections for each query
 }
 
 // Connect implements driver.Connector.
 func (p *postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	c, err := pgconn.ConnectConfig(ctx, p.config)
+	c, err := p.hosts.Connect(ctx, p.config)
 	if err != nil {
 		return nil, err
 	}

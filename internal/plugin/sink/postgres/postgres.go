@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/plugin/pghosts"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -22,7 +23,7 @@ type target struct {
 
 // New implements sink.Opener.
 func New(name string, d groupinfo.Sink) (sink.Target, error) {
-	t := &target{server: server{url: d.URL, caFile: d.CAFile, sinkName: name}, lock: writeLock{sinkName: name}}
+	t := &target{server: server{url: d.URL, caFile: d.CAFile, sinkName: name, hosts: &pghosts.Chooser{}}, lock: writeLock{sinkName: name}}
 	if _, err := t.server.buildConfig(); err != nil {
 		return nil, err
 	}
@@ -91,6 +92,9 @@ func (t *target) acquireConnection(ctx context.Context) (*connection, *query, er
 		}
 		c.close()             // the server has probably restarted, or closed the idle connection
 		if ctx.Err() != nil { // or the table is locked, and no time is left to connect
+			for c := t.takeIdle(); c != nil; c = t.takeIdle() { // if the server is silent, each would use up another attempt
+				c.close()
+			}
 			return nil, nil, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/clienttls"
 	"github.com/mqadmin/mqadmin/internal/base/redact"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/plugin/pghosts"
 	"github.com/mqadmin/mqadmin/internal/plugin/sink"
 )
 
@@ -24,6 +25,7 @@ type server struct {
 	url      redact.Secret
 	caFile   string
 	sinkName string
+	hosts    *pghosts.Chooser
 }
 
 // connect reads the certificate files again, so that renewed ones take effect.
@@ -34,7 +36,7 @@ func (s server) connect(ctx context.Context) (*connection, error) {
 	}
 	c := &connection{baseTypes: map[uint32]baseType{}}
 	config.OnNotice = c.onNotice
-	if c.conn, err = pgconn.ConnectConfig(ctx, config); err != nil {
+	if c.conn, err = s.hosts.Connect(ctx, config); err != nil {
 		return nil, err
 	}
 	return c, nil
