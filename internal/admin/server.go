@@ -137,6 +137,17 @@ type Config struct {
 // 64 KiB each, and filters, fit.
 const maxRequest = 1 << 20
 
+// maxLocalRequest lets a large retained message be imported through the unix socket. A request is read before its caller is
+// authorized, so the limit for the network stays low.
+const maxLocalRequest = 64 << 20
+
+func chooseMaxRequest(l net.Listener) int {
+	if l.Addr().Network() == "unix" {
+		return maxLocalRequest
+	}
+	return maxRequest
+}
+
 // Server answers mqadmin, on as many listeners as it is given.
 type Server struct {
 	cfg     Config
@@ -246,7 +257,7 @@ func New(cfg Config) (*Server, error) {
 func (s *Server) Serve(l net.Listener, transport credentials.TransportCredentials) error {
 	opts := append(s.ServerOptions(),
 		grpc.Creds(transport),
-		grpc.MaxRecvMsgSize(maxRequest),
+		grpc.MaxRecvMsgSize(chooseMaxRequest(l)),
 		grpc.MaxConcurrentStreams(uint32(s.cfg.MaxCalls+s.cfg.MaxStreams+1)), // one more, which gets the refusal
 		grpc.ConnectionTimeout(10*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: 20 * time.Second}),
