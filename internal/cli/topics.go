@@ -97,6 +97,7 @@ func newEnvironment() *cobra.Command {
 			"  XDG_CONFIG_HOME     directory that contains mqadmin/config.yaml, the file of contexts (default ~/.config)\n" +
 			"  " + benchcmd.PasswordEnv + "\n                      password of the MQTT user of \"bench\"\n" +
 			"  MQADMIN_COMPLETION_TIMEOUT\n                      time that shell completion waits for the broker (default 300ms)\n" +
+			"  MQADMIN_SORT_COLUMNS\n                      1 sorts the columns of lists such as \"session show\" by name\n" +
 			"  NO_COLOR, FORCE_COLOR, CLICOLOR_FORCE, TERM=dumb\n" +
 			"                      control whether --color=auto uses color",
 	}

@@ -23,6 +23,9 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cli/output"
 )
 
+// SortColumnsEnv is the environment variable that sorts the columns by name, as VerneMQ does on Erlang/OTP 25 and older.
+const SortColumnsEnv = "MQADMIN_SORT_COLUMNS"
+
 // Grammar explains columns and filters in the help of a command.
 const Grammar = "To show a field as a column, give the field name as a flag without a value, such as --topic. To\n" +
 	"filter the rows, compare a field with a value. If you give several comparisons, a row is shown only\n" +
@@ -314,6 +317,9 @@ func Show[R proto.Message](ctx context.Context, f *command.Factory, o *Options, 
 	}
 	var t *output.Table // begun with the first answer, so that an error leaves stdout empty
 	fields := addStringForms[R](o.Fields, f.OutputFormat())
+	if f.Getenv(SortColumnsEnv) == "1" {
+		fields = slices.Sorted(slices.Values(fields))
+	}
 	cells := newCells[R](fields, f.OutputFormat())
 	all := listSummary{next: o.token}
 	for more := true; more; more = all.next != "" && left > 0 {
