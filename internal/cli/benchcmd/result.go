@@ -95,7 +95,7 @@ func (r result) judge() error {
 		return explainError(r.ending)
 	case r.Received == 0 && r.Refused == 0 && r.Sent > 0:
 		return r.newFailure(command.ExitCheck, command.ReasonCheckFailed, "no job reached a worker",
-			"a broker may deny a topic without saying so; "+permissionHint)
+			"check that the broker supports shared subscriptions ($share); it may also deny a topic without saying so; "+permissionHint)
 	case r.qos > 0 && r.Missing > 0:
 		return r.newFailure(command.ExitCheck, command.ReasonCheckFailed, r.describeViolation(),
 			"a full queue drops jobs, so check the broker's limits; if the jobs wait on a node that is down, raise --timeout")
