@@ -28,6 +28,8 @@ type sessionRow struct {
 	Online       text `json:"is_online"`
 	Plugin       text `json:"is_plugin"`
 	Waiting      text `json:"offline_messages"`
+	Unsent       text `json:"online_messages"`
+	Node         text `json:"node"`
 	Topic        text `json:"topic"`
 	QoS          text `json:"qos"`
 	RAP          text `json:"rap"`
@@ -60,7 +62,8 @@ func (l *sessionList) addRow(r *sessionRow) {
 		return
 	}
 	s := l.open(r.sessionID())
-	s.isClean, s.isOnline, s.waiting = r.CleanSession == "true", s.isOnline || r.Online == "true", r.Waiting.number()
+	s.isClean, s.isOnline = r.CleanSession == "true", s.isOnline || r.Online == "true"
+	s.waiting = max(s.waiting, r.Waiting.number())
 	if r.Topic != "" {
 		s.subscribe(message.Subscription{
 			Filter: string(r.Topic), QoS: byte(min(r.QoS.number(), 2)), RetainAsPublished: r.RAP == "true", NoLocal: r.NoLocal == "true",
@@ -130,6 +133,11 @@ func table[T any](ctx context.Context, s *source, path string, fields []string, 
 
 // readTable is table for any command that prints a table.
 func readTable[T any](ctx context.Context, s *source, path, query string, fn func(*T)) error {
+	return s.callAPI(ctx, path, query, func(body io.Reader) error { return rows(body, fn) })
+}
+
+// callAPI runs a command of vmq-admin, and passes its output to read.
+func (s *source) callAPI(ctx context.Context, path, query string, read func(io.Reader) error) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.o.api+"/api/v1/"+path+"?"+query, http.NoBody)
 	if err != nil {
 		return err
@@ -152,12 +160,12 @@ func readTable[T any](ctx context.Context, s *source, path, query string, fn fun
 		return fmt.Errorf("%w: %s at %s", errBadRequest, path, s.o.api)
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return refused("VerneMQ's HTTP API at "+s.o.api+" rejected the API key",
-			"create a key with \"vmq-admin api-key create scope=mgmt\", and put it in "+apiKeyEnv+" or in the --credentials file")
+			"create a key with \"vmq-admin api-key create scope=mgmt\" (older versions take no scope), and put it in "+apiKeyEnv+" or in the --credentials file")
 	default:
 		return unreachable("VerneMQ's HTTP API at "+s.o.api, errors.New(resp.Status),
 			"this request fails while a VerneMQ node is down; start that node, or remove it from its cluster")
 	}
-	if err := rows(resp.Body, fn); err != nil {
+	if err := read(resp.Body); err != nil {
 		return unreachable("reading the response of "+s.o.api, err, "")
 	}
 	return nil

@@ -24,11 +24,12 @@ var errClosed = errors.New("the connection was closed")
 
 // client is an MQTT connection to the old broker. Either its own reader receives retained messages, or a relay reads a queue.
 type client struct {
-	version byte
-	nc      net.Conn
-	in      *bufio.Reader
-	decoder packet.Decoder
-	onValue func(*packet.Publish) // called for each retained message
+	version  byte
+	nc       net.Conn
+	in       *bufio.Reader
+	decoder  packet.Decoder
+	onValue  func(*packet.Publish) // called for each message
+	clientID string
 	// maxPacket is the limit that VerneMQ has announced, 0 without one.
 	maxPacket  int
 	hasSession bool   // the session present flag of CONNACK
@@ -43,11 +44,12 @@ type client struct {
 
 // connect logs in with a clean session, and starts the reader.
 func (s *source) connect(ctx context.Context, onValue func(*packet.Publish)) (*client, error) {
-	c, err := s.openSession(ctx, packet.Connect{Version: packet.V5, ClientID: cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text()), CleanStart: true})
+	id := cmp.Or(s.o.clientID, "mqadmin-migrate-"+rand.Text())
+	c, err := s.openSession(ctx, packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: maxBatch})
 	if err != nil {
 		return nil, err
 	}
-	c.onValue = onValue
+	c.onValue, c.clientID = onValue, id
 	go c.read() // ends with the connection; close waits for it
 	return c, nil
 }
@@ -62,10 +64,10 @@ func (s *source) openSession(ctx context.Context, p packet.Connect) (*client, er
 	}
 	switch {
 	case err != nil:
-		return nil, unreachable("cannot connect to "+s.name()+" at "+s.o.vernemq, err,
+		return nil, unreachable("cannot connect to "+s.name()+" at "+s.listener, err,
 			"vernemq= must be the address of an MQTT listener; to list those of VerneMQ, run: vmq-admin listener show")
 	case reason.Failed():
-		return nil, refused(fmt.Sprintf("%s at %s refused the connection: %s", s.name(), s.o.vernemq, reason),
+		return nil, refused(fmt.Sprintf("%s at %s refused the connection: %s", s.name(), s.listener, reason),
 			"set "+usernameEnv+" and "+passwordEnv+", or use --credentials; if logins depend on the client id, also set client-id=")
 	}
 	return c, nil
@@ -73,7 +75,7 @@ func (s *source) openSession(ctx context.Context, p packet.Connect) (*client, er
 
 // login adds the credentials to p. It returns a client, or the reason code with which the broker refused it.
 func (s *source) login(ctx context.Context, p packet.Connect) (*client, packet.Reason, error) {
-	address, secure := s.o.listener()
+	address, secure := parseListener(s.listener)
 	nc, err := s.dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, 0, err
@@ -137,11 +139,16 @@ func (c *client) read() {
 		case *packet.Unsuback:
 			c.acks <- p.Reasons
 		case *packet.Publish:
-			if p.QoS > 0 {
+			switch p.QoS {
+			case 1:
 				c.err = c.send(&packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+			case 2:
+				c.err = c.send(&packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
 			}
-			if p.Retain {
-				c.onValue(p)
+			c.onValue(p)
+		case *packet.Ack:
+			if p.Kind == packet.TypePubrel {
+				c.err = c.send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 			}
 		}
 	}

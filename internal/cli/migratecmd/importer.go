@@ -53,6 +53,8 @@ type importer struct {
 	reported  time.Time
 	// doubt is the reason why retained messages may be missing without a failure; nil if the copy was verified.
 	doubt error
+	// accounts is nil without --queues.
+	accounts *accounts
 
 	mu      sync.Mutex // guards the fields below
 	tallies []*tally
@@ -184,6 +186,15 @@ func (in *importer) summarize() error {
 	}
 	if kept > 0 {
 		in.f.Note("note: %d items were not overwritten, because clients have changed them in this cluster", kept)
+	}
+	if in.accounts != nil {
+		if in.doubt != nil {
+			in.f.Note("warning: retained messages may be missing, because %v", in.doubt)
+		}
+		in.f.Note("%s", in.accounts.describe(in.f.DryRun))
+		if err := in.accounts.judge(); err != nil {
+			return err
+		}
 	}
 	if failed > 0 {
 		return command.Partial("%d items could not be imported; it is safe to repeat the command", failed)

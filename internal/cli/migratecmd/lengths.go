@@ -28,30 +28,30 @@ type listing struct {
 	err      error
 }
 
-// countRecent is countSince for a listing that is a few seconds old, or more if VerneMQ is slow.
-func (q *queueLengths) countRecent(ctx context.Context, id message.SessionID) (int64, error) {
+// findRecent is findSince for a listing that is a few seconds old, or more if VerneMQ is slow.
+func (q *queueLengths) findRecent(ctx context.Context, id message.SessionID) (*session, error) {
 	maxAge := 2 * time.Second
 	if l := q.latest.Load(); l != nil {
 		maxAge += 2 * l.took
 	}
-	return q.countSince(ctx, id, time.Now().Add(-maxAge))
+	return q.findSince(ctx, id, time.Now().Add(-maxAge))
 }
 
-// countSince returns the length of a queue, or errOnline, from a listing that began after the given time.
-func (q *queueLengths) countSince(ctx context.Context, id message.SessionID, since time.Time) (int64, error) {
+// findSince returns the state of a queue, or errOnline, from a listing that began after the given time.
+func (q *queueLengths) findSince(ctx context.Context, id message.SessionID, since time.Time) (*session, error) {
 	l := q.latest.Load()
 	if !l.isAfter(since) {
 		l = q.readListing(ctx, since)
 	}
 	switch s := l.sessions.byID[id]; {
 	case l.err != nil:
-		return 0, l.err
+		return nil, l.err
 	case s == nil:
-		return 0, errors.New("VerneMQ no longer lists the session")
+		return nil, errors.New("VerneMQ no longer lists the session")
 	case s.isOnline:
-		return 0, errOnline
+		return nil, errOnline
 	default:
-		return s.waiting, nil
+		return s, nil
 	}
 }
 
@@ -64,9 +64,16 @@ func (q *queueLengths) readListing(ctx context.Context, since time.Time) *listin
 		return l
 	}
 	l := &listing{begunAt: time.Now()}
-	l.err = readList(ctx, q.src, "session/show", "client_id", []string{"client_id", "mountpoint", "is_online", "offline_messages"}, func(r *sessionRow) {
-		s := l.sessions.open(r.sessionID()) // a queue that is moving has a row on two nodes
-		s.isOnline, s.waiting = s.isOnline || r.Online == "true", s.waiting+r.Waiting.number()
+	columns := []string{"client_id", "mountpoint", "node", "is_plugin", "is_online", "offline_messages", "online_messages"}
+	l.err = readList(ctx, q.src, "session/show", "client_id", columns, func(r *sessionRow) {
+		if r.Plugin == "true" {
+			return
+		}
+		s, length := l.sessions.open(r.sessionID()), r.Waiting.number()+r.Unsent.number()
+		s.isOnline, s.waiting = s.isOnline || r.Online == "true", s.waiting+length
+		if length > 0 { // a queue has a row on two nodes while it is moving, and after a netsplit
+			s.nodes = append(s.nodes, string(r.Node))
+		}
 	})
 	l.took = time.Since(l.begunAt)
 	q.latest.Store(l)

@@ -3,6 +3,7 @@
 package migratecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,9 @@ type options struct {
 	topics                []string
 	credentials, ca       string
 	from, clients         string
+	stripPrefix           string
 	queues, includeOnline bool
+	isPartial             bool
 }
 
 // New returns the command "migrate".
@@ -53,7 +56,11 @@ func New(f *command.Factory) *cobra.Command {
 			"empties the old queues, and the old sessions no longer expire. A message is acknowledged only after\n" +
 			"this cluster has stored it, regardless of the limits of queues and groups. Keep the clients\n" +
 			"disconnected from both brokers until the command has succeeded.\n\n" +
-			"You can interrupt and repeat the command. No message is lost, and only QoS 1 messages can repeat.\n" +
+			"Each queue is read on its own node, so name a listener of every VerneMQ node. The command leaves a\n" +
+			"queue alone if it cannot take it safely, and --dry-run makes the same checks. At the end, it counts\n" +
+			"the messages that it found, that moved, that remain and that vanished. It exits with 3 if any remain\n" +
+			"or have vanished, or if the old broker gives no total.\n\n" +
+			"You can interrupt and repeat the command; QoS 1 messages may then arrive twice.\n" +
 			"The import never overwrites changes that clients have made in this cluster.\n\n" +
 			"--clients limits the sessions to those in the column client_id of a CSV file. mosquitto cannot list\n" +
 			"its sessions, so its file also needs the columns topic and qos, and one row for each subscription.\n" +
@@ -65,9 +72,12 @@ func New(f *command.Factory) *cobra.Command {
 			"  an API key, from \"vmq-admin api-key create scope=mgmt\"",
 		Example: "  mqadmin migrate vernemq=192.168.100.123:1883 --dry-run\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 api=http://192.168.100.123:8888 --credentials=old.conf\n" +
-			"  mqadmin migrate vernemq=192.168.100.123:1883 --queues\n" +
+			"  mqadmin migrate vernemq=192.168.100.123:1885,192.168.100.124:1885 --queues\n" +
 			"  mqadmin migrate vernemq=192.168.100.123:1883 --only=retained --topic=sensors/#",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("strip-prefix") && o.stripPrefix == "" {
+				return command.Usage("--strip-prefix has an empty value")
+			}
 			if err := o.check(); err != nil {
 				return err
 			}
@@ -75,7 +85,7 @@ func New(f *command.Factory) *cobra.Command {
 		},
 	}
 	kv.Bind(cmd,
-		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of the old broker, or mqtts://host:port for TLS", Value: &o.vernemq, Required: true},
+		kv.Arg{Key: "vernemq", Usage: "host:port of an MQTT listener of the old broker, or mqtts://host:port for TLS; separate those of several nodes with commas", Value: &o.vernemq, Required: true},
 		kv.Arg{Key: "api", Usage: "URL of VerneMQ's HTTP API (default http://host:" + apiPort + ")", Value: &o.api},
 		kv.Arg{Key: "client-id", Usage: "client id for connecting to VerneMQ (default: a random id)", Value: &o.clientID})
 	fs := cmd.Flags()
@@ -88,6 +98,9 @@ func New(f *command.Factory) *cobra.Command {
 	fs.StringVar(&o.clients, "clients", "", "CSV file that names the clients whose sessions are imported")
 	fs.BoolVar(&o.queues, "queues", false, "also move the queued messages, which empties the old queues")
 	fs.BoolVar(&o.includeOnline, "include-online", false, "also copy the sessions of online clients; with a bridge, they later receive messages again")
+	fs.BoolVar(&o.isPartial, "partial", false, "--clients names only some of mosquitto's clients, so messages may remain there")
+	fs.StringVar(&o.stripPrefix, "strip-prefix", "", "remove this mount_point of mosquitto from the topics, and skip retained messages without it")
+	kv.CompleteFlag(cmd, "strip-prefix", cobra.NoFileCompletions)
 	kv.CompleteFlag(cmd, "from", cobra.FixedCompletions([]string{fromVerneMQ, fromMosquitto}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "only", cobra.FixedCompletions([]string{onlyRetained, onlySessions}, cobra.ShellCompDirectiveNoFileComp))
 	kv.CompleteFlag(cmd, "topic", cobra.NoFileCompletions)
@@ -107,6 +120,10 @@ func (o *options) check() error {
 		return command.Usage("--only=retained cannot be combined with --queues or --clients")
 	case o.queues && o.includeOnline:
 		return command.Usage("--queues cannot be combined with --include-online, because it would disconnect those clients")
+	case o.isPartial && (!o.queues || o.clients == ""):
+		return command.Usage("--partial needs --queues and --clients")
+	case o.from == fromMosquitto && len(o.listListeners()) > 1:
+		return command.Usage("mosquitto has no cluster; name one listener")
 	case o.from == fromMosquitto && o.only != onlyRetained && o.clients == "":
 		return command.Usage("mosquitto cannot list its sessions; name them with --clients=FILE, or use --only=retained")
 	}
@@ -133,21 +150,26 @@ func (o *options) check() error {
 	return nil
 }
 
-// host is that of VerneMQ's MQTT listener.
-func (o *options) host() (string, error) {
-	address, _ := o.listener()
-	host, port, err := net.SplitHostPort(address)
-	if err != nil || host == "" || port == "" {
-		return "", command.Usage("vernemq=%s is not host:port", o.vernemq)
+// host checks the addresses of all listeners, and returns the host of the first one.
+func (o *options) host() (first string, _ error) {
+	for _, listener := range o.listListeners() {
+		address, _ := parseListener(listener)
+		host, port, err := net.SplitHostPort(address)
+		if err != nil || host == "" || port == "" {
+			return "", command.Usage("vernemq=%s is not host:port", listener)
+		}
+		first = cmp.Or(first, host)
 	}
-	return host, nil
+	return first, nil
 }
 
-// listener is VerneMQ's address, and whether it speaks TLS.
-func (o *options) listener() (address string, tls bool) {
-	scheme, rest, ok := strings.Cut(o.vernemq, "://")
+func (o *options) listListeners() []string { return strings.Split(o.vernemq, ",") }
+
+// parseListener returns the address of a listener, and whether it uses TLS.
+func parseListener(listener string) (address string, tls bool) {
+	scheme, rest, ok := strings.Cut(listener, "://")
 	if !ok {
-		return o.vernemq, false
+		return listener, false
 	}
 	switch scheme {
 	case "mqtt", "tcp":
@@ -174,22 +196,22 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 	if err != nil {
 		return err
 	}
-	if o.queues {
-		if err := in.confirmQueues(ctx, src); err != nil {
-			return err
-		}
-	}
-	progress := f.Progress()
-	defer progress.Close()
-	in.progress = progress
+	in.progress = f.Progress()
+	defer func() { in.progress.Close() }()
 	var sessions []*session
 	if o.only != onlyRetained {
 		if sessions, err = in.selectSessions(ctx, src, named); err != nil {
 			return err
 		}
 	}
+	var mover *queueMover
+	if o.queues {
+		if mover, err = in.prepareMove(ctx, src, sessions); err != nil {
+			return err
+		}
+	}
 	if o.only != onlySessions {
-		progress.Report("reading the retained messages of " + o.vernemq)
+		in.progress.Report("reading the retained messages of " + src.listener)
 		if err := in.importRetained(ctx, src); err != nil {
 			return err
 		}
@@ -199,10 +221,10 @@ func run(ctx context.Context, f *command.Factory, o *options) error {
 	}
 	if !o.queues {
 		in.noteWaiting(sessions)
-	} else if err := in.moveQueues(ctx, src, sessions); err != nil {
+	} else if err := mover.moveQueues(ctx, sessions); err != nil {
 		return err
 	}
-	progress.Close()
+	in.progress.Close()
 	return in.summarize()
 }
 

@@ -26,17 +26,23 @@ type relay struct {
 	store  func([]*pb.ImportedPacket) error
 	// expected is the number of entries for which the relay lingers. It leaves any beyond limit unacknowledged.
 	expected, limit int64
+	// isRenumbered: the old broker is a VerneMQ before 1.8, which must get no PUBCOMP for an exchange of an earlier connection.
+	isRenumbered bool
 
 	taken      int64           // entries of the old queue: messages, and exchanges that lacked only their PUBREL
+	stored     int64           // those of them that the cluster has confirmed
+	releases   int64           // those of them that were only a PUBREL
 	skipped    int64           // QoS 0 messages
 	unreleased map[uint16]bool // QoS 2 messages of this connection whose PUBREL has not arrived
+	unanswered map[uint16]bool // exchanges that stay in the old queue; see isRenumbered
+	acks       []packet.Packet // for the batch
 	batch      []*pb.ImportedPacket
 	batchBytes int
 }
 
 // run returns when the old broker has processed all acknowledgements, and sends nothing more.
 func (r *relay) run() error {
-	r.unreleased = map[uint16]bool{}
+	r.unreleased, r.unanswered = map[uint16]bool{}, map[uint16]bool{}
 	for {
 		isIdle, err := r.runRound()
 		switch {
@@ -90,6 +96,8 @@ func (r *relay) runRound() (isIdle bool, _ error) {
 }
 
 func (r *relay) addPublish(p *packet.Publish) {
+	delete(r.unanswered, p.PacketID) // VerneMQ has overwritten that exchange
+	ack := &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID}
 	switch {
 	case r.taken >= r.limit, r.unreleased[p.PacketID]: // VerneMQ resends to MQTT 3 clients after its retry_interval
 		return
@@ -98,10 +106,12 @@ func (r *relay) addPublish(p *packet.Publish) {
 		return
 	case p.QoS == 2:
 		r.unreleased[p.PacketID] = true
+		ack.Kind = packet.TypePubrec
 	}
+	r.acks = append(r.acks, ack)
 	imported := &pb.ImportedPacket{
 		PacketId: uint32(p.PacketID), Topic: p.Topic, Payload: p.Payload, Qos: uint32(p.QoS), Dup: p.Dup, Retain: p.Retain,
-		Properties: convertProperties(p.Properties), SubscriptionIds: p.SubscriptionIDs,
+		Properties: convertProperties(p.Properties), SubscriptionIds: p.SubscriptionIDs, Renumbered: r.isRenumbered,
 	}
 	if p.HasExpiry {
 		imported.Expiry = max(p.Expiry, 1)
@@ -111,8 +121,15 @@ func (r *relay) addPublish(p *packet.Publish) {
 }
 
 func (r *relay) addPubrel(pid uint16) {
-	if !r.unreleased[pid] {
+	isResumed := !r.unreleased[pid]
+	if isResumed {
 		r.taken++
+		r.releases++
+	}
+	if isResumed && r.isRenumbered {
+		r.unanswered[pid] = true
+	} else {
+		r.acks = append(r.acks, &packet.Ack{Kind: packet.TypePubcomp, PacketID: pid})
 	}
 	delete(r.unreleased, pid)
 	r.batch = append(r.batch, &pb.ImportedPacket{PacketId: uint32(pid), Pubrel: true})
@@ -126,16 +143,8 @@ func (r *relay) flushBatch() error {
 	if err := r.store(r.batch); err != nil {
 		return err
 	}
-	acks := make([]packet.Packet, len(r.batch))
-	for i, p := range r.batch {
-		kind := packet.TypePuback
-		if p.GetPubrel() {
-			kind = packet.TypePubcomp
-		} else if p.GetQos() == 2 {
-			kind = packet.TypePubrec
-		}
-		acks[i] = &packet.Ack{Kind: kind, PacketID: uint16(p.GetPacketId())}
-	}
+	acks := r.acks
+	r.stored, r.acks = r.taken, nil
 	r.batch, r.batchBytes = nil, 0
 	return r.send(acks...)
 }

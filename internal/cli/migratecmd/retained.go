@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -36,7 +39,8 @@ var errNotSent = errors.New("VerneMQ lists this message but does not send it; ch
 func (in *importer) importRetained(ctx context.Context, src *source) error {
 	t := in.tally("retained messages")
 	topics, listErr := src.retainedTopics(ctx)
-	if listErr != nil && src.o.only != onlyRetained && src.o.from != fromMosquitto {
+	hasNoList := src.o.from == fromMosquitto || errors.Is(listErr, errBadRequest) // VerneMQ has "retain show" since 1.7
+	if listErr != nil && src.o.only != onlyRetained && !hasNoList {
 		return listErr
 	}
 	topics = slices.DeleteFunc(topics, func(name string) bool {
@@ -44,7 +48,14 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	})
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers)
+	outside := 0
 	enqueue := func(m *packet.Publish) { // waits while the cluster is slower than the source
+		name, hasPrefix := strings.CutPrefix(m.Topic, src.o.stripPrefix)
+		if !hasPrefix {
+			outside++
+			return
+		}
+		m.Topic = name
 		group.Go(func() error { return in.importMessage(ctx, t, src.o.mountpoint, m) })
 	}
 	report := func() { in.report(t, len(topics), false) }
@@ -54,9 +65,7 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 		missing, err = src.fetchListed(ctx, topics, enqueue, report)
 	} else {
 		var messages []*packet.Publish
-		if messages, err = src.fetchUnlisted(ctx); err == nil {
-			in.doubt = src.verifyUnlisted(ctx, len(messages), listErr)
-		}
+		messages, err = in.readUnlisted(ctx, src, listErr)
 		for batch := range slices.Chunk(messages, maxBatch) {
 			for _, m := range batch {
 				enqueue(m)
@@ -70,6 +79,9 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 	if err != nil {
 		return err
 	}
+	if outside > 0 {
+		in.addNote("note: skipped %d retained messages whose topics do not begin with %q", outside, src.o.stripPrefix)
+	}
 	for _, name := range missing {
 		in.countFailure(t, name, errNotSent.Error())
 	}
@@ -80,12 +92,13 @@ func (in *importer) importRetained(ctx context.Context, src *source) error {
 func (in *importer) importMessage(ctx context.Context, t *tally, mountpoint string, m *packet.Publish) error {
 	ctx, cancel := in.f.Context(ctx)
 	defer cancel()
-	// VerneMQ does not keep the QoS that a message was published with, and sends it with that
-	// of the subscription: 2 has the same effect here.
 	resp, err := pb.NewRetainServiceClient(in.conn).ImportRetained(ctx, &pb.ImportRetainedRequest{
-		Topic: m.Topic, Mountpoint: mountpoint, Payload: m.Payload, Qos: 2, Expiry: m.Expiry,
+		Topic: m.Topic, Mountpoint: mountpoint, Payload: m.Payload, Qos: uint32(m.QoS), Expiry: m.Expiry,
 		Properties: convertProperties(m.Properties),
 	})
+	if st := status.Convert(err); st.Code() == codes.ResourceExhausted && len(st.Details()) == 0 { // gRPC's own limit
+		err = errors.New("the message exceeds the size of a request; run the command on a node, whose admin socket accepts 64 MiB")
+	}
 	return in.count(t, m.Topic, resp.GetOutcome(), err)
 }
 
@@ -94,8 +107,10 @@ type retainedReader struct {
 	src       *source
 	onMessage func(*packet.Publish) // called once for each topic
 	onBatch   func()
-	client    *client // nil without a connection
-	batch     int     // filters in one SUBSCRIBE; it shrinks to fit VerneMQ's limits
+	// readsQoS: the broker keeps the QoS of a retained message, which only a subscription with QoS 2 shows.
+	readsQoS bool
+	client   *client // nil without a connection
+	batch    int     // filters in one SUBSCRIBE; it shrinks to fit VerneMQ's limits
 
 	news     chan struct{} // signals that a message has arrived
 	mu       sync.Mutex    // guards received
@@ -132,6 +147,12 @@ func (r *retainedReader) disconnect() {
 
 // receive passes a message on, unless it answers a repeated request.
 func (r *retainedReader) receive(m *packet.Publish) {
+	if !m.Retain {
+		return
+	}
+	if !r.readsQoS {
+		m.QoS = 2 // VerneMQ sends a retained message with the QoS of the subscription, and 2 has the same effect here
+	}
 	r.mu.Lock()
 	isNew := !r.received[m.Topic]
 	r.received[m.Topic] = true
@@ -188,7 +209,11 @@ func (r *retainedReader) dropDeleted(ctx context.Context, topics []string) ([]st
 // fetchBatch asks for the messages of the first topics, and returns how many topics it has asked for.
 func (r *retainedReader) fetchBatch(ctx context.Context, topics []string) (int, error) {
 	topics = r.client.limitToPacket(topics[:min(len(topics), r.batch)])
-	granted, err := r.client.subscribe(ctx, topics, 1)
+	qos := byte(1)
+	if r.readsQoS {
+		qos = 2
+	}
+	granted, err := r.client.subscribe(ctx, topics, qos)
 	switch {
 	case errors.Is(err, errClosed) && len(topics) > 1:
 		// VerneMQ closes the connection at a packet beyond max_message_size, and need not announce that limit.
@@ -215,7 +240,7 @@ func (r *retainedReader) checkSilence(ctx context.Context) error {
 	r.mu.Lock()
 	hasReceived := len(r.received) > 0
 	r.mu.Unlock()
-	if hasReceived {
+	if hasReceived || r.readsQoS {
 		return nil
 	}
 	limits, err := r.src.readOnlineLimits(ctx)

@@ -10,6 +10,7 @@ import (
 	adminclient "github.com/mqadmin/mqadmin/api/client"
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
+	"github.com/mqadmin/mqadmin/internal/cli/command"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
 )
@@ -20,6 +21,8 @@ type session struct {
 	subs              []message.Subscription
 	waiting           int64 // messages in its queue while it is offline
 	isClean, isOnline bool
+	// nodes are those of VerneMQ that have messages of the session. Only the listings of queueLengths have them.
+	nodes []string
 	// isBusy: the client, or another member of one of its groups, is online. A copy would collect the work that they do.
 	isBusy bool
 	// imported is nil unless the import has succeeded.
@@ -69,6 +72,9 @@ func (in *importer) selectSessions(ctx context.Context, src *source, named []*se
 	list, err := src.readSessions(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if own := list.byID[message.SessionID{Mountpoint: src.o.mountpoint, ClientID: src.o.clientID}]; own != nil && own.waiting > 0 {
+		return nil, command.Usage("client-id=%s has queued messages, which a login with a clean session would delete; choose another ID", src.o.clientID)
 	}
 	all, err := in.dropOwnBridges(ctx, list.all)
 	if err != nil {

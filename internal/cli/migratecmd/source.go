@@ -29,6 +29,7 @@ const dialTimeout = 10 * time.Second
 // source is the old broker.
 type source struct {
 	o                          *options
+	listener                   string // the one of vernemq= to which MQTT connections go
 	dial                       func(ctx context.Context, network, address string) (net.Conn, error)
 	tls                        *tls.Config
 	username, password, apiKey string
@@ -36,7 +37,7 @@ type source struct {
 
 func newSource(f *command.Factory, o *options) (*source, error) {
 	s := &source{
-		o: o, dial: f.Reach, tls: &tls.Config{MinVersion: tls.VersionTLS12},
+		o: o, listener: o.listListeners()[0], dial: f.Reach, tls: &tls.Config{MinVersion: tls.VersionTLS12},
 		username: f.Getenv(usernameEnv), password: f.Getenv(passwordEnv), apiKey: f.Getenv(apiKeyEnv),
 	}
 	if s.dial == nil {
@@ -55,6 +56,13 @@ func newSource(f *command.Factory, o *options) (*source, error) {
 		s.tls.RootCAs = pool
 	}
 	return s, nil
+}
+
+// withListener returns the same broker, reached through another listener.
+func (s *source) withListener(listener string) *source {
+	other := *s
+	other.listener = listener
+	return &other
 }
 
 func readPool(path string) (*x509.CertPool, error) {

@@ -5,6 +5,7 @@ package vernemqtest
 import (
 	"bufio"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"net"
@@ -32,6 +33,10 @@ type Session struct {
 	Clean, Plugin, Online bool
 	Waiting               int
 	Subscriptions         []message.Subscription
+	// Node is 0 or 1. A connection on the other node discards the queue.
+	Node int
+	// Messages and Pubrels are the entries of Waiting that a connection gets. Expired are those that it deletes.
+	Messages, Pubrels, Expired int
 }
 
 // VerneMQ is the stand-in. What it has may be changed while it runs, with Lock.
@@ -45,6 +50,10 @@ type VerneMQ struct {
 	APIKey string
 	// Old is a version without MQTT 5, and without rap and no_local of subscriptions.
 	Old bool
+	// Is13 has no list of retained messages, and discards a queue at the PUBCOMP for one of its Pubrels.
+	Is13 bool
+	// RetryInterval is retry_interval.
+	RetryInterval int
 	// Unlimited is max_online_messages = -1, with which VerneMQ 2.1 sends no retained message.
 	Unlimited bool
 	// ClientID is the only one that may connect; empty allows all.
@@ -64,17 +73,29 @@ type VerneMQ struct {
 
 	// Address is that of the MQTT listener, API the URL of the other one.
 	Address, API string
+	// SecondAddress is the MQTT listener of node 1.
+	SecondAddress string
+
+	probes map[string]int // the node of each clean session
 }
 
 // Start lets v listen on free ports of this host until the test ends.
 func (v *VerneMQ) Start(t testing.TB) *VerneMQ {
 	t.Helper()
+	v.probes = map[string]int{}
+	api := httptest.NewServer(http.HandlerFunc(v.answer))
+	t.Cleanup(api.Close)
+	v.API = api.URL
+	v.Address, v.SecondAddress = v.startListener(t, 0), v.startListener(t, 1)
+	return v
+}
+
+func (v *VerneMQ) startListener(t testing.TB, node int) (address string) {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	api := httptest.NewServer(http.HandlerFunc(v.answer))
-	v.Address, v.API = l.Addr().String(), api.URL
 	var clients sync.WaitGroup
 	clients.Go(func() {
 		for {
@@ -82,19 +103,20 @@ func (v *VerneMQ) Start(t testing.TB) *VerneMQ {
 			if err != nil {
 				return
 			}
-			clients.Go(func() { v.serve(t, nc) })
+			clients.Go(func() { v.serve(t, nc, node) })
 		}
 	})
-	t.Cleanup(func() { l.Close(); api.Close(); clients.Wait() })
-	return v
+	t.Cleanup(func() { l.Close(); clients.Wait() })
+	return l.Addr().String()
 }
 
 // serve answers one MQTT client until it goes.
-func (v *VerneMQ) serve(t testing.TB, nc net.Conn) {
+func (v *VerneMQ) serve(t testing.TB, nc net.Conn, node int) {
 	defer nc.Close()
 	w := bufio.NewWriter(nc)
 	var dec packet.Decoder
 	var b []byte
+	var session *Session
 	chunk := make([]byte, 16<<10)
 	for pid := uint16(0); ; {
 		p, n, err := dec.Decode(b)
@@ -129,6 +151,9 @@ func (v *VerneMQ) serve(t testing.TB, nc net.Conn) {
 				_ = w.Flush() // it is refused anyway
 				return
 			}
+			session = v.resumeSession(p, node, send)
+		case *packet.Ack:
+			v.handleAck(session, p)
 		case *packet.Subscribe:
 			ack := &packet.Suback{PacketID: p.PacketID}
 			var granted []message.Subscription
@@ -151,7 +176,7 @@ func (v *VerneMQ) serve(t testing.TB, nc net.Conn) {
 			send(&packet.Pingresp{})
 		case *packet.Disconnect:
 			return
-		default: // acknowledgements
+		default:
 		}
 	}
 }
@@ -212,6 +237,15 @@ func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/api/v1/session/show":
 		rows = v.sessionRows()
+		if probe := v.findProbe(r.URL.Query()); probe != nil {
+			rows = probe
+		}
+	case "/api/v1/show/coordinate_registrations", "/api/v1/show/retry_interval/max_inflight_messages":
+		fmt.Fprintf(w, `{"table":[{"retry_interval":%d,"max_inflight_messages":1000}]}`, v.RetryInterval)
+		return
+	case "/api/v1/metrics/show":
+		fmt.Fprintf(w, `[{"text":"gauge.retain_messages = %d","type":"text"}]`, len(v.Retained))
+		return
 	case "/api/v1/show/max_online_messages":
 		_ = json.NewEncoder(w).Encode(map[string]any{"table": []any{map[string]int{"max_online_messages": v.maxOnline()}}}) // the client has gone
 		return
@@ -224,7 +258,7 @@ func (v *VerneMQ) answer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	columns, limit, ok := v.columns(r.URL.RawQuery)
-	if !ok {
+	if !ok || v.Is13 && (r.URL.Path == "/api/v1/retain/show" || slices.Contains(columns, "queue_started_at")) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
@@ -281,7 +315,7 @@ func (v *VerneMQ) sessionRows() (rows []map[string]any) {
 		for _, sub := range s.Subscriptions {
 			rows = append(rows, map[string]any{
 				"client_id": s.ClientID, "mountpoint": s.Mountpoint, "clean_session": s.Clean, "is_plugin": s.Plugin, "offline_messages": s.Waiting,
-				"is_online": s.Online, "topic": sub.Filter, "qos": sub.QoS, "rap": sub.RetainAsPublished, "no_local": sub.NoLocal,
+				"node": fmt.Sprint("node", s.Node), "is_online": s.Online, "topic": sub.Filter, "qos": sub.QoS, "rap": sub.RetainAsPublished, "no_local": sub.NoLocal,
 			})
 		}
 	}
