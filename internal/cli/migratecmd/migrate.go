@@ -60,7 +60,8 @@ func New(f *command.Factory) *cobra.Command {
 			"queue alone if it cannot take it safely, and --dry-run makes the same checks. At the end, it counts\n" +
 			"the messages that it found, that moved, that remain and that vanished. It exits with 3 if any remain\n" +
 			"or have vanished, or if the old broker gives no total.\n\n" +
-			"You can interrupt and repeat the command; QoS 1 messages may then arrive twice.\n" +
+			"You can interrupt the command with Ctrl-C and repeat it; QoS 1 messages may then arrive twice.\n" +
+			"VerneMQ can discard a queue if the network or this host fails while the queue is being read.\n" +
 			"The import never overwrites changes that clients have made in this cluster.\n\n" +
 			"--clients limits the sessions to those in the column client_id of a CSV file. mosquitto cannot list\n" +
 			"its sessions, so its file also needs the columns topic and qos, and one row for each subscription.\n" +

@@ -152,6 +152,10 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 		return err
 	}
 	defer u.close()
+	isVerneMQ := m.src.o.from == fromVerneMQ
+	if isVerneMQ {
+		via = via.withHeldSockets(m.warnUnheld)
+	}
 	c, err := via.openSession(ctx, packet.Connect{
 		Version: m.protocol, ClientID: m.session.id.ClientID, ReceiveMaximum: window,
 		SessionExpiry: message.NeverExpires, HasSessionExpiry: true, // the queue must outlast an interruption
@@ -160,8 +164,8 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 		return err
 	}
 	defer c.nc.Close()
-	defer context.AfterFunc(ctx, func() { c.nc.Close() })()
-	if !c.hasSession && m.src.o.from == fromMosquitto {
+	defer context.AfterFunc(ctx, c.sendDisconnect)()
+	if !c.hasSession && !isVerneMQ {
 		_ = c.send(&packet.Disconnect{HasSessionExpiry: true}) // deletes the session that CONNECT has created
 		return errors.New("mosquitto has no session with this client ID; check the file of --clients, and mosquitto's " +
 			"persistence_location and persistence_file")
@@ -174,9 +178,18 @@ func (m *queueMove) runRelay(ctx context.Context, r *relay) error {
 	r.client = c
 	r.store = func(packets []*pb.ImportedPacket) error { return m.storePackets(u, packets) }
 	err = r.run()
-	_ = r.send(&packet.Disconnect{}) // the connection is closed in any case
+	c.sendDisconnect()
+	if isVerneMQ {
+		c.awaitClose()
+	}
 	m.countRelay(r)
 	return err
+}
+
+func (m *queueMove) warnUnheld(err error) {
+	m.noteUnheld.Do(func() {
+		m.in.addNote("warning: cannot start a process that holds the connections (%v), so a kill of this command can make VerneMQ discard a queue", err)
+	})
 }
 
 func (m *queueMove) storePackets(u *upload, packets []*pb.ImportedPacket) error {

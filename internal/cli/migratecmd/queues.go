@@ -27,6 +27,7 @@ type queueMover struct {
 	room        room
 	relays      chan struct{} // has one element for each running relay
 	noteVersion sync.Once
+	noteUnheld  sync.Once
 
 	// These fields are for VerneMQ.
 	listeners nodeListeners
