@@ -49,6 +49,7 @@ func listRows() []row {
 		listResourceRows(),
 		listNetworkRows(),
 		listFileRows(),
+		listRevocationRows(),
 	)
 }
 
