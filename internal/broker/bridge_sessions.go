@@ -43,7 +43,8 @@ func (s *bridgeSessions) adjustOptions(id message.SessionID, o queue.Options) qu
 	s.mu.Unlock()
 	latch.Signal(s.opened)
 	limit := bridge.QueueLimit(s.b.live.Config(), id)
-	o.MaxOnline, o.MaxOffline, o.MaxOfflineBytes, o.OverrideMaxOnline = limit, limit, 0, true
+	o.FixLimits(&limit, &limit)
+	o.MaxOfflineBytes, o.HasLiveOfflineBytes, o.OverrideMaxOnline = 0, false, true
 	o.UpgradeQoS, o.LIFO = true, false
 	return o
 }

@@ -53,7 +53,8 @@ func (b *Broker) routerSettings(c *config.Config) *router.Settings {
 		QueuesRefuse:      c.Enum("queue_overflow") == "refuse",
 		Groups: group.Settings{
 			Refuses: c.Enum("shared_subscription_overflow") == "refuse", LookAhead: c.Int("shared_subscription_look_ahead"),
-			MaxDeadLetters: c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),
+			HasChosenOnlineBytes: c.IsSet("max_online_bytes"),
+			MaxDeadLetters:       c.Int("max_dead_letters"), MaxDeadLetterBytes: c.Bytes("max_dead_letter_bytes"),
 			MaxDelayed: c.Int("max_delayed_messages"), MaxDelayedBytes: c.Bytes("max_delayed_bytes"), CatchUpRate: c.Int("delayed_catch_up_rate"),
 		},
 	}

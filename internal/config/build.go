@@ -68,6 +68,7 @@ func (b *builder) build(statements []statement, file string) (*Config, error) {
 	for _, key := range keys {
 		b.parse(b.c.entries[key])
 	}
+	b.chooseAutoLimits()
 	b.defaultListeners()
 	b.resolveListeners()
 	b.warnOfUnreachableNode()

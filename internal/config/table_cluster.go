@@ -283,6 +283,13 @@ func storeSettings() []Setting {
 				"With the value 0, the broker writes until the disk is full.",
 		},
 		{
+			Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: "0", Runtime: true,
+			Doc: "The disk space, in addition to message_store.min_free_space, that the largest backlogs leave to the short queues. " +
+				"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, but at least 64MB " +
+				"(a quarter of a smaller disk than 256MB) and at most 4GB. With 0, one backlog can fill the disk. " +
+				"If this is not set, it is `auto` while max_online_messages or max_offline_messages is.",
+		},
+		{
 			Key: "leveldb.maximum_memory.percent", Type: TypePercent, Min: 1, Max: 100, Default: "70",
 			Doc: "The size of the message store's cache, as a percentage. " +
 				"A value of 100 gives the cache one eighth of the machine's memory, or one eighth of the container's memory limit. " +

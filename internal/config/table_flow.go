@@ -30,15 +30,17 @@ func flowControlSettings() []Setting {
 				"When a client reaches this limit, the broker pauses reading from the client's connection.",
 		},
 		{
-			Key: "max_online_messages", Type: TypeInt, Min: -1, Max: atLeast, Default: "1000", Runtime: true, Connect: true,
+			Key: "max_online_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: "1000", Runtime: true, Connect: true,
 			Doc: "The maximum number of queued messages for a connected client, not counting the messages in flight. " +
 				"The value -1 means no limit. With the value 0, every message that would have to be queued is dropped. " +
-				"On each node, a shared group that is not declared holds as many messages as the queues of all its members together.",
+				"On each node, a shared group that is not declared holds as many messages as the queues of all its members together. " +
+				"With `auto`, durable sessions and groups keep QoS 1 and 2 messages while the disks have room, and the limit for all other messages is 1000. " +
+				"New configuration files have `auto`, and so has a broker without a file.",
 		},
 		{
-			Key: "max_offline_messages", Type: TypeInt, Min: -1, Max: atLeast, Default: "1000", Runtime: true, Connect: true,
+			Key: "max_offline_messages", Type: TypeInt, Min: -1, Max: atLeast, Words: []string{Auto}, Default: "1000", Runtime: true,
 			Doc: "The maximum number of queued messages for an offline client. The value -1 means no limit. " +
-				"With the value 0, no messages are queued for offline clients. For shared groups, see max_online_messages.",
+				"With the value 0, no messages are queued for offline clients. For `auto` and for shared groups, see max_online_messages.",
 		},
 		{
 			Key: "online_only_topics", Form: topicPatterns, check: checkFixedPatterns, Runtime: true,
@@ -56,7 +58,7 @@ func flowControlSettings() []Setting {
 				"The broker always accepts at least one message for a client, even if that message is larger than the limit.",
 		},
 		{
-			Key: "max_offline_bytes", Type: TypeBytes, Default: "0", Runtime: true, Connect: true,
+			Key: "max_offline_bytes", Type: TypeBytes, Default: "0", Runtime: true,
 			Doc: "The approximate maximum size of the messages queued on disk for an offline client. " +
 				"Further messages are dropped and counted in queue_message_drop_bytes. " +
 				"The value 0 removes this limit, but max_offline_messages still applies.",

@@ -5,6 +5,9 @@
 #   docker compose up -d
 #
 # Clients log in as alice, with the password in .env.
+#
+# The image sets max_online_messages, max_offline_messages and message_store.reserved_space to auto, so durable sessions and
+# groups keep their messages while the volumes have room. A variable such as BROKER_MAX_OFFLINE_MESSAGES overrides that.
 name: mqadmin
 
 x-environment: &environment

@@ -6,6 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -144,7 +145,7 @@ func (p *partition) findLimits() (count, bytes int64) {
 	if d := p.declared; d != nil {
 		return cmp.Or(d.MaxMessages, -1), cmp.Or(d.MaxBytes, -1)
 	}
-	o, c := p.m.cfg.Settings.QueueOptions(), p.pool.Census
+	o, c := p.m.findMemberLimits(), p.pool.Census
 	offline := c.All - c.Online
 	count, bytes = -1, -1
 	limitsOnlineBytes := c.OnlineDurable == 0 && (c.Online == 0 || o.MaxOnlineBytes > 0)
@@ -158,6 +159,21 @@ func (p *partition) findLimits() (count, bytes int64) {
 		count = int64(c.Online)*int64(o.MaxOnline) + int64(offline)*int64(o.MaxOffline)
 	}
 	return count, bytes
+}
+
+// findMemberLimits returns what each member adds to the limits of a group that is not declared. The jobs of clean members wait on disk too.
+func (m *Manager) findMemberLimits() queue.Options {
+	o := m.cfg.Settings.QueueOptions()
+	if o.OfflineFollowsDisk {
+		o.MaxOffline = -1
+	}
+	if o.OnlineFollowsDisk {
+		o.MaxOnline = -1
+		if !m.cfg.Settings.GroupSettings().HasChosenOnlineBytes {
+			o.MaxOnlineBytes = 0
+		}
+	}
+	return o
 }
 
 // measureFor returns the jobs that count against the limits when a arrives.

@@ -59,6 +59,8 @@ type Cluster interface {
 type Settings struct {
 	// Refuses: a full group that is not declared refuses publishers instead of dropping jobs.
 	Refuses bool
+	// HasChosenOnlineBytes: an operator has set queue.Options.MaxOnlineBytes, so it also limits a group that follows the disk.
+	HasChosenOnlineBytes bool
 	// MaxDeadLetters and MaxDeadLetterBytes limit the dead letters of a partition. Only the second is off with 0.
 	MaxDeadLetters     int
 	MaxDeadLetterBytes int64

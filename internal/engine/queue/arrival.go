@@ -96,6 +96,7 @@ func (in *arrival) acceptMessage() (bool, error) {
 // messages for it.
 func (in *arrival) admitMessage() (bool, error) {
 	q, d, m := in.q, &in.d, in.d.Message
+	q.updateOfflineLimits()
 	if q.backlog.blocked.isForbidden(m.Topic, d.Group, d.Filter) {
 		return in.qos == 0 || in.admitBlocked(), nil
 	}
@@ -104,6 +105,9 @@ func (in *arrival) admitMessage() (bool, error) {
 		return false, nil
 	}
 	mayExceed := in.dropExpired()
+	if in.qos == 0 && q.stored && q.opts.OnlineFollowsDisk {
+		return in.admitUnstored(), nil
+	}
 	if in.qos > 0 && (mayExceed || q.keepsEveryArrival()) {
 		in.admitBeyondLimits()
 		return true, nil
@@ -161,7 +165,8 @@ func (in *arrival) admitBlocked() bool {
 		hasBytes := o.MaxOnlineBytes <= 0 || int64(h.memory.bytes) < o.MaxOnlineBytes
 		return hasCount && hasBytes
 	}
-	return (o.MaxOffline < 0 || h.len() < o.MaxOffline) && in.admitToDisk(false)
+	limit := q.offlineLimit()
+	return (limit < 0 || h.len() < limit) && in.admitToDisk(false)
 }
 
 // freeMemory drops the oldest messages of a clean lifo queue until it is below MaxOnlineBytes, and reports whether

@@ -16,14 +16,6 @@ type fullQueues struct {
 	added  atomic.Pointer[func()]
 }
 
-// messageLimit returns the limit for the waiting messages. q.mu is held.
-func (q *Queue) messageLimit() int {
-	if q.att != nil {
-		return q.opts.MaxOnline
-	}
-	return q.opts.MaxOffline
-}
-
 // isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. q.mu is held.
 func (q *Queue) isRefusing() bool {
 	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
@@ -61,6 +53,7 @@ func (in *arrival) admitBeyondLimits() {
 func (q *Queue) checkFull() bool {
 	q.lock()
 	defer q.mu.Unlock()
+	q.updateOfflineLimits()
 	if q.closed || q.isBeingDrained() || !q.isRefusing() {
 		return false
 	}

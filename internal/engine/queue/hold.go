@@ -34,7 +34,11 @@ func (q *Queue) onHoldOver() {
 // isHalfFull reports whether the waiting messages use half of a limit for online sessions. q.mu is held.
 func (q *Queue) isHalfFull() bool {
 	o := q.opts
-	hasMany := o.MaxOnline >= 0 && q.countUnblocked() >= o.MaxOnline/2
+	count := q.countUnblocked()
+	if q.onlineLimit() < 0 { // MaxOnline may still apply to QoS 0
+		count = q.backlog.memory.Len()
+	}
+	hasMany := o.MaxOnline >= 0 && count >= o.MaxOnline/2
 	isLarge := o.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes) >= o.MaxOnlineBytes/2
 	return hasMany || isLarge || q.isOverBudget()
 }

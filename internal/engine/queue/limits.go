@@ -60,8 +60,11 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 	if q.att == nil || q.backlog.blocked.isDenied(d.Group, d.Message.Topic) {
 		return false
 	}
-	hasCount := q.opts.MaxOnline < 0 || q.countUnblocked() < q.opts.MaxOnline
-	return hasCount && (waitsOnDisk || !q.isMemoryFull())
+	if !waitsOnDisk {
+		return q.hasUnstoredRoom() && !q.isMemoryFull()
+	}
+	limit := q.onlineLimit()
+	return limit < 0 || q.countUnblocked() < limit
 }
 
 // applyMaxOnline applies max_online_messages to the messages that arrived while the session
@@ -69,7 +72,8 @@ func (q *Queue) isOnlineWithRoom(d *Delivery) bool {
 func (q *Queue) applyMaxOnline() {
 	b := &q.backlog
 	countOver := func() int { return b.len() - b.blocked.len() - q.opts.MaxOnline }
-	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || q.isRefusing() {
+	followsDisk := q.stored && q.opts.OnlineFollowsDisk
+	if q.opts.OverrideMaxOnline || q.opts.MaxOnline < 0 || followsDisk || q.isRefusing() {
 		return
 	}
 	isUnfinished := q.dropExpiredWhile(func() bool { return countOver() > 0 })

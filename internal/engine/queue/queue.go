@@ -103,7 +103,7 @@ type Consumer interface {
 	Close(reason packet.Reason)
 }
 
-// Options are the settings of one session's queue, fixed when it is opened.
+// Options are the settings of one session's queue. Only the offline limits can change before it is opened again.
 type Options struct {
 	// Mode says whether the session may have several connections, and how they share its
 	// messages. Only durable sessions may.
@@ -118,6 +118,10 @@ type Options struct {
 	// MaxOnline and MaxOffline bound the messages behind the window while the
 	// session is online or offline; -1 no limit, 0 keeps none.
 	MaxOnline, MaxOffline int
+	// OnlineFollowsDisk and OfflineFollowsDisk lift these two limits for stored messages while the disks have room.
+	OnlineFollowsDisk, OfflineFollowsDisk bool
+	// HasLiveOfflineCount and HasLiveOfflineBytes say that MaxOffline and MaxOfflineBytes change with LiveSettings.QueueOptions.
+	HasLiveOfflineCount, HasLiveOfflineBytes bool
 	// MaxOnlineBytes bounds the memory of the queue while the session is online: stored
 	// messages stay on disk, all others are dropped. MaxOfflineBytes bounds the bytes on
 	// disk while the session is offline. 0 means no limit. A queue below its limit accepts

@@ -181,8 +181,7 @@ func (s *Settings) withModifiers(m *hook.RegisterModifiers) *Settings {
 	setIfPresent(&own.MaxInflight, m.MaxInflightMessages)
 	setIfPresent(&own.RetryInterval, m.RetryInterval)
 	setIfPresent(&own.UpgradeQoS, m.UpgradeQoS)
-	setIfPresent(&own.MaxOnline, m.MaxOnlineMessages)
-	setIfPresent(&own.MaxOffline, m.MaxOfflineMessages)
+	own.FixLimits(m.MaxOnlineMessages, m.MaxOfflineMessages)
 	setIfPresent(&own.SharePolicy, m.SharedSubscriptionPolicy)
 	if m.QueueType != nil {
 		own.LIFO = *m.QueueType == "lifo"

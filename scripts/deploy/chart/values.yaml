@@ -56,7 +56,8 @@ acl:
 
 # Settings of the broker, such as "max_offline_messages: 100000". They override those of the chart, and variables override them.
 # They are stored in a config map, so read a password from one of the secretMounts, as "$(</path/to/file)".
-# A setting whose value is null keeps its default.
+# A setting whose value is null keeps its default. The image sets max_online_messages, max_offline_messages and
+# message_store.reserved_space to auto, so durable sessions and groups keep their messages while the volumes have room.
 settings: {}
 additionalEnv: []
 # If these variables define users or a password file, add "plugins.vmq_passwd: on" to settings.

@@ -1,0 +1,49 @@
+package config
+
+const (
+	// Auto is the value of a limit that follows the size of the disk.
+	Auto = "auto"
+	// ReservedSpace is the key of the disk space that is kept for short queues.
+	ReservedSpace = "message_store.reserved_space"
+)
+
+// listAutoKeys returns the settings that are Auto in a new installation. Their defaults differ, so that an existing file keeps its meaning.
+func listAutoKeys() []string {
+	return []string{"max_online_messages", "max_offline_messages", ReservedSpace}
+}
+
+// IsAuto reports whether a limit follows the size of the disk.
+func (c *Config) IsAuto(key string) bool {
+	if key == ReservedSpace && c.entries[key] == nil { // otherwise nothing would limit such queues
+		return c.IsAuto("max_online_messages") || c.IsAuto("max_offline_messages")
+	}
+	return c.String(key) == Auto
+}
+
+// QueueLimit returns a number of messages. For Auto it is the default, which applies wherever the disk cannot take them.
+func (c *Config) QueueLimit(key string) int {
+	if !c.IsAuto(key) {
+		return c.Int(key)
+	}
+	s, _, _ := c.value(key)
+	return c.defaultOf(s).(int)
+}
+
+// chooseAutoLimits gives a broker without a file the limits of a new installation.
+func (b *builder) chooseAutoLimits() {
+	if b.c.hasFile {
+		return
+	}
+	for _, key := range listAutoKeys() {
+		b.setDefault(key, Auto)
+	}
+}
+
+// forgetAutoLimits removes the image's limits, so that a mounted file of VerneMQ keeps its meaning.
+func (k *container) forgetAutoLimits() {
+	for _, key := range listAutoKeys() {
+		if !k.isChosen(key) && k.image[key] == Auto {
+			delete(k.c.entries, key)
+		}
+	}
+}
