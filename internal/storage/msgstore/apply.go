@@ -77,7 +77,7 @@ func (in *instance) checkRoom() error {
 	switch {
 	case in.s.full.Load():
 		in.s.n.refused.Inc()
-		return errFull
+		return ErrDiskFull
 	case in.refuses:
 		return ErrNoCopy
 	}
@@ -131,6 +131,7 @@ func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 		}
 	}
 	in.s.n.written.Add(pb.Len())
+	in.s.CountWritten(pb.Len())
 	if in.isSynced = sync; sync {
 		defer in.recordSyncTime(time.Now())
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 )
 
-// errFull is the error of a batch that adds data while the disk is nearly full.
-var errFull = fmt.Errorf("%w: the disk is nearly full", ErrUnavailable)
+// ErrDiskFull is the error of a batch that adds data while the disk is nearly full.
+var ErrDiskFull = fmt.Errorf("%w: the disk is nearly full", ErrUnavailable)
 
 // How the keeper paces itself.
 const (
@@ -34,6 +34,8 @@ func (s *Store) keep(in *instance) {
 			case <-in.db.Failed():
 				running = false
 			case <-space.C:
+				s.look()
+			case <-s.growth.toKeeper:
 				s.look()
 			}
 		}
@@ -108,7 +110,7 @@ func (s *Store) look() {
 	if full {
 		s.log.Error("disk is nearly full: publishes that need the disk are refused",
 			"dir", s.c.Dir, "free_bytes", du.AvailBytes, "limit_bytes", s.c.MinFreeBytes)
-		s.c.OnFailure(errFull)
+		s.c.OnFailure(ErrDiskFull)
 		return
 	}
 	s.log.Info("disk has space again", "dir", s.c.Dir, "free_bytes", du.AvailBytes)

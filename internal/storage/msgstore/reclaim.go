@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"slices"
@@ -23,6 +24,10 @@ const (
 	// A compaction is worth while when garbageBytes could be given back and
 	// they are at least half of all: so it writes no more than it frees.
 	garbageBytes = 4 << 20
+	// tightRatio replaces that half while the disk is tight.
+	tightRatio = 16
+	// stepBytes is the size of the tables that are compacted at a time on such a disk.
+	stepBytes = 8 << 20
 	// maxInspectedBytes is the size of the largest database whose tables are opened to count the garbage.
 	maxInspectedBytes = 256 << 20
 )
@@ -30,7 +35,8 @@ const (
 // reclaimer gives the disk space of deleted messages back.
 type reclaimer struct {
 	db          *pebbledb.DB
-	deleted     *atomic.Int64    // bytes since the last flush
+	deleted     *atomic.Int64 // bytes since the last flush
+	isTight     func() bool
 	compactions *metrics.Counter // may be nil
 	log         *slog.Logger
 }
@@ -61,25 +67,51 @@ func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
 			return err
 		}
 	}
-	if isDue, err := r.isMostlyGarbage(); !isDue {
+	isTight, ratio := r.isTight(), uint64(2)
+	if isTight {
+		ratio = tightRatio
+	}
+	if isDue, err := r.hasGarbage(ratio); !isDue {
 		return err
 	}
 	if r.compactions != nil {
 		r.compactions.Inc()
 	}
+	if isTight {
+		return r.compactInSteps(ctx)
+	}
 	return r.db.Compact(ctx, []byte{0}, []byte{0xff}, false)
 }
 
-// isMostlyGarbage reports whether a compaction is worth while. Pebble estimates what a deletion frees from the levels beneath it, so
+// compactInSteps needs little free space. A compaction deletes its input only at its end, so a single one could fill the disk.
+func (r reclaimer) compactInSteps(ctx context.Context) error {
+	levels, err := r.db.SSTables()
+	if err != nil {
+		return err
+	}
+	from, size := []byte{0}, uint64(0)
+	for _, t := range levels[len(levels)-1] {
+		size += t.Size
+		if end := t.Largest.UserKey; size >= stepBytes && bytes.Compare(from, end) < 0 {
+			if err := r.db.Compact(ctx, from, end, false); err != nil {
+				return err
+			}
+			from, size = append(slices.Clip(end), 0), 0
+		}
+	}
+	return r.db.Compact(ctx, from, []byte{0xff}, false)
+}
+
+// hasGarbage reports whether one part in ratio could be freed. Pebble estimates what a deletion frees from the levels beneath it, so
 // its figure is far too low if the message was still in level 0. That error matters only in a small database.
-func (r reclaimer) isMostlyGarbage() (bool, error) {
+func (r reclaimer) hasGarbage(ratio uint64) (bool, error) {
 	m := r.db.Metrics().Table
 	size, estimate := m.Local.LiveSize, m.Garbage.PointDeletionsBytesEstimate+m.Garbage.RangeDeletionsBytesEstimate
-	if estimate >= max(garbageBytes, size/2) {
+	if estimate >= max(garbageBytes, size/ratio) {
 		return true, nil
 	}
 	const maxUnderestimate = 32
-	if size < garbageBytes || size > maxInspectedBytes || estimate*maxUnderestimate < size/2 {
+	if size < garbageBytes || size > maxInspectedBytes || estimate*maxUnderestimate < size/ratio {
 		return false, nil
 	}
 	levels, err := r.db.SSTables(pebble.WithProperties())
@@ -88,5 +120,5 @@ func (r reclaimer) isMostlyGarbage() (bool, error) {
 		stored += t.Properties.RawKeySize + t.Properties.RawValueSize
 		deleted += t.Properties.RawPointTombstoneValueSize
 	}
-	return deleted >= max(garbageBytes, stored/2), err
+	return deleted >= max(garbageBytes, stored/ratio), err
 }

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -38,7 +39,8 @@ type Replica struct {
 	lineage  Lineage
 	progress Progress
 
-	written     atomic.Int64 // bytes since the last flush
+	written     atomic.Int64          // bytes that were written or deleted since the last flush
+	host        atomic.Pointer[Store] // see ShareDisk
 	stopReclaim context.CancelFunc
 	reclaiming  sync.WaitGroup
 }
@@ -60,8 +62,16 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 		r.Close()
 		return nil, fmt.Errorf("opening the replica in %s: %w", dir, err)
 	}
-	r.reclaiming.Go(func() { reclaimer{db: r.db, deleted: &r.written, log: log}.run(ctx) })
+	r.reclaiming.Go(func() { reclaimer{db: r.db, deleted: &r.written, isTight: r.isTight, log: log}.run(ctx) })
 	return r, nil
+}
+
+// ShareDisk names the store on whose disk the replica is.
+func (r *Replica) ShareDisk(host *Store) { r.host.Store(host) }
+
+func (r *Replica) isTight() bool {
+	host := r.host.Load()
+	return host != nil && host.IsTight()
 }
 
 // Database is like Store.Database.
@@ -123,7 +133,10 @@ func (r *Replica) Apply(list []Changes, p Progress) error {
 			return fmt.Errorf("an entry for the replica: %w", err)
 		}
 	}
-	r.written.Add(int64(pb.Len()))
+	if host := r.host.Load(); host != nil {
+		host.CountWritten(pb.Len())
+	}
+	defer r.written.Add(int64(pb.Len()) + estimateDeleted(pb)) // a flush before the write would miss it
 	if err := pb.Set(appendName(nil, keyStore, storeProgress), appendNumbers(nil, p.Log, p.Index, uint64(p.Copied)), nil); err != nil {
 		return err
 	}
@@ -132,6 +145,21 @@ func (r *Replica) Apply(list []Changes, p Progress) error {
 	}
 	r.lineage.Position, r.progress = position, p
 	return nil
+}
+
+// estimateDeleted returns the bytes that a batch frees. The deletion of a whole backlog can be too small to cause a flush by its own size.
+func estimateDeleted(pb *pebble.Batch) (sum int64) {
+	for r := pb.Reader(); ; {
+		switch kind, key, value, ok, _ := r.Next(); {
+		case !ok:
+			return sum
+		case kind == pebble.InternalKeyKindDeleteSized:
+			size, _ := binary.Uvarint(value)
+			sum += int64(size)
+		case kind == pebble.InternalKeyKindRangeDelete && len(key) > 0 && key[0] == keyQueue:
+			sum += purgeChunk * DefaultEmbedBelow
+		}
+	}
 }
 
 func addChanges(pb *pebble.Batch, c Changes) error {

@@ -41,6 +41,8 @@ type Store struct {
 	calling   sync.WaitGroup // the goroutine of callbacks
 	followUps followUps
 	full      atomic.Bool // the disk has less than MinFreeBytes
+	isTight   atomic.Bool // see SetTight
+	growth    growth
 	keeper    sync.WaitGroup
 
 	changeLog atomic.Pointer[Log]
@@ -76,6 +78,7 @@ func Open(c Config) (*Store, error) {
 	}
 	cache := pebble.NewCache(c.CacheBytes + 2*int64(c.memTable)) // Pebble takes its current and its spare memory table off the cache
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: cache, pauses: make(chan pause)}
+	s.growth.toKeeper, s.growth.toOwner = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
 	in, err := s.openFirstInstance()
@@ -161,7 +164,7 @@ func (s *Store) Err() error {
 	case s.in == nil:
 		return ErrUnavailable
 	case s.full.Load():
-		return errFull
+		return ErrDiskFull
 	default:
 		return nil
 	}

@@ -29,7 +29,7 @@ func (s *Store) Admit() error {
 		return *err
 	}
 	if err := s.Err(); err != nil {
-		if errors.Is(err, errFull) {
+		if errors.Is(err, ErrDiskFull) {
 			s.n.refused.Inc()
 		}
 		return err

@@ -1,0 +1,47 @@
+package msgstore
+
+import (
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+)
+
+// measureAfterBytes is how much may be written before the free space is measured again. A fast disk could otherwise take more than
+// Config.MinFreeBytes between two measurements.
+const measureAfterBytes = 1 << 20
+
+// growth follows the writes to the disk of a store.
+type growth struct {
+	bytes             atomic.Int64
+	toKeeper, toOwner chan struct{}
+}
+
+// Space describes the disk of a store, in bytes. It is zero if the file system does not report it.
+type Space struct{ Size, Free, MinFree int64 }
+
+// MeasureSpace asks the file system.
+func (s *Store) MeasureSpace() Space {
+	du, err := s.c.FS.GetDiskUsage(s.c.Dir)
+	if err != nil {
+		return Space{}
+	}
+	return Space{Size: int64(du.TotalBytes), Free: int64(du.AvailBytes), MinFree: max(s.c.MinFreeBytes, 0)}
+}
+
+// CountWritten records bytes that were written to the disk of the store, by the store itself or for a replica.
+func (s *Store) CountWritten(n int) {
+	if g := &s.growth; g.bytes.Add(int64(n)) >= measureAfterBytes {
+		g.bytes.Store(0)
+		latch.Signal(g.toKeeper)
+		latch.Signal(g.toOwner)
+	}
+}
+
+// Grown signals one receiver that the disk is worth measuring again.
+func (s *Store) Grown() <-chan struct{} { return s.growth.toOwner }
+
+// SetTight makes IsTight true before the disk is full.
+func (s *Store) SetTight(isTight bool) { s.isTight.Store(isTight) }
+
+// IsTight reports whether space is worth more than the work of freeing it.
+func (s *Store) IsTight() bool { return s.isTight.Load() || s.full.Load() }
