@@ -91,7 +91,7 @@ func (in *instance) start() {
 }
 
 func (in *instance) reclaimer() reclaimer {
-	return reclaimer{db: in.db, deleted: &in.deleted, isTight: in.s.IsTight, compactions: in.s.n.reclaims, log: in.s.log}
+	return reclaimer{db: in.db, deleted: &in.deleted, isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log}
 }
 
 // syncLogs is the fsync of SyncInterval.

@@ -103,7 +103,9 @@ func (s *Store) look() {
 	if errors.Is(err, vfs.ErrUnsupported) {
 		return
 	}
-	full := err == nil && du.AvailBytes < uint64(s.c.MinFreeBytes)
+	free := du.AvailBytes + uint64(s.sumScratch())
+	s.isLow.Store(err == nil && free/2 < uint64(s.c.MinFreeBytes))
+	full := err == nil && free < uint64(s.c.MinFreeBytes)
 	if s.full.Swap(full) == full {
 		return
 	}

@@ -52,7 +52,7 @@ func (r reclaimer) run(ctx context.Context) {
 			return
 		}
 		isBusy := r.db.Metrics().Flush.Count > flushes
-		if err := r.reclaimOnce(ctx, isBusy); err != nil && ctx.Err() == nil {
+		if err := r.reclaimOnce(ctx, isBusy); err != nil && ctx.Err() == nil && !r.db.IsStarved() { // the database logs that
 			r.log.Warn("message store cannot reclaim disk space", "error", err)
 		}
 		flushes = r.db.Metrics().Flush.Count

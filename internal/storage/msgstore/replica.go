@@ -67,7 +67,10 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 }
 
 // ShareDisk names the store on whose disk the replica is.
-func (r *Replica) ShareDisk(host *Store) { r.host.Store(host) }
+func (r *Replica) ShareDisk(host *Store) {
+	r.host.Store(host)
+	host.replicas.Store(r, nil)
+}
 
 func (r *Replica) isTight() bool {
 	host := r.host.Load()
@@ -175,6 +178,9 @@ func (r *Replica) Checkpoint(dir string) error { return r.db.Checkpoint(dir) }
 
 // Close closes the replica. Everything that Apply has accepted is on the disk already.
 func (r *Replica) Close() {
+	if host := r.host.Load(); host != nil {
+		host.replicas.Delete(r)
+	}
 	r.stopReclaim()
 	r.reclaiming.Wait()
 	if r.db.Err() != nil {

@@ -25,7 +25,16 @@ func (s *Store) MeasureSpace() Space {
 	if err != nil {
 		return Space{}
 	}
-	return Space{Size: int64(du.TotalBytes), Free: int64(du.AvailBytes), MinFree: max(s.c.MinFreeBytes, 0)}
+	return Space{Size: int64(du.TotalBytes), Free: int64(du.AvailBytes) + s.sumScratch(), MinFree: max(s.c.MinFreeBytes, 0)}
+}
+
+// sumScratch returns the space that running compactions have taken. It counts as free, because they give it up before the disk is full.
+func (s *Store) sumScratch() int64 {
+	sum := s.Database().ScratchBytes()
+	for r := range s.replicas.Range {
+		sum += r.(*Replica).db.ScratchBytes()
+	}
+	return sum
 }
 
 // CountWritten records bytes that were written to the disk of the store, by the store itself or for a replica.
@@ -40,8 +49,13 @@ func (s *Store) CountWritten(n int) {
 // Grown signals one receiver that the disk is worth measuring again.
 func (s *Store) Grown() <-chan struct{} { return s.growth.toOwner }
 
-// SetTight makes IsTight true before the disk is full.
+// SetTight makes IsTight true before the disk is nearly full.
 func (s *Store) SetTight(isTight bool) { s.isTight.Store(isTight) }
 
 // IsTight reports whether space is worth more than the work of freeing it.
-func (s *Store) IsTight() bool { return s.isTight.Load() || s.full.Load() }
+func (s *Store) IsTight() bool { return s.isTight.Load() || s.isLow.Load() }
+
+// RequestShrinking makes the next search for garbage as thorough as on a tight disk. It is for a store whose copy lacks room.
+func (s *Store) RequestShrinking() { s.shouldShrink.Store(true) }
+
+func (s *Store) takeShrinkRequest() bool { return s.shouldShrink.Swap(false) || s.IsTight() }

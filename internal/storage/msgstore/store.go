@@ -34,16 +34,19 @@ type Store struct {
 	mu sync.RWMutex
 	in *instance // nil while unavailable
 
-	pending   pending
-	unwritten unwritten
-	pauses    chan pause     // to the committer
-	callbacks serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
-	calling   sync.WaitGroup // the goroutine of callbacks
-	followUps followUps
-	full      atomic.Bool // the disk has less than MinFreeBytes
-	isTight   atomic.Bool // see SetTight
-	growth    growth
-	keeper    sync.WaitGroup
+	pending      pending
+	unwritten    unwritten
+	pauses       chan pause     // to the committer
+	callbacks    serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
+	calling      sync.WaitGroup // the goroutine of callbacks
+	followUps    followUps
+	full         atomic.Bool // the disk has less than MinFreeBytes
+	isTight      atomic.Bool // see SetTight
+	isLow        atomic.Bool // the disk has less than twice MinFreeBytes
+	replicas     sync.Map    // its keys are the open replicas on the same disk
+	shouldShrink atomic.Bool // see RequestShrinking
+	growth       growth
+	keeper       sync.WaitGroup
 
 	changeLog atomic.Pointer[Log]
 	lineage   atomic.Pointer[Lineage]

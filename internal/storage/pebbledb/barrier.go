@@ -45,6 +45,7 @@ type barrier struct {
 	// isPassing postpones fsyncs like defers, during DB.PassWrites.
 	isPassing atomic.Bool
 	synced    syncRecorder
+	scratch   scratch
 
 	mu    sync.RWMutex // held for reading during each write; trip excludes none
 	once  sync.Once
@@ -215,6 +216,9 @@ func (f *barrier) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if log, ok := file.(*barrierFile); ok && log.kind == kindLog && f.extend > 0 {
 		log.end = 0
 	}
+	if err == nil && c == compactionCategory {
+		return &scratchFile{File: file, f: f}, nil
+	}
 	return file, err
 }
 
@@ -278,6 +282,7 @@ func (f *barrier) MkdirAll(dir string, perm os.FileMode) error {
 }
 
 func (f *barrier) Remove(name string) error {
+	defer f.scratch.add(-f.measureScratchTable(name))
 	return f.pass(func() error { return f.FS.Remove(name) })
 }
 

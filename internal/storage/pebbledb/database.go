@@ -279,7 +279,8 @@ func (db *DB) makeRoom(n int) {
 
 func (db *DB) isCongested() bool {
 	m := db.Metrics()
-	return m.MemTable.Size >= maxMemTables*db.memTable || m.Levels[0].Sublevels >= maxSublevels
+	awaitsCompaction := m.Levels[0].Sublevels >= maxSublevels && !db.IsStarved() // otherwise only deletions can help
+	return m.MemTable.Size >= maxMemTables*db.memTable || awaitsCompaction
 }
 
 // Close closes the database in order.
@@ -325,6 +326,9 @@ const statsPause = 100 * time.Millisecond
 // failed write has tripped the barrier by then.
 func (db *DB) onBackgroundError(err error) {
 	db.scheduler.pause()
+	if errors.Is(err, errNoScratchSpace) {
+		db.scheduler.pauseFor(starvedPause)
+	}
 	if db.Err() == nil {
 		db.log.Warn("background operation of the database failed", "error", err)
 	}

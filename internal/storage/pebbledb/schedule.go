@@ -80,10 +80,12 @@ func (s *scheduler) mayStart() bool {
 const failurePause = time.Second
 
 // pause starts no compaction for failurePause.
-func (s *scheduler) pause() {
+func (s *scheduler) pause() { s.pauseFor(failurePause) }
+
+func (s *scheduler) pauseFor(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pausedUntil = time.Now().Add(failurePause)
+	s.pausedUntil = time.Now().Add(d)
 }
 
 // lookLater starts the timer, unless it runs. s.mu is held.
