@@ -76,8 +76,8 @@ func (w *window) recordArrival(job Job, inFlight int) {
 	w.round.wasFull = w.round.wasFull || !job.LeavesRoom
 }
 
-// review shrinks the window without waiting for a completion: at once if a job takes far too long, and step by step if a fast member
-// is idle, because its next jobs may be slow ones.
+// review shrinks the window without waiting for a completion: at once if a job takes far too long, and to a quarter for each second
+// in which a fast member is idle, because its next jobs may be slow ones.
 func (w *window) review(inFlight int, now ticket.Time, measureUnanswered func() ticket.Time) {
 	switch silence := elapsed(w.progressAt, now); {
 	case inFlight > 0 && silence > w.patience():
@@ -85,7 +85,9 @@ func (w *window) review(inFlight int, now ticket.Time, measureUnanswered func() 
 			w.extra, w.trial = 0, 0
 		}
 	case inFlight == 0 && silence >= activeTime && !w.isSlow():
-		w.extra, w.progressAt = w.extra/2, now
+		steps := silence / activeTime
+		w.extra >>= 2 * steps
+		w.progressAt += steps * activeTime // the rest counts for the next step, so a review that is a little early loses none
 	}
 }
 

@@ -224,3 +224,15 @@ func TestWindowGrowsOnlyWhileItIsALimit(t *testing.T) {
 		t.Errorf("the window is %d", got)
 	}
 }
+
+func TestWindowShrinksWhileUnused(t *testing.T) {
+	for _, interval := range []ticket.Time{second - ms, second, 5 * second} {
+		a := Account{window: window{extra: maxWindow - 1, jobTime: ms}}
+		for now := interval; now <= 5*second; now += interval {
+			a.Review(now, nil)
+		}
+		if got := a.Window(roomy); got > 4 {
+			t.Errorf("with a review every %d µs, the window is %d after five idle seconds", interval, got)
+		}
+	}
+}
