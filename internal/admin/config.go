@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/config"
 )
 
 // ConfigFile is the configuration file of this node.
@@ -102,8 +103,11 @@ func compareNodes(nodes []*pb.NodeSettings, includeNodeSpecific bool) (out []*pb
 func isNodeSpecific(key string, values []string) bool {
 	isOwnAddress := strings.Contains(key, "listener") || strings.Contains(key, "advertise")
 	isOwnValue := slices.Contains([]string{"nodename", "cluster.zone", "cluster.seeds", "cluster.announced_address"}, key)
+	s, isKnown := config.Lookup(key)
+	isFileSetting := isKnown && (s.Type == config.TypeFile || s.Type == config.TypeDir)
 	return isOwnValue || strings.HasSuffix(key, "_dir") || !slices.ContainsFunc(values, func(v string) bool {
 		_, _, err := net.SplitHostPort(v)
-		return !filepath.IsAbs(v) && !(isOwnAddress && err == nil)
+		isPath := filepath.IsAbs(v) || isFileSetting && v != ""
+		return !isPath && !(isOwnAddress && err == nil)
 	})
 }

@@ -18,3 +18,11 @@ func TestZoneAndAddressAreSpecificToANode(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRelativePathsAreNodeSpecific(t *testing.T) {
+	for _, key := range []string{"admin.certfile", "listener.ssl.keyfile", "listener.https.console.certfile"} {
+		if !isNodeSpecific(key, []string{"cluster/a/broker.crt", "cluster/b/broker.crt"}) || isNodeSpecific(key, []string{"broker.crt", ""}) {
+			t.Errorf("%s must differ only if a node lacks the file", key)
+		}
+	}
+}
