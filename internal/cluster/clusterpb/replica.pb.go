@@ -23,6 +23,209 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MeasureSpaceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeasureSpaceRequest) Reset() {
+	*x = MeasureSpaceRequest{}
+	mi := &file_replica_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeasureSpaceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeasureSpaceRequest) ProtoMessage() {}
+
+func (x *MeasureSpaceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeasureSpaceRequest.ProtoReflect.Descriptor instead.
+func (*MeasureSpaceRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{0}
+}
+
+// All fields are bytes; see diskshare.Disk. The size is 0 if the file system does not report it.
+type MeasureSpaceResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Size     int64                  `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	Free     int64                  `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
+	MinFree  int64                  `protobuf:"varint,3,opt,name=min_free,json=minFree,proto3" json:"min_free,omitempty"`
+	Stored   int64                  `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
+	Snapshot int64                  `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// The files in the replica of the caller's store.
+	Replica       int64 `protobuf:"varint,6,opt,name=replica,proto3" json:"replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeasureSpaceResponse) Reset() {
+	*x = MeasureSpaceResponse{}
+	mi := &file_replica_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeasureSpaceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeasureSpaceResponse) ProtoMessage() {}
+
+func (x *MeasureSpaceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeasureSpaceResponse.ProtoReflect.Descriptor instead.
+func (*MeasureSpaceResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MeasureSpaceResponse) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetFree() int64 {
+	if x != nil {
+		return x.Free
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetMinFree() int64 {
+	if x != nil {
+		return x.MinFree
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetStored() int64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetSnapshot() int64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetReplica() int64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+type DiscardReplicaRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The log that the holder has agreed to follow.
+	Log           uint64 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardReplicaRequest) Reset() {
+	*x = DiscardReplicaRequest{}
+	mi := &file_replica_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardReplicaRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardReplicaRequest) ProtoMessage() {}
+
+func (x *DiscardReplicaRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardReplicaRequest.ProtoReflect.Descriptor instead.
+func (*DiscardReplicaRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DiscardReplicaRequest) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+type DiscardReplicaResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscardReplicaResponse) Reset() {
+	*x = DiscardReplicaResponse{}
+	mi := &file_replica_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscardReplicaResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscardReplicaResponse) ProtoMessage() {}
+
+func (x *DiscardReplicaResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscardReplicaResponse.ProtoReflect.Descriptor instead.
+func (*DiscardReplicaResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{3}
+}
+
 // Fence is the record of a takeover: a replica was used, and follows its log no further than a position.
 type Fence struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -36,7 +239,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_replica_proto_msgTypes[0]
+	mi := &file_replica_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +251,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[0]
+	mi := &file_replica_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +264,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{0}
+	return file_replica_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Fence) GetLog() uint64 {
@@ -94,7 +297,7 @@ type LeaveLogRequest struct {
 
 func (x *LeaveLogRequest) Reset() {
 	*x = LeaveLogRequest{}
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -106,7 +309,7 @@ func (x *LeaveLogRequest) String() string {
 func (*LeaveLogRequest) ProtoMessage() {}
 
 func (x *LeaveLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -119,7 +322,7 @@ func (x *LeaveLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveLogRequest.ProtoReflect.Descriptor instead.
 func (*LeaveLogRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{1}
+	return file_replica_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LeaveLogRequest) GetLog() uint64 {
@@ -138,7 +341,7 @@ type LeaveLogResponse struct {
 
 func (x *LeaveLogResponse) Reset() {
 	*x = LeaveLogResponse{}
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -150,7 +353,7 @@ func (x *LeaveLogResponse) String() string {
 func (*LeaveLogResponse) ProtoMessage() {}
 
 func (x *LeaveLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -163,7 +366,7 @@ func (x *LeaveLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveLogResponse.ProtoReflect.Descriptor instead.
 func (*LeaveLogResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{2}
+	return file_replica_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LeaveLogResponse) GetFence() *Fence {
@@ -183,7 +386,7 @@ type FetchTailRequest struct {
 
 func (x *FetchTailRequest) Reset() {
 	*x = FetchTailRequest{}
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -195,7 +398,7 @@ func (x *FetchTailRequest) String() string {
 func (*FetchTailRequest) ProtoMessage() {}
 
 func (x *FetchTailRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -208,7 +411,7 @@ func (x *FetchTailRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTailRequest.ProtoReflect.Descriptor instead.
 func (*FetchTailRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{3}
+	return file_replica_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FetchTailRequest) GetFence() *Fence {
@@ -228,7 +431,7 @@ type FetchTailResponse struct {
 
 func (x *FetchTailResponse) Reset() {
 	*x = FetchTailResponse{}
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -240,7 +443,7 @@ func (x *FetchTailResponse) String() string {
 func (*FetchTailResponse) ProtoMessage() {}
 
 func (x *FetchTailResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[4]
+	mi := &file_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -253,7 +456,7 @@ func (x *FetchTailResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTailResponse.ProtoReflect.Descriptor instead.
 func (*FetchTailResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{4}
+	return file_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FetchTailResponse) GetTail() []byte {
@@ -271,7 +474,7 @@ type DescribeHolderRequest struct {
 
 func (x *DescribeHolderRequest) Reset() {
 	*x = DescribeHolderRequest{}
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +486,7 @@ func (x *DescribeHolderRequest) String() string {
 func (*DescribeHolderRequest) ProtoMessage() {}
 
 func (x *DescribeHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[5]
+	mi := &file_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +499,7 @@ func (x *DescribeHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHolderRequest.ProtoReflect.Descriptor instead.
 func (*DescribeHolderRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{5}
+	return file_replica_proto_rawDescGZIP(), []int{9}
 }
 
 type DescribeHolderResponse struct {
@@ -309,7 +512,7 @@ type DescribeHolderResponse struct {
 
 func (x *DescribeHolderResponse) Reset() {
 	*x = DescribeHolderResponse{}
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +524,7 @@ func (x *DescribeHolderResponse) String() string {
 func (*DescribeHolderResponse) ProtoMessage() {}
 
 func (x *DescribeHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[6]
+	mi := &file_replica_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +537,7 @@ func (x *DescribeHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeHolderResponse.ProtoReflect.Descriptor instead.
 func (*DescribeHolderResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{6}
+	return file_replica_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DescribeHolderResponse) GetZone() string {
@@ -365,7 +568,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -377,7 +580,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[7]
+	mi := &file_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -390,7 +593,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{7}
+	return file_replica_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HoldRequest) GetStore() uint64 {
@@ -458,7 +661,7 @@ type HoldResponse struct {
 
 func (x *HoldResponse) Reset() {
 	*x = HoldResponse{}
-	mi := &file_replica_proto_msgTypes[8]
+	mi := &file_replica_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +673,7 @@ func (x *HoldResponse) String() string {
 func (*HoldResponse) ProtoMessage() {}
 
 func (x *HoldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[8]
+	mi := &file_replica_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +686,7 @@ func (x *HoldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldResponse.ProtoReflect.Descriptor instead.
 func (*HoldResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{8}
+	return file_replica_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HoldResponse) GetRequired() uint64 {
@@ -524,7 +727,7 @@ type FetchReplicaRequest struct {
 
 func (x *FetchReplicaRequest) Reset() {
 	*x = FetchReplicaRequest{}
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -536,7 +739,7 @@ func (x *FetchReplicaRequest) String() string {
 func (*FetchReplicaRequest) ProtoMessage() {}
 
 func (x *FetchReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[9]
+	mi := &file_replica_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -549,7 +752,7 @@ func (x *FetchReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchReplicaRequest.ProtoReflect.Descriptor instead.
 func (*FetchReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{9}
+	return file_replica_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FetchReplicaRequest) GetFence() *Fence {
@@ -571,7 +774,7 @@ type FetchReplicaResponse struct {
 
 func (x *FetchReplicaResponse) Reset() {
 	*x = FetchReplicaResponse{}
-	mi := &file_replica_proto_msgTypes[10]
+	mi := &file_replica_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +786,7 @@ func (x *FetchReplicaResponse) String() string {
 func (*FetchReplicaResponse) ProtoMessage() {}
 
 func (x *FetchReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[10]
+	mi := &file_replica_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +799,7 @@ func (x *FetchReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchReplicaResponse.ProtoReflect.Descriptor instead.
 func (*FetchReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{10}
+	return file_replica_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FetchReplicaResponse) GetData() []byte {
@@ -626,7 +829,7 @@ type LastWrites struct {
 
 func (x *LastWrites) Reset() {
 	*x = LastWrites{}
-	mi := &file_replica_proto_msgTypes[11]
+	mi := &file_replica_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +841,7 @@ func (x *LastWrites) String() string {
 func (*LastWrites) ProtoMessage() {}
 
 func (x *LastWrites) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[11]
+	mi := &file_replica_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +854,7 @@ func (x *LastWrites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastWrites.ProtoReflect.Descriptor instead.
 func (*LastWrites) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{11}
+	return file_replica_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LastWrites) GetFence() *Fence {
@@ -672,7 +875,18 @@ var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"M\n" +
+	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"\x15\n" +
+	"\x13MeasureSpaceRequest\"\xa7\x01\n" +
+	"\x14MeasureSpaceResponse\x12\x12\n" +
+	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x12\n" +
+	"\x04free\x18\x02 \x01(\x03R\x04free\x12\x19\n" +
+	"\bmin_free\x18\x03 \x01(\x03R\aminFree\x12\x16\n" +
+	"\x06stored\x18\x04 \x01(\x03R\x06stored\x12\x1a\n" +
+	"\bsnapshot\x18\x05 \x01(\x03R\bsnapshot\x12\x18\n" +
+	"\areplica\x18\x06 \x01(\x03R\areplica\")\n" +
+	"\x15DiscardReplicaRequest\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\x06R\x03log\"\x18\n" +
+	"\x16DiscardReplicaResponse\"M\n" +
 	"\x05Fence\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x1a\n" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x16\n" +
@@ -711,13 +925,15 @@ const file_replica_proto_rawDesc = "" +
 	"\n" +
 	"LastWrites\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12\x12\n" +
-	"\x04tail\x18\x02 \x01(\fR\x04tail2\xda\x03\n" +
+	"\x04tail\x18\x02 \x01(\fR\x04tail2\xa6\x05\n" +
 	"\x0eReplicaService\x12g\n" +
 	"\x0eDescribeHolder\x12).mqadmin.cluster.v1.DescribeHolderRequest\x1a*.mqadmin.cluster.v1.DescribeHolderResponse\x12I\n" +
 	"\x04Hold\x12\x1f.mqadmin.cluster.v1.HoldRequest\x1a .mqadmin.cluster.v1.HoldResponse\x12c\n" +
 	"\fFetchReplica\x12'.mqadmin.cluster.v1.FetchReplicaRequest\x1a(.mqadmin.cluster.v1.FetchReplicaResponse0\x01\x12U\n" +
 	"\bLeaveLog\x12#.mqadmin.cluster.v1.LeaveLogRequest\x1a$.mqadmin.cluster.v1.LeaveLogResponse\x12X\n" +
-	"\tFetchTail\x12$.mqadmin.cluster.v1.FetchTailRequest\x1a%.mqadmin.cluster.v1.FetchTailResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
+	"\tFetchTail\x12$.mqadmin.cluster.v1.FetchTailRequest\x1a%.mqadmin.cluster.v1.FetchTailResponse\x12a\n" +
+	"\fMeasureSpace\x12'.mqadmin.cluster.v1.MeasureSpaceRequest\x1a(.mqadmin.cluster.v1.MeasureSpaceResponse\x12g\n" +
+	"\x0eDiscardReplica\x12).mqadmin.cluster.v1.DiscardReplicaRequest\x1a*.mqadmin.cluster.v1.DiscardReplicaResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
 var (
 	file_replica_proto_rawDescOnce sync.Once
@@ -731,39 +947,47 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_replica_proto_goTypes = []any{
-	(*Fence)(nil),                  // 0: mqadmin.cluster.v1.Fence
-	(*LeaveLogRequest)(nil),        // 1: mqadmin.cluster.v1.LeaveLogRequest
-	(*LeaveLogResponse)(nil),       // 2: mqadmin.cluster.v1.LeaveLogResponse
-	(*FetchTailRequest)(nil),       // 3: mqadmin.cluster.v1.FetchTailRequest
-	(*FetchTailResponse)(nil),      // 4: mqadmin.cluster.v1.FetchTailResponse
-	(*DescribeHolderRequest)(nil),  // 5: mqadmin.cluster.v1.DescribeHolderRequest
-	(*DescribeHolderResponse)(nil), // 6: mqadmin.cluster.v1.DescribeHolderResponse
-	(*HoldRequest)(nil),            // 7: mqadmin.cluster.v1.HoldRequest
-	(*HoldResponse)(nil),           // 8: mqadmin.cluster.v1.HoldResponse
-	(*FetchReplicaRequest)(nil),    // 9: mqadmin.cluster.v1.FetchReplicaRequest
-	(*FetchReplicaResponse)(nil),   // 10: mqadmin.cluster.v1.FetchReplicaResponse
-	(*LastWrites)(nil),             // 11: mqadmin.cluster.v1.LastWrites
+	(*MeasureSpaceRequest)(nil),    // 0: mqadmin.cluster.v1.MeasureSpaceRequest
+	(*MeasureSpaceResponse)(nil),   // 1: mqadmin.cluster.v1.MeasureSpaceResponse
+	(*DiscardReplicaRequest)(nil),  // 2: mqadmin.cluster.v1.DiscardReplicaRequest
+	(*DiscardReplicaResponse)(nil), // 3: mqadmin.cluster.v1.DiscardReplicaResponse
+	(*Fence)(nil),                  // 4: mqadmin.cluster.v1.Fence
+	(*LeaveLogRequest)(nil),        // 5: mqadmin.cluster.v1.LeaveLogRequest
+	(*LeaveLogResponse)(nil),       // 6: mqadmin.cluster.v1.LeaveLogResponse
+	(*FetchTailRequest)(nil),       // 7: mqadmin.cluster.v1.FetchTailRequest
+	(*FetchTailResponse)(nil),      // 8: mqadmin.cluster.v1.FetchTailResponse
+	(*DescribeHolderRequest)(nil),  // 9: mqadmin.cluster.v1.DescribeHolderRequest
+	(*DescribeHolderResponse)(nil), // 10: mqadmin.cluster.v1.DescribeHolderResponse
+	(*HoldRequest)(nil),            // 11: mqadmin.cluster.v1.HoldRequest
+	(*HoldResponse)(nil),           // 12: mqadmin.cluster.v1.HoldResponse
+	(*FetchReplicaRequest)(nil),    // 13: mqadmin.cluster.v1.FetchReplicaRequest
+	(*FetchReplicaResponse)(nil),   // 14: mqadmin.cluster.v1.FetchReplicaResponse
+	(*LastWrites)(nil),             // 15: mqadmin.cluster.v1.LastWrites
 }
 var file_replica_proto_depIdxs = []int32{
-	0,  // 0: mqadmin.cluster.v1.LeaveLogResponse.fence:type_name -> mqadmin.cluster.v1.Fence
-	0,  // 1: mqadmin.cluster.v1.FetchTailRequest.fence:type_name -> mqadmin.cluster.v1.Fence
-	0,  // 2: mqadmin.cluster.v1.HoldResponse.fence:type_name -> mqadmin.cluster.v1.Fence
-	0,  // 3: mqadmin.cluster.v1.FetchReplicaRequest.fence:type_name -> mqadmin.cluster.v1.Fence
-	0,  // 4: mqadmin.cluster.v1.LastWrites.fence:type_name -> mqadmin.cluster.v1.Fence
-	5,  // 5: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
-	7,  // 6: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
-	9,  // 7: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
-	1,  // 8: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
-	3,  // 9: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
-	6,  // 10: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
-	8,  // 11: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
-	10, // 12: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
-	2,  // 13: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
-	4,  // 14: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
-	10, // [10:15] is the sub-list for method output_type
-	5,  // [5:10] is the sub-list for method input_type
+	4,  // 0: mqadmin.cluster.v1.LeaveLogResponse.fence:type_name -> mqadmin.cluster.v1.Fence
+	4,  // 1: mqadmin.cluster.v1.FetchTailRequest.fence:type_name -> mqadmin.cluster.v1.Fence
+	4,  // 2: mqadmin.cluster.v1.HoldResponse.fence:type_name -> mqadmin.cluster.v1.Fence
+	4,  // 3: mqadmin.cluster.v1.FetchReplicaRequest.fence:type_name -> mqadmin.cluster.v1.Fence
+	4,  // 4: mqadmin.cluster.v1.LastWrites.fence:type_name -> mqadmin.cluster.v1.Fence
+	9,  // 5: mqadmin.cluster.v1.ReplicaService.DescribeHolder:input_type -> mqadmin.cluster.v1.DescribeHolderRequest
+	11, // 6: mqadmin.cluster.v1.ReplicaService.Hold:input_type -> mqadmin.cluster.v1.HoldRequest
+	13, // 7: mqadmin.cluster.v1.ReplicaService.FetchReplica:input_type -> mqadmin.cluster.v1.FetchReplicaRequest
+	5,  // 8: mqadmin.cluster.v1.ReplicaService.LeaveLog:input_type -> mqadmin.cluster.v1.LeaveLogRequest
+	7,  // 9: mqadmin.cluster.v1.ReplicaService.FetchTail:input_type -> mqadmin.cluster.v1.FetchTailRequest
+	0,  // 10: mqadmin.cluster.v1.ReplicaService.MeasureSpace:input_type -> mqadmin.cluster.v1.MeasureSpaceRequest
+	2,  // 11: mqadmin.cluster.v1.ReplicaService.DiscardReplica:input_type -> mqadmin.cluster.v1.DiscardReplicaRequest
+	10, // 12: mqadmin.cluster.v1.ReplicaService.DescribeHolder:output_type -> mqadmin.cluster.v1.DescribeHolderResponse
+	12, // 13: mqadmin.cluster.v1.ReplicaService.Hold:output_type -> mqadmin.cluster.v1.HoldResponse
+	14, // 14: mqadmin.cluster.v1.ReplicaService.FetchReplica:output_type -> mqadmin.cluster.v1.FetchReplicaResponse
+	6,  // 15: mqadmin.cluster.v1.ReplicaService.LeaveLog:output_type -> mqadmin.cluster.v1.LeaveLogResponse
+	8,  // 16: mqadmin.cluster.v1.ReplicaService.FetchTail:output_type -> mqadmin.cluster.v1.FetchTailResponse
+	1,  // 17: mqadmin.cluster.v1.ReplicaService.MeasureSpace:output_type -> mqadmin.cluster.v1.MeasureSpaceResponse
+	3,  // 18: mqadmin.cluster.v1.ReplicaService.DiscardReplica:output_type -> mqadmin.cluster.v1.DiscardReplicaResponse
+	12, // [12:19] is the sub-list for method output_type
+	5,  // [5:12] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -780,7 +1004,7 @@ func file_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

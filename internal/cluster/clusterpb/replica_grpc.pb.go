@@ -26,6 +26,8 @@ const (
 	ReplicaService_FetchReplica_FullMethodName   = "/mqadmin.cluster.v1.ReplicaService/FetchReplica"
 	ReplicaService_LeaveLog_FullMethodName       = "/mqadmin.cluster.v1.ReplicaService/LeaveLog"
 	ReplicaService_FetchTail_FullMethodName      = "/mqadmin.cluster.v1.ReplicaService/FetchTail"
+	ReplicaService_MeasureSpace_FullMethodName   = "/mqadmin.cluster.v1.ReplicaService/MeasureSpace"
+	ReplicaService_DiscardReplica_FullMethodName = "/mqadmin.cluster.v1.ReplicaService/DiscardReplica"
 )
 
 // ReplicaServiceClient is the client API for ReplicaService service.
@@ -44,6 +46,10 @@ type ReplicaServiceClient interface {
 	LeaveLog(ctx context.Context, in *LeaveLogRequest, opts ...grpc.CallOption) (*LeaveLogResponse, error)
 	// FetchTail returns the last writes of a fenced replica.
 	FetchTail(ctx context.Context, in *FetchTailRequest, opts ...grpc.CallOption) (*FetchTailResponse, error)
+	// MeasureSpace describes the disk of the called node.
+	MeasureSpace(ctx context.Context, in *MeasureSpaceRequest, opts ...grpc.CallOption) (*MeasureSpaceResponse, error)
+	// DiscardReplica deletes a replica that is behind, because the snapshot that replaces it needs its space.
+	DiscardReplica(ctx context.Context, in *DiscardReplicaRequest, opts ...grpc.CallOption) (*DiscardReplicaResponse, error)
 }
 
 type replicaServiceClient struct {
@@ -113,6 +119,26 @@ func (c *replicaServiceClient) FetchTail(ctx context.Context, in *FetchTailReque
 	return out, nil
 }
 
+func (c *replicaServiceClient) MeasureSpace(ctx context.Context, in *MeasureSpaceRequest, opts ...grpc.CallOption) (*MeasureSpaceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MeasureSpaceResponse)
+	err := c.cc.Invoke(ctx, ReplicaService_MeasureSpace_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *replicaServiceClient) DiscardReplica(ctx context.Context, in *DiscardReplicaRequest, opts ...grpc.CallOption) (*DiscardReplicaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DiscardReplicaResponse)
+	err := c.cc.Invoke(ctx, ReplicaService_DiscardReplica_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReplicaServiceServer is the server API for ReplicaService service.
 // All implementations must embed UnimplementedReplicaServiceServer
 // for forward compatibility.
@@ -129,6 +155,10 @@ type ReplicaServiceServer interface {
 	LeaveLog(context.Context, *LeaveLogRequest) (*LeaveLogResponse, error)
 	// FetchTail returns the last writes of a fenced replica.
 	FetchTail(context.Context, *FetchTailRequest) (*FetchTailResponse, error)
+	// MeasureSpace describes the disk of the called node.
+	MeasureSpace(context.Context, *MeasureSpaceRequest) (*MeasureSpaceResponse, error)
+	// DiscardReplica deletes a replica that is behind, because the snapshot that replaces it needs its space.
+	DiscardReplica(context.Context, *DiscardReplicaRequest) (*DiscardReplicaResponse, error)
 	mustEmbedUnimplementedReplicaServiceServer()
 }
 
@@ -153,6 +183,12 @@ func (UnimplementedReplicaServiceServer) LeaveLog(context.Context, *LeaveLogRequ
 }
 func (UnimplementedReplicaServiceServer) FetchTail(context.Context, *FetchTailRequest) (*FetchTailResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FetchTail not implemented")
+}
+func (UnimplementedReplicaServiceServer) MeasureSpace(context.Context, *MeasureSpaceRequest) (*MeasureSpaceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MeasureSpace not implemented")
+}
+func (UnimplementedReplicaServiceServer) DiscardReplica(context.Context, *DiscardReplicaRequest) (*DiscardReplicaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DiscardReplica not implemented")
 }
 func (UnimplementedReplicaServiceServer) mustEmbedUnimplementedReplicaServiceServer() {}
 func (UnimplementedReplicaServiceServer) testEmbeddedByValue()                        {}
@@ -258,6 +294,42 @@ func _ReplicaService_FetchTail_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ReplicaService_MeasureSpace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MeasureSpaceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicaServiceServer).MeasureSpace(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicaService_MeasureSpace_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicaServiceServer).MeasureSpace(ctx, req.(*MeasureSpaceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ReplicaService_DiscardReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DiscardReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicaServiceServer).DiscardReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicaService_DiscardReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicaServiceServer).DiscardReplica(ctx, req.(*DiscardReplicaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ReplicaService_ServiceDesc is the grpc.ServiceDesc for ReplicaService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +352,14 @@ var ReplicaService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FetchTail",
 			Handler:    _ReplicaService_FetchTail_Handler,
+		},
+		{
+			MethodName: "MeasureSpace",
+			Handler:    _ReplicaService_MeasureSpace_Handler,
+		},
+		{
+			MethodName: "DiscardReplica",
+			Handler:    _ReplicaService_DiscardReplica_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -79,8 +79,13 @@ func (f *follower) installSnapshot(index uint64, archive *io.LimitedReader) erro
 		return errors.New("the snapshot is older than the replica")
 	}
 	cfg := f.held.cfg
+	if planSnapshot(cfg.Store.MeasureSpace(), f.held.measureFiles(), archive.N) != planBeside {
+		f.held.reportFailure(errNoRoom)
+		return errNoRoom
+	}
+	defer f.held.incoming.Store(0)
 	dir := temporaryPath(cfg, "incoming")
-	err := extractArchive(archive, cfg.FS, dir, cfg.Store.Err) // a replica must not take the last space from this node's own store
+	err := extractArchive(incomingReader{archive, f.held}, cfg.FS, dir, func() error { return f.held.checkDisk(snapshotDivisor) })
 	if err == nil && archive.N > 0 {
 		err = io.ErrUnexpectedEOF
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
 
 // held is the replica of one node on its holder.
@@ -33,6 +34,9 @@ type held struct {
 	isRemoved atomic.Bool
 	// hasLastWrites: the file of keepLastWrites may exist.
 	hasLastWrites atomic.Bool
+	// database is that of the open replica, and incoming counts the bytes of the snapshot that is arriving.
+	database atomic.Pointer[pebbledb.DB]
+	incoming atomic.Int64
 
 	disk     *semaphore.Weighted // guards the fields below
 	state    protocol.Holder
@@ -81,6 +85,10 @@ func (h *held) open() (err error) {
 	}
 	h.replica, err = msgstore.OpenReplica(h.cfg.FS, path, h.cfg.Logger)
 	h.recordDamage(err)
+	if err == nil {
+		h.replica.ShareDisk(h.cfg.Store)
+		h.database.Store(h.replica.Database())
+	}
 	return err
 }
 
@@ -90,6 +98,7 @@ func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || msgsto
 // closeReplica closes the replica if it is open. disk is held.
 func (h *held) closeReplica() {
 	if h.replica != nil {
+		h.database.Store(nil)
 		h.replica.Close()
 		h.replica = nil
 	}
@@ -117,7 +126,7 @@ func (h *held) apply(list []msgstore.Changes, log, index uint64) (err error) {
 		return errNotFollowing
 	}
 	defer func() { h.reportFailure(err) }()
-	if err := errors.Join(h.cfg.Store.Err(), h.open()); err != nil {
+	if err := errors.Join(h.checkEntries(), h.open()); err != nil {
 		return err
 	}
 	p := h.replica.Progress()

@@ -43,8 +43,21 @@ func (h *held) step(event protocol.HolderEvent) (actions []protocol.HolderAction
 	default:
 		view, diskErr = h.readView()
 	}
+	if errors.Is(diskErr, msgstore.ErrDiskFull) && beginsLog(event) { // the log may bring the deletions that free the disk
+		view.IsDiskFailing = false
+	}
 	h.state, actions = h.state.Step(view, event)
 	return actions, diskErr
+}
+
+func beginsLog(event protocol.HolderEvent) bool {
+	switch e := event.(type) {
+	case protocol.HoldRequested:
+		return e.Log != 0
+	case protocol.TailRescued:
+		return e.Request.Log != 0
+	}
+	return false
 }
 
 func explainRefusal(r protocol.Refusal, diskErr error) error {

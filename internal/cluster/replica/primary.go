@@ -36,6 +36,7 @@ type Primary struct {
 	// hasAllInbound: the holder has answered, and has no tail left to rescue. With a failing disk, it rescues a tail only before it
 	// follows the next log.
 	hasAllInbound atomic.Bool
+	holderDisk    atomic.Pointer[holderDisk] // see MeasureHolder
 	// firstPosition is that of the store when this process began.
 	firstPosition     msgstore.Position
 	pauses, snapshots *metrics.Counter

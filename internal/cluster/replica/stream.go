@@ -45,6 +45,8 @@ type stream struct {
 	stop     context.CancelFunc
 	stopped  latch.Latch
 	pause    time.Duration // before the next attempt; only run uses it
+	// needsSnapshot: the next attempt replaces the replica, even if the log could continue it. Only run uses it.
+	needsSnapshot bool
 
 	// last is the position of the last changes. Only the committer uses it.
 	last msgstore.Position
@@ -64,7 +66,7 @@ type stream struct {
 func (p *Primary) startStream(a protocol.StartLog) {
 	cfg := &p.cfg
 	s := &stream{primary: p, id: a.Log, holder: a.Holder, seal: a.After, last: a.After, sentLog: a.SentLog, log: changeLog{
-		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: func() int64 { return cfg.Host.Settings().MaxLogBytes }, logger: cfg.Logger,
+		fs: cfg.FS, path: temporaryPath(cfg, "log"), maxBytes: p.findLogLimit, logger: cfg.Logger,
 		start: mark{1, a.After}, isKeeping: a.After != 0,
 	}}
 	ctx, stop := context.WithCancel(context.Background())
@@ -116,6 +118,10 @@ func (s *stream) run(ctx context.Context) {
 		isHeld, err := s.askToFollow(ctx)
 		if isHeld {
 			err = s.sendLog(ctx)
+			if lacksRoom(err) {
+				s.primary.cfg.Store.RequestShrinking()
+			}
+			s.needsSnapshot = s.wouldSnapshotFreeHolder(ctx)
 		}
 		if err != nil {
 			s.pause = backoff.Next(s.pause, minRetry, maxRetry)
@@ -177,7 +183,7 @@ func (s *stream) sendLog(ctx context.Context) error {
 		}
 		after, list, ok := s.log.read()
 		err := errGap
-		if ok {
+		if ok && !s.needsSnapshot {
 			err = to.sendEntries(after.index, list)
 		}
 		if errors.Is(err, errGap) {
@@ -211,12 +217,20 @@ func (s *stream) sendLog(ctx context.Context) error {
 func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	cfg := &s.primary.cfg
 	s.hasSnapshot.Store(false)
+	s.needsSnapshot = false
+	space := s.primary.askForSpace(ctx, s.holder, callTimeout)
+	if space != nil && planSnapshot(spaceOf(space), space.GetReplica(), cfg.Store.Database().TableBytes()) == planWait {
+		return errNoRoom // without the cost of a checkpoint
+	}
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")
 	defer func() { _ = cfg.FS.RemoveAll(dir) }() // the next start deletes what is left
 	err := cfg.Store.Checkpoint(dir)             // creates Config.Dir too
 	headers, size, listErr := listFiles(cfg.FS, dir)
 	if err = cmp.Or(err, listErr); err != nil {
 		return fmt.Errorf("could not read the message store of this node: %w", err)
+	}
+	if err := s.prepareHolder(ctx, space, dir, headers, size); err != nil {
+		return err
 	}
 	r, w := io.Pipe()
 	var archiving sync.WaitGroup

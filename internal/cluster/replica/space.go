@@ -1,0 +1,147 @@
+package replica
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
+)
+
+// This file lets the primary follow the free space of its holder.
+
+const (
+	// Entries leave half of the holder's minimum free space. A snapshot that frees space leaves an eighth.
+	entriesDivisor, snapshotDivisor = 2, 8
+	// measureTimeout is short, because the caller has its own disk to watch too.
+	measureTimeout = 250 * time.Millisecond
+)
+
+var errNoRoom = errors.New("the disk of the node has too little free space for a new copy")
+
+// lacksRoom reports whether a smaller store might have avoided an error. The errors of the holder arrive as text.
+func lacksRoom(err error) bool {
+	return err != nil && (errors.Is(err, errNoRoom) || err.Error() == errHolderDisk.Error())
+}
+
+// snapshotPlan says how a snapshot fits on the disk of the holder.
+type snapshotPlan int
+
+const (
+	// planWait: the snapshot would only fill the disk.
+	planWait snapshotPlan = iota
+	// planBeside: the former replica stays until the snapshot is complete.
+	planBeside
+	// planInstead: the former replica has to go first.
+	planInstead
+)
+
+// planSnapshot gives up the former replica only if it keeps its holder from working, or if most of it is obsolete.
+func planSnapshot(s msgstore.Space, former, size int64) snapshotPlan {
+	left := s.Free - size
+	switch {
+	case s.Size == 0 || left >= s.MinFree:
+		return planBeside
+	case left+former < s.MinFree:
+		return planWait
+	case left >= s.MinFree/snapshotDivisor:
+		return planBeside
+	case s.Free < s.MinFree || size <= former/2:
+		return planInstead
+	}
+	return planWait
+}
+
+// askForSpace returns nil if the holder does not say, as one of release 0.6 does not.
+func (p *Primary) askForSpace(ctx context.Context, holder message.NodeID, timeout time.Duration) *clusterpb.MeasureSpaceResponse {
+	if p.cfg.Store.MeasureSpace().Size == 0 || !p.cfg.Port.IsUp(holder) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := p.cfg.Port.Conn(ctx, holder)
+	if err != nil {
+		return nil
+	}
+	resp, _ := clusterpb.NewReplicaServiceClient(conn).MeasureSpace(ctx, &clusterpb.MeasureSpaceRequest{})
+	return resp
+}
+
+func spaceOf(r *clusterpb.MeasureSpaceResponse) msgstore.Space {
+	return msgstore.Space{Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree()}
+}
+
+// holderDisk is the last answer of a holder.
+type holderDisk struct {
+	node message.NodeID
+	disk diskshare.Disk
+}
+
+// MeasureHolder describes the disk with the second copy. While that node is down, its last answer applies, because it has to catch up later.
+func (p *Primary) MeasureHolder(ctx context.Context) diskshare.Disk {
+	record, _ := p.cfg.Metadata.Replica(p.cfg.Self)
+	if record.Holder == 0 {
+		return diskshare.Disk{}
+	}
+	if r := p.askForSpace(ctx, record.Holder, measureTimeout); r != nil {
+		p.holderDisk.Store(&holderDisk{record.Holder, diskshare.Disk{
+			Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree(), Stored: r.GetStored(), Snapshot: r.GetSnapshot(),
+		}})
+	}
+	if last := p.holderDisk.Load(); last != nil && last.node == record.Holder {
+		return last.disk
+	}
+	return diskshare.Disk{}
+}
+
+// findLogLimit keeps the log in memory while the disk is tight.
+func (p *Primary) findLogLimit() int64 {
+	limit := p.cfg.Host.Settings().MaxLogBytes
+	if p.cfg.Store.IsTight() {
+		return min(limit, maxMemoryBytes)
+	}
+	return limit
+}
+
+// wouldSnapshotFreeHolder reports whether the holder is full, and the store has shrunk so far that a snapshot would end that. The log
+// cannot, because its deletions wait behind the messages for which the holder has no room.
+func (s *stream) wouldSnapshotFreeHolder(ctx context.Context) bool {
+	r := s.primary.askForSpace(ctx, s.holder, callTimeout)
+	return r.GetFree() < r.GetMinFree() && planSnapshot(spaceOf(r), r.GetReplica(), s.primary.cfg.Store.Database().TableBytes()) != planWait
+}
+
+// prepareHolder returns nil if a checkpoint of some size is worth sending.
+func (s *stream) prepareHolder(ctx context.Context, r *clusterpb.MeasureSpaceResponse, dir string, files []*tar.Header, size int64) error {
+	switch planSnapshot(spaceOf(r), r.GetReplica(), size) {
+	case planWait:
+		return errNoRoom
+	case planInstead:
+		return s.discardReplica(ctx, dir, files)
+	default:
+		return nil
+	}
+}
+
+// discardReplica first reads the whole checkpoint, because a damaged store would need the former replica for its repair.
+func (s *stream) discardReplica(ctx context.Context, dir string, files []*tar.Header) error {
+	cfg := &s.primary.cfg
+	for _, f := range files {
+		err := pebbledb.VerifyFile(cfg.FS, cfg.FS.PathJoin(dir, f.Name))
+		cfg.Store.ReportFailure(err)
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	conn, err := cfg.Port.Conn(ctx, s.holder)
+	if err == nil {
+		_, err = clusterpb.NewReplicaServiceClient(conn).DiscardReplica(ctx, &clusterpb.DiscardReplicaRequest{Log: s.id})
+	}
+	return err
+}
