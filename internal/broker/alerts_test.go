@@ -95,6 +95,13 @@ func listAlertCases(t *testing.T) []alertCase {
 			l.awaitMetric("memory_pressure")
 		}},
 		{name: "disk low", alerts: "DiskSpaceLow", cause: func(l *alertLab) { l.disk.usedGiB.Store(95) }},
+		{name: "backlog", alerts: "BacklogFillsDisk", settings: []string{
+			"message_store.min_free_space = 51199MB", "message_store.reserved_space = 2MB",
+		}, cause: func(l *alertLab) {
+			l.disk.usedGiB.Store(50)
+			l.queueMessages(l.Broker, 0).publishPayload("jobs", make([]byte, 1<<20), false)
+			l.awaitMetric("backlog_largest_bytes")
+		}},
 		{name: "disk full", alerts: "BrokerCannotWrite DiskSpaceLow NoNodeAcceptsClients NodeNotReady", cause: func(l *alertLab) {
 			l.disk.usedGiB.Store(100)
 			l.awaitMetric("message_store_unavailable")

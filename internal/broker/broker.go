@@ -43,6 +43,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/router"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
 	"github.com/mqadmin/mqadmin/internal/config"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/hook"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
@@ -177,6 +178,9 @@ type Broker struct {
 
 	cordonMu    sync.Mutex // orders a cordon and the start of the MQTT listeners
 	isSuspended bool       // guarded by cordonMu
+
+	diskLimits  diskshare.Limits
+	diskMonitor *diskshare.Monitor
 }
 
 // openBroker is one attempt of New.
@@ -345,7 +349,7 @@ func (b *Broker) openStates() error {
 func (b *Broker) openQueues() (err error) {
 	b.queues, err = queue.New(queue.Config{
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
-		Txns: b.txns, Budget: b.budget, Settings: liveSettings{b}, Observer: queueObserver{b}, Tracer: b.sys.Tracer,
+		Txns: b.txns, Budget: b.budget, Disk: &b.diskLimits, Settings: liveSettings{b}, Observer: queueObserver{b}, Tracer: b.sys.Tracer,
 		OfflineRules: session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
 		FindHoldTime: func(id message.SessionID) time.Duration { return b.cluster.FindHoldTime(id) },
 	})

@@ -16,18 +16,19 @@ import (
 func (b *Broker) openDelivery() (err error) {
 	b.outboxes, err = outbox.New(outbox.Config{
 		Txns: b.txns, Store: b.store, Network: b.router, Budget: b.budget, MaxBytes: spoolLimit(b.cfg, b.sys.Disk.FS()),
-		Settings: liveSettings{b}, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
+		Disk: &b.diskLimits, Settings: liveSettings{b}, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "spool"),
 	})
 	if err != nil {
 		return err
 	}
 	b.groups, err = group.New(group.Config{
-		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router, Budget: b.budget,
+		Self: b.id.node, Txns: b.txns, Store: b.store, Queues: b.queues, Outboxes: b.outboxes, Cluster: b.router, Budget: b.budget, Disk: &b.diskLimits,
 		Versions: b.meta, Settings: liveSettings{b}, Tracer: b.sys.Tracer, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "group"),
 	})
 	if err != nil {
 		return err
 	}
+	b.openDiskMonitor()
 	b.queues.SetGroups(b.groups)
 	b.outboxes.SetGroups(b.groups)
 	b.router.Attach(b.outboxes, b.groups)

@@ -205,6 +205,8 @@ func probes(dir string) map[string]probe {
 		"max_session_memory":                  {"1MB", func(b *Broker) any { return b.quotas.Settings().SessionMemory }},
 		"max_session_expiry":                  atConnect("1h", "MaxSessionExpiry"),
 		"user_quota.max_connections":          {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
+		"user_quota.max_stored_bytes":         {"7", func(b *Broker) any { return b.readStoredQuota() }},
+		"message_store.reserved_space":        {"7", func(b *Broker) any { return b.chooseReserve(1 << 30) }},
 		"user_quota.max_sessions":             {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
 		"user_quota.max_message_rate":         {"7", func(b *Broker) any { return b.quotas.Settings().Defaults }},
 		"max_retained_bytes":                  {"infinity", func(b *Broker) any { return b.routing.Load().MaxRetainedBytes }},

@@ -52,5 +52,5 @@ func (b *Broker) listFullLimits() []*pb.FullLimit {
 			return quota.FindLargestUser(b.sessions.CountByUser(string(key.Type), key.Name))
 		})
 	}
-	return list
+	return append(list, b.listLargeBacklogs()...)
 }

@@ -37,6 +37,8 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	group.Go(func() error { b.reach.Run(serve); return nil })
 	group.Go(func() error { b.standIns.Run(serve); return nil })
 	group.Go(func() error { b.runDelivery(serve); return nil })
+	group.Go(func() error { b.diskMonitor.Run(serve); return nil })
+	group.Go(func() error { b.applyStoredQuota(serve); return nil })
 	group.Go(func() error { b.refreshRevoked(serve); return nil })
 	group.Go(func() error { b.sessions.FollowDenyRules(serve, b.hooks.Changes()); return nil })
 	group.Go(func() error { b.queues.RunEvictions(serve); return nil })

@@ -285,8 +285,8 @@ func storeSettings() []Setting {
 		{
 			Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: "0", Runtime: true,
 			Doc: "The disk space, in addition to message_store.min_free_space, that the largest backlogs leave to the short queues. " +
-				"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, but at least 64MB " +
-				"(a quarter of a smaller disk than 256MB) and at most 4GB. With 0, one backlog can fill the disk. " +
+				"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, between 64MB and 4GB, " +
+				"and never more than a quarter of the disk. With 0, one backlog can fill the disk. " +
 				"If this is not set, it is `auto` while max_online_messages or max_offline_messages is.",
 		},
 		{

@@ -50,6 +50,12 @@ func userSettings() []Setting {
 				"Further clients are refused with reason code 0x97 (MQTT 3: server unavailable). " + quotaScope,
 		},
 		{
+			Key: "user_quota.max_stored_bytes", Type: TypeBytes, Default: "0", Runtime: true,
+			Doc: "The approximate maximum size of the messages that wait for the durable sessions of one user on each node; 0 means no limit. " +
+				"Beyond it, the user's longest queues are full, and queue_overflow applies. The node compares the sizes about once a second. " +
+				"Jobs that wait in groups, and clients without a user name, do not count.",
+		},
+		{
 			Key: "user_quota.max_sessions", Type: TypeInt, Min: 0, Max: math.MaxInt32, Default: "0", Runtime: true,
 			Doc: "The maximum number of sessions, online or offline, that one user may have in the whole cluster; 0 means no limit. " +
 				"Clients that need a further session are refused with reason code 0x97 (MQTT 3: server unavailable). " + quotaScope,

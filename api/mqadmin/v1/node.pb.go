@@ -37,6 +37,10 @@ const (
 	FullLimit_KIND_LISTENER FullLimit_Kind = 3
 	// A quota because of which the node has recently refused or slowed down a user's client.
 	FullLimit_KIND_QUOTA FullLimit_Kind = 4
+	// Disk space for messages. The consumer is the client id of the session with the largest backlog.
+	FullLimit_KIND_SESSION_BACKLOG FullLimit_Kind = 5
+	// Disk space for messages. The consumer is the subscription of the group with the largest backlog.
+	FullLimit_KIND_GROUP_BACKLOG FullLimit_Kind = 6
 )
 
 // Enum value maps for FullLimit_Kind.
@@ -47,13 +51,17 @@ var (
 		2: "KIND_SESSIONS",
 		3: "KIND_LISTENER",
 		4: "KIND_QUOTA",
+		5: "KIND_SESSION_BACKLOG",
+		6: "KIND_GROUP_BACKLOG",
 	}
 	FullLimit_Kind_value = map[string]int32{
-		"KIND_UNSPECIFIED": 0,
-		"KIND_RETAINED":    1,
-		"KIND_SESSIONS":    2,
-		"KIND_LISTENER":    3,
-		"KIND_QUOTA":       4,
+		"KIND_UNSPECIFIED":     0,
+		"KIND_RETAINED":        1,
+		"KIND_SESSIONS":        2,
+		"KIND_LISTENER":        3,
+		"KIND_QUOTA":           4,
+		"KIND_SESSION_BACKLOG": 5,
+		"KIND_GROUP_BACKLOG":   6,
 	}
 )
 
@@ -561,7 +569,7 @@ type FullLimit struct {
 	Consumer string `protobuf:"bytes,5,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	// The part of the used amount that belongs to the consumer.
 	Consumed int64 `protobuf:"varint,6,opt,name=consumed,proto3" json:"consumed,omitempty"`
-	// The mountpoint of the topic filter.
+	// The mountpoint of the topic filter, the session or the group.
 	Mountpoint    string `protobuf:"bytes,7,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1178,7 +1186,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
 	"\x11SpooledBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb8\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xeb\x02\n" +
 	"\tFullLimit\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.mqadmin.v1.FullLimit.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1188,14 +1196,16 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\bconsumed\x18\x06 \x01(\x03R\bconsumed\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\a \x01(\tR\n" +
-	"mountpoint\"e\n" +
+	"mountpoint\"\x97\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_RETAINED\x10\x01\x12\x11\n" +
 	"\rKIND_SESSIONS\x10\x02\x12\x11\n" +
 	"\rKIND_LISTENER\x10\x03\x12\x0e\n" +
 	"\n" +
-	"KIND_QUOTA\x10\x04\"L\n" +
+	"KIND_QUOTA\x10\x04\x12\x18\n" +
+	"\x14KIND_SESSION_BACKLOG\x10\x05\x12\x16\n" +
+	"\x12KIND_GROUP_BACKLOG\x10\x06\"L\n" +
 	"\x0eNotReadyReason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +

@@ -146,6 +146,13 @@ groups:
           summary: "only {{ $value | humanizePercentage }} of the disk of {{ $labels.node }} is free"
           remedy: "Add disk space, or find long queues with mqadmin top"
           runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#a-full-disk
+      - alert: BacklogFillsDisk
+        expr: vernemq_backlog_largest_bytes > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.node }} is running out of disk space for backlogs; the largest is that of the {{ $labels.kind }} {{ $labels.backlog }}"
+          remedy: "Run mqadmin doctor. Start the consumers, purge the backlog, or add disk space"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/disks.md#room-for-backlogs
       - alert: MemoryShort
         expr: vernemq_memory_pressure >= 1
         for: 1m

@@ -117,6 +117,9 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 	out = append(out, certificateProblems(nodes)...)
 	for _, q := range queues {
 		advice := "Make the client read its messages. If you raise " + q.Setting + ", the new limit applies from its next connection."
+		if q.Setting == "max_offline_messages" {
+			advice = "Make the client read its messages, or raise max_offline_messages. With auto, the limit follows the size of the disk."
+		}
 		p := problem{
 			kind: finding.QueueNearlyFull, Manual: remedy.Losses,
 			severity: upcoming, Text: fmt.Sprintf("The queue of %s is nearly full: %s of %s messages", name(q.ID), count(q.Waiting), count(q.Limit)),
@@ -191,7 +194,8 @@ func (s state) problems(node string) []problem {
 			kind: finding.MessagesDropped, Manual: remedy.Losses,
 			severity: losing, amount: n, Text: node + " dropped " + countOf(n, "message") + " in the last ten minutes because queues were full",
 			Help: "Some clients read too slowly or have been offline for too long. Make them read their messages, or raise max_online_messages " +
-				"and max_offline_messages, which apply from their next connection. To list them, run:",
+				"and max_offline_messages; connected clients have the new limit from their next connection. " +
+				"With auto, durable sessions drop QoS 1 and 2 only when the disks have no room. To list the clients, run:",
 			Command: "mqadmin losses show by=client since=10m", Link: Path + "losses?by=client", Label: "Affected clients",
 		})
 	}

@@ -54,6 +54,8 @@ func describeLimit(node string, l *pb.FullLimit) *pb.Problem {
 		}
 	case pb.FullLimit_KIND_QUOTA:
 		return describeQuota(l)
+	case pb.FullLimit_KIND_SESSION_BACKLOG, pb.FullLimit_KIND_GROUP_BACKLOG:
+		return describeBacklog(node, l)
 	default:
 		return nil
 	}

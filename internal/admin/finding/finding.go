@@ -84,6 +84,7 @@ const (
 	SessionsFull  Kind = "sessions_full"
 	ListenerFull  Kind = "listener_full"
 	QuotaExceeded Kind = "quota_exceeded"
+	BacklogLarge  Kind = "backlog_large"
 )
 
 // The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned, and the routes are loaded

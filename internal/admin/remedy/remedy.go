@@ -16,6 +16,7 @@ const (
 	Witness          = "docs/guides/witness.md#set-up"
 	NotReady         = "docs/guides/load-balancers.md#why-a-node-is-not-ready"
 	Cordoned         = "docs/guides/operate.md#stop-new-connections-to-a-node"
+	BacklogRoom      = "docs/guides/disks.md#room-for-backlogs"
 	DiskFull         = "docs/guides/disks.md#a-full-disk"
 	Memory           = "docs/guides/sizing.md#the-memory-budget"
 	Quotas           = "docs/guides/users.md#quotas"

@@ -76,7 +76,8 @@ func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, 
 		return queue.ErrNoSession
 	}
 	err := r.cfg.Txns.Admit()
-	if err != nil {
+	drainsBacklog := e.Job.Since != 0 && errors.Is(err, msgstore.ErrDiskFull) // the member's window limits such jobs
+	if err != nil && !drainsBacklog {
 		return err
 	}
 	d := queue.DeliveryOf(o.Message, &e.Entry)

@@ -55,7 +55,7 @@ func (a *acceptance) checkQueues() error {
 	if !a.mayRefuse() {
 		return nil
 	}
-	if a.r.cfg.Settings().QueuesRefuse {
+	if a.r.cfg.Settings().QueuesRefuse || a.r.cfg.Queues.IsShortOfDisk() {
 		for _, hits := range [...][]hit{a.hits, a.durable} {
 			if i := slices.IndexFunc(hits, func(h hit) bool { return h.sub.qos > 0 && a.r.cfg.Queues.IsFull(h.id) }); i >= 0 {
 				return &session.FullError{Destination: "the queue of client " + hits[i].id.String()}

@@ -39,7 +39,7 @@ func (m *Manager) Check(tx *txn.Tx, a *Arrival) error {
 	p := m.findPartition(a.Key)
 	p.updateMembers(tx, a.Roster)
 	isRefused := a.MayRefuse && p.overflow() == groupinfo.Refuse && p.checkFull(tx, a)
-	if isRefused {
+	if isRefused || a.MayRefuse && p.lacksDiskRoom(tx, a) {
 		if !a.WillRetry {
 			p.count(tx).Refused++
 		}
@@ -66,6 +66,10 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 	it.Entry.Job = p.newJob(tx, string(a.Policy))
 	if a.Message.QoS == 0 && p.needsDisk() && m.cfg.Txns.Admit() != nil { // a refusal would reach nobody, and fail all other subscribers
 		p.drop(tx, &it, loss.PublishFailed)
+		return true
+	}
+	if a.Message.QoS == 0 && p.lacksDiskRoom(tx, a) {
+		p.drop(tx, &it, loss.QueueFull)
 		return true
 	}
 	if p.declared == nil && p.lacksMember(a) {

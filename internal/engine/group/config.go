@@ -6,6 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -32,7 +33,9 @@ type Config struct {
 	// Tracer may be nil.
 	Tracer Tracer
 	// Budget limits the waiting jobs in memory. It may be nil.
-	Budget  *budget.Budget
+	Budget *budget.Budget
+	// Disk limits the largest backlogs when room runs out. It may be nil.
+	Disk    *diskshare.Limits
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry
 	Logger  *slog.Logger

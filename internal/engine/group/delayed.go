@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -65,7 +66,7 @@ func (w *Wheel) HasRoom(*txn.Tx) bool {
 	load, limits := w.m.findPartition(delayedKey()).measure((*segment).isOwn), w.m.cfg.Settings.GroupSettings()
 	hasTooMany := limits.MaxDelayed > 0 && load.count >= int64(limits.MaxDelayed)
 	isTooLarge := limits.MaxDelayedBytes > 0 && load.bytes >= limits.MaxDelayedBytes
-	return !hasTooMany && !isTooLarge
+	return !hasTooMany && !isTooLarge && !w.m.cfg.Disk.IsReached(diskshare.Active, load.bytes)
 }
 
 // Add stores a message until a time of the steady clock. All nodes must be able to read due times; see Versions.

@@ -6,6 +6,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -21,6 +22,8 @@ type Config struct {
 	Network Network
 	// Budget limits the entries in memory. It may be nil.
 	Budget *budget.Budget
+	// Disk limits the largest backlogs when room runs out. It may be nil.
+	Disk *diskshare.Limits
 	// MaxBytes limits the entries for one node (cluster_spool_max_bytes); 0 means no limit.
 	MaxBytes int64
 	// Settings may be nil if MaxBytes is 0.

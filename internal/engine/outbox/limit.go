@@ -2,9 +2,12 @@ package outbox
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
@@ -14,6 +17,8 @@ import (
 
 // ErrFull refuses a publisher.
 var ErrFull = errors.New("the disk buffer for the unreachable node is full (cluster_spool_max_bytes)")
+
+var errNoDiskRoom = fmt.Errorf("%w, because the disk has only message_store.reserved_space left", ErrFull)
 
 // entryBytes is the approximate size of an entry without its message.
 const entryBytes = 32
@@ -75,11 +80,24 @@ func (m *Manager) Check(tx *txn.Tx, t Target) error {
 	if isReachable && !hasBacklog {
 		return nil
 	}
-	if m.checkFull(tx, node) && !m.cfg.Settings.DropsWhenSpoolIsFull() {
+	isFull := m.checkFull(tx, node)
+	if isFull && !m.cfg.Settings.DropsWhenSpoolIsFull() {
 		m.refused.Inc()
 		return ErrFull
 	}
+	if !isFull && b != nil && m.cfg.Disk.IsReached(diskshare.Spooled, b.bytes) {
+		m.refused.Inc()
+		return errNoDiskRoom
+	}
 	return m.cfg.Txns.Admit()
+}
+
+// EachBacklog lists the outboxes.
+func (m *Manager) EachBacklog(yield func(diskshare.Backlog) bool) {
+	more := true
+	txn.Visit(m.cfg.Txns, maps.Values(m.boxes), func(b *box, _ *txn.Tx) {
+		more = more && yield(diskshare.Backlog{Class: diskshare.Spooled, Bytes: b.bytes})
+	})
 }
 
 func (m *Manager) isFull(node message.NodeID) bool {

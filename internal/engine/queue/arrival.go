@@ -54,6 +54,9 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 	e.entryOrigin, e.seq = q.originFor(d), q.ledger.add(d.Ticket)
 	in.placeEntry(e)
 	q.addStored(e)
+	if in.refusesForDisk() {
+		q.m.full.add(q)
+	}
 	return e, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -30,6 +31,8 @@ type Config struct {
 	FindHoldTime func(message.SessionID) time.Duration
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
+	// Disk limits the largest backlogs when room runs out. It may be nil.
+	Disk *diskshare.Limits
 	// Losses counts every message that a client does not get.
 	Losses  *loss.Ledger
 	Metrics *metrics.Registry

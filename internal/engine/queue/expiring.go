@@ -123,8 +123,8 @@ func (in *arrival) dropExpired() (mayExceed bool) {
 		in.checkDiskLimit() // for its size
 	}
 	needsMemory := q.att != nil && in.qos == 0
-	lacksMemory := func() bool { return q.isMemoryFull() || !q.hasUnstoredRoom() }
-	isFull := func() bool { return in.isAtLimit(0) || needsMemory && lacksMemory() }
+	lacksMemory := func() bool { return needsMemory && (q.isMemoryFull() || !q.hasUnstoredRoom()) }
+	isFull := func() bool { return in.isAtLimit(0) || q.lacksDiskRoom() || lacksMemory() }
 	if !q.dropExpiredWhile(isFull) || !in.isAtLimit(0) {
 		return false
 	}

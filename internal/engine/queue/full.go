@@ -16,6 +16,13 @@ type fullQueues struct {
 	added  atomic.Pointer[func()]
 }
 
+func (f *fullQueues) add(q *Queue) {
+	f.queues.Store(q, nil)
+	if notify := f.added.Load(); notify != nil {
+		(*notify)()
+	}
+}
+
 // isRefusing reports whether the limits refuse publishers. A queue that is meant to keep nothing does not. q.mu is held.
 func (q *Queue) isRefusing() bool {
 	return q.m.cfg.Settings.RefusesWhenFull() && !q.opts.IsObserver && q.messageLimit() != 0
@@ -39,10 +46,7 @@ func (in *arrival) isAtLimit(more int) bool {
 func (in *arrival) admitBeyondLimits() {
 	q := in.q
 	if in.isAtLimit(1) {
-		q.m.full.queues.Store(q, nil)
-		if notify := q.m.full.added.Load(); notify != nil {
-			(*notify)()
-		}
+		q.m.full.add(q)
 	}
 	if q.att == nil && q.opts.MaxOfflineBytes > 0 {
 		q.backlog.diskBytes += int64(in.d.Message.Size())
@@ -54,16 +58,17 @@ func (q *Queue) checkFull() bool {
 	q.lock()
 	defer q.mu.Unlock()
 	q.updateOfflineLimits()
-	if q.closed || q.isBeingDrained() || !q.isRefusing() {
+	mayRefuse := q.isRefusing() || q.lacksDiskRoom()
+	if q.closed || q.isBeingDrained() || !mayRefuse {
 		return false
 	}
 	in := arrival{q: q, qos: 1}
 	mayExceed := in.dropExpired()
-	isFull := !mayExceed && in.isAtLimit(0)
+	isFull := q.isRefusing() && !mayExceed && in.isAtLimit(0)
 	if isFull {
 		q.requestEviction()
 	}
-	return isFull
+	return isFull || in.refusesForDisk()
 }
 
 // IsFull reports whether a publisher has to be refused because of a session.

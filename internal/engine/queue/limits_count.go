@@ -21,18 +21,21 @@ func (q *Queue) messageLimit() int {
 	return q.offlineLimit()
 }
 
-func (q *Queue) onlineLimit() int {
-	if q.opts.OnlineFollowsDisk && q.stored {
-		return -1
-	}
-	return q.opts.MaxOnline
+func (q *Queue) onlineLimit() int { return q.adjustLimit(q.opts.MaxOnline, q.opts.OnlineFollowsDisk) }
+func (q *Queue) offlineLimit() int {
+	return q.adjustLimit(q.opts.MaxOffline, q.opts.OfflineFollowsDisk)
 }
 
-func (q *Queue) offlineLimit() int {
-	if q.opts.OfflineFollowsDisk && q.stored {
+func (q *Queue) adjustLimit(configured int, followsDisk bool) int {
+	switch {
+	case !q.stored || configured == 0:
+		return configured
+	case q.isOverQuota():
+		return 1 // with 0, the queue would not refuse publishers
+	case followsDisk && !q.lacksDiskRoom():
 		return -1
 	}
-	return q.opts.MaxOffline
+	return configured
 }
 
 // updateOfflineLimits applies changed settings, because an offline client cannot fetch them by connecting. q.mu is held.

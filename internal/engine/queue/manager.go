@@ -10,6 +10,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
@@ -55,6 +56,8 @@ type Manager struct {
 
 	isStopping  atomic.Bool // see StopSending
 	hasExpiring atomic.Bool
+
+	quotaLimits atomic.Pointer[map[message.SessionID]int64] // see ApplyStoredQuota
 
 	windows         *budget.Pool // nil without a budget
 	maxBacklogBytes atomic.Int64 // limits the waiting messages in the memory of each queue while memory is short; otherwise 0
@@ -114,6 +117,7 @@ func (m *Manager) restore() error {
 	err = m.cfg.Store.Queues(func(id message.SessionID, on msgstore.QueueInfo) bool {
 		if q := m.Get(id); q != nil && on.Messages > 0 {
 			q.packed.onDisk = on.Messages // nothing has unpacked the queue yet
+			q.meanSize = float32(on.Bytes/int64(on.Messages) + disklist.DecodedBytes)
 			if q.subs.inGroups {
 				m.jobHolders.Store(q, nil)
 			}

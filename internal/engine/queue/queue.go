@@ -54,6 +54,8 @@ type Queue struct {
 	m      *Manager
 	id     message.SessionID
 	stored bool // kept in the message store
+	// meanSize is about that of the stored messages that wait. mu guards it.
+	meanSize float32
 	// shared is the door to allow_multiple_sessions: the rest of the package reads as if a session had
 	// one connection. It is set once, under mu, and stays nil for a session that never had a second one.
 	shared atomic.Pointer[sharedSession]

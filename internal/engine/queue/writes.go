@@ -44,6 +44,7 @@ func writeOf(e *entry, isNew bool) write {
 func (q *Queue) addStored(e *entry) {
 	w := writeOf(e, true)
 	q.writes.add(w)
+	q.recordSize(e.size)
 	q.expiries.add(e.seq, e.msg)
 	q.noteExpiry(e)
 	q.jobs.addStored(e.seq, &w.Entry)

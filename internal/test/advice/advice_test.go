@@ -46,6 +46,7 @@ func listRows() []row {
 		listSinkRows(),
 		listReadinessRows(),
 		listResourceRows(),
+		listBacklogRows(),
 		listNetworkRows(),
 		listFileRows(),
 	)

@@ -1,0 +1,55 @@
+package queue
+
+import "github.com/mqadmin/mqadmin/internal/engine/diskshare"
+
+// When the disks have no more room, a queue that is too large gets its limit in messages back. At that limit it drops its own
+// messages. Below it, or without one, the queue refuses its publishers.
+
+// recordSize adds a stored message to the mean size. A mean needs no size when a message is deleted, which often is not read for
+// that. q.mu is held.
+func (q *Queue) recordSize(size int32) {
+	q.meanSize += (float32(size) - q.meanSize) / float32(max(q.countWaiting(), 1))
+}
+
+// estimateBacklog returns the class and the size of the waiting messages, without unpacking the queue. q.mu is held.
+func (q *Queue) estimateBacklog() (diskshare.Class, int64) {
+	bytes := int64(float64(q.meanSize) * float64(q.readLengths().waiting))
+	if q.att == nil {
+		return diskshare.Offline, bytes
+	}
+	return diskshare.Active, bytes
+}
+
+// lacksDiskRoom reports whether the queue is among the backlogs that must not grow. q.mu is held.
+func (q *Queue) lacksDiskRoom() bool {
+	return q.stored && q.m.IsShortOfDisk() && q.m.cfg.Disk.IsReached(q.estimateBacklog())
+}
+
+// IsShortOfDisk reports whether IsFull can be true even without LiveSettings.RefusesWhenFull.
+func (m *Manager) IsShortOfDisk() bool { return m.cfg.Disk.IsShort() }
+
+// refusesForDisk reports whether the queue must not grow, and no limit would drop a message.
+func (in *arrival) refusesForDisk() bool {
+	q := in.q
+	if !q.lacksDiskRoom() {
+		return false
+	}
+	dropsBlocked := q.opts.MaxOffline > 0 && q.messageLimit() >= 0 && q.backlog.blocked.len() >= q.opts.MaxOffline
+	return !dropsBlocked && !in.isAtLimit(0)
+}
+
+// EachBacklog lists the stored queues.
+func (m *Manager) EachBacklog(yield func(diskshare.Backlog) bool) {
+	for _, q := range m.everyQueue() {
+		if !q.stored {
+			continue
+		}
+		q.mu.Lock()
+		class, bytes := q.estimateBacklog()
+		id := q.sessionID()
+		q.mu.Unlock()
+		if !yield(diskshare.Backlog{Class: class, Kind: diskshare.Session, Mountpoint: id.Mountpoint, Name: id.ClientID, Bytes: bytes}) {
+			return
+		}
+	}
+}
