@@ -14,6 +14,8 @@ const (
 	RevisionPrefix = "r2."
 	// Revision3Prefix is for revision 3, which came with release 0.6.
 	Revision3Prefix = "r3."
+	// Revision4Prefix is for revision 4, which came with release 0.7.
+	Revision4Prefix = "r4."
 )
 
 // findRevision returns the highest revision of the fields that a request, or a message in it, sets. It is 0 if none has the option.

@@ -71,7 +71,10 @@ type CheckClusterResponse struct {
 	// running node to every running node, including itself.
 	PathsTested uint32 `protobuf:"varint,4,opt,name=paths_tested,json=pathsTested,proto3" json:"paths_tested,omitempty"`
 	// Number of paths on which the test message arrived.
-	PathsWorking  uint32 `protobuf:"varint,5,opt,name=paths_working,json=pathsWorking,proto3" json:"paths_working,omitempty"`
+	PathsWorking uint32 `protobuf:"varint,5,opt,name=paths_working,json=pathsWorking,proto3" json:"paths_working,omitempty"`
+	// Facts that an operator should know although the cluster is healthy, such as earlier losses and
+	// waiting dead letters. They do not affect the exit code of `mqadmin doctor`.
+	Notes         []*Problem `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -139,6 +142,13 @@ func (x *CheckClusterResponse) GetPathsWorking() uint32 {
 		return x.PathsWorking
 	}
 	return 0
+}
+
+func (x *CheckClusterResponse) GetNotes() []*Problem {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 // A Problem describes something wrong that a check has found.
@@ -248,13 +258,14 @@ const file_mqadmin_v1_doctor_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/doctor.proto\x12\n" +
 	"mqadmin.v1\x1a\x18mqadmin/v1/options.proto\"\x15\n" +
-	"\x13CheckClusterRequest\"\xbf\x01\n" +
+	"\x13CheckClusterRequest\"\xea\x01\n" +
 	"\x14CheckClusterResponse\x12/\n" +
 	"\bproblems\x18\x01 \x03(\v2\x13.mqadmin.v1.ProblemR\bproblems\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\rR\arunning\x12!\n" +
 	"\fpaths_tested\x18\x04 \x01(\rR\vpathsTested\x12#\n" +
-	"\rpaths_working\x18\x05 \x01(\rR\fpathsWorking\"\xa9\x01\n" +
+	"\rpaths_working\x18\x05 \x01(\rR\fpathsWorking\x12)\n" +
+	"\x05notes\x18\x06 \x03(\v2\x13.mqadmin.v1.ProblemR\x05notes\"\xa9\x01\n" +
 	"\aProblem\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x1a\n" +
 	"\bcritical\x18\x02 \x01(\bR\bcritical\x12\x12\n" +
@@ -286,13 +297,14 @@ var file_mqadmin_v1_doctor_proto_goTypes = []any{
 }
 var file_mqadmin_v1_doctor_proto_depIdxs = []int32{
 	2, // 0: mqadmin.v1.CheckClusterResponse.problems:type_name -> mqadmin.v1.Problem
-	0, // 1: mqadmin.v1.DoctorService.CheckCluster:input_type -> mqadmin.v1.CheckClusterRequest
-	1, // 2: mqadmin.v1.DoctorService.CheckCluster:output_type -> mqadmin.v1.CheckClusterResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 1: mqadmin.v1.CheckClusterResponse.notes:type_name -> mqadmin.v1.Problem
+	0, // 2: mqadmin.v1.DoctorService.CheckCluster:input_type -> mqadmin.v1.CheckClusterRequest
+	1, // 3: mqadmin.v1.DoctorService.CheckCluster:output_type -> mqadmin.v1.CheckClusterResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_doctor_proto_init() }

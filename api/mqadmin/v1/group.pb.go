@@ -45,22 +45,27 @@ type GroupSettings struct {
 	Policy *string `protobuf:"bytes,8,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	// If true, the group accepts jobs but sends none.
 	Paused *bool `protobuf:"varint,9,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
-	// The pause after a job's first failed attempt. It doubles with each further one. With 0, the
-	// default, a job is delivered again at once.
+	// The pause after a job's first failed attempt. It doubles with each further one. With 0, a job
+	// is delivered again at once. The default is one second.
 	RetryDelay *durationpb.Duration `protobuf:"bytes,10,opt,name=retry_delay,json=retryDelay,proto3" json:"retry_delay,omitempty"`
 	// The longest pause. With 0, it is 10 minutes, or retry_delay if that is longer.
 	MaxRetryDelay *durationpb.Duration `protobuf:"bytes,11,opt,name=max_retry_delay,json=maxRetryDelay,proto3" json:"max_retry_delay,omitempty"`
 	// The effect of an error code in an acknowledgement: dead (the default) makes the job a dead
 	// letter, and retry counts a failed attempt.
 	OnReject *string `protobuf:"bytes,12,opt,name=on_reject,json=onReject,proto3,oneof" json:"on_reject,omitempty"`
-	// The end of a QoS 2 job whose exchange was interrupted, so that the work may not have
-	// been done: complete (the default) or dead.
+	// The end of a job that may not have been done, because its QoS 2 exchange was interrupted or it
+	// was sent at QoS 0: dead (the default) or complete.
 	Unconfirmed *string `protobuf:"bytes,13,opt,name=unconfirmed,proto3,oneof" json:"unconfirmed,omitempty"`
 	// The action when the dead letters reach their limit in a group with overflow refuse: stop (the
 	// default) sends no further jobs, and drop_old deletes the oldest dead letters.
-	DeadOverflow  *string `protobuf:"bytes,14,opt,name=dead_overflow,json=deadOverflow,proto3,oneof" json:"dead_overflow,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DeadOverflow *string `protobuf:"bytes,14,opt,name=dead_overflow,json=deadOverflow,proto3,oneof" json:"dead_overflow,omitempty"`
+	// The treatment of interrupted QoS 2 jobs at the limit of dead letters. With drop_old, they use only
+	// the room that other dead letters leave, and the oldest are deleted. With inherit, they count like
+	// other dead letters. The default is inherit if the request that adds the group sets unconfirmed,
+	// and otherwise drop_old.
+	UnconfirmedOverflow *string `protobuf:"bytes,15,opt,name=unconfirmed_overflow,json=unconfirmedOverflow,proto3,oneof" json:"unconfirmed_overflow,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *GroupSettings) Reset() {
@@ -191,6 +196,13 @@ func (x *GroupSettings) GetDeadOverflow() string {
 	return ""
 }
 
+func (x *GroupSettings) GetUnconfirmedOverflow() string {
+	if x != nil && x.UnconfirmedOverflow != nil {
+		return *x.UnconfirmedOverflow
+	}
+	return ""
+}
+
 // Group has the figures of a group. Counts survive restarts, and accepted = waiting + retrying +
 // in_flight + completed + dead + dropped + moved. Rates are jobs per second over the last 10
 // seconds.
@@ -254,15 +266,15 @@ type Group struct {
 	RetryingBytes int64 `protobuf:"varint,27,opt,name=retrying_bytes,json=retryingBytes,proto3" json:"retrying_bytes,omitempty"`
 	// Number of jobs that were moved to another group.
 	Moved uint64 `protobuf:"varint,28,opt,name=moved,proto3" json:"moved,omitempty"`
-	// Number of QoS 2 jobs whose exchange was interrupted, so that the work may not have
-	// been done. Each is also counted as completed or as dead.
+	// Number of jobs that may not have been done, because their QoS 2 exchange was interrupted or
+	// they were sent at QoS 0. Each is also counted as completed or as dead.
 	Unconfirmed uint64 `protobuf:"varint,29,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	// Time until the first retrying job is due. The field is absent if no job is retrying.
 	NextRetrySeconds *float64 `protobuf:"fixed64,30,opt,name=next_retry_seconds,json=nextRetrySeconds,proto3,oneof" json:"next_retry_seconds,omitempty"`
 	// Size of the stored dead letters.
 	DeadLetterBytes int64 `protobuf:"varint,31,opt,name=dead_letter_bytes,json=deadLetterBytes,proto3" json:"dead_letter_bytes,omitempty"`
-	// Time since a job was last unconfirmed. The field is absent if that has not happened since the
-	// nodes started.
+	// Time since a QoS 2 exchange was last interrupted. The field is absent if that has not happened
+	// since the nodes started.
 	LastUnconfirmedSeconds *float64 `protobuf:"fixed64,32,opt,name=last_unconfirmed_seconds,json=lastUnconfirmedSeconds,proto3,oneof" json:"last_unconfirmed_seconds,omitempty"`
 	// Number of members that have subscribed with QoS 0.
 	Qos0MemberCount int64 `protobuf:"varint,33,opt,name=qos0_member_count,json=qos0MemberCount,proto3" json:"qos0_member_count,omitempty"`
@@ -628,9 +640,13 @@ type SinkRunner struct {
 	// empty.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// Time since that error.
-	ErrorSeconds  float64 `protobuf:"fixed64,5,opt,name=error_seconds,json=errorSeconds,proto3" json:"error_seconds,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ErrorSeconds float64 `protobuf:"fixed64,5,opt,name=error_seconds,json=errorSeconds,proto3" json:"error_seconds,omitempty"`
+	// Time for which all attempts on this node have failed. It is 0 after a success.
+	FailingSeconds float64 `protobuf:"fixed64,6,opt,name=failing_seconds,json=failingSeconds,proto3" json:"failing_seconds,omitempty"`
+	// Time since an attempt last succeeded. The field is absent if none has since the node started.
+	SuccessSeconds *float64 `protobuf:"fixed64,7,opt,name=success_seconds,json=successSeconds,proto3,oneof" json:"success_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SinkRunner) Reset() {
@@ -694,6 +710,20 @@ func (x *SinkRunner) GetError() string {
 func (x *SinkRunner) GetErrorSeconds() float64 {
 	if x != nil {
 		return x.ErrorSeconds
+	}
+	return 0
+}
+
+func (x *SinkRunner) GetFailingSeconds() float64 {
+	if x != nil {
+		return x.FailingSeconds
+	}
+	return 0
+}
+
+func (x *SinkRunner) GetSuccessSeconds() float64 {
+	if x != nil && x.SuccessSeconds != nil {
+		return *x.SuccessSeconds
 	}
 	return 0
 }
@@ -988,7 +1018,7 @@ type GroupMember struct {
 	OldestSeconds float64 `protobuf:"fixed64,8,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
 	// Time for which the member has held jobs without acknowledging one.
 	SilentSeconds float64 `protobuf:"fixed64,9,opt,name=silent_seconds,json=silentSeconds,proto3" json:"silent_seconds,omitempty"`
-	// QoS of the subscription. With 0, a job counts as completed when it is sent. Older brokers do
+	// QoS of the subscription. With 0, a job leaves the group when it is sent. Older brokers do
 	// not send the field.
 	Qos *uint32 `protobuf:"varint,10,opt,name=qos,proto3,oneof" json:"qos,omitempty"`
 	// Whether the member gets no jobs, because a message that it publishes waits for room.
@@ -3398,7 +3428,7 @@ var File_mqadmin_v1_group_proto protoreflect.FileDescriptor
 const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"\x16mqadmin/v1/group.proto\x12\n" +
-	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\x9b\x06\n" +
+	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\x1a\x16mqadmin/v1/query.proto\x1a\x17mqadmin/v1/retain.proto\"\xf2\x06\n" +
 	"\rGroupSettings\x12&\n" +
 	"\fmax_messages\x18\x01 \x01(\x03H\x00R\vmaxMessages\x88\x01\x01\x12 \n" +
 	"\tmax_bytes\x18\x02 \x01(\x03H\x01R\bmaxBytes\x88\x01\x01\x12\x1f\n" +
@@ -3416,7 +3446,9 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x0fmax_retry_delay\x18\v \x01(\v2\x19.google.protobuf.DurationB\x04\xe8\xc1\x18\x02R\rmaxRetryDelay\x12&\n" +
 	"\ton_reject\x18\f \x01(\tB\x04\xe8\xc1\x18\x02H\aR\bonReject\x88\x01\x01\x12+\n" +
 	"\vunconfirmed\x18\r \x01(\tB\x04\xe8\xc1\x18\x02H\bR\vunconfirmed\x88\x01\x01\x12.\n" +
-	"\rdead_overflow\x18\x0e \x01(\tB\x04\xe8\xc1\x18\x03H\tR\fdeadOverflow\x88\x01\x01B\x0f\n" +
+	"\rdead_overflow\x18\x0e \x01(\tB\x04\xe8\xc1\x18\x03H\tR\fdeadOverflow\x88\x01\x01\x12<\n" +
+	"\x14unconfirmed_overflow\x18\x0f \x01(\tB\x04\xe8\xc1\x18\x04H\n" +
+	"R\x13unconfirmedOverflow\x88\x01\x01B\x0f\n" +
 	"\r_max_messagesB\f\n" +
 	"\n" +
 	"_max_bytesB\v\n" +
@@ -3428,7 +3460,8 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\n" +
 	"_on_rejectB\x0e\n" +
 	"\f_unconfirmedB\x10\n" +
-	"\x0e_dead_overflow\"\xb5\r\n" +
+	"\x0e_dead_overflowB\x17\n" +
+	"\x15_unconfirmed_overflow\"\xb5\r\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1e\n" +
@@ -3484,14 +3517,17 @@ const file_mqadmin_v1_group_proto_rawDesc = "" +
 	"\x10_full_in_secondsB\x15\n" +
 	"\x13_next_retry_secondsB\x1b\n" +
 	"\x19_last_unconfirmed_secondsB\x14\n" +
-	"\x12_last_dead_seconds\"\x96\x01\n" +
+	"\x12_last_dead_seconds\"\x81\x02\n" +
 	"\n" +
 	"SinkRunner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12#\n" +
 	"\rstate_seconds\x18\x03 \x01(\x01R\fstateSeconds\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12#\n" +
-	"\rerror_seconds\x18\x05 \x01(\x01R\ferrorSeconds\"\x83\x01\n" +
+	"\rerror_seconds\x18\x05 \x01(\x01R\ferrorSeconds\x12'\n" +
+	"\x0ffailing_seconds\x18\x06 \x01(\x01R\x0efailingSeconds\x12,\n" +
+	"\x0fsuccess_seconds\x18\a \x01(\x01H\x00R\x0esuccessSeconds\x88\x01\x01B\x12\n" +
+	"\x10_success_seconds\"\x83\x01\n" +
 	"\fGroupFinding\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1d\n" +
 	"\n" +
@@ -3926,6 +3962,7 @@ func file_mqadmin_v1_group_proto_init() {
 	file_mqadmin_v1_retain_proto_init()
 	file_mqadmin_v1_group_proto_msgTypes[0].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[1].OneofWrappers = []any{}
+	file_mqadmin_v1_group_proto_msgTypes[2].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[4].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[5].OneofWrappers = []any{}
 	file_mqadmin_v1_group_proto_msgTypes[18].OneofWrappers = []any{}

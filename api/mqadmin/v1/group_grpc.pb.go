@@ -39,7 +39,8 @@ const (
 //
 // GroupService shows and controls shared groups. The members of a group subscribe to
 // $share/NAME/TOPIC, and each message, called a job, goes to one of them. Each node stores the jobs
-// that it accepts in its own partition of the group.
+// that it accepts in its own partition of the group. A call that changes the group of a sink, its
+// jobs or its dead letters needs the role admin.
 type GroupServiceClient interface {
 	// ShowGroups lists declared and undeclared groups with their figures for the whole cluster.
 	//
@@ -286,7 +287,8 @@ func (c *groupServiceClient) DeleteDeadLetters(ctx context.Context, in *DeleteDe
 //
 // GroupService shows and controls shared groups. The members of a group subscribe to
 // $share/NAME/TOPIC, and each message, called a job, goes to one of them. Each node stores the jobs
-// that it accepts in its own partition of the group.
+// that it accepts in its own partition of the group. A call that changes the group of a sink, its
+// jobs or its dead letters needs the role admin.
 type GroupServiceServer interface {
 	// ShowGroups lists declared and undeclared groups with their figures for the whole cluster.
 	//

@@ -91,9 +91,9 @@ type ShowLossesRequest struct {
 	// The property by which losses are grouped. The response has one row for each
 	// value of that property.
 	By LossKey `protobuf:"varint,1,opt,name=by,proto3,enum=mqadmin.v1.LossKey" json:"by,omitempty"`
-	// Length of the period to report, at most one day. The default is one hour. A
+	// Length of the period to report, at most 30 days. The default is one hour. A
 	// period of up to one hour is rounded up to whole minutes. A longer period is
-	// rounded up to a multiple of 15 minutes.
+	// rounded up to a multiple of 15 minutes, or of six hours if it exceeds a day.
 	Since *durationpb.Duration `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	// Maximum number of rows. The value 0 selects the default of 100 rows. If
 	// there are more rows, the rows with the most losses are returned.

@@ -30,7 +30,7 @@ const (
 type LossServiceClient interface {
 	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
 	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
-	// lists the nodes that did not respond. Each node keeps its counts for one day, also across
+	// lists the nodes that did not respond. Each node keeps its counts for 30 days, also across
 	// restarts.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT.
@@ -63,7 +63,7 @@ func (c *lossServiceClient) ShowLosses(ctx context.Context, in *ShowLossesReques
 type LossServiceServer interface {
 	// ShowLosses counts the messages that the cluster has recently lost. The cause of a loss can be a
 	// limit, message expiry, a full queue, a refused publish or the end of a session. The response
-	// lists the nodes that did not respond. Each node keeps its counts for one day, also across
+	// lists the nodes that did not respond. Each node keeps its counts for 30 days, also across
 	// restarts.
 	//
 	// The call can fail with the status code INVALID_ARGUMENT.

@@ -180,7 +180,8 @@ type Sink struct {
 	Mountpoint string `protobuf:"bytes,3,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
 	// The settings, without secrets.
 	Settings *SinkSettings `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`
-	// running, starting, paused, unavailable (on all nodes that answered), degraded (unavailable
+	// running, starting, paused, failing (all recent attempts have failed, and jobs wait for a retry),
+	// unavailable (on all nodes that answered), degraded (unavailable
 	// on some of them) or stopped (a node has reached its limit of dead letters).
 	State string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	// The cause of an outage, or else the last error of any node. It may be empty.

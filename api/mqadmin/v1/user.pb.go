@@ -502,9 +502,15 @@ type AddUserRequest struct {
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The client ids that the user may connect with, as in SetUser. If the field is empty, a new user
 	// may use all ids. A node whose version lacks SetUser ignores this field.
-	ClientId      string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClientId string `protobuf:"bytes,4,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	// The user's quota of connections, as in SetUser.
+	MaxConnections string `protobuf:"bytes,5,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	// The user's quota of sessions, as in SetUser.
+	MaxSessions string `protobuf:"bytes,6,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
+	// The user's quota of messages per second, as in SetUser.
+	MaxMessageRate string `protobuf:"bytes,7,opt,name=max_message_rate,json=maxMessageRate,proto3" json:"max_message_rate,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AddUserRequest) Reset() {
@@ -561,6 +567,27 @@ func (x *AddUserRequest) GetDryRun() bool {
 func (x *AddUserRequest) GetClientId() string {
 	if x != nil {
 		return x.ClientId
+	}
+	return ""
+}
+
+func (x *AddUserRequest) GetMaxConnections() string {
+	if x != nil {
+		return x.MaxConnections
+	}
+	return ""
+}
+
+func (x *AddUserRequest) GetMaxSessions() string {
+	if x != nil {
+		return x.MaxSessions
+	}
+	return ""
+}
+
+func (x *AddUserRequest) GetMaxMessageRate() string {
+	if x != nil {
+		return x.MaxMessageRate
 	}
 	return ""
 }
@@ -1794,12 +1821,15 @@ const file_mqadmin_v1_user_proto_rawDesc = "" +
 	"\vall_clients\x18\x02 \x01(\bR\n" +
 	"allClients\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06access\x18\x04 \x01(\tR\x06access\"{\n" +
+	"\x06access\x18\x04 \x01(\tR\x06access\"\x83\x02\n" +
 	"\x0eAddUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x1b\n" +
-	"\tclient_id\x18\x04 \x01(\tR\bclientId\"C\n" +
+	"\tclient_id\x18\x04 \x01(\tR\bclientId\x12-\n" +
+	"\x0fmax_connections\x18\x05 \x01(\tB\x04\xe8\xc1\x18\x04R\x0emaxConnections\x12'\n" +
+	"\fmax_sessions\x18\x06 \x01(\tB\x04\xe8\xc1\x18\x04R\vmaxSessions\x12.\n" +
+	"\x10max_message_rate\x18\a \x01(\tB\x04\xe8\xc1\x18\x04R\x0emaxMessageRate\"C\n" +
 	"\x0fAddUserResponse\x120\n" +
 	"\x06report\x18\x01 \x01(\v2\x18.mqadmin.v1.ChangeReportR\x06report\"b\n" +
 	"\x12SetPasswordRequest\x12\x12\n" +

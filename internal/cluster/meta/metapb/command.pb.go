@@ -3696,11 +3696,13 @@ type Group struct {
 	// Since level 19. Absent: the group has no sink.
 	Sink *Sink `protobuf:"bytes,17,opt,name=sink,proto3" json:"sink,omitempty"`
 	// Since level 20.
-	Retired       bool   `protobuf:"varint,30,opt,name=retired,proto3" json:"retired,omitempty"`
-	NewFilter     string `protobuf:"bytes,31,opt,name=new_filter,json=newFilter,proto3" json:"new_filter,omitempty"`
-	DropsOldDead  bool   `protobuf:"varint,32,opt,name=drops_old_dead,json=dropsOldDead,proto3" json:"drops_old_dead,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Retired      bool   `protobuf:"varint,30,opt,name=retired,proto3" json:"retired,omitempty"`
+	NewFilter    string `protobuf:"bytes,31,opt,name=new_filter,json=newFilter,proto3" json:"new_filter,omitempty"`
+	DropsOldDead bool   `protobuf:"varint,32,opt,name=drops_old_dead,json=dropsOldDead,proto3" json:"drops_old_dead,omitempty"`
+	// Since level 21.
+	DropsOldUnconfirmed bool `protobuf:"varint,33,opt,name=drops_old_unconfirmed,json=dropsOldUnconfirmed,proto3" json:"drops_old_unconfirmed,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Group) Reset() {
@@ -3869,6 +3871,13 @@ func (x *Group) GetNewFilter() string {
 func (x *Group) GetDropsOldDead() bool {
 	if x != nil {
 		return x.DropsOldDead
+	}
+	return false
+}
+
+func (x *Group) GetDropsOldUnconfirmed() bool {
+	if x != nil {
+		return x.DropsOldUnconfirmed
 	}
 	return false
 }
@@ -5571,7 +5580,7 @@ const file_command_proto_rawDesc = "" +
 	"dropGroups\x12\"\n" +
 	"\n" +
 	"if_objects\x18\x1e \x01(\x04H\x00R\tifObjects\x88\x01\x01B\r\n" +
-	"\v_if_objects\"\x90\x05\n" +
+	"\v_if_objects\"\xc4\x05\n" +
 	"\x05Group\x12\x1e\n" +
 	"\n" +
 	"mountpoint\x18\x01 \x01(\tR\n" +
@@ -5598,7 +5607,8 @@ const file_command_proto_rawDesc = "" +
 	"\aretired\x18\x1e \x01(\bR\aretired\x12\x1d\n" +
 	"\n" +
 	"new_filter\x18\x1f \x01(\tR\tnewFilter\x12$\n" +
-	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\"\xa2\x02\n" +
+	"\x0edrops_old_dead\x18  \x01(\bR\fdropsOldDead\x122\n" +
+	"\x15drops_old_unconfirmed\x18! \x01(\bR\x13dropsOldUnconfirmed\"\xa2\x02\n" +
 	"\x04Sink\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x15\n" +
 	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\x12\x17\n" +
