@@ -67,8 +67,9 @@ type MeasureSpaceResponse struct {
 	MinFree  int64                  `protobuf:"varint,3,opt,name=min_free,json=minFree,proto3" json:"min_free,omitempty"`
 	Stored   int64                  `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
 	Snapshot int64                  `protobuf:"varint,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	// The files in the replica of the caller's store.
-	Replica       int64 `protobuf:"varint,6,opt,name=replica,proto3" json:"replica,omitempty"`
+	// The files in the replica of the caller's store, and the tables among them.
+	ReplicaFiles  int64 `protobuf:"varint,6,opt,name=replica_files,json=replicaFiles,proto3" json:"replica_files,omitempty"`
+	ReplicaTables int64 `protobuf:"varint,7,opt,name=replica_tables,json=replicaTables,proto3" json:"replica_tables,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,9 +139,16 @@ func (x *MeasureSpaceResponse) GetSnapshot() int64 {
 	return 0
 }
 
-func (x *MeasureSpaceResponse) GetReplica() int64 {
+func (x *MeasureSpaceResponse) GetReplicaFiles() int64 {
 	if x != nil {
-		return x.Replica
+		return x.ReplicaFiles
+	}
+	return 0
+}
+
+func (x *MeasureSpaceResponse) GetReplicaTables() int64 {
+	if x != nil {
+		return x.ReplicaTables
 	}
 	return 0
 }
@@ -876,14 +884,15 @@ var File_replica_proto protoreflect.FileDescriptor
 const file_replica_proto_rawDesc = "" +
 	"\n" +
 	"\rreplica.proto\x12\x12mqadmin.cluster.v1\"\x15\n" +
-	"\x13MeasureSpaceRequest\"\xa7\x01\n" +
+	"\x13MeasureSpaceRequest\"\xd9\x01\n" +
 	"\x14MeasureSpaceResponse\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x03R\x04free\x12\x19\n" +
 	"\bmin_free\x18\x03 \x01(\x03R\aminFree\x12\x16\n" +
 	"\x06stored\x18\x04 \x01(\x03R\x06stored\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\x03R\bsnapshot\x12\x18\n" +
-	"\areplica\x18\x06 \x01(\x03R\areplica\")\n" +
+	"\bsnapshot\x18\x05 \x01(\x03R\bsnapshot\x12#\n" +
+	"\rreplica_files\x18\x06 \x01(\x03R\freplicaFiles\x12%\n" +
+	"\x0ereplica_tables\x18\a \x01(\x03R\rreplicaTables\")\n" +
 	"\x15DiscardReplicaRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\x06R\x03log\"\x18\n" +
 	"\x16DiscardReplicaResponse\"M\n" +

@@ -79,7 +79,7 @@ func (f *follower) installSnapshot(index uint64, archive *io.LimitedReader) erro
 		return errors.New("the snapshot is older than the replica")
 	}
 	cfg := f.held.cfg
-	if planSnapshot(cfg.Store.MeasureSpace(), f.held.measureFiles(), archive.N) != planBeside {
+	if planSnapshot(cfg.Store.MeasureSpace(), replicaSize{files: f.held.measureFiles()}, archive.N) != planBeside {
 		f.held.reportFailure(errNoRoom)
 		return errNoRoom
 	}

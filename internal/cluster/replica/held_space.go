@@ -91,7 +91,8 @@ func (s service) MeasureSpace(ctx context.Context, _ *clusterpb.MeasureSpaceRequ
 	}
 	d := s.h.MeasureDisk()
 	return &clusterpb.MeasureSpaceResponse{
-		Size: d.Size, Free: d.Free, MinFree: d.MinFree, Stored: d.Stored, Snapshot: d.Snapshot, Replica: h.measureFiles(),
+		Size: d.Size, Free: d.Free, MinFree: d.MinFree, Stored: d.Stored, Snapshot: d.Snapshot,
+		ReplicaFiles: h.measureFiles(), ReplicaTables: h.measureTables(),
 	}, nil
 }
 

@@ -41,17 +41,20 @@ const (
 	planInstead
 )
 
-// planSnapshot gives up the former replica only if it keeps its holder from working, or if most of it is obsolete.
-func planSnapshot(s msgstore.Space, former, size int64) snapshotPlan {
+// replicaSize has the bytes of all files of a replica, and those of its tables alone.
+type replicaSize struct{ files, tables int64 }
+
+// planSnapshot gives up the former replica only if much of it is obsolete. The space of its logs is no reason, because they grow again.
+func planSnapshot(s msgstore.Space, former replicaSize, size int64) snapshotPlan {
 	left := s.Free - size
 	switch {
 	case s.Size == 0 || left >= s.MinFree:
 		return planBeside
-	case left+former < s.MinFree:
+	case left+former.files < s.MinFree:
 		return planWait
 	case left >= s.MinFree/snapshotDivisor:
 		return planBeside
-	case s.Free < s.MinFree || size <= former/2:
+	case size <= former.tables/2, s.Free < s.MinFree && size <= former.tables/4*3:
 		return planInstead
 	}
 	return planWait
@@ -72,8 +75,10 @@ func (p *Primary) askForSpace(ctx context.Context, holder message.NodeID, timeou
 	return resp
 }
 
-func spaceOf(r *clusterpb.MeasureSpaceResponse) msgstore.Space {
-	return msgstore.Space{Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree()}
+// planForHolder is planSnapshot for a result of askForSpace.
+func planForHolder(r *clusterpb.MeasureSpaceResponse, size int64) snapshotPlan {
+	space := msgstore.Space{Size: r.GetSize(), Free: r.GetFree(), MinFree: r.GetMinFree()}
+	return planSnapshot(space, replicaSize{r.GetReplicaFiles(), r.GetReplicaTables()}, size)
 }
 
 // holderDisk is the last answer of a holder.
@@ -112,12 +117,12 @@ func (p *Primary) findLogLimit() int64 {
 // cannot, because its deletions wait behind the messages for which the holder has no room.
 func (s *stream) wouldSnapshotFreeHolder(ctx context.Context) bool {
 	r := s.primary.askForSpace(ctx, s.holder, callTimeout)
-	return r.GetFree() < r.GetMinFree() && planSnapshot(spaceOf(r), r.GetReplica(), s.primary.cfg.Store.Database().TableBytes()) != planWait
+	return r.GetFree() < r.GetMinFree() && planForHolder(r, s.primary.cfg.Store.Database().TableBytes()) != planWait
 }
 
 // prepareHolder returns nil if a checkpoint of some size is worth sending.
 func (s *stream) prepareHolder(ctx context.Context, r *clusterpb.MeasureSpaceResponse, dir string, files []*tar.Header, size int64) error {
-	switch planSnapshot(spaceOf(r), r.GetReplica(), size) {
+	switch planForHolder(r, size) {
 	case planWait:
 		return errNoRoom
 	case planInstead:

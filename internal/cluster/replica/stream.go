@@ -219,7 +219,7 @@ func (s *stream) sendSnapshot(ctx context.Context, to *frameSender) error {
 	s.hasSnapshot.Store(false)
 	s.needsSnapshot = false
 	space := s.primary.askForSpace(ctx, s.holder, callTimeout)
-	if space != nil && planSnapshot(spaceOf(space), space.GetReplica(), cfg.Store.Database().TableBytes()) == planWait {
+	if space != nil && planForHolder(space, cfg.Store.Database().TableBytes()) == planWait {
 		return errNoRoom // without the cost of a checkpoint
 	}
 	end, dir := s.log.restart(), temporaryPath(cfg, "checkpoint")

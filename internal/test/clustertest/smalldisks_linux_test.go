@@ -211,11 +211,11 @@ func TestSystemBacklogsLeaveRoom(t *testing.T) {
 func TestSystemFullHolderRecovers(t *testing.T) {
 	for name, kept := range map[string]int{"empty store": 0, "no room for two copies": 260} {
 		t.Run(name, func(t *testing.T) {
-			p := startSmallPair(t, [2]int{700, 250})
+			p := startSmallPair(t, [2]int{700, 280})
 			p.fill(p.nodes[0], 250_000, kept, oneTopic("billing"))
-			p.fill(p.nodes[0], 250_000, 900, oneTopic("forgotten"))
-			if p.checkBelow("message_store_unavailable", 1) == nil {
-				t.Fatal("no disk is full")
+			p.fill(p.nodes[0], 250_000, 1100, oneTopic("forgotten"))
+			if clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, p.nodes...) == nil {
+				t.Fatal("the copy has not fallen behind")
 			}
 			p.run("group purge name=forgotten --yes")
 			p.awaitRecovery()
