@@ -7,8 +7,8 @@ const (
 	ReservedSpace = "message_store.reserved_space"
 )
 
-// listAutoKeys returns the settings that are Auto in a new installation. Their defaults differ, so that an existing file keeps its meaning.
-func listAutoKeys() []string {
+// ListAutoKeys returns the settings that are Auto in a new installation. Their defaults differ, so that an existing file keeps its meaning.
+func ListAutoKeys() []string {
 	return []string{"max_online_messages", "max_offline_messages", ReservedSpace}
 }
 
@@ -34,14 +34,14 @@ func (b *builder) chooseAutoLimits() {
 	if b.c.hasFile {
 		return
 	}
-	for _, key := range listAutoKeys() {
+	for _, key := range ListAutoKeys() {
 		b.setDefault(key, Auto)
 	}
 }
 
 // forgetAutoLimits removes the image's limits, so that a mounted file of VerneMQ keeps its meaning.
 func (k *container) forgetAutoLimits() {
-	for _, key := range listAutoKeys() {
+	for _, key := range ListAutoKeys() {
 		if !k.isChosen(key) && k.image[key] == Auto {
 			delete(k.c.entries, key)
 		}

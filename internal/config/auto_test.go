@@ -39,7 +39,7 @@ func TestShippedFilesFollowTheDisk(t *testing.T) {
 		"scripts/packages/files/vernemq.conf", "docs/getting-started/second-node.conf",
 	} {
 		text, err := os.ReadFile("../../" + name)
-		for _, key := range listAutoKeys() {
+		for _, key := range ListAutoKeys() {
 			if !strings.Contains(string(text), "\n"+key+" = auto") {
 				t.Errorf("%s does not set %s to auto; error: %v", name, key, err)
 			}

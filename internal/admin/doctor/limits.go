@@ -15,6 +15,9 @@ import (
 
 // checkLimits reports the limits that are reached or nearly reached. One that several nodes report about the whole cluster is one problem.
 func (e *examination) checkLimits(ctx context.Context) {
+	var offering sync.WaitGroup
+	offering.Go(func() { e.offerAutoLimits(ctx) })
+	defer offering.Wait()
 	type subject struct{ limit, consumer string }
 	var seen sync.Map
 	onEachNode(ctx, e.dataNodes, func(ctx context.Context, node string) {

@@ -85,6 +85,8 @@ const (
 	ListenerFull  Kind = "listener_full"
 	QuotaExceeded Kind = "quota_exceeded"
 	BacklogLarge  Kind = "backlog_large"
+	// LimitsFixed is a note, and not a problem.
+	LimitsFixed Kind = "limits_fixed"
 )
 
 // The reasons why a node is not ready; see NotReady. A cordon is reported as NodeCordoned, and the routes are loaded

@@ -13,6 +13,21 @@ import (
 func listBacklogRows() []row {
 	reserve := map[string]string{"message_store.reserved_space": "1MB"}
 	return []row{
+		{kind: finding.LimitsFixed, settings: map[string]string{"max_offline_messages": "1000"}, run: func(s *site) {
+			const query = `mqadmin doctor --jq '.notes[]? | select(.kind == "limits_fixed") | .command'`
+			device := s.leaveSubscriber()
+			command := strings.Trim(s.try(query).stdout, "\"\n")
+			if !strings.Contains(command, "max_offline_messages=auto") {
+				s.fail("the note suggests %q", command)
+			}
+			s.run(command)
+			s.hasFollowed = true
+			s.publishReadings(0, 1010)
+			s.expectReadings(device, 0, 1010)
+			if left := s.try(query).stdout; strings.Contains(left, "auto") {
+				s.fail("the note still suggests %q", left)
+			}
+		}},
 		{kind: finding.BacklogLarge, way: "group", settings: reserve, prepare: measureDisks, run: func(s *site) {
 			s.run("mqadmin group add name=old topic=old")
 			publisher := s.useUpRoom(s.n1, "old")
