@@ -282,13 +282,7 @@ func storeSettings() []Setting {
 				"The reserved space lets the broker continue to deliver and delete stored messages. " +
 				"With the value 0, the broker writes until the disk is full.",
 		},
-		{
-			Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: "0", Runtime: true,
-			Doc: "The disk space, in addition to message_store.min_free_space, that the largest backlogs leave to the short queues. " +
-				"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, between 64MB and 4GB, " +
-				"and never more than a quarter of the disk. With 0, one backlog can fill the disk. " +
-				"If this is not set, it is `auto` while max_online_messages or max_offline_messages is.",
-		},
+		reservedSpaceSetting(),
 		{
 			Key: "leveldb.maximum_memory.percent", Type: TypePercent, Min: 1, Max: 100, Default: "70",
 			Doc: "The size of the message store's cache, as a percentage. " +
@@ -362,4 +356,14 @@ const MinMemoryBudget = 128 << 20
 func checkMemoryBudget(v any) bool {
 	size, _ := v.(int64)
 	return size <= 0 || size >= MinMemoryBudget // auto has no size
+}
+
+func reservedSpaceSetting() Setting {
+	return Setting{
+		Key: ReservedSpace, Type: TypeBytes, Words: []string{Auto}, Default: "0", Runtime: true,
+		Doc: "The disk space, in addition to message_store.min_free_space, that the largest backlogs leave to the short queues. " +
+			"It applies to the disk of this node and to that of its second copy. The value `auto` is 5 % of the disk, between 64MB and 4GB, " +
+			"and never more than a quarter of the disk. With 0, one backlog can fill the disk. " +
+			"If this is not set, it is `auto` while max_online_messages or max_offline_messages is.",
+	}
 }

@@ -22,6 +22,7 @@ func (q *Queue) messageLimit() int {
 }
 
 func (q *Queue) onlineLimit() int { return q.adjustLimit(q.opts.MaxOnline, q.opts.OnlineFollowsDisk) }
+
 func (q *Queue) offlineLimit() int {
 	return q.adjustLimit(q.opts.MaxOffline, q.opts.OfflineFollowsDisk)
 }
