@@ -34,14 +34,19 @@ type Store struct {
 	mu sync.RWMutex
 	in *instance // nil while unavailable
 
-	pending   pending
-	unwritten unwritten
-	pauses    chan pause     // to the committer
-	callbacks serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
-	calling   sync.WaitGroup // the goroutine of callbacks
-	followUps followUps
-	full      atomic.Bool // the disk has less than MinFreeBytes
-	keeper    sync.WaitGroup
+	pending      pending
+	unwritten    unwritten
+	pauses       chan pause     // to the committer
+	callbacks    serial.Tasks   // of finished groups, in their order; the next fsync begins while they run, and one that waits in Commit for room does not delay it
+	calling      sync.WaitGroup // the goroutine of callbacks
+	followUps    followUps
+	full         atomic.Bool // the disk has less than MinFreeBytes
+	isTight      atomic.Bool // see SetTight
+	isLow        atomic.Bool // the disk has less than twice MinFreeBytes
+	replicas     sync.Map    // its keys are the open replicas on the same disk
+	shouldShrink atomic.Bool // see RequestShrinking
+	growth       growth
+	keeper       sync.WaitGroup
 
 	changeLog atomic.Pointer[Log]
 	lineage   atomic.Pointer[Lineage]
@@ -76,6 +81,7 @@ func Open(c Config) (*Store, error) {
 	}
 	cache := pebble.NewCache(c.CacheBytes + 2*int64(c.memTable)) // Pebble takes its current and its spare memory table off the cache
 	s := &Store{c: c, log: c.Logger, lock: lock, cache: cache, pauses: make(chan pause)}
+	s.growth.toKeeper, s.growth.toOwner = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.pending.init(c.PendingBytes)
 	s.register(c.Metrics)
 	in, err := s.openFirstInstance()
@@ -161,7 +167,7 @@ func (s *Store) Err() error {
 	case s.in == nil:
 		return ErrUnavailable
 	case s.full.Load():
-		return errFull
+		return ErrDiskFull
 	default:
 		return nil
 	}

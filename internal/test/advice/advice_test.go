@@ -47,6 +47,7 @@ func listRows() []row {
 		listNoteRows(),
 		listReadinessRows(),
 		listResourceRows(),
+		listBacklogRows(),
 		listNetworkRows(),
 		listFileRows(),
 		listRevocationRows(),
