@@ -76,7 +76,7 @@ func (p *partition) hasSurplusDead(tx *txn.Tx, s *segment) bool {
 	case p.roster == nil: // the declaration may only be unknown
 		return false
 	case s.isExpendable:
-		return p.exceedsDeadLimit(p.measure((*segment).isTrimmed))
+		return p.exceedsDeadLimit(p.measure((*segment).isTrimmed)) || p.lacksDiskRoomForExpendable()
 	}
 	return p.exceedsDeadLimit(p.measure((*segment).hasOwnOrdinaryDead)) && !p.keepsAllDead()
 }

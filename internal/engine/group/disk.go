@@ -16,6 +16,12 @@ func (p *partition) lacksDiskRoom(tx *txn.Tx, a *Arrival) bool {
 	return disk.IsReached(diskshare.Active, bytes) && !p.isFromBusyMember(a) && !p.checkFull(tx, a)
 }
 
+// lacksDiskRoomForExpendable reports whether the expendable dead letters are as large as a backlog that must not grow.
+func (p *partition) lacksDiskRoomForExpendable() bool {
+	expendable := p.measure(func(s *segment) bool { return s.isExpendable && s.isTrimmed() })
+	return p.m.cfg.Disk.IsReached(diskshare.Active, expendable.bytes)
+}
+
 // isFromBusyMember reports whether a member publishes to its own group while it works. The partition can be far beyond the limit
 // of the disk, and would never shrink if such a member could not finish.
 func (p *partition) isFromBusyMember(a *Arrival) bool {

@@ -87,7 +87,7 @@ func (p *partition) logUnconfirmed(now time.Time) {
 			"group", p.key.String(), "client", u.downgradedFor, "jobs", jobs)
 	}
 	if jobs := u.expended.takeDue(now); jobs > 0 {
-		log.Warn("the oldest unconfirmed jobs were deleted, because the dead letters have reached max_dead_letters or max_dead_letter_bytes",
+		log.Warn("the oldest unconfirmed jobs were deleted, because of max_dead_letters, max_dead_letter_bytes or a lack of disk space",
 			"group", p.key.String(), "jobs", jobs)
 	}
 }

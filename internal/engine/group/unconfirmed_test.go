@@ -3,7 +3,9 @@ package group
 import (
 	"testing"
 
+	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 )
 
 func TestJobThatIsSentAtQoS0IsUnconfirmed(t *testing.T) {
@@ -85,5 +87,19 @@ func TestInterruptedJobIsSentAgainIfTheNodeKeepsNoDeadLetters(t *testing.T) {
 		a.abandon(durable2, "job")
 		a.join("careless", durable2).complete("job")
 		c.expect(figures{completed: 1})
+	})
+}
+
+func TestExpendableDeadLettersMakeRoomOnAFullDisk(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		c.declare(groupinfo.Declaration{BuriesUnconfirmed: true})
+		a.addDead("0")
+		size := a.report().DeadLetterBytes
+		a.abandon(profile{}, "1", "2", "3")
+		disk := &diskshare.Limits{}
+		disk.Set(diskshare.Active, size*3/2)
+		a.cfg.Txns.Do(func(*txn.Tx) { a.cfg.Disk = disk })
+		awaitTicks(2)
+		a.expectDead("0 rejected", "3 unconfirmed")
 	})
 }
