@@ -43,7 +43,7 @@ func TestRollBackOfASingleNode(t *testing.T) {
 	mustRun(ctx, t, n, "cluster", "finalize", "--must-change")
 	loads = r.queueOnEachNode(ctx)
 	r.stopToInstall(n, old)
-	if err := n.Start(ctx); !strings.Contains(fmt.Sprint(err), "unknown format") {
+	if err := n.Start(ctx); !strings.Contains(fmt.Sprint(err), "runs an older version") {
 		t.Fatalf("the former release starts after the upgrade is final: %v", err)
 	}
 	n.Bin = clustertest.Bin()
