@@ -22,6 +22,7 @@ func TestDisorder(t *testing.T) {
 		pool := sync.Pool{New: func() any { return new(rand.Int()) }}
 		byAddress, byName, ready := map[*int]int{}, map[string]int{}, make(chan int)
 		close(ready)
+		alsoReady := ready
 		observe := func(value any) { Observe("", "", fmt.Appendf(nil, "%500v", value)) }
 		for i := range 100 {
 			wg.Go(func() {
@@ -35,7 +36,7 @@ func TestDisorder(t *testing.T) {
 				select {
 				case <-ready:
 					observe(*pooled)
-				case <-ready:
+				case <-alsoReady:
 				}
 				for _, value := range byAddress {
 					observe(value)
