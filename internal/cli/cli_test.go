@@ -214,10 +214,11 @@ func TestAnInterruptedCommandSaysSo(t *testing.T) {
 	}
 }
 
-func TestWithoutABrokerTheErrorNamesThePlaces(t *testing.T) {
+// Package command tests the default places, at which this machine may have a broker.
+func TestWithoutABrokerTheErrorNamesTheSocket(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var stderr bytes.Buffer
-	code := Run(t.Context(), []string{"/usr/bin/vmq-admin", "cluster", "show"}, System{
+	code := Run(t.Context(), []string{"/usr/bin/vmq-admin", "cluster", "show", "--socket=admin.sock"}, System{
 		In: strings.NewReader(""), Out: &bytes.Buffer{}, Err: &stderr, Getenv: func(string) string { return "" },
 	})
 	if code != command.ExitUnreachable || !strings.Contains(stderr.String(), "admin.sock") {

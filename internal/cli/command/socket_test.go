@@ -56,5 +56,7 @@ func TestHostWithoutBrokerIsToldAboutContexts(t *testing.T) {
 	_, err := places{filepath.Join(dir, "config"), filepath.Join(dir, "installed"), filepath.Join(dir, "local")}.socket()
 	if failure, ok := errors.AsType[*Failure](err); !ok || !strings.Contains(failure.Hint, "mqadmin context add") {
 		t.Errorf("got %#v, want a hint about contexts", err)
+	} else if failure.Code != ExitUnreachable || strings.Count(failure.Message, dir) != 2 {
+		t.Errorf("got %#v, want both sockets in the message", err)
 	}
 }
