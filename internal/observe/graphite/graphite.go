@@ -153,7 +153,8 @@ func (p *Pusher) push(ctx context.Context, s Settings) error {
 		}
 		p.conn = conn
 	}
-	stop := context.AfterFunc(ctx, func() { _ = p.conn.SetWriteDeadline(time.Now()) })
+	conn := p.conn // the function can still run after close has cleared the field
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetWriteDeadline(time.Now()) })
 	defer stop()
 	if err := p.conn.SetWriteDeadline(time.Now().Add(s.ConnectTimeout)); err != nil {
 		return err
