@@ -13,6 +13,7 @@ import (
 type Jobs struct {
 	Sessions SessionCloser
 	Cordon   Cordon
+	Held     HeldWork
 	Remover  Remover
 	Replacer Replacer
 	Config   ConfigFile

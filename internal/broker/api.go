@@ -38,7 +38,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Users: provisioner, Manifests: provisioner, Access: b.users, MaxUploadBytes: int(b.cfg.Bytes("admin.max_upload_size")),
 		Jobs: &admin.Jobs{
 			Sessions: b.cluster, Cordon: cordon{b}, Remover: b.members.Leaver, Replacer: b.members.Replacer,
-			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster,
+			Config: configFile{b}, Messages: adminMessages{b}, CheckCluster: b.checkCluster, Held: b.cluster.Failover,
 			Verify: b.verifyNode, Cookie: b.newRotator(), CheckRestart: b.checkRestart, Reserver: b.reserver,
 		},
 		Listeners: adapter.Listeners{
@@ -85,7 +85,7 @@ func (b *Broker) node() adapter.Node {
 	return adapter.Node{
 		Readiness: b.readiness(), Name: b.name, Started: b.started, Metrics: b.metrics, Queues: b.queues, Sessions: b.sessions,
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
-		End: func() { b.stop.Do(func() { close(b.stopped) }) },
+		End: func() { b.stop.Do(func() { close(b.stopped) }) }, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
 		Budget: b.budget, Clock: b.clock,
 	}

@@ -32,7 +32,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster"
 	"github.com/mqadmin/mqadmin/internal/cluster/apikey"
 	"github.com/mqadmin/mqadmin/internal/cluster/backup"
-	"github.com/mqadmin/mqadmin/internal/cluster/failover"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
@@ -371,10 +370,6 @@ func (b *Broker) openEngine() (err error) {
 	if err := b.openDelivery(); err != nil {
 		return err
 	}
-	wasSealed, err := failover.WasSealed(b.store)
-	if err != nil {
-		return err
-	}
 	b.openStandIns()
 	b.configureReach()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
@@ -406,7 +401,7 @@ func (b *Broker) openEngine() (err error) {
 		Settings: liveSettings{b}, Process: clusterProcess{b}, Copies: b.standIns, Stalls: &b.stalls,
 		TransferBytes: b.budget.LinkBytes(), JoinTimeout: cfg.Duration("max_joining_time"), DownAfter: cfg.Duration("netsplit_grace"),
 		Seeds: seeds(cfg), IsSeeking: b.id.seeking, Losses: b.losses, Events: b.events, Bans: b.bans,
-		Remnants: b.remnants, WasSealed: wasSealed, WasWiped: b.wasWiped(),
+		Remnants: b.remnants, WasWiped: b.wasWiped(),
 		Clock: b.clock, Metrics: b.metrics, Logger: b.log.With("part", "cluster"),
 	})
 	b.members = b.cluster.Membership

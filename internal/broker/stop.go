@@ -76,6 +76,5 @@ func (b *Broker) sealStore(ctx context.Context, limit time.Duration) error {
 		return notCurrent
 	}
 	b.queues.SaveChanges()
-	b.cluster.Failover.RememberSeal()
 	return b.replica.Seal(ctx)
 }

@@ -166,6 +166,7 @@ func contractCases() []contractCase {
 		{line: "cluster replace node={n4} --yes", scope: oneNode, before: []string{"cluster join {cluster} --socket={socket4}", "wipe"}, shows: members},
 		{line: "cluster remove node={n4} --yes", scope: oneNode, shows: members},
 		{line: "cookie rotate", before: []string{"cookie a-new-cookie-of-some-length"}, shows: "config diff"},
+		{line: "node release-held --socket={socket6}", before: []string{"outage"}, shows: "node status --socket={socket6} --jq .work_held_for"},
 		{line: "node stop --node={n2}", shows: members},
 		{line: "node stop", shows: "node ping"},
 	}

@@ -211,6 +211,8 @@ func (c *contractCluster) prepare(step string) {
 		c.check(os.WriteFile(n.file(), append(text, "listener.vmq.clustering = "+address+"\n"...), 0o600))
 		c.check(os.RemoveAll(filepath.Join(n.dir, "data")))
 		n.start(c.t)
+	case "outage":
+		c.startHalfOfPair()
 	case "cookie":
 		for _, n := range c.nodes {
 			text, err := os.ReadFile(n.file())
@@ -260,4 +262,23 @@ func (c *contractCluster) makeDeadLetter(topic string) {
 	c.holdJob("worker", topic)
 	c.prepare("session disconnect client-id=worker --cleanup")
 	c.prepare("group wait name=billing --empty")
+}
+
+// startHalfOfPair stops a pair of its own, and starts only n6, which has stopped first.
+func (c *contractCluster) startHalfOfPair() {
+	var pair []*realNode
+	for i := range 2 {
+		n := newRealNode(c.t, 6+i, "netsplit_grace = 500ms",
+			"listener.http.default.http_modules = [rest_api,console]", "listener.http.default.http_module.rest_api.auth.mode = noauth")
+		n.start(c.t)
+		pair = append(pair, n)
+	}
+	n := pair[0]
+	run(c.t, pair[1], "cluster", "join", "n6@"+strings.TrimSpace(run(c.t, n, "cluster", "show", "--jq", ".members[0].address")))
+	run(c.t, n, "cluster", "wait", "--members", "2")
+	n.end(c.t)
+	pair[1].end(c.t)
+	n.start(c.t)
+	c.variables["socket6"] = n.socket()
+	c.restURLs[n.socket()] = "http://127.0.0.1:" + strings.TrimSpace(run(c.t, n, "listener", "show", "--jq", `.listeners[] | select(.type == "http").port`))
 }

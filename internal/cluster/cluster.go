@@ -85,7 +85,7 @@ func New(cfg Config) *Cluster {
 	c.Failover = failover.New(failover.Config{
 		Node: c.node, Txns: cfg.Txns, Outboxes: cfg.Outboxes, Groups: cfg.Groups, Primary: cfg.Replicas, StandIns: cfg.StandIns,
 		Sessions: failoverSessions{c}, Remnants: cfg.Remnants, Settings: cfg.Settings, Stalls: cfg.Stalls,
-		StoreID: cfg.StoreID, WasSealed: cfg.WasSealed, WasWiped: cfg.WasWiped, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
+		StoreID: cfg.StoreID, WasWiped: cfg.WasWiped, Grace: cfg.DownAfter, Metrics: cfg.Metrics,
 	})
 	c.Wills = wills.New(wills.Config{Node: c.node, Sessions: cfg.Sessions, Failover: c.Failover, Losses: cfg.Losses, Clock: cfg.Clock})
 	c.publishes = &publishPauser{node: c.node, sessions: cfg.Sessions}

@@ -39,8 +39,6 @@ type Config struct {
 	IsSeeking bool
 	// StoreID identifies the message store, as in state.Replica.
 	StoreID uint64
-	// WasSealed reports that the previous process has sealed the message store.
-	WasSealed bool
 	// WasWiped is that of failover.Config.
 	WasWiped bool
 	// TransferBytes is handover.Config.MemoryBytes.

@@ -212,6 +212,125 @@ func (x *CordonNodeResponse) GetDryRun() bool {
 	return false
 }
 
+// ReleaseHeldWorkRequest contains the options of a ReleaseHeldWork call.
+type ReleaseHeldWorkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If true, the call reports what would change, but changes nothing.
+	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseHeldWorkRequest) Reset() {
+	*x = ReleaseHeldWorkRequest{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseHeldWorkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseHeldWorkRequest) ProtoMessage() {}
+
+func (x *ReleaseHeldWorkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseHeldWorkRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseHeldWorkRequest) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReleaseHeldWorkRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// ReleaseHeldWorkResponse is the result of a ReleaseHeldWork call.
+type ReleaseHeldWorkResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// False if the node held no work back.
+	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The call was a dry run.
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Name of the node for which the work was waiting.
+	Holder        string `protobuf:"bytes,4,opt,name=holder,proto3" json:"holder,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseHeldWorkResponse) Reset() {
+	*x = ReleaseHeldWorkResponse{}
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseHeldWorkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseHeldWorkResponse) ProtoMessage() {}
+
+func (x *ReleaseHeldWorkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseHeldWorkResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseHeldWorkResponse) Descriptor() ([]byte, []int) {
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ReleaseHeldWorkResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReleaseHeldWorkResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *ReleaseHeldWorkResponse) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *ReleaseHeldWorkResponse) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
 // UncordonNodeRequest contains the options of an UncordonNode call.
 type UncordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -226,7 +345,7 @@ type UncordonNodeRequest struct {
 
 func (x *UncordonNodeRequest) Reset() {
 	*x = UncordonNodeRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -238,7 +357,7 @@ func (x *UncordonNodeRequest) String() string {
 func (*UncordonNodeRequest) ProtoMessage() {}
 
 func (x *UncordonNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[2]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -251,7 +370,7 @@ func (x *UncordonNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonNodeRequest.ProtoReflect.Descriptor instead.
 func (*UncordonNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{2}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *UncordonNodeRequest) GetDryRun() bool {
@@ -283,7 +402,7 @@ type UncordonNodeResponse struct {
 
 func (x *UncordonNodeResponse) Reset() {
 	*x = UncordonNodeResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +414,7 @@ func (x *UncordonNodeResponse) String() string {
 func (*UncordonNodeResponse) ProtoMessage() {}
 
 func (x *UncordonNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[3]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +427,7 @@ func (x *UncordonNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncordonNodeResponse.ProtoReflect.Descriptor instead.
 func (*UncordonNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{3}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UncordonNodeResponse) GetNode() string {
@@ -350,7 +469,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +481,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[4]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +494,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{4}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DrainNodeRequest) GetRate() uint32 {
@@ -422,7 +541,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +553,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[5]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +566,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{5}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DrainNodeResponse) GetEvent() isDrainNodeResponse_Event {
@@ -511,7 +630,7 @@ type DrainResult struct {
 
 func (x *DrainResult) Reset() {
 	*x = DrainResult{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +642,7 @@ func (x *DrainResult) String() string {
 func (*DrainResult) ProtoMessage() {}
 
 func (x *DrainResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[6]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +655,7 @@ func (x *DrainResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResult.ProtoReflect.Descriptor instead.
 func (*DrainResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{6}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DrainResult) GetNode() string {
@@ -583,7 +702,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +714,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[7]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +727,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{7}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -648,7 +767,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +779,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[8]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +792,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{8}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveNodeResponse) GetEvent() isRemoveNodeResponse_Event {
@@ -747,7 +866,7 @@ type RemoveResult struct {
 
 func (x *RemoveResult) Reset() {
 	*x = RemoveResult{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +878,7 @@ func (x *RemoveResult) String() string {
 func (*RemoveResult) ProtoMessage() {}
 
 func (x *RemoveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[9]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +891,7 @@ func (x *RemoveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveResult.ProtoReflect.Descriptor instead.
 func (*RemoveResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{9}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RemoveResult) GetNode() string {
@@ -851,7 +970,7 @@ type ReplaceNodeRequest struct {
 
 func (x *ReplaceNodeRequest) Reset() {
 	*x = ReplaceNodeRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +982,7 @@ func (x *ReplaceNodeRequest) String() string {
 func (*ReplaceNodeRequest) ProtoMessage() {}
 
 func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[10]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +995,7 @@ func (x *ReplaceNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{10}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplaceNodeRequest) GetNode() string {
@@ -909,7 +1028,7 @@ type ReplaceNodeResponse struct {
 
 func (x *ReplaceNodeResponse) Reset() {
 	*x = ReplaceNodeResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1040,7 @@ func (x *ReplaceNodeResponse) String() string {
 func (*ReplaceNodeResponse) ProtoMessage() {}
 
 func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[11]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1053,7 @@ func (x *ReplaceNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceNodeResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceNodeResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{11}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReplaceNodeResponse) GetEvent() isReplaceNodeResponse_Event {
@@ -1007,7 +1126,7 @@ type ReplaceResult struct {
 
 func (x *ReplaceResult) Reset() {
 	*x = ReplaceResult{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1138,7 @@ func (x *ReplaceResult) String() string {
 func (*ReplaceResult) ProtoMessage() {}
 
 func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[12]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1151,7 @@ func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
 func (*ReplaceResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{12}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplaceResult) GetNode() string {
@@ -1113,7 +1232,7 @@ type CopyContents struct {
 
 func (x *CopyContents) Reset() {
 	*x = CopyContents{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1244,7 @@ func (x *CopyContents) String() string {
 func (*CopyContents) ProtoMessage() {}
 
 func (x *CopyContents) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[13]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1257,7 @@ func (x *CopyContents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyContents.ProtoReflect.Descriptor instead.
 func (*CopyContents) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{13}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CopyContents) GetMessages() uint64 {
@@ -1184,7 +1303,7 @@ type RebalanceClusterRequest struct {
 
 func (x *RebalanceClusterRequest) Reset() {
 	*x = RebalanceClusterRequest{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1315,7 @@ func (x *RebalanceClusterRequest) String() string {
 func (*RebalanceClusterRequest) ProtoMessage() {}
 
 func (x *RebalanceClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[14]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1328,7 @@ func (x *RebalanceClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceClusterRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceClusterRequest) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{14}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RebalanceClusterRequest) GetRate() uint32 {
@@ -1260,7 +1379,7 @@ type NodeAddress struct {
 
 func (x *NodeAddress) Reset() {
 	*x = NodeAddress{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1391,7 @@ func (x *NodeAddress) String() string {
 func (*NodeAddress) ProtoMessage() {}
 
 func (x *NodeAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[15]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1404,7 @@ func (x *NodeAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddress.ProtoReflect.Descriptor instead.
 func (*NodeAddress) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{15}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeAddress) GetNode() string {
@@ -1317,7 +1436,7 @@ type RebalanceStep struct {
 
 func (x *RebalanceStep) Reset() {
 	*x = RebalanceStep{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1448,7 @@ func (x *RebalanceStep) String() string {
 func (*RebalanceStep) ProtoMessage() {}
 
 func (x *RebalanceStep) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[16]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1461,7 @@ func (x *RebalanceStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStep.ProtoReflect.Descriptor instead.
 func (*RebalanceStep) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{16}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RebalanceStep) GetCount() uint64 {
@@ -1382,7 +1501,7 @@ type RebalanceClusterResponse struct {
 
 func (x *RebalanceClusterResponse) Reset() {
 	*x = RebalanceClusterResponse{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1513,7 @@ func (x *RebalanceClusterResponse) String() string {
 func (*RebalanceClusterResponse) ProtoMessage() {}
 
 func (x *RebalanceClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[17]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1526,7 @@ func (x *RebalanceClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceClusterResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceClusterResponse) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{17}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RebalanceClusterResponse) GetEvent() isRebalanceClusterResponse_Event {
@@ -1474,7 +1593,7 @@ type RebalanceResult struct {
 
 func (x *RebalanceResult) Reset() {
 	*x = RebalanceResult{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1605,7 @@ func (x *RebalanceResult) String() string {
 func (*RebalanceResult) ProtoMessage() {}
 
 func (x *RebalanceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[18]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1618,7 @@ func (x *RebalanceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResult.ProtoReflect.Descriptor instead.
 func (*RebalanceResult) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{18}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RebalanceResult) GetNodes() []*NodeBalance {
@@ -1548,7 +1667,7 @@ type NodeBalance struct {
 
 func (x *NodeBalance) Reset() {
 	*x = NodeBalance{}
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1679,7 @@ func (x *NodeBalance) String() string {
 func (*NodeBalance) ProtoMessage() {}
 
 func (x *NodeBalance) ProtoReflect() protoreflect.Message {
-	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[19]
+	mi := &file_mqadmin_v1_maintenance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1692,7 @@ func (x *NodeBalance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBalance.ProtoReflect.Descriptor instead.
 func (*NodeBalance) Descriptor() ([]byte, []int) {
-	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{19}
+	return file_mqadmin_v1_maintenance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeBalance) GetNode() string {
@@ -1618,7 +1737,14 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x18\n" +
 	"\aclients\x18\x03 \x01(\x04R\aclients\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"N\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"1\n" +
+	"\x16ReleaseHeldWorkRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"x\n" +
+	"\x17ReleaseHeldWorkResponse\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12\x16\n" +
+	"\x06holder\x18\x04 \x01(\tR\x06holder\"N\n" +
 	"\x13UncordonNodeRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x1e\n" +
 	"\n" +
@@ -1718,11 +1844,12 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x11REPLACE_LOSS_NONE\x10\x01\x12\x1b\n" +
 	"\x17REPLACE_LOSS_IF_CUT_OFF\x10\x02\x12\x1c\n" +
 	"\x18REPLACE_LOSS_COPY_BEHIND\x10\x03\x12\x14\n" +
-	"\x10REPLACE_LOSS_ALL\x10\x042\xb3\x05\n" +
+	"\x10REPLACE_LOSS_ALL\x10\x042\xb0\x06\n" +
 	"\x12MaintenanceService\x12f\n" +
 	"\n" +
 	"CordonNode\x12\x1d.mqadmin.v1.CordonNodeRequest\x1a\x1e.mqadmin.v1.CordonNodeResponse\"\x19\xc8\xc1\x18\x03\xd2\xc1\x18\x11POST /node/cordon\x12n\n" +
-	"\fUncordonNode\x12\x1f.mqadmin.v1.UncordonNodeRequest\x1a .mqadmin.v1.UncordonNodeResponse\"\x1b\xc8\xc1\x18\x03\xd2\xc1\x18\x13POST /node/uncordon\x12d\n" +
+	"\fUncordonNode\x12\x1f.mqadmin.v1.UncordonNodeRequest\x1a .mqadmin.v1.UncordonNodeResponse\"\x1b\xc8\xc1\x18\x03\xd2\xc1\x18\x13POST /node/uncordon\x12{\n" +
+	"\x0fReleaseHeldWork\x12\".mqadmin.v1.ReleaseHeldWorkRequest\x1a#.mqadmin.v1.ReleaseHeldWorkResponse\"\x1f\xc8\xc1\x18\x03\xd2\xc1\x18\x17POST /node/release-held\x12d\n" +
 	"\tDrainNode\x12\x1c.mqadmin.v1.DrainNodeRequest\x1a\x1d.mqadmin.v1.DrainNodeResponse\"\x18\xc8\xc1\x18\x03\xd2\xc1\x18\x10POST /node/drain0\x01\x12k\n" +
 	"\n" +
 	"RemoveNode\x12\x1d.mqadmin.v1.RemoveNodeRequest\x1a\x1e.mqadmin.v1.RemoveNodeResponse\"\x1c\xc8\xc1\x18\x03\xd2\xc1\x18\x14POST /cluster/remove0\x01\x12o\n" +
@@ -1742,61 +1869,65 @@ func file_mqadmin_v1_maintenance_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_maintenance_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_mqadmin_v1_maintenance_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_mqadmin_v1_maintenance_proto_goTypes = []any{
 	(ReplaceLoss)(0),                 // 0: mqadmin.v1.ReplaceLoss
 	(*CordonNodeRequest)(nil),        // 1: mqadmin.v1.CordonNodeRequest
 	(*CordonNodeResponse)(nil),       // 2: mqadmin.v1.CordonNodeResponse
-	(*UncordonNodeRequest)(nil),      // 3: mqadmin.v1.UncordonNodeRequest
-	(*UncordonNodeResponse)(nil),     // 4: mqadmin.v1.UncordonNodeResponse
-	(*DrainNodeRequest)(nil),         // 5: mqadmin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),        // 6: mqadmin.v1.DrainNodeResponse
-	(*DrainResult)(nil),              // 7: mqadmin.v1.DrainResult
-	(*RemoveNodeRequest)(nil),        // 8: mqadmin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),       // 9: mqadmin.v1.RemoveNodeResponse
-	(*RemoveResult)(nil),             // 10: mqadmin.v1.RemoveResult
-	(*ReplaceNodeRequest)(nil),       // 11: mqadmin.v1.ReplaceNodeRequest
-	(*ReplaceNodeResponse)(nil),      // 12: mqadmin.v1.ReplaceNodeResponse
-	(*ReplaceResult)(nil),            // 13: mqadmin.v1.ReplaceResult
-	(*CopyContents)(nil),             // 14: mqadmin.v1.CopyContents
-	(*RebalanceClusterRequest)(nil),  // 15: mqadmin.v1.RebalanceClusterRequest
-	(*NodeAddress)(nil),              // 16: mqadmin.v1.NodeAddress
-	(*RebalanceStep)(nil),            // 17: mqadmin.v1.RebalanceStep
-	(*RebalanceClusterResponse)(nil), // 18: mqadmin.v1.RebalanceClusterResponse
-	(*RebalanceResult)(nil),          // 19: mqadmin.v1.RebalanceResult
-	(*NodeBalance)(nil),              // 20: mqadmin.v1.NodeBalance
-	(*JobProgress)(nil),              // 21: mqadmin.v1.JobProgress
-	(*LeaveProgress)(nil),            // 22: mqadmin.v1.LeaveProgress
-	(*durationpb.Duration)(nil),      // 23: google.protobuf.Duration
+	(*ReleaseHeldWorkRequest)(nil),   // 3: mqadmin.v1.ReleaseHeldWorkRequest
+	(*ReleaseHeldWorkResponse)(nil),  // 4: mqadmin.v1.ReleaseHeldWorkResponse
+	(*UncordonNodeRequest)(nil),      // 5: mqadmin.v1.UncordonNodeRequest
+	(*UncordonNodeResponse)(nil),     // 6: mqadmin.v1.UncordonNodeResponse
+	(*DrainNodeRequest)(nil),         // 7: mqadmin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),        // 8: mqadmin.v1.DrainNodeResponse
+	(*DrainResult)(nil),              // 9: mqadmin.v1.DrainResult
+	(*RemoveNodeRequest)(nil),        // 10: mqadmin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),       // 11: mqadmin.v1.RemoveNodeResponse
+	(*RemoveResult)(nil),             // 12: mqadmin.v1.RemoveResult
+	(*ReplaceNodeRequest)(nil),       // 13: mqadmin.v1.ReplaceNodeRequest
+	(*ReplaceNodeResponse)(nil),      // 14: mqadmin.v1.ReplaceNodeResponse
+	(*ReplaceResult)(nil),            // 15: mqadmin.v1.ReplaceResult
+	(*CopyContents)(nil),             // 16: mqadmin.v1.CopyContents
+	(*RebalanceClusterRequest)(nil),  // 17: mqadmin.v1.RebalanceClusterRequest
+	(*NodeAddress)(nil),              // 18: mqadmin.v1.NodeAddress
+	(*RebalanceStep)(nil),            // 19: mqadmin.v1.RebalanceStep
+	(*RebalanceClusterResponse)(nil), // 20: mqadmin.v1.RebalanceClusterResponse
+	(*RebalanceResult)(nil),          // 21: mqadmin.v1.RebalanceResult
+	(*NodeBalance)(nil),              // 22: mqadmin.v1.NodeBalance
+	(*JobProgress)(nil),              // 23: mqadmin.v1.JobProgress
+	(*LeaveProgress)(nil),            // 24: mqadmin.v1.LeaveProgress
+	(*durationpb.Duration)(nil),      // 25: google.protobuf.Duration
 }
 var file_mqadmin_v1_maintenance_proto_depIdxs = []int32{
-	21, // 0: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
-	7,  // 1: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
-	22, // 2: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	10, // 3: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
-	13, // 4: mqadmin.v1.ReplaceNodeResponse.result:type_name -> mqadmin.v1.ReplaceResult
+	23, // 0: mqadmin.v1.DrainNodeResponse.progress:type_name -> mqadmin.v1.JobProgress
+	9,  // 1: mqadmin.v1.DrainNodeResponse.result:type_name -> mqadmin.v1.DrainResult
+	24, // 2: mqadmin.v1.RemoveNodeResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	12, // 3: mqadmin.v1.RemoveNodeResponse.result:type_name -> mqadmin.v1.RemoveResult
+	15, // 4: mqadmin.v1.ReplaceNodeResponse.result:type_name -> mqadmin.v1.ReplaceResult
 	0,  // 5: mqadmin.v1.ReplaceResult.loss:type_name -> mqadmin.v1.ReplaceLoss
-	14, // 6: mqadmin.v1.ReplaceResult.recovered:type_name -> mqadmin.v1.CopyContents
-	16, // 7: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
-	17, // 8: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
-	23, // 9: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
-	21, // 10: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
-	19, // 11: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
-	20, // 12: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
+	16, // 6: mqadmin.v1.ReplaceResult.recovered:type_name -> mqadmin.v1.CopyContents
+	18, // 7: mqadmin.v1.RebalanceClusterRequest.redirects:type_name -> mqadmin.v1.NodeAddress
+	19, // 8: mqadmin.v1.RebalanceClusterRequest.step:type_name -> mqadmin.v1.RebalanceStep
+	25, // 9: mqadmin.v1.RebalanceStep.min_age:type_name -> google.protobuf.Duration
+	23, // 10: mqadmin.v1.RebalanceClusterResponse.progress:type_name -> mqadmin.v1.JobProgress
+	21, // 11: mqadmin.v1.RebalanceClusterResponse.result:type_name -> mqadmin.v1.RebalanceResult
+	22, // 12: mqadmin.v1.RebalanceResult.nodes:type_name -> mqadmin.v1.NodeBalance
 	1,  // 13: mqadmin.v1.MaintenanceService.CordonNode:input_type -> mqadmin.v1.CordonNodeRequest
-	3,  // 14: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
-	5,  // 15: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
-	8,  // 16: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
-	11, // 17: mqadmin.v1.MaintenanceService.ReplaceNode:input_type -> mqadmin.v1.ReplaceNodeRequest
-	15, // 18: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
-	2,  // 19: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
-	4,  // 20: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
-	6,  // 21: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
-	9,  // 22: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
-	12, // 23: mqadmin.v1.MaintenanceService.ReplaceNode:output_type -> mqadmin.v1.ReplaceNodeResponse
-	18, // 24: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
-	19, // [19:25] is the sub-list for method output_type
-	13, // [13:19] is the sub-list for method input_type
+	5,  // 14: mqadmin.v1.MaintenanceService.UncordonNode:input_type -> mqadmin.v1.UncordonNodeRequest
+	3,  // 15: mqadmin.v1.MaintenanceService.ReleaseHeldWork:input_type -> mqadmin.v1.ReleaseHeldWorkRequest
+	7,  // 16: mqadmin.v1.MaintenanceService.DrainNode:input_type -> mqadmin.v1.DrainNodeRequest
+	10, // 17: mqadmin.v1.MaintenanceService.RemoveNode:input_type -> mqadmin.v1.RemoveNodeRequest
+	13, // 18: mqadmin.v1.MaintenanceService.ReplaceNode:input_type -> mqadmin.v1.ReplaceNodeRequest
+	17, // 19: mqadmin.v1.MaintenanceService.RebalanceCluster:input_type -> mqadmin.v1.RebalanceClusterRequest
+	2,  // 20: mqadmin.v1.MaintenanceService.CordonNode:output_type -> mqadmin.v1.CordonNodeResponse
+	6,  // 21: mqadmin.v1.MaintenanceService.UncordonNode:output_type -> mqadmin.v1.UncordonNodeResponse
+	4,  // 22: mqadmin.v1.MaintenanceService.ReleaseHeldWork:output_type -> mqadmin.v1.ReleaseHeldWorkResponse
+	8,  // 23: mqadmin.v1.MaintenanceService.DrainNode:output_type -> mqadmin.v1.DrainNodeResponse
+	11, // 24: mqadmin.v1.MaintenanceService.RemoveNode:output_type -> mqadmin.v1.RemoveNodeResponse
+	14, // 25: mqadmin.v1.MaintenanceService.ReplaceNode:output_type -> mqadmin.v1.ReplaceNodeResponse
+	20, // 26: mqadmin.v1.MaintenanceService.RebalanceCluster:output_type -> mqadmin.v1.RebalanceClusterResponse
+	20, // [20:27] is the sub-list for method output_type
+	13, // [13:20] is the sub-list for method input_type
 	13, // [13:13] is the sub-list for extension type_name
 	13, // [13:13] is the sub-list for extension extendee
 	0,  // [0:13] is the sub-list for field type_name
@@ -1810,20 +1941,20 @@ func file_mqadmin_v1_maintenance_proto_init() {
 	file_mqadmin_v1_bulk_proto_init()
 	file_mqadmin_v1_cluster_proto_init()
 	file_mqadmin_v1_options_proto_init()
-	file_mqadmin_v1_maintenance_proto_msgTypes[5].OneofWrappers = []any{
+	file_mqadmin_v1_maintenance_proto_msgTypes[7].OneofWrappers = []any{
 		(*DrainNodeResponse_Progress)(nil),
 		(*DrainNodeResponse_Result)(nil),
 	}
-	file_mqadmin_v1_maintenance_proto_msgTypes[8].OneofWrappers = []any{
+	file_mqadmin_v1_maintenance_proto_msgTypes[10].OneofWrappers = []any{
 		(*RemoveNodeResponse_Progress)(nil),
 		(*RemoveNodeResponse_Result)(nil),
 	}
-	file_mqadmin_v1_maintenance_proto_msgTypes[9].OneofWrappers = []any{}
-	file_mqadmin_v1_maintenance_proto_msgTypes[11].OneofWrappers = []any{
+	file_mqadmin_v1_maintenance_proto_msgTypes[11].OneofWrappers = []any{}
+	file_mqadmin_v1_maintenance_proto_msgTypes[13].OneofWrappers = []any{
 		(*ReplaceNodeResponse_Step)(nil),
 		(*ReplaceNodeResponse_Result)(nil),
 	}
-	file_mqadmin_v1_maintenance_proto_msgTypes[17].OneofWrappers = []any{
+	file_mqadmin_v1_maintenance_proto_msgTypes[19].OneofWrappers = []any{
 		(*RebalanceClusterResponse_Progress)(nil),
 		(*RebalanceClusterResponse_Result)(nil),
 	}
@@ -1833,7 +1964,7 @@ func file_mqadmin_v1_maintenance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_maintenance_proto_rawDesc), len(file_mqadmin_v1_maintenance_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	MaintenanceService_CordonNode_FullMethodName       = "/mqadmin.v1.MaintenanceService/CordonNode"
 	MaintenanceService_UncordonNode_FullMethodName     = "/mqadmin.v1.MaintenanceService/UncordonNode"
+	MaintenanceService_ReleaseHeldWork_FullMethodName  = "/mqadmin.v1.MaintenanceService/ReleaseHeldWork"
 	MaintenanceService_DrainNode_FullMethodName        = "/mqadmin.v1.MaintenanceService/DrainNode"
 	MaintenanceService_RemoveNode_FullMethodName       = "/mqadmin.v1.MaintenanceService/RemoveNode"
 	MaintenanceService_ReplaceNode_FullMethodName      = "/mqadmin.v1.MaintenanceService/ReplaceNode"
@@ -50,6 +51,12 @@ type MaintenanceServiceClient interface {
 	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or DIVERGED
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	UncordonNode(ctx context.Context, in *UncordonNodeRequest, opts ...grpc.CallOption) (*UncordonNodeResponse, error)
+	// ReleaseHeldWork makes the node that handles the call deliver its old jobs and QoS 2 messages,
+	// although the node with its second copy has not reported which of them it has delivered. Those
+	// are delivered again.
+	//
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
+	ReleaseHeldWork(ctx context.Context, in *ReleaseHeldWorkRequest, opts ...grpc.CallOption) (*ReleaseHeldWorkResponse, error)
 	// DrainNode disconnects the clients of the node that handles the call, at a limited rate. Before
 	// that, the node stops accepting new connections, as it does with CordonNode. If the call is
 	// canceled, the node continues to refuse new connections. The last message of the stream contains
@@ -122,6 +129,16 @@ func (c *maintenanceServiceClient) UncordonNode(ctx context.Context, in *Uncordo
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(UncordonNodeResponse)
 	err := c.cc.Invoke(ctx, MaintenanceService_UncordonNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *maintenanceServiceClient) ReleaseHeldWork(ctx context.Context, in *ReleaseHeldWorkRequest, opts ...grpc.CallOption) (*ReleaseHeldWorkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseHeldWorkResponse)
+	err := c.cc.Invoke(ctx, MaintenanceService_ReleaseHeldWork_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -227,6 +244,12 @@ type MaintenanceServiceServer interface {
 	//   - FAILED_PRECONDITION, with the error reason RISK_NOT_ACCEPTED or DIVERGED
 	//   - ABORTED, with the error reason OPERATION_RUNNING
 	UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error)
+	// ReleaseHeldWork makes the node that handles the call deliver its old jobs and QoS 2 messages,
+	// although the node with its second copy has not reported which of them it has delivered. Those
+	// are delivered again.
+	//
+	// The call can fail with the status code UNAVAILABLE and the error reason NO_QUORUM.
+	ReleaseHeldWork(context.Context, *ReleaseHeldWorkRequest) (*ReleaseHeldWorkResponse, error)
 	// DrainNode disconnects the clients of the node that handles the call, at a limited rate. Before
 	// that, the node stops accepting new connections, as it does with CordonNode. If the call is
 	// canceled, the node continues to refuse new connections. The last message of the stream contains
@@ -290,6 +313,9 @@ func (UnimplementedMaintenanceServiceServer) CordonNode(context.Context, *Cordon
 }
 func (UnimplementedMaintenanceServiceServer) UncordonNode(context.Context, *UncordonNodeRequest) (*UncordonNodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UncordonNode not implemented")
+}
+func (UnimplementedMaintenanceServiceServer) ReleaseHeldWork(context.Context, *ReleaseHeldWorkRequest) (*ReleaseHeldWorkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseHeldWork not implemented")
 }
 func (UnimplementedMaintenanceServiceServer) DrainNode(*DrainNodeRequest, grpc.ServerStreamingServer[DrainNodeResponse]) error {
 	return status.Error(codes.Unimplemented, "method DrainNode not implemented")
@@ -360,6 +386,24 @@ func _MaintenanceService_UncordonNode_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _MaintenanceService_ReleaseHeldWork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseHeldWorkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MaintenanceServiceServer).ReleaseHeldWork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MaintenanceService_ReleaseHeldWork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MaintenanceServiceServer).ReleaseHeldWork(ctx, req.(*ReleaseHeldWorkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _MaintenanceService_DrainNode_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(DrainNodeRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -418,6 +462,10 @@ var MaintenanceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UncordonNode",
 			Handler:    _MaintenanceService_UncordonNode_Handler,
+		},
+		{
+			MethodName: "ReleaseHeldWork",
+			Handler:    _MaintenanceService_ReleaseHeldWork_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -318,6 +318,9 @@ type GetNodeStatusResponse struct {
 	// Whether the node itself reports that it should have a second copy of its messages, but has no
 	// current one.
 	CopyMissing bool `protobuf:"varint,25,opt,name=copy_missing,json=copyMissing,proto3" json:"copy_missing,omitempty"`
+	// Name of an unreachable node that may have delivered this node's old jobs and QoS 2 messages from
+	// their second copy. They wait for that node, or for ReleaseHeldWork. The field is usually empty.
+	WorkHeldFor string `protobuf:"bytes,33,opt,name=work_held_for,json=workHeldFor,proto3" json:"work_held_for,omitempty"`
 	// The lines of the node's ACL file and the rules of the cluster that probably do not have the
 	// intended effect. The list is empty unless the request asks for it.
 	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
@@ -537,6 +540,13 @@ func (x *GetNodeStatusResponse) GetCopyMissing() bool {
 		return x.CopyMissing
 	}
 	return false
+}
+
+func (x *GetNodeStatusResponse) GetWorkHeldFor() string {
+	if x != nil {
+		return x.WorkHeldFor
+	}
+	return ""
 }
 
 func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
@@ -1144,7 +1154,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\xfa\t\n" +
+	"fullLimits\"\x9e\n" +
+	"\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1177,7 +1188,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rspooled_bytes\x18\x16 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntryR\fspooledBytes\x12F\n" +
 	"\x11not_ready_reasons\x18\x17 \x03(\v2\x1a.mqadmin.v1.NotReadyReasonR\x0fnotReadyReasons\x120\n" +
 	"\bautonomy\x18\x18 \x01(\v2\x14.mqadmin.v1.AutonomyR\bautonomy\x12!\n" +
-	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12#\n" +
+	"\fcopy_missing\x18\x19 \x01(\bR\vcopyMissing\x12\"\n" +
+	"\rwork_held_for\x18! \x01(\tR\vworkHeldFor\x12#\n" +
 	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x126\n" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
 	"fullLimits\x1a:\n" +

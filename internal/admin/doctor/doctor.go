@@ -67,6 +67,7 @@ func Check(ctx context.Context, conn grpc.ClientConnInterface) (*pb.CheckCluster
 	wg.Go(func() { majors, minors, notes = console.ListProblems(ctx, conn, view) })
 	wg.Go(func() { e.checkConfig(ctx) })
 	wg.Go(func() { e.checkRules(ctx) })
+	wg.Go(func() { onEachNode(ctx, e.dataNodes, e.checkHeldWork) })
 	wg.Go(func() { onEachNode(ctx, e.running, e.checkClock) })
 	wg.Go(func() { e.checkLimits(ctx) })
 	if view.GetHasQuorum() || readiness.ServesAlone(view) && len(e.running) == 1 { // otherwise the missing majority is the problem to report

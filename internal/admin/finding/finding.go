@@ -79,6 +79,7 @@ const (
 	ConfigDiffers    Kind = "config_differs"
 	ConfigNotApplied Kind = "config_not_applied"
 	RuleDoubtful     Kind = "rule_doubtful"
+	WorkHeld         Kind = "work_held"
 )
 
 // Findings of doctor about limits, which name the largest consumer.

@@ -78,7 +78,7 @@ func judgeHeld(p *pb.GroupPartition) *pb.GroupFinding {
 		return f
 	}
 	f.Text += ", for at most another " + FormatSeconds(p.GetHeldSeconds()) + "."
-	f.Help = "Start " + holder + ", or lower message_store.reassign_after. Without that node's answer, jobs may be done twice."
+	f.Help = "Start " + holder + ", or run \"mqadmin node release-held\" on " + p.GetNode() + ". Without that node's answer, jobs may be done twice."
 	if p.GetHeldFor() == "" { // the node has lost its metadata
 		f.Help = "Join " + p.GetNode() + " to its former cluster. Its first client also ends the wait, but jobs may then be done twice."
 	}

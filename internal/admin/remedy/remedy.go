@@ -4,6 +4,7 @@ package remedy
 // The sections, as paths in the repository. The tests of the manual check that they exist.
 const (
 	NodeDown         = "docs/guides/recovery.md#a-node-is-down"
+	PowerCut         = "docs/guides/two-nodes.md#when-both-nodes-were-down"
 	NodeReturned     = "docs/guides/recovery.md#if-a-lost-node-comes-back"
 	Diverged         = "docs/guides/recovery.md#if-both-sides-were-recovered"
 	FailedLink       = "docs/guides/clustering.md#when-one-link-fails"

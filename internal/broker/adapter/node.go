@@ -39,6 +39,8 @@ type Node struct {
 	Router   *router.Router
 	// Autonomy returns whether this node could serve clients alone.
 	Autonomy func() *pb.Autonomy
+	// NameAwaitedHolder is that of admin.HeldWork.
+	NameAwaitedHolder func() string
 	// SpooledBytes returns how much waits on this node's disk for another one.
 	SpooledBytes func(message.NodeID) int64
 	// End ends the process.
@@ -54,7 +56,8 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	st := &pb.GetNodeStatusResponse{
 		Node: n.Name, Version: version.String(), Ready: len(reasons) == 0, StartedAt: timestamppb.New(n.Started),
 		NotReadyReasons: reasons, Autonomy: n.Autonomy(), CopyMissing: v["message_store_copy_missing"] > 0,
-		NumOnline: online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: v[waitingMetric],
+		WorkHeldFor: n.NameAwaitedHolder(),
+		NumOnline:   online, NumOffline: max(v["queue_processes"]-online, 0), NumQueued: v[waitingMetric],
 		MsgIn: v["mqtt_publish_received"], MsgOut: v["mqtt_publish_sent"],
 		QueueIn: v["queue_message_in"], QueueOut: v["queue_message_out"],
 		QueueDrop: v["queue_message_drop"], QueueUnhandled: v["queue_message_unhandled"],

@@ -19,7 +19,7 @@ func New(f *command.Factory) *cobra.Command {
 		"These commands apply to the connected node, or to the node that you name or select with --node.",
 		"  mqadmin node status",
 		newStatus(f), newPing(f), newProfile(f), newReport(f), clustercmd.NewSafeToStop(f),
-		newVerify(f), newCordon(f), newUncordon(f), newDrain(f), newStop(f), newStart(f), newUpgrade())
+		newVerify(f), newCordon(f), newUncordon(f), newReleaseHeld(f), newDrain(f), newStop(f), newStart(f), newUpgrade())
 	for _, verb := range cmd.Commands() {
 		if command.AsksBroker(verb) {
 			kv.BindName(verb, "node")

@@ -569,7 +569,10 @@ type HoldRequest struct {
 	FirstPosition uint64 `protobuf:"varint,11,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`
 	SentLog       uint64 `protobuf:"fixed64,12,opt,name=sent_log,json=sentLog,proto3" json:"sent_log,omitempty"`
 	// The log of the last takeover that the caller has checked.
-	CheckedLog    uint64 `protobuf:"fixed64,13,opt,name=checked_log,json=checkedLog,proto3" json:"checked_log,omitempty"`
+	CheckedLog uint64 `protobuf:"fixed64,13,opt,name=checked_log,json=checkedLog,proto3" json:"checked_log,omitempty"`
+	// The position of a starting store that has answered no batch without the holder. If the replica is ahead, the holder takes it over,
+	// so that the store fetches the rest. Since release 0.7.
+	InStepAt      uint64 `protobuf:"varint,14,opt,name=in_step_at,json=inStepAt,proto3" json:"in_step_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -649,6 +652,13 @@ func (x *HoldRequest) GetSentLog() uint64 {
 func (x *HoldRequest) GetCheckedLog() uint64 {
 	if x != nil {
 		return x.CheckedLog
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetInStepAt() uint64 {
+	if x != nil {
+		return x.InStepAt
 	}
 	return 0
 }
@@ -910,7 +920,7 @@ const file_replica_proto_rawDesc = "" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xca\x01\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xe8\x01\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
@@ -919,7 +929,9 @@ const file_replica_proto_rawDesc = "" +
 	"\x0efirst_position\x18\v \x01(\x04R\rfirstPosition\x12\x19\n" +
 	"\bsent_log\x18\f \x01(\x06R\asentLog\x12\x1f\n" +
 	"\vchecked_log\x18\r \x01(\x06R\n" +
-	"checkedLogJ\x04\b\n" +
+	"checkedLog\x12\x1c\n" +
+	"\n" +
+	"in_step_at\x18\x0e \x01(\x04R\binStepAtJ\x04\b\n" +
 	"\x10\v\"\xa7\x01\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +

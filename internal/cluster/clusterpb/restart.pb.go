@@ -211,6 +211,95 @@ func (x *DescribeJournalResponse) GetServedAlone() bool {
 	return false
 }
 
+type ReadSettledRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ReplicaOf     uint64                 `protobuf:"fixed64,1,opt,name=replica_of,json=replicaOf,proto3" json:"replica_of,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSettledRequest) Reset() {
+	*x = ReadSettledRequest{}
+	mi := &file_restart_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSettledRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSettledRequest) ProtoMessage() {}
+
+func (x *ReadSettledRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSettledRequest.ProtoReflect.Descriptor instead.
+func (*ReadSettledRequest) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ReadSettledRequest) GetReplicaOf() uint64 {
+	if x != nil {
+		return x.ReplicaOf
+	}
+	return 0
+}
+
+type ReadSettledResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A ticket.Set.
+	Tickets       []byte `protobuf:"bytes,1,opt,name=tickets,proto3" json:"tickets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSettledResponse) Reset() {
+	*x = ReadSettledResponse{}
+	mi := &file_restart_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSettledResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSettledResponse) ProtoMessage() {}
+
+func (x *ReadSettledResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSettledResponse.ProtoReflect.Descriptor instead.
+func (*ReadSettledResponse) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ReadSettledResponse) GetTickets() []byte {
+	if x != nil {
+		return x.Tickets
+	}
+	return nil
+}
+
 var File_restart_proto protoreflect.FileDescriptor
 
 const file_restart_proto_rawDesc = "" +
@@ -224,10 +313,16 @@ const file_restart_proto_rawDesc = "" +
 	"\x06quorum\x18\x01 \x01(\bR\x06quorum\x12\x16\n" +
 	"\x06merged\x18\x02 \x01(\bR\x06merged\x12\x18\n" +
 	"\aapplied\x18\x03 \x01(\x04R\aapplied\x12!\n" +
-	"\fserved_alone\x18\x04 \x01(\bR\vservedAlone2\xdf\x01\n" +
+	"\fserved_alone\x18\x04 \x01(\bR\vservedAlone\"3\n" +
+	"\x12ReadSettledRequest\x12\x1d\n" +
+	"\n" +
+	"replica_of\x18\x01 \x01(\x06R\treplicaOf\"/\n" +
+	"\x13ReadSettledResponse\x12\x18\n" +
+	"\atickets\x18\x01 \x01(\fR\atickets2\xbf\x02\n" +
 	"\x0eRestartService\x12a\n" +
 	"\fAnnounceStop\x12'.mqadmin.cluster.v1.AnnounceStopRequest\x1a(.mqadmin.cluster.v1.AnnounceStopResponse\x12j\n" +
-	"\x0fDescribeJournal\x12*.mqadmin.cluster.v1.DescribeJournalRequest\x1a+.mqadmin.cluster.v1.DescribeJournalResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
+	"\x0fDescribeJournal\x12*.mqadmin.cluster.v1.DescribeJournalRequest\x1a+.mqadmin.cluster.v1.DescribeJournalResponse\x12^\n" +
+	"\vReadSettled\x12&.mqadmin.cluster.v1.ReadSettledRequest\x1a'.mqadmin.cluster.v1.ReadSettledResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
 var (
 	file_restart_proto_rawDescOnce sync.Once
@@ -241,21 +336,25 @@ func file_restart_proto_rawDescGZIP() []byte {
 	return file_restart_proto_rawDescData
 }
 
-var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_restart_proto_goTypes = []any{
 	(*AnnounceStopRequest)(nil),     // 0: mqadmin.cluster.v1.AnnounceStopRequest
 	(*AnnounceStopResponse)(nil),    // 1: mqadmin.cluster.v1.AnnounceStopResponse
 	(*DescribeJournalRequest)(nil),  // 2: mqadmin.cluster.v1.DescribeJournalRequest
 	(*DescribeJournalResponse)(nil), // 3: mqadmin.cluster.v1.DescribeJournalResponse
+	(*ReadSettledRequest)(nil),      // 4: mqadmin.cluster.v1.ReadSettledRequest
+	(*ReadSettledResponse)(nil),     // 5: mqadmin.cluster.v1.ReadSettledResponse
 }
 var file_restart_proto_depIdxs = []int32{
 	3, // 0: mqadmin.cluster.v1.DescribeJournalRequest.previous:type_name -> mqadmin.cluster.v1.DescribeJournalResponse
 	0, // 1: mqadmin.cluster.v1.RestartService.AnnounceStop:input_type -> mqadmin.cluster.v1.AnnounceStopRequest
 	2, // 2: mqadmin.cluster.v1.RestartService.DescribeJournal:input_type -> mqadmin.cluster.v1.DescribeJournalRequest
-	1, // 3: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
-	3, // 4: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
+	4, // 3: mqadmin.cluster.v1.RestartService.ReadSettled:input_type -> mqadmin.cluster.v1.ReadSettledRequest
+	1, // 4: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
+	3, // 5: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
+	5, // 6: mqadmin.cluster.v1.RestartService.ReadSettled:output_type -> mqadmin.cluster.v1.ReadSettledResponse
+	4, // [4:7] is the sub-list for method output_type
+	1, // [1:4] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -272,7 +371,7 @@ func file_restart_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_restart_proto_rawDesc), len(file_restart_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RestartService_AnnounceStop_FullMethodName    = "/mqadmin.cluster.v1.RestartService/AnnounceStop"
 	RestartService_DescribeJournal_FullMethodName = "/mqadmin.cluster.v1.RestartService/DescribeJournal"
+	RestartService_ReadSettled_FullMethodName     = "/mqadmin.cluster.v1.RestartService/ReadSettled"
 )
 
 // RestartServiceClient is the client API for RestartService service.
@@ -33,6 +34,8 @@ type RestartServiceClient interface {
 	AnnounceStop(ctx context.Context, in *AnnounceStopRequest, opts ...grpc.CallOption) (*AnnounceStopResponse, error)
 	// DescribeJournal reports whether the called node has changes from a netsplit that are not committed yet.
 	DescribeJournal(ctx context.Context, in *DescribeJournalRequest, opts ...grpc.CallOption) (*DescribeJournalResponse, error)
+	// ReadSettled takes over the replica of a node that is down, and returns the jobs with which that node was done. Since release 0.7.
+	ReadSettled(ctx context.Context, in *ReadSettledRequest, opts ...grpc.CallOption) (*ReadSettledResponse, error)
 }
 
 type restartServiceClient struct {
@@ -63,6 +66,16 @@ func (c *restartServiceClient) DescribeJournal(ctx context.Context, in *Describe
 	return out, nil
 }
 
+func (c *restartServiceClient) ReadSettled(ctx context.Context, in *ReadSettledRequest, opts ...grpc.CallOption) (*ReadSettledResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadSettledResponse)
+	err := c.cc.Invoke(ctx, RestartService_ReadSettled_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RestartServiceServer is the server API for RestartService service.
 // All implementations must embed UnimplementedRestartServiceServer
 // for forward compatibility.
@@ -71,6 +84,8 @@ type RestartServiceServer interface {
 	AnnounceStop(context.Context, *AnnounceStopRequest) (*AnnounceStopResponse, error)
 	// DescribeJournal reports whether the called node has changes from a netsplit that are not committed yet.
 	DescribeJournal(context.Context, *DescribeJournalRequest) (*DescribeJournalResponse, error)
+	// ReadSettled takes over the replica of a node that is down, and returns the jobs with which that node was done. Since release 0.7.
+	ReadSettled(context.Context, *ReadSettledRequest) (*ReadSettledResponse, error)
 	mustEmbedUnimplementedRestartServiceServer()
 }
 
@@ -86,6 +101,9 @@ func (UnimplementedRestartServiceServer) AnnounceStop(context.Context, *Announce
 }
 func (UnimplementedRestartServiceServer) DescribeJournal(context.Context, *DescribeJournalRequest) (*DescribeJournalResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeJournal not implemented")
+}
+func (UnimplementedRestartServiceServer) ReadSettled(context.Context, *ReadSettledRequest) (*ReadSettledResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadSettled not implemented")
 }
 func (UnimplementedRestartServiceServer) mustEmbedUnimplementedRestartServiceServer() {}
 func (UnimplementedRestartServiceServer) testEmbeddedByValue()                        {}
@@ -144,6 +162,24 @@ func _RestartService_DescribeJournal_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RestartService_ReadSettled_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadSettledRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestartServiceServer).ReadSettled(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RestartService_ReadSettled_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestartServiceServer).ReadSettled(ctx, req.(*ReadSettledRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RestartService_ServiceDesc is the grpc.ServiceDesc for RestartService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -158,6 +194,10 @@ var RestartService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeJournal",
 			Handler:    _RestartService_DescribeJournal_Handler,
+		},
+		{
+			MethodName: "ReadSettled",
+			Handler:    _RestartService_ReadSettled_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -89,7 +89,7 @@ func (f *Failover) ListNodes() (nodes []message.NodeID) {
 		nodes = append(nodes, m.ID)
 	}
 	for _, r := range f.cfg.Meta.Replicas() {
-		if f.IsEmptyingReplica(r.Node) {
+		if f.isEmptyingReplica(r.Node) {
 			nodes = append(nodes, r.Node)
 		}
 	}

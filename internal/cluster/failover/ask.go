@@ -24,6 +24,9 @@ func (f *Failover) answerQuestions() {
 		case phase.AskTimer:
 			f.askTimer(s)
 		case phase.NoQuestion:
+			if s.Phase.DispatchesStoredJobs() {
+				f.rememberRelease(s.round)
+			}
 		}
 		<-s.round.Done()
 	}
@@ -37,7 +40,7 @@ func (f *Failover) perform(actions phase.Actions) {
 		f.releaseJobs()
 	}
 	if actions.Has(phase.BypassHeldJobs) {
-		f.cfg.Groups.BypassHeld()
+		f.bypassHeldJobs()
 	}
 	if actions.Has(phase.ReleaseMessages) {
 		f.cfg.AddTask(f.cfg.Sessions.ReleaseMessages)
@@ -84,8 +87,8 @@ func (f *Failover) askQueues(s snapshot) {
 // askTimer gives the holder as long to return as the holder would give this node.
 func (f *Failover) askTimer(s snapshot) {
 	f.report.logWithholding.Do(func() {
-		f.cfg.Log.Warn("this node holds its stored jobs and QoS 2 messages back, because other nodes may have delivered them since its stop; "+
-			"start those nodes, or lower message_store.reassign_after", "at_most", f.cfg.Settings.ReassignAfter())
+		f.cfg.Log.Warn("this node holds its stored jobs and QoS 2 messages back, because other nodes may have delivered them while it was down; "+
+			"start those nodes, or run mqadmin node release-held", "at_most", f.cfg.Settings.ReassignAfter())
 	})
 	for {
 		changed := f.tracker.changes.Next() // the setting may change
@@ -101,6 +104,9 @@ func (f *Failover) askTimer(s snapshot) {
 }
 
 func (f *Failover) findEndOfWithholding() time.Time {
+	if f.report.isWaived.Load() {
+		return f.cfg.Started
+	}
 	return f.cfg.Started.Add(f.cfg.Settings.ReassignAfter())
 }
 

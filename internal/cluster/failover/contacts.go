@@ -19,6 +19,8 @@ type contacts struct {
 	waitBegan sync.Map
 	// linked has the nodes to which this process has ever had a link.
 	linked sync.Map
+	// settled has the nodes for whose present outage settleJobs is done.
+	settled sync.Map
 }
 
 func (c *contacts) recordLink(node message.NodeID, isUp bool) {

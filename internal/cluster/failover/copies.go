@@ -21,8 +21,8 @@ func (f *Failover) isBeingEmptied(node message.NodeID) bool {
 	return !f.cfg.Meta.IsMember(node) && f.HasReplica(node)
 }
 
-// IsEmptyingReplica implements outbox.Failover.
-func (f *Failover) IsEmptyingReplica(node message.NodeID) bool {
+// isEmptyingReplica is isBeingEmptied for a replica on this node.
+func (f *Failover) isEmptyingReplica(node message.NodeID) bool {
 	r, _ := f.cfg.Meta.Replica(node)
 	return r.Holder == f.cfg.Self && f.isBeingEmptied(node)
 }

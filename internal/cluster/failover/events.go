@@ -24,9 +24,7 @@ func (f *Failover) OnLink(node message.NodeID, isUp bool) {
 // A node that needs a majority commits nothing between a new takeover and OnTakeover, so it holds its jobs here only while an earlier
 // takeover is in force. Otherwise they would wait for a holder whose start fails before it has reported.
 func (f *Failover) OnHolderLinked() {
-	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	isTakenOver := r.Fenced != 0 || r.Log == f.report.takenLog.Load()
-	if r.MayGoAlone || isTakenOver {
+	if r, _ := f.cfg.Meta.Replica(f.cfg.Self); r.MayGoAlone || f.isOwnReplicaInUse() {
 		f.holdJobs()
 	}
 }

@@ -5,8 +5,9 @@
 //	this node returns    tracker.go, ask.go    its phase, and the question that ends each phase
 //	                     journals.go           the changes that the members have made without a majority
 //	                     report.go             which of its jobs the holder has dispatched
-//	                     sealed.go, wiped.go   further reasons to wait for that report
+//	                     held.go, wiped.go     the work that waits for that report
 //	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
+//	                     settle.go             the jobs that this node had dispatched to it
 //	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
 //	other packages ask   answers.go, copies.go
 package failover
@@ -26,13 +27,19 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // Primary maintains the replica of this node's store. Implemented by replica.Primary.
 type Primary interface {
 	// AwaitChecked returns when the store is not suspected of being older than its replica.
 	AwaitChecked(ctx context.Context) error
+	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.
+	FindExposed() msgstore.Position
+	// EndExposure sets that position to 0, also for later processes, unless ctx has ended.
+	EndExposure(ctx context.Context) error
 }
 
 // StandIns use the replicas that this node holds. Implemented by standin.Service.
@@ -41,6 +48,9 @@ type StandIns interface {
 	TakeOver(node message.NodeID, acceptsStale bool) bool
 	// ReadTaken takes over the replica of a member, if it is recent, and returns the jobs that the member has taken from this node.
 	ReadTaken(ctx context.Context, node message.NodeID) (group.Segments, error)
+	// ReadSettled takes over in the same way, and returns the tickets of the jobs that the member has settled. The code NotFound means
+	// that the replica is not usable.
+	ReadSettled(ctx context.Context, node message.NodeID) (ticket.Set, error)
 	// IsStale reports whether a member may have continued without the replica that this node holds.
 	IsStale(node message.NodeID) bool
 }
@@ -85,8 +95,6 @@ type Config struct {
 	Stalls   *stall.Detector
 	// StoreID identifies the message store, as in state.Replica.
 	StoreID uint64
-	// WasSealed reports that a former process has sealed the message store, and none has released its jobs since.
-	WasSealed bool
 	// WasWiped reports that the metadata is new, although the message store has had a replica.
 	WasWiped bool
 	// Grace is netsplit_grace.
@@ -113,8 +121,10 @@ type Failover struct {
 
 // New returns a Failover in the first phase. Start lets it proceed.
 func New(cfg Config) *Failover {
-	isSealed := cfg.WasSealed && len(cfg.Meta.Members()) > 1
-	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isSealed))}
+	_, hasReplica := cfg.Meta.Replica(cfg.Self)
+	isExposed := hasReplica && len(cfg.Meta.Members()) > 1 && cfg.Primary.FindExposed() != 0
+	cfg.Outboxes.HoldJobs()
+	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
 	f.expectsJoin.Store(cfg.WasWiped && hasJobs)

@@ -33,6 +33,7 @@ func (f *Failover) followOutages(ctx context.Context, node message.NodeID) {
 		}
 		f.contacts.restartWait(node) // a new or restarted member gets the whole time to connect
 		o.follow(ctx)
+		f.contacts.settled.Delete(node)
 	}
 }
 
@@ -87,6 +88,9 @@ func (o *outage) act(m *state.Member) {
 		if o.isTakenOver && !wasTakenOver && choice == phase.TakeStale { // the replica was refused until now
 			o.cfg.Sessions.RetryFetches()
 		}
+	}
+	if facts.IsDeclared && o.Phase().ServesClients() {
+		o.settleJobs(r.Holder, choice)
 	}
 	o.moveSessions(m, facts.ChooseMove())
 }

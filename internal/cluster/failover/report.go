@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -30,28 +31,10 @@ type collector struct {
 	edition        uint64
 	holder         message.NodeID
 	logWithholding sync.Once
-	forgetSeal     sync.Once
+	// isWaived: an operator has decided not to wait for the holder.
+	isWaived atomic.Bool
 	// takenLog is the log of the replica at the last takeover, which the holder may report before the metadata does.
 	takenLog atomic.Uint64
-}
-
-// holdJobs stops dispatching the jobs that are stored now.
-func (f *Failover) holdJobs() {
-	f.report.mu.Lock()
-	defer f.report.mu.Unlock()
-	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	_, _, isHeld := f.cfg.Groups.ListSegments()
-	if isHeld && !f.cfg.Port.IsUp(r.Holder) { // the newer jobs have not reached the holder
-		return
-	}
-	f.cfg.Groups.Hold()
-	f.perform(f.tracker.step(phase.JobsHeld))
-}
-
-func (f *Failover) releaseJobs() {
-	f.cfg.Groups.Release(f.report.edition)
-	f.report.holder = 0
-	f.report.forgetSeal.Do(f.forgetSeal)
 }
 
 func (f *Failover) askHolder(s snapshot) {
@@ -62,22 +45,38 @@ func (f *Failover) askHolder(s snapshot) {
 	f.report.holder = cmp.Or(f.report.holder, r.Holder)
 	for {
 		result := f.collectReport(s.round)
+		if _, actions := s.Answer(s.Round, result); actions.Has(phase.ReleaseJobs) {
+			f.releaseDispatched(s.round)
+		}
 		f.report.mu.Lock()
 		f.answer(s, result)
 		f.report.mu.Unlock()
 		if result != phase.ReportMissing {
 			return
 		}
-		if f.canCollect() && !cadence.Pause(s.round, reportPause) {
+		if f.isWorthAsking() && !cadence.Pause(s.round, reportPause) {
 			return
 		}
-		if !f.awaitChange(s.round, f.canCollect) {
+		if !f.awaitChange(s.round, f.isWorthAsking) {
 			return
 		}
 	}
 }
 
-// canCollect reports whether every node can be asked that has to be.
+// isWorthAsking reports whether collectReport may succeed now.
+func (f *Failover) isWorthAsking() bool {
+	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
+	return f.canCollect() && (r.MayGoAlone || f.cfg.Port.IsUp(r.Holder) || !f.needsHolder(r))
+}
+
+// needsHolder reports whether only the holder can end the wait. A node that needs a majority has learned of every takeover when it
+// has recorded that its replica is behind.
+func (f *Failover) needsHolder(r state.Replica) bool {
+	isKnownUnused := !r.MayGoAlone && r.Behind && f.cfg.Primary.FindExposed() == 0 && !f.isOwnReplicaInUse()
+	return f.cfg.Meta.IsMember(r.Holder) && !isKnownUnused && !f.report.isWaived.Load()
+}
+
+// canCollect reports whether the records of all former holders are with members to which this node can have links.
 func (f *Failover) canCollect() bool {
 	if f.isBetweenClusters() { // it lacks the links to some members
 		return false
@@ -88,8 +87,7 @@ func (f *Failover) canCollect() bool {
 			return false
 		}
 	}
-	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	return r.MayGoAlone || !f.cfg.Meta.IsMember(r.Holder) || f.cfg.Port.IsUp(r.Holder)
+	return true
 }
 
 // collectReport deletes the jobs that other nodes have taken, and returns the answer to phase.AskHolder.
@@ -105,6 +103,7 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	hasHolder := f.cfg.Meta.IsMember(r.Holder)
 	asked, err := f.deleteTaken(ctx, segments)
+	now, _ := f.cfg.Meta.Replica(f.cfg.Self) // without the holder, deleteTaken has waited until the record says Behind
 	switch {
 	case err != nil || f.cfg.Meta.Stage().HasGivenUpView():
 		return phase.ReportMissing
@@ -112,6 +111,8 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 		return phase.Reported
 	case r.MayGoAlone:
 		return f.collectFromReplica(ctx, r.Holder)
+	case f.canCollect() && !f.needsHolder(now):
+		return phase.Reported
 	}
 	return phase.ReportMissing
 }
@@ -166,20 +167,4 @@ func (f *Failover) deleteTakenBy(ctx context.Context, node message.NodeID, segme
 	}
 	f.cfg.Groups.DeleteTaken(taken)
 	return nil
-}
-
-// DescribeHold explains why this node holds jobs back. holder is the name of the node whose report it waits for, or "".
-// until is the time at which it stops waiting, or zero if it waits for as long as that node is a member.
-func (f *Failover) DescribeHold() (holder string, until time.Time) {
-	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	if m, ok := f.cfg.Meta.Member(r.Holder); ok {
-		holder = m.Name
-	}
-	switch {
-	case f.expectsJoin.Load():
-		until = f.findEndOfJoinWait()
-	case r.MayGoAlone && f.Phase() == phase.Withholding:
-		until = f.findEndOfWithholding()
-	}
-	return holder, until
 }

@@ -33,6 +33,13 @@ func (p *Primary) writeAloneFile() error {
 	return atomicfile.Replace(p.cfg.FS, p.alonePath(), nil)
 }
 
+func (p *Primary) deleteInStep() error {
+	if err := p.closeStart(); err != nil {
+		return err
+	}
+	return p.deleteFile(p.inStepPath())
+}
+
 // deleteFile returns nil when a file in Config.Dir is gone from the disk.
 func (p *Primary) deleteFile(path string) error {
 	err := p.cfg.FS.Remove(path)

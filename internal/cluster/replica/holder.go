@@ -202,6 +202,9 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if err != nil {
 		return nil, err
 	}
+	if req.GetInStepAt() != 0 && answer.Required == 0 && answer.Takeover.Log == 0 {
+		answer.Takeover = h.offerTail(msgstore.Position(req.GetInStepAt()))
+	}
 	if answer.Takeover.Log == 0 {
 		h.rescued = rescuedInbound{}
 	}

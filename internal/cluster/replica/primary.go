@@ -41,9 +41,12 @@ type Primary struct {
 	// firstPosition is that of the store when this process began.
 	firstPosition     msgstore.Position
 	pauses, snapshots *metrics.Counter
+	exposure          exposure
 
 	// The fields below belong to Run.
 	stream *stream
+	// mayHaveHiddenTakeover: the record has permitted a takeover that is not in the metadata.
+	mayHaveHiddenTakeover bool
 	// failure is the first reason in this round for which the holder does not follow.
 	failure error
 	// stalls is the number of stalls at stalledAt.
@@ -61,11 +64,12 @@ func NewPrimary(cfg Config) *Primary {
 	p.placement.cfg = &p.cfg
 	p.registerMetrics()
 	_, err := cfg.FS.Stat(p.alonePath())
-	first := protocol.NewPrimary(protocol.Opening{
+	opening := protocol.Opening{
 		InStepLog: readLogID(cfg.FS, p.inStepPath()), HasAloneFile: !errors.Is(err, fs.ErrNotExist),
 		Position: p.firstPosition, OpenedAt: cfg.Store.OpenedAt(), IsSealed: cfg.Store.SealedAt() != 0,
-	})
-	p.state.Store(&first)
+	}
+	p.loadExposure(opening)
+	p.state.Store(new(protocol.NewPrimary(opening)))
 	p.gate.timeout = cfg.Host.Settings().Timeout
 	p.runRound(context.Background())
 	return p

@@ -39,6 +39,7 @@ func (p *Primary) readView() protocol.PrimaryView {
 		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g),
 		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: cfg.Port.IsIsolated(),
 	}
+	p.mayHaveHiddenTakeover = p.mayHaveHiddenTakeover || v.MayGoAlone || v.Record.MayGoAlone
 	// A stream reports a takeover before it ends, so in this order the state machine never sees the end alone.
 	if t := p.reported.Swap(nil); t != nil {
 		v.Reported = *t
@@ -89,7 +90,7 @@ func (p *Primary) perform(ctx context.Context, action protocol.PrimaryAction) pr
 	case protocol.WriteInStep:
 		return finish(writeLogID(p.cfg.FS, p.inStepPath(), a.Log))
 	case protocol.DeleteInStep:
-		return finish(p.deleteFile(p.inStepPath()))
+		return finish(p.deleteInStep())
 	case protocol.WriteAlone:
 		return finish(p.writeAloneFile())
 	case protocol.CloseGate:
@@ -120,6 +121,7 @@ func (p *Primary) apply(action protocol.PrimaryAction) {
 		p.checked.Close()
 	case protocol.AnnounceTakeover:
 		cfg.Host.OnTakeover(a.Takeover)
+		p.exposeTakeover(a.Takeover)
 	case protocol.AttachGate:
 		cfg.Store.SetLog(&p.gate)
 	case protocol.DetachGate:
@@ -145,7 +147,7 @@ func (p *Primary) apply(action protocol.PrimaryAction) {
 		cfg.Host.OnFetched(a.IsExact)
 	case protocol.KeepStore:
 		cfg.Logger.Warn("the second copy of the message store is not available, so messages that were in flight may be delivered twice")
-		_ = p.deleteFile(p.inStepPath()) // otherwise the next process asks the holder again
+		_ = p.deleteInStep() // otherwise the next process asks the holder again
 	case protocol.Reopen:
 		cfg.Host.OnSuperseded()
 		cfg.Store.Halt(errStopping)

@@ -43,6 +43,8 @@ func (p *Primary) compareStore(ctx context.Context, holder message.NodeID) proto
 	req := &clusterpb.HoldRequest{}
 	if p.state.Load().MayKeepStore() {
 		req.FirstPosition = uint64(p.firstPosition)
+	} else if !p.checked.IsClosed() {
+		req.InStepAt = uint64(p.firstPosition)
 	}
 	resp, err := p.callHold(ctx, holder, req)
 	return protocol.Compared{Holder: holder, IsAnswered: err == nil, Required: msgstore.Position(resp.GetRequired())}

@@ -10,6 +10,7 @@
 //	stream.go, loan.go           how the primary sends the log, with log.go and snapshot.go
 //	transport.go, frame.go       the requests of a log
 //	recover.go, tail.go          how the store takes the state of its replica
+//	exposure.go                  which stored work the holder may have handed out
 //	holder.go, held_step.go      the events and actions of the holder
 //	held.go, follower.go         how the holder writes a replica, with directory.go and damage.go
 //	takeover.go                  how a replica is used

@@ -57,6 +57,22 @@ func (p *Primary) replaceTail(ctx context.Context, holder message.NodeID, t Take
 	return p.cfg.Store.ReplaceTail(resp.GetTail())
 }
 
+// offerTail returns a new takeover if the replica is ahead of a starting store, which then fetches the tail. After a power failure,
+// only the holder has the last deletions. control is held.
+func (h *held) offerTail(store msgstore.Position) Takeover {
+	if f := h.follower.Load(); f != nil {
+		f.storeDeferred()
+	}
+	unlock := lock(h.disk)
+	view, err := h.readView()
+	unlock()
+	if err != nil || view.Replica.Position <= store {
+		return Takeover{}
+	}
+	answer, _ := h.handle(protocol.TakeoverRequested{Purpose: protocol.RestorePrimary}) // nothing in the tail was acknowledged
+	return answer.Takeover
+}
+
 // FetchTail returns the last writes of the caller's replica.
 func (s service) FetchTail(ctx context.Context, req *clusterpb.FetchTailRequest) (*clusterpb.FetchTailResponse, error) {
 	h, err := s.findReadableReplica(ctx)

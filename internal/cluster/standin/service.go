@@ -12,8 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -99,7 +97,7 @@ func (s *Service) ReadQueue(ctx context.Context, owner message.NodeID, req *clus
 		return nil, err
 	}
 	if s.isReachable(ctx, node) {
-		return nil, status.Error(codes.FailedPrecondition, "the node that holds its second copy can still reach it")
+		return nil, errStillReachable
 	}
 	in, record, err := s.find(ctx, replica.TakeoverRequest{Node: node})
 	if err != nil {

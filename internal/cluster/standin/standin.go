@@ -76,6 +76,8 @@ func openStandIn(s *Service, node message.NodeID, frozen replica.Frozen, isRemov
 	})
 	s.open.Store(in, nil)
 	in.outboxes.SetGroups(in)
+	taken := s.cfg.Groups.ListTaken(node) // by an earlier stand-in
+	in.txns.Do(func(tx *txn.Tx) { taken.DeleteFrom(tx, in.outboxes) })
 	in.users.Go(func() { in.outboxes.Run(in.ctx) })
 	in.users.Add(1)
 	s.running.Go(func() {
@@ -128,11 +130,14 @@ func (in *standIn) WasFetched(job ticket.ID) bool {
 	return r.FetchedJobs.Has(job)
 }
 
-// OnUndelivered implements outbox.Groups. A QoS 2 job is left to the node, unless that was removed.
-func (in *standIn) OnUndelivered(_ *txn.Tx, kind outbox.Kind, job *msgstore.Stored, _ bool) {
-	if cfg := &in.s.cfg; in.isRemoved || !group.IsBound(job) {
-		cfg.Txns.Do(func(tx *txn.Tx) { cfg.Groups.OnUndelivered(tx, kind, job, true) })
-	}
+// OnUndelivered implements outbox.Groups. A QoS 2 job is left to the node, unless that was removed. So is any job once the node
+// can have asked for the records.
+func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.Stored, _ bool) {
+	in.s.cfg.Txns.Do(func(tx *txn.Tx) {
+		if in.isRemoved || !group.IsBound(job) && in.s.isAbsent(in.node) {
+			in.s.cfg.Groups.TakeUndelivered(tx, in.node, from, job)
+		}
+	})
 }
 
 // IsMisdirected implements outbox.Groups. The claims of the node have ended with it.

@@ -15,12 +15,15 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // Every use of a replica begins in find: the takeover of a member that is down, a request for one of its queues, and its removal.
 
 // errNoReplica has the code by which the owner of a session knows that asking again is of no use.
 var errNoReplica = status.Error(codes.NotFound, "there is no current second copy of its messages")
+
+var errStillReachable = status.Error(codes.FailedPrecondition, "the node that holds its second copy can still reach it")
 
 // find returns the stand-in for a node, which the caller has to release. A replica that is behind is used only after its
 // node was removed: until then the node may return, and its messages then arrive once and in order.
@@ -104,6 +107,19 @@ func (s *Service) ReadTaken(ctx context.Context, node message.NodeID) (group.Seg
 	}
 	defer in.release()
 	return s.cfg.Groups.ReadTaken(in.store)
+}
+
+// ReadSettled implements failover.StandIns.
+func (s *Service) ReadSettled(ctx context.Context, node message.NodeID) (ticket.Set, error) {
+	if s.isReachable(ctx, node) {
+		return nil, errStillReachable
+	}
+	in, _, err := s.find(ctx, replica.TakeoverRequest{Node: node})
+	if err != nil {
+		return nil, err
+	}
+	defer in.release()
+	return group.ReadSettled(in.store)
 }
 
 // IsStale implements failover.StandIns.

@@ -102,7 +102,8 @@ func IsBound(job *msgstore.Stored) bool {
 const legacyRun = 2
 
 // OnUndelivered implements outbox.Groups.
-func (m *Manager) OnUndelivered(tx *txn.Tx, kind outbox.Kind, job *msgstore.Stored, mayHaveArrived bool) {
+func (m *Manager) OnUndelivered(tx *txn.Tx, from outbox.Target, job *msgstore.Stored, mayHaveArrived bool) {
+	kind := from.Kind
 	if kind == outbox.ToGroups && job.Entry.To.Run() == legacyRun {
 		mayHaveArrived = false // that node did not settle its jobs when it stopped, so a repetition is better than a loss
 	}

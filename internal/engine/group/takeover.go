@@ -18,7 +18,7 @@ import (
 // While a node is down, the holder of its replica dispatches its jobs. The holder never changes the replica. It records in its own store
 // which jobs it has taken, in the batch that dispatches them. A node that returns asks for these records before it dispatches its jobs.
 
-// takenJobs are the jobs that this node has taken from one segment of another node.
+// takenJobs are the jobs that this node has taken from one segment or outbox of another node.
 type takenJobs struct {
 	node message.NodeID
 	seqs ticket.Spans
@@ -156,7 +156,7 @@ func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.dropReplica(tx, node)
 		for name, t := range m.taken {
-			if _, ok := segments[name]; ok {
+			if segments.includes(name) {
 				taken[name] = slices.Clone(t.seqs)
 			} else if t.node == node {
 				delete(m.taken, name)
@@ -170,13 +170,13 @@ func (m *Manager) ReportTaken(ctx context.Context, node message.NodeID, segments
 	return taken, m.cfg.Txns.Flush(ctx) // the node deletes these jobs
 }
 
-// ListTaken returns the segments of a node for which ReportTaken has a record.
+// ListTaken returns the jobs that this node has taken from another one, and has not forgotten in ReportTaken.
 func (m *Manager) ListTaken(node message.NodeID) Segments {
 	segments := Segments{}
 	m.cfg.Txns.Do(func(*txn.Tx) {
 		for name, t := range m.taken {
 			if t.node == node {
-				segments[name] = nil
+				segments[name] = slices.Clone(t.seqs)
 			}
 		}
 	})
@@ -227,8 +227,12 @@ func (m *Manager) ownSegments(yield func(*segment) bool) {
 // ListSegments returns the argument for ReportTaken on other nodes, and the one for Release.
 func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool) {
 	segments = Segments{}
-	m.cfg.Txns.Do(func(*txn.Tx) {
-		edition = m.hold.edition
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		outboxes, isOutboxHeld := m.cfg.Outboxes.ListWithJobs(tx)
+		for _, t := range outboxes {
+			segments[t.Name()] = nil
+		}
+		edition, isHeld = m.hold.edition, isOutboxHeld
 		for s := range m.ownSegments {
 			segments[s.Name], isHeld = nil, isHeld || s.isHeld
 		}
@@ -239,12 +243,39 @@ func (m *Manager) ListSegments() (segments Segments, edition uint64, isHeld bool
 // DeleteTaken deletes the jobs that another node has taken.
 func (m *Manager) DeleteTaken(taken Segments) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		taken.DeleteFrom(tx, m.cfg.Outboxes)
 		for s := range m.ownSegments {
 			for _, span := range taken[s.Name] {
 				s.gone.Add(span)
 			}
 			s.swept = 0
 			s.p.schedule(tx)
+		}
+	})
+}
+
+// IsDeletingTaken reports whether a segment may still have a job of DeleteTaken.
+func (m *Manager) IsDeletingTaken() (isDeleting bool) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for s := range m.ownSegments {
+			isDeleting = isDeleting || !s.sweepGone(tx)
+		}
+	})
+	return isDeleting
+}
+
+// ReleaseNewer ends a Hold for the segments whose jobs were all stored after a position.
+func (m *Manager) ReleaseNewer(after msgstore.Position) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		for s := range m.ownSegments {
+			if !s.isHeld {
+				continue
+			}
+			if head := s.findHead(); head != nil && head.Position > after {
+				s.isHeld = false
+				s.p.resetIndex()
+				s.p.schedule(tx)
+			}
 		}
 	})
 }

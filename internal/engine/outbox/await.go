@@ -102,6 +102,12 @@ func (m *Manager) HasPassedOn(node message.NodeID) (has bool) {
 	return has
 }
 
+// HasDispatched reports whether a node has yet to settle a job.
+func (m *Manager) HasDispatched(node message.NodeID) (has bool) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) { has = m.Has(tx, Target{Kind: ToGroups, Node: node}) })
+	return has
+}
+
 // CountDispatched returns the number of entries of the kind ToGroups.
 func (m *Manager) CountDispatched() (n int64) {
 	m.cfg.Txns.Do(func(*txn.Tx) {

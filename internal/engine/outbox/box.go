@@ -31,6 +31,7 @@ type box struct {
 	failed                      []*disklist.Item
 	dispatched                  map[ticket.ID]dispatchedJob // the offered entries of the kind ToGroups
 	settled                     ticket.Set                  // see SettleAll
+	hold                        hold
 
 	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
 	hasUnknownJobs bool                        // a previous process may have stored further ones
@@ -186,8 +187,13 @@ func (b *box) advanceOne(tx *txn.Tx, it *disklist.Item, isReachable bool) bool {
 			b.list.SecureAll(tx)
 		}
 		return false
+	case b.hold.taken.Has(it.Entry.Ticket.ID):
+		b.skip(tx, it)
+		b.remove(tx, it)
+	case b.isHeld(it):
+		b.holdBack(tx, it)
 	case b.m.cfg.Network.HasEnded(b.target, it.Entry.To):
-		if b.target.Kind == ToGroups && b.m.failover.IsEmptyingReplica(b.node) {
+		if b.target.Kind == ToGroups && b.m.failover.AwaitsSettlements(b.node) {
 			return false
 		}
 		b.giveUp(tx, it)
@@ -225,22 +231,27 @@ func (b *box) isHeadObsolete() bool {
 	return head != nil && b.m.cfg.Network.HasEnded(b.target, head.Entry.To)
 }
 
-func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
+// skip takes an entry from the front without offering it.
+func (b *box) skip(tx *txn.Tx, it *disklist.Item) {
 	b.list.Take(it)
 	b.answered = max(b.answered, it.Seq)
+	if b.needsPage() {
+		tx.Sync()
+		tx.OnDurable(b.schedule) // the next page
+	}
+}
+
+func (b *box) giveUp(tx *txn.Tx, it *disklist.Item) {
+	b.skip(tx, it)
 	if it.Entry.Job.Since == 0 {
 		b.m.recordLoss(loss.SessionEnded, b.target, it.Message)
 		b.m.ended.Inc()
 	} else if !b.settled.Has(it.Entry.Ticket.ID) {
 		// The holder of this node's replica may have offered a stored job. QoS 0 may be lost, but must not arrive twice.
 		isRisky := b.target.Kind == ToGroups && it.IsStored && it.Message.QoS == 0 && it.Entry.To.ClientID != ""
-		b.m.groups.OnUndelivered(tx, b.target.Kind, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
+		b.m.groups.OnUndelivered(tx, b.target, &it.Stored, it.Seq <= b.doubtSeq || isRisky)
 	}
 	b.remove(tx, it)
-	if b.needsPage() {
-		tx.Sync()
-		tx.OnDurable(b.schedule) // the next page
-	}
 }
 
 // remove deletes an entry that has left the front.

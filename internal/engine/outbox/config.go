@@ -53,15 +53,15 @@ type LiveSettings interface {
 // Groups owns the jobs of shared groups. Implemented by group.Manager.
 type Groups interface {
 	// OnUndelivered takes back a job whose member no longer exists, or that is misdirected.
-	OnUndelivered(tx *txn.Tx, kind Kind, job *msgstore.Stored, mayHaveArrived bool)
+	OnUndelivered(tx *txn.Tx, from Target, job *msgstore.Stored, mayHaveArrived bool)
 	// IsMisdirected reports whether a job should return to its group instead of following its member to a node.
 	IsMisdirected(job *msgstore.Stored, to message.NodeID) bool
 }
 
-// Failover knows the replicas that this node holds. It is called inside a transaction.
+// Failover reads the replicas of other nodes. It is called inside a transaction.
 type Failover interface {
-	// IsEmptyingReplica reports whether SettleAll is about to be called for a removed node.
-	IsEmptyingReplica(node message.NodeID) bool
+	// AwaitsSettlements reports whether SettleAll may still be called for a node that is down or was removed.
+	AwaitsSettlements(node message.NodeID) bool
 }
 
 // SetGroups has to precede Run, unless the outboxes never have a job.
@@ -72,4 +72,4 @@ func (m *Manager) SetFailover(f Failover) { m.failover = f }
 
 type noFailover struct{}
 
-func (noFailover) IsEmptyingReplica(message.NodeID) bool { return false }
+func (noFailover) AwaitsSettlements(message.NodeID) bool { return false }

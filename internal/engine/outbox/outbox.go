@@ -141,7 +141,7 @@ func (m *Manager) Settle(tx *txn.Tx, node message.NodeID, id ticket.ID) bool {
 	return ok
 }
 
-// SettleAll is Settle for a removed node, with the tickets that its replica has.
+// SettleAll is Settle for a node that is down or was removed, with the tickets that its replica has.
 func (m *Manager) SettleAll(_ *txn.Tx, node message.NodeID, settled ticket.Set) {
 	if b := m.boxes[Target{Kind: ToGroups, Node: node}]; b != nil {
 		b.settled = settled

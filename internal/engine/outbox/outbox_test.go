@@ -69,7 +69,7 @@ func (r *rig) DropsWhenSpoolIsFull() bool           { return r.drops }
 
 func (*rig) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
 
-func (r *rig) OnUndelivered(_ *txn.Tx, _ Kind, job *msgstore.Stored, mayHaveArrived bool) {
+func (r *rig) OnUndelivered(_ *txn.Tx, _ Target, job *msgstore.Stored, mayHaveArrived bool) {
 	r.events = append(r.events, fmt.Sprintf("back %d, may have arrived: %v", job.Message.ID.Sequence, mayHaveArrived))
 }
 

@@ -69,12 +69,17 @@ func listWorkerRows() []row {
 			s.startOnlyFirstStopped()
 			s.find().do("Start "+s.n2.FullName(), func() { s.start(s.n2) })
 		}},
-		{kind: finding.GroupHeld, way: "lower the time", run: func(s *site) {
+		{kind: finding.GroupHeld, way: "release", run: func(s *site) {
 			s.startOnlyFirstStopped()
-			s.find().do("lower message_store.reassign_after", func() { s.run("mqadmin set message_store.reassign_after=10s") })
+			s.find().do("mqadmin node release-held", func() { s.run("mqadmin node release-held") })
 			s.expectGoneWithin(time.Minute)
 			s.start(s.n2)
-			s.run("mqadmin config reset")
+		}},
+		{kind: finding.WorkHeld, run: func(s *site) {
+			s.startOnlyFirstStopped()
+			s.find().runCommand()
+			s.expectGoneWithin(time.Minute)
+			s.start(s.n2)
 		}},
 	}
 }

@@ -37,13 +37,13 @@ const (
 	PartnerServedAlone
 	// Reconciled means that the queues and connections agree with the metadata.
 	Reconciled
-	// Reported means that the jobs that other members have dispatched are deleted.
+	// Reported means that the jobs that other members have dispatched are deleted, or a majority knows that there are none.
 	Reported
 	// HolderAbsent means that the holder is unreachable, and the node may go on without it.
 	HolderAbsent
 	// ReportMissing means that a member that may have dispatched jobs has not answered in any other case.
 	ReportMissing
-	// Overdue means that message_store.reassign_after has passed since the start.
+	// Overdue means that message_store.reassign_after has passed since the start, or an operator has ended the wait.
 	Overdue
 )
 

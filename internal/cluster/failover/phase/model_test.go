@@ -114,6 +114,8 @@ type world struct {
 	late        lateAnswer
 	isOutdated  bool
 	isJobHeld   bool
+	// isExposed: A is down, and was not alone before.
+	isExposed bool
 
 	// What B knows.
 	isDeclared, isRecent, isDispatching bool
@@ -125,6 +127,7 @@ type world struct {
 
 	// What the faults have hidden. Only these excuse anything.
 	isSplit, isOverdue, hasCrashed, hasLostRecord bool
+	hasSteppedAside                               bool
 	solo                                          solo
 
 	// What the promises refer to.
@@ -316,6 +319,7 @@ func (m *model) react(w *world) {
 	if m.subject == theSession {
 		m.recordExcuses(w)
 		w.hasCrashed, w.isOverdue, w.isRecent = false, false, true // only the job depends on them
+		w.hasSteppedAside = false
 	} else if !w.inStore && !w.inCopy {
 		w.faults = 0 // no disk has the job any more
 	}

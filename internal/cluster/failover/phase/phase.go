@@ -25,7 +25,7 @@ const (
 	Reconciling
 	// Collecting means that the node serves, but its stored jobs wait until the holder has reported which of them it has dispatched.
 	Collecting
-	// Withholding follows a planned stop if the node cannot ask its holder, which has probably delivered its messages.
+	// Withholding follows a start if the node cannot ask its holder, which may have delivered its messages.
 	// It serves, but its stored jobs and QoS 2 messages wait.
 	Withholding
 	// Serving means that the node has a majority, and has missed nothing.
@@ -44,6 +44,9 @@ func (p Phase) String() string {
 func (p Phase) ServesClients() bool {
 	return p == Collecting || p == Withholding || p == Serving || p == Alone
 }
+
+// DispatchesStoredJobs reports whether the node serves, and no work waits for its holder.
+func (p Phase) DispatchesStoredJobs() bool { return p == Serving || p == Alone }
 
 // ServesOwnSessions reports whether the node registers at least the clients that need no queue from another node.
 func (p Phase) ServesOwnSessions() bool { return p.ServesClients() || p == Ahead }

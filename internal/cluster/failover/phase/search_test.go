@@ -53,7 +53,7 @@ type flaw struct {
 	permits string
 
 	trustsRefusals, reassignsOnReconnect                            bool
-	skipsComparison, skipsTasks                                     bool
+	skipsComparison, skipsTasks, ignoresCrash                       bool
 	ignoresRounds, ignoresSeal, ignoresHoldersLink, ignoresTakeover bool
 }
 
@@ -108,6 +108,7 @@ func TestEachProtectionIsNeeded(t *testing.T) {
 		{"the queues are updated before clients use them", pair, 1, flaw{skipsTasks: true}, movedSession},
 		{"an outdated answer is ignored", pair, 2, flaw{ignoresRounds: true}, movedSession},
 		{"a seal withholds old messages", pair, 2, flaw{ignoresSeal: true}, repeatedMessage},
+		{"a crash withholds old jobs", pair, 2, flaw{ignoresCrash: true}, repeatedJob},
 		{"the seal lasts until the report", trioServingAlone, 2, mistakeEvent(phase.HolderAbsent, phase.Reported), repeatedJob},
 		{"the withholding ends", pair, 2, mistakeEvent(phase.Overdue, phase.NoEvent), search.NoProgress},
 		{"jobs are held when the holder returns", pair, 3, flaw{ignoresHoldersLink: true}, repeatedJob},

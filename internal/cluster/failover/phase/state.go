@@ -9,8 +9,8 @@ type State struct {
 
 	start    start
 	standing standing
-	// isSealed: the previous process has sealed the store, and this one does not know yet what the holder has delivered.
-	isSealed bool
+	// isExposed: the holder may have delivered stored work before this process began, and has not reported yet.
+	isExposed bool
 	// hasHeldJobs: the stored jobs wait for the report of the holder.
 	hasHeldJobs bool
 }
@@ -37,8 +37,8 @@ const (
 )
 
 // New returns the state of a process that has just opened its store. The stored jobs are held.
-func New(isSealed bool) State {
-	return State{Phase: Comparing, Question: AskStore, isSealed: isSealed, hasHeldJobs: true}
+func New(isExposed bool) State {
+	return State{Phase: Comparing, Question: AskStore, isExposed: isExposed, hasHeldJobs: true}
 }
 
 // HasServedAlone reports whether the node has been open to clients without a majority, and has not merged since.
@@ -102,12 +102,12 @@ func (s State) Answer(round uint32, e Event) (State, Actions) {
 		s.standing = apart
 		return s.serve()
 	case Overdue:
-		s.isSealed = false
+		s.isExposed = false
 		return s.serve()
 	case Reported:
 		return s.releaseJobs()
 	case HolderAbsent:
-		if s.isSealed {
+		if s.isExposed {
 			return s.withhold(), BypassHeldJobs
 		}
 		return s.releaseJobs()
@@ -168,7 +168,7 @@ func (s State) serve() (State, Actions) {
 	if !s.Phase.ServesClients() {
 		actions |= ResumeService
 	}
-	if s.isSealed && s.HasServedAlone() {
+	if s.isExposed && s.HasServedAlone() {
 		return s.withhold(), actions | BypassHeldJobs
 	}
 	if s.start != started {
@@ -184,14 +184,14 @@ func (s State) serve() (State, Actions) {
 	return s.enter(Serving, NoQuestion), actions
 }
 
-// withhold follows a planned stop after which the node cannot ask its holder. It then knows as little as at its start.
+// withhold follows a start after which the node cannot ask its holder. It then knows as little as at its start.
 func (s State) withhold() State {
 	s.start = compared
 	return s.enter(Withholding, AskTimer)
 }
 
 func (s State) releaseJobs() (State, Actions) {
-	s.isSealed = false
+	s.isExposed = false
 	s.hasHeldJobs = false
 	next, actions := s.serve()
 	return next, actions | ReleaseJobs

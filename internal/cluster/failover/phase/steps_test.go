@@ -68,6 +68,7 @@ func (w *world) end(n int) {
 	switch n {
 	case a:
 		w.inquiry, w.late = unanswered, noAnswer
+		w.isExposed = w.solo == notSolo
 		w.hasTimedOut, w.isJobHeld, w.isFromSeal = false, false, false
 		if w.session == appliedByA {
 			w.session = committed
@@ -102,7 +103,7 @@ func (s *stepper) offerFaults() {
 	})
 	s.fail(a, "steps aside", w.areLinked(), func(w *world) {
 		w.nodes[a].process = aside
-		w.hasCrashed = true
+		w.hasCrashed, w.hasSteppedAside = true, true
 		s.feed(w, a, phase.SteppedAside)
 	})
 	s.fail(a, "loses its disk", w.nodes[a].process == running, func(w *world) {
@@ -126,9 +127,9 @@ func (s *stepper) offerRepairs(n int) {
 	s.may(n, "starts", self.process == down && (n != c || s.layout != pair), func(w *world) {
 		w.nodes[n] = node{}
 		if n != c {
-			w.nodes[n].state = phase.New(n == a && w.isFromSeal && !s.flaw.ignoresSeal)
+			w.nodes[n].state = phase.New(n == a && w.isExposed && (w.isFromSeal && !s.flaw.ignoresSeal || !w.isFromSeal && !s.flaw.ignoresCrash))
 		}
-		w.isJobHeld = w.isJobHeld || n == a
+		w.isJobHeld, w.isExposed = w.isJobHeld || n == a, w.isExposed && n != a
 	})
 	s.do(n, "wakes up", self.process == stalled, func(w *world) {
 		w.nodes[n].process = running
@@ -244,7 +245,7 @@ func (s *stepper) offerWorkOfA() {
 	canGoAlone := !w.areLinked() && (s.mayGoAlone() || isCurrent && w.takeover != unknownToA)
 	canCommit := w.areLinked() && isCopyCurrent || canGoAlone
 	s.do(a, "dispatches the job", w.inStore && !w.isJobHeld && canCommit, func(w *world) {
-		isExcused := w.hasLostRecord || !w.areLinked() && s.mayGoAlone() && (w.hasCrashed || w.isOverdue)
+		isExcused := w.hasLostRecord || !w.areLinked() && s.mayGoAlone() && (w.hasSteppedAside || w.isOverdue)
 		w.dispatch(isExcused)
 		w.inStore = false
 		switch {

@@ -1,0 +1,112 @@
+package replica
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// Stored work is exposed if the holder may have handed it out, and the store has not applied the holder's report. While the file
+// in-step exists, a process has to assume that of all work. This file keeps the answer for the time after that.
+
+// exposedFile has the position of the last exposed group, or 0. Without the file everything is exposed, so a full disk can always
+// record a takeover by deleting it.
+const exposedFile = "exposed"
+
+const everything msgstore.Position = math.MaxUint64
+
+// exposure is the state of exposedFile.
+type exposure struct {
+	turn  *semaphore.Weighted // is held while the file changes
+	until atomic.Uint64
+	// isStartOpen: the previous process has ended in step, and this one does not know yet whether the holder has taken over.
+	isStartOpen atomic.Bool
+}
+
+func (p *Primary) exposedPath() string { return p.cfg.FS.PathJoin(p.cfg.Dir, exposedFile) }
+
+func (p *Primary) loadExposure(o protocol.Opening) {
+	e := &p.exposure
+	e.turn = semaphore.NewWeighted(1)
+	e.isStartOpen.Store(o.InStepLog != 0 || o.IsSealed)
+	e.until.Store(uint64(everything))
+	if b, err := atomicfile.Read(p.cfg.FS, p.exposedPath()); err == nil && len(b) == 8 {
+		e.until.Store(binary.BigEndian.Uint64(b))
+	}
+}
+
+// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0 if it cannot
+// have handed out any.
+func (p *Primary) FindExposed() msgstore.Position {
+	if p.exposure.isStartOpen.Load() {
+		return everything
+	}
+	return msgstore.Position(p.exposure.until.Load())
+}
+
+// EndExposure records that the store has applied the holder's report, or does without it. The caller ends ctx in Host.OnTakeover,
+// and the call has no effect afterwards.
+func (p *Primary) EndExposure(ctx context.Context) error {
+	defer lock(p.exposure.turn)()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	p.exposure.isStartOpen.Store(false)
+	return p.writeExposure(0)
+}
+
+// closeStart precedes the deletion of in-step, after which no later process could tell how the previous one has ended. A node that
+// needs a majority has recorded Behind by then, so it knows of any takeover. Another node has to assume one.
+func (p *Primary) closeStart() (err error) {
+	defer lock(p.exposure.turn)()
+	if p.exposure.isStartOpen.Load() && p.mayHaveHiddenTakeover {
+		err = p.raiseExposure(max(p.firstPosition, p.gate.state().accepted))
+	}
+	if err == nil {
+		p.exposure.isStartOpen.Store(false)
+	}
+	return err
+}
+
+// exposeTakeover precedes the next log, with which the metadata and the holder forget the takeover.
+func (p *Primary) exposeTakeover(t Takeover) {
+	defer lock(p.exposure.turn)()
+	if err := p.raiseExposure(t.Position); err != nil {
+		p.cfg.Logger.Warn("could not record that the second copy was used; jobs can repeat if this node restarts without its holder", "error", err)
+	}
+}
+
+// raiseExposure takes 0 for an unknown position. turn is held.
+func (p *Primary) raiseExposure(until msgstore.Position) error {
+	if known := msgstore.Position(p.exposure.until.Load()); until != 0 && known != everything {
+		until = max(until, known)
+	}
+	if until != 0 && p.writeExposure(until) == nil {
+		return nil
+	}
+	p.exposure.until.Store(uint64(everything))
+	return p.deleteFile(p.exposedPath())
+}
+
+// writeExposure changes the file if necessary. turn is held.
+func (p *Primary) writeExposure(until msgstore.Position) error {
+	if p.exposure.until.Load() == uint64(until) {
+		return nil
+	}
+	err := atomicfile.MkdirAll(p.cfg.FS, p.cfg.Dir, 0o750)
+	if err == nil {
+		err = atomicfile.Replace(p.cfg.FS, p.exposedPath(), binary.BigEndian.AppendUint64(nil, uint64(until)))
+	}
+	if err != nil { // the content is unknown, so the next call has to write
+		until = everything
+	}
+	p.exposure.until.Store(uint64(until))
+	return err
+}

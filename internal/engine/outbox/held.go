@@ -1,0 +1,82 @@
+package outbox
+
+import (
+	"maps"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// A job whose member has ended returns to its group, where it gets a new ticket. The holder of this node's replica may have done that
+// already. So the jobs of a previous process wait for the holder's report, and later entries pass them.
+
+// hold is that state for one outbox.
+type hold struct {
+	// until is the sequence number of the last entry that has to wait, or 0.
+	until uint64
+	// jobs have left the front. The windows of their members limit their number.
+	jobs []*disklist.Item
+	// taken has the tickets of the jobs that the holder has returned to their groups.
+	taken ticket.Set
+}
+
+// HoldJobs keeps the stored jobs from returning to their groups until ReleaseJobs. It has to precede Run.
+func (m *Manager) HoldJobs() {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) { b.hold.until = b.list.Last() })
+}
+
+// ListWithJobs returns the outboxes from whose replicas the holder may have taken a job, and whether any of them holds jobs back.
+func (m *Manager) ListWithJobs(*txn.Tx) (targets []Target, isHeld bool) {
+	for b := range m.busy {
+		if b.target.Kind == ToGroups || b.hasJobsForEndedSession() {
+			targets, isHeld = append(targets, b.target), isHeld || b.hold.until != 0
+		}
+	}
+	return targets, isHeld
+}
+
+func (b *box) hasJobsForEndedSession() bool {
+	return b.target.Kind == ToSession && (len(b.hold.jobs) > 0 || b.isHeadObsolete())
+}
+
+// DeleteTaken has some jobs deleted instead of offered or returned.
+func (m *Manager) DeleteTaken(tx *txn.Tx, t Target, jobs ticket.Set) {
+	if b := m.boxes[t]; b != nil {
+		b.hold.taken.AddAll(jobs)
+		b.schedule(tx)
+	}
+}
+
+// ReleaseJobs ends HoldJobs, and reports whether an outbox of the kind ToGroups has waited for that.
+func (m *Manager) ReleaseJobs() (hasWaited bool) {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, tx *txn.Tx) {
+		if b.hold.until == 0 {
+			return
+		}
+		hasWaited = hasWaited || b.target.Kind == ToGroups
+		if len(b.hold.jobs) > 0 {
+			b.answered = min(b.answered, b.hold.jobs[0].Seq-1)
+			b.list.PutBack(b.hold.jobs)
+		}
+		b.hold.until, b.hold.jobs = 0, nil
+		b.schedule(tx)
+	})
+	return hasWaited
+}
+
+// isHeld is false for a job whose receiver would recognize its ticket: a durable session that still exists, or a partition.
+func (b *box) isHeld(it *disklist.Item) bool {
+	e := &it.Entry
+	if it.Seq > b.hold.until || e.Job.Since == 0 {
+		return false
+	}
+	isForCleanMember := b.target.Kind == ToGroups && e.To.ClientID != "" && !e.To.IsProbe()
+	return isForCleanMember || b.m.cfg.Network.HasEnded(b.target, e.To)
+}
+
+func (b *box) holdBack(tx *txn.Tx, it *disklist.Item) {
+	b.skip(tx, it)
+	b.list.Release(it)
+	b.hold.jobs = append(b.hold.jobs, it)
+}

@@ -1,0 +1,186 @@
+package simulation_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// eachPair runs a test with a declared group, on the plain pair and on the pair with a witness.
+func eachPair(t *testing.T, test func(q *workQueue, a, b *simulation.Node)) {
+	t.Parallel()
+	for _, hasWitness := range []bool{false, true} {
+		t.Run(fmt.Sprint("witness=", hasWitness), func(t *testing.T) {
+			o := pairWith()
+			if hasWitness {
+				o.Nodes, o.HasWitness = 3, true
+			}
+			bubble(t, o, func(c *simulation.Cluster) {
+				time.Sleep(3 * time.Second) // for the second copies
+				q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+				q.declare(groupRules{})
+				test(q, c.Nodes[0], c.Nodes[1])
+			})
+		})
+	}
+}
+
+// expectWork starts a new worker, and checks all that it gets.
+func (q *workQueue) expectWork(n *simulation.Node, want ...string) {
+	q.T.Helper()
+	time.Sleep(10 * time.Second)
+	w := q.join(q.newWorker("worker", false, 0), n)
+	time.Sleep(10 * time.Second)
+	w.Disconnect()
+	time.Sleep(time.Second)
+	if got := w.Done(); !slices.Equal(got, want) {
+		q.T.Fatalf("the worker on %s has done %v, want %v\n%s", n.Name, got, want, q.History.About(40))
+	}
+}
+
+func (q *workQueue) startAndWait(n *simulation.Node) {
+	startNode(q.Cluster, n)
+	time.Sleep(10 * time.Second)
+}
+
+// cutPowerInTurn lets b deliver the backlog of a before it fails too, and then starts a.
+func (q *workQueue) cutPowerInTurn(a, b *simulation.Node, backlog ...string) {
+	q.produce(a, 2, backlog...)
+	a.Kill()
+	q.expectWork(b, backlog...)
+	b.PowerOff()
+	q.startAndWait(a)
+}
+
+func TestNodeThatDiedFirstHoldsOnlyItsOldJobs(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.cutPowerInTurn(a, b, "old")
+		q.produce(a, 2, "new")
+		q.expectWork(a, "new")
+
+		q.produce(a, 2, "before the next start")
+		a.PowerOff()
+		q.startAndWait(a)
+		q.expectWork(a, "before the next start")
+
+		q.startAndWait(b)
+		q.expectWork(a)
+		q.expectFigures(groupFigures{completed: 3})
+	})
+}
+
+func TestOperatorReleasesHeldJobs(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.cutPowerInTurn(a, b, "old")
+		release := func(isDryRun, wantsChange bool) {
+			conn, err := a.DialAdmin(q.T.Context())
+			q.must(err)
+			resp, err := pb.NewMaintenanceServiceClient(conn).ReleaseHeldWork(q.T.Context(), &pb.ReleaseHeldWorkRequest{DryRun: isDryRun})
+			if q.must(err); resp.GetChanged() != wantsChange {
+				q.T.Fatalf("the result is %v", resp)
+			}
+		}
+		release(true, true)
+		q.expectWork(a)
+		release(false, true)
+		release(false, false)
+		time.Sleep(2 * time.Second)
+		a.Kill()
+		q.startAndWait(a)
+		q.expectWork(a, "old")
+	})
+}
+
+func TestRestartedSurvivorHoldsNothing(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.produce(a, 2, "on both disks")
+		b.Kill()
+		time.Sleep(10 * time.Second)
+		q.produce(a, 2, "on one disk")
+		for _, end := range []func(){a.Stop, a.PowerOff} {
+			end()
+			q.startAndWait(a)
+		}
+		q.expectWork(a, "on both disks", "on one disk")
+	})
+}
+
+// Only a majority can know that the holder has died before it could take over.
+func TestJobsOfAnUnusedCopyWaitOnlyWithoutAMajority(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.produce(a, 2, "job")
+		a.PowerOff()
+		b.PowerOff()
+		q.startAndWait(a)
+		if len(q.Nodes) == 2 {
+			q.expectWork(a)
+			time.Sleep(10 * time.Minute)
+		}
+		q.expectWork(a, "job")
+	})
+}
+
+func TestReturningNodeDoesNotRepeatTheJobsOfItsSink(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.produce(b, 2, numbered("j", 5)...)
+		q.expectJobs(q.joinBuiltIn(b, 10), 5)
+		sink := q.joinBuiltIn(a, 10)
+		b.Kill()
+		time.Sleep(10 * time.Second)
+		sink.Complete(q.expectJobs(sink, 5)...)
+		time.Sleep(2 * time.Second)
+
+		a.Kill() // its next process takes the copy over again
+		q.startAndWait(a)
+		sink = q.joinBuiltIn(a, 10)
+		q.expectJobs(sink, 0)
+
+		q.startAndWait(b)
+		q.expectJobs(sink, 0)
+		q.expectFigures(groupFigures{completed: 5})
+	})
+}
+
+// The second copy has the end of the job, but its dispatcher never hears of it.
+func TestJobThatEndsAsItsNodeFailsCountsOnce(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.produce(a, 2, "job")
+		failing := q.joinBuiltIn(b, 10)
+		jobs := q.expectJobs(failing, 1)
+		sink := q.joinBuiltIn(a, 10)
+		release := b.HangDisk("messages")
+		failing.Complete(jobs...)
+		time.Sleep(100 * time.Millisecond)
+		time.AfterFunc(time.Millisecond, release)
+		b.Kill()
+		time.Sleep(10 * time.Second)
+		q.expectJobs(sink, 0)
+		q.startAndWait(b)
+		q.expectFigures(groupFigures{completed: 1})
+	})
+}
+
+// The node is back before anybody takes over. If it lacked the deletion, the job would become a dead letter.
+func TestReturningNodeFetchesItsLastDeletions(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{BuriesUnconfirmed: true})
+		w := q.join(q.newWorker("w", true, time.Millisecond), b)
+		producer := connect(q.Cluster, "producer", 5, true, a)
+		for i := range 4 { // a power cut loses a random part of the unsynced writes
+			time.Sleep(3 * time.Second)
+			q.send(producer, 2, fmt.Sprint(i))
+			time.Sleep(200 * time.Millisecond)
+			b.PowerOff()
+			w.Drop()
+			w.Forget()
+			q.startAndWait(b)
+			q.join(w, b)
+			q.expectFigures(groupFigures{completed: i + 1})
+		}
+	})
+}
