@@ -45,6 +45,8 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.
 		err = ErrUnknownPacketID
 	case !fits(e):
 		err = ErrWrongAck
+	case event != fate.None && q.mayEndElsewhere(e):
+		q.postponeEnd(e)
 	case event != fate.None:
 		q.inflight.recordProgress(e)
 		e.recordAnswer(code)
@@ -60,6 +62,20 @@ func (a *Attachment) acknowledge(pid uint16, fits func(*entry) bool, event fate.
 		a.consumer.Wake()
 	}
 	return err
+}
+
+// mayEndElsewhere reports whether a former owner that is still missing may have had the same PUBCOMP for a job. q.mu is held.
+func (q *Queue) mayEndElsewhere(e *entry) bool {
+	h := q.backlog.blocked
+	return h != nil && e.isJob() && e.state == entryReceived && h.move.isInDoubt(e)
+}
+
+// postponeEnd blocks such a job, so that only one node counts or retries it. Unless a merge deletes it, its PUBREL is sent once
+// more. q.mu is held.
+func (q *Queue) postponeEnd(e *entry) {
+	q.blockIfForbidden(e)
+	q.inflight.removeEntry(e)
+	q.inflight.reserveID(e.pid)
 }
 
 // recordAnswer records an acknowledgement of a job, before its state changes.

@@ -21,11 +21,9 @@ type move struct {
 	isFetching bool
 }
 
-// isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it.
-func (v move) isInDoubt(e *entry) bool { return e.qos == 2 && v.mayBeDelivered(e) }
-
-// keepsJob reports whether a job must not return to its group yet. A merge would not recognize it under its new ticket.
-func (v move) keepsJob(e *entry) bool { return (e.qos == 2 || v.isFetching) && v.mayBeDelivered(e) }
+// isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
+// waits at any QoS, because both nodes would count it, and a merge would not recognize it after a return to its group.
+func (v move) isInDoubt(e *entry) bool { return (e.qos == 2 || e.isJob()) && v.mayBeDelivered(e) }
 
 func (v move) mayBeDelivered(e *entry) bool {
 	if e.seq == 0 {

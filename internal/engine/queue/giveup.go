@@ -162,7 +162,7 @@ func (q *Queue) releaseJobs(tx *txn.Tx, r Release, ifBound fate.Event, n *Releas
 	var taken []entry
 	err := q.takeJobs(func(g groupKey) bool { return g == groupKey{r.Group, r.Filter} }, func(e *entry) fate.Event {
 		event := fate.Unavailable
-		if e.isBound() || q.move.keepsJob(e) {
+		if e.isBound() || q.move.isInDoubt(e) {
 			event = ifBound
 			n.Dead++
 		} else {

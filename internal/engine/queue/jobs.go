@@ -144,7 +144,7 @@ func (in *arrival) acceptJob() bool {
 	if d.MustReturn {
 		event, canWaitOnDisk = fate.Unavailable, false
 	}
-	isInDoubt := d.Stamp < q.move.missing && e.qos == 2
+	isInDoubt := d.Stamp < q.move.missing && e.qos > 0
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
 		if event != fate.None {
@@ -262,7 +262,7 @@ func (end ending) finishJobs() bool {
 		case q.stored && q.m.failover.WasFetched(e.ticket.ID):
 			return fate.Fetched
 		case e.state == entryReceived: // MQTT does not count it as lost
-		case e.qos == 2 && mayBeSent, q.move.isInDoubt(e):
+		case e.qos == 2 && (mayBeSent || q.move.isInDoubt(e)):
 			q.m.sharedLost.Inc()
 			e.job.IsBound = true
 		}
@@ -339,7 +339,7 @@ func (q *Queue) decideReturn(e *entry, isStalled bool) fate.Event {
 	if e.isBound() || isWithClient {
 		return fate.None
 	}
-	if q.move.keepsJob(e) {
+	if q.move.isInDoubt(e) {
 		q.reportMerge(e.msg, true)
 		return fate.None
 	}

@@ -184,3 +184,33 @@ func TestReturningNodeFetchesItsLastDeletions(t *testing.T) {
 		}
 	})
 }
+
+// The worker has the job when its node fails, finishes it on the other node, and then returns to the first one.
+func TestJobInFlightCountsOnceAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	for _, qos := range []byte{1, 2} {
+		t.Run(fmt.Sprint("qos=", qos), func(t *testing.T) {
+			eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+				w := q.newWorker("w", true, 2*time.Second)
+				w.DeliversAtRelease = true
+				q.join(w, a)
+				q.produce(a, qos, "job")
+				time.Sleep(time.Second)
+				a.Kill()
+				time.Sleep(5 * time.Second)
+				q.join(w, b)
+				time.Sleep(10 * time.Second)
+				b.Kill()
+				q.startAndWait(a)
+				before := len(w.Got())
+				q.join(w, a)
+				time.Sleep(10 * time.Second)
+				q.startAndWait(b)
+				q.expectFigures(groupFigures{completed: 1})
+				if len(w.Got()) > before {
+					q.T.Error("the finished job was sent again")
+				}
+			})
+		})
+	}
+}
