@@ -19,7 +19,8 @@ func (r *Receiver) choosePacketIDs(ctx context.Context, q *queue.Queue, reg stat
 	s, ok := r.cfg.Metadata.Session(id)
 	isUsed := func(upper bool) bool {
 		return ok && slices.ContainsFunc(s.Sources, func(src state.Source) bool {
-			return src.UpperHalf == upper && src.Node != r.cfg.Self && slices.Contains(missing, src.Node) && !s.HasForgotten(src)
+			isOver := s.HasForgotten(src) || src.Copied && !r.cfg.Metadata.IsMember(src.Node) // a lost disk stays a source for ever
+			return src.UpperHalf == upper && src.Node != r.cfg.Self && slices.Contains(missing, src.Node) && !isOver
 		})
 	}
 	if !slices.Contains(missing, reg.Previous) && !isUsed(reg.UpperHalf) {

@@ -214,3 +214,22 @@ func TestJobInFlightCountsOnceAfterAPowerCut(t *testing.T) {
 		})
 	}
 }
+
+func TestCrashAfterAReplacedDiskResetsNoSession(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		w := q.join(q.newWorker("w", true, 0), b)
+		b.Kill()
+		time.Sleep(5 * time.Second)
+		q.join(w, a)
+		q.must(a.GiveUp(b.FullName()))
+		b.Wipe()
+		startNode(q.Cluster, b)
+		q.must(b.Join(a))
+		awaitCopies(q.Cluster)
+		a.Kill()
+		time.Sleep(5 * time.Second)
+		if isPresent, err := w.Connect(b); !isPresent || err != nil {
+			q.T.Errorf("session present = %t, %v", isPresent, err)
+		}
+	})
+}
