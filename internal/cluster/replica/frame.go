@@ -44,19 +44,20 @@ var errInvalidFrame = errors.New("the node has sent an invalid frame")
 
 // frameSender is the primary's end of a log. After an error other than errGap it can only be closed.
 type frameSender struct {
-	conn net.Conn
-	w    *bufio.Writer // keeps its first error, which Flush returns
+	conn    net.Conn
+	w       *bufio.Writer // keeps its first error, which Flush returns
+	timeout time.Duration // see requestTimeout
 }
 
 func newFrameSender(c net.Conn) *frameSender {
-	return &frameSender{c, bufio.NewWriterSize(c, frameBuffer)}
+	return &frameSender{c, bufio.NewWriterSize(c, frameBuffer), requestTimeout}
 }
 
 func (s *frameSender) close() { s.conn.Close() }
 
 // sendEntries returns when the holder has stored the entries that follow an index.
 func (s *frameSender) sendEntries(after uint64, list []msgstore.Changes) error {
-	s.conn.SetDeadline(time.Now().Add(requestTimeout))
+	s.conn.SetDeadline(time.Now().Add(s.timeout))
 	if err := s.writeEntries(after, list); err != nil {
 		return err
 	}
@@ -84,8 +85,8 @@ func (s *frameSender) writeDeferred(c msgstore.Changes) error {
 
 // sendSnapshot returns when the holder has installed an archive with the entries up to index.
 func (s *frameSender) sendSnapshot(index uint64, archive io.Reader, size, bytesPerSecond int64) error {
-	timeouts := min(size/snapshotBytesPerTimeout(bytesPerSecond), int64(math.MaxInt64/requestTimeout))
-	s.conn.SetDeadline(time.Now().Add(requestTimeout * time.Duration(max(timeouts, 1))))
+	timeouts := min(size/snapshotBytesPerTimeout(bytesPerSecond), int64(math.MaxInt64/s.timeout))
+	s.conn.SetDeadline(time.Now().Add(s.timeout * time.Duration(max(timeouts, 1))))
 	s.writeHeader(kindSnapshot, index, size)
 	if _, err := io.CopyN(s.w, archive, size); err != nil {
 		return err

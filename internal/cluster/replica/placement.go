@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -16,7 +17,8 @@ import (
 type placement struct {
 	cfg *Config
 	// zones are those of the members, as they have reported them since their last start.
-	zones map[message.NodeID]memberZone
+	zones     map[message.NodeID]memberZone
+	zoneLimit backoff.Limit
 	// failingSince is when failing, which was the holder then, stopped following the log.
 	failing      message.NodeID
 	failingSince time.Time
@@ -117,8 +119,8 @@ func (p *placement) findZone(ctx context.Context, m *state.Member) (string, erro
 	if z, ok := p.zones[m.ID]; p.cfg.Zone == "" || ok && z.incarnation == m.Incarnation {
 		return z.name, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+	ctx, end := p.zoneLimit.Begin(ctx, callTimeout)
+	defer end()
 	conn, err := p.cfg.Port.Conn(ctx, m.ID)
 	if err != nil {
 		return "", err

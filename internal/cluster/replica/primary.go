@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
@@ -55,6 +56,7 @@ type Primary struct {
 	// idleAt and flushedAt are explained at flushPosition.
 	idleAt, flushedAt msgstore.Position
 	placement         placement
+	tailLimit         backoff.Limit
 }
 
 // NewPrimary returns a Primary. If the store has a replica, it answers no batch from now on until Run allows it.

@@ -200,18 +200,28 @@ func (p *Primary) putRecord(ctx context.Context, a protocol.PutRecord) error {
 
 // commit waits for a change of the metadata, however slow the majority is. It gives up only if the state machine has something else to do.
 func (p *Primary) commit(ctx context.Context, propose func(context.Context) error) error {
+	return runWhile(ctx, tickInterval, func() bool {
+		isWorthWaiting := p.isCommitWorthWaiting()
+		if !isWorthWaiting {
+			p.wake()
+		}
+		return isWorthWaiting
+	}, propose)
+}
+
+// runWhile runs a step without a time limit. It checks a condition at each interval, and cancels the step when that is false.
+func runWhile(ctx context.Context, interval time.Duration, isWorthWaiting func() bool, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	result := make(chan error)
-	go func() { result <- propose(ctx) }()
+	go func() { result <- step(ctx) }()
 	for {
 		select {
 		case err := <-result:
 			return err
-		case <-time.After(tickInterval):
-			if !p.isCommitWorthWaiting() {
+		case <-time.After(interval):
+			if !isWorthWaiting() {
 				cancel()
-				p.wake()
 				return <-result
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,8 @@ type stream struct {
 	stop     context.CancelFunc
 	stopped  latch.Latch
 	pause    time.Duration // before the next attempt; only run uses it
+	// holdLimit and requestLimit grow for a slow holder. Only run uses them.
+	holdLimit, requestLimit backoff.Limit
 	// needsSnapshot: the next attempt replaces the replica, even if the log could continue it. Only run uses it.
 	needsSnapshot bool
 
@@ -118,6 +121,9 @@ func (s *stream) run(ctx context.Context) {
 		isHeld, err := s.askToFollow(ctx)
 		if isHeld {
 			err = s.sendLog(ctx)
+			if errors.Is(err, os.ErrDeadlineExceeded) && s.primary.cfg.Port.IsUp(s.holder) {
+				s.requestLimit.Extend()
+			}
 			if lacksRoom(err) {
 				s.primary.cfg.Store.RequestShrinking()
 			}
@@ -146,8 +152,8 @@ func (s *stream) awaitAttempt(ctx context.Context) bool {
 
 // askToFollow has the holder compare the store with its replica, and reports whether it agrees to follow the log.
 func (s *stream) askToFollow(ctx context.Context) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+	ctx, end := s.holdLimit.Begin(ctx, callTimeout)
+	defer end()
 	resp, err := s.primary.callHold(ctx, s.holder, &clusterpb.HoldRequest{
 		Log: s.id, Seal: uint64(s.seal), FirstPosition: uint64(s.primary.firstPosition), SentLog: s.sentLog, CheckedLog: s.checkedLog,
 	})

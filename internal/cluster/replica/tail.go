@@ -44,8 +44,8 @@ func (p *Primary) replaceTail(ctx context.Context, holder message.NodeID, t Take
 	if p.cfg.Store.DropTail(t.Position) == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	ctx, end := p.tailLimit.Begin(ctx, requestTimeout)
+	defer end()
 	conn, err := p.awaitConn(ctx, holder)
 	if err != nil {
 		return err

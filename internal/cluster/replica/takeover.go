@@ -113,11 +113,12 @@ func (h *held) freeze(request protocol.HolderEvent) (Frozen, error) {
 	return frozen, err
 }
 
-// mirrorTakeover commits a takeover to the metadata.
+// mirrorTakeover commits a takeover to the metadata, however slow the majority is.
 func (h *held) mirrorTakeover(t Takeover) error {
-	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
-	defer cancel()
-	err := h.cfg.Metadata.FenceReplica(ctx, state.Replica{Node: h.node, Log: t.Log, Fenced: uint64(t.Position)})
+	hasMajority := func() bool { return h.cfg.Metadata.Status().Quorum }
+	err := runWhile(context.Background(), callTimeout, hasMajority, func(ctx context.Context) error {
+		return h.cfg.Metadata.FenceReplica(ctx, state.Replica{Node: h.node, Log: t.Log, Fenced: uint64(t.Position)})
+	})
 	if errors.Is(err, state.ErrSuperseded) {
 		return ErrNoReplica
 	}

@@ -13,7 +13,7 @@ import (
 
 // A log travels on a connection that the primary dials, one request at a time. The requests are those of frame.go.
 
-// requestTimeout limits one request to the holder, other than a snapshot.
+// requestTimeout limits the first attempt at a request to the holder, other than a snapshot.
 const requestTimeout = 10 * time.Second
 
 // receiver is the holder's end of a log.
@@ -49,7 +49,9 @@ func (s *stream) connect(ctx context.Context) (*frameSender, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newFrameSender(bind(ctx, c)), nil
+	frames := newFrameSender(bind(ctx, c))
+	frames.timeout = s.requestLimit.Scale(requestTimeout)
+	return frames, nil
 }
 
 // dial connects to the holder. The connection begins with the id of the log, so that it cannot reach the follower of another one.
