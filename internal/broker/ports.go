@@ -66,7 +66,8 @@ func (b *Broker) openClusterPort() error {
 				b.sys.OnLink(node, up)
 			}
 		},
-		OnEnded: func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		IsDeclaredDown: func(node message.NodeID) bool { return b.meta.IsDeclaredDown(node) },
+		OnEnded:        func(node message.NodeID) { b.meta.OnMemberEnded(node) },
 		ReadMessage: func(id message.ID) *message.Message {
 			m, _ := b.store.ReadMessage(id) // after an error, the other node sends the payload again
 			return m

@@ -35,8 +35,6 @@ func (b *Broker) dialForMetadata(ctx context.Context, node message.NodeID) (grpc
 // reachHost implements reach.Host.
 type reachHost struct{ b *Broker }
 
-func (h reachHost) HasEnded(node message.NodeID) bool { return h.b.cluster.Failover.HasEnded(node) }
-
 func (h reachHost) ServesAlone() bool {
 	s := h.b.settings.load()
 	return s.AllowRegister || s.AllowPublish || s.AllowSubscribe || s.AllowUnsubscribe

@@ -111,7 +111,7 @@ func (v *Verifier) VerifyOwner(ctx context.Context, id message.SessionID) (end s
 // isLastRunning reports whether the processes of all other members have ended, so that there is nobody to ask.
 func (v *Verifier) isLastRunning() bool {
 	for _, m := range v.node.Meta.Members() {
-		if m.ID != v.node.Self && !v.failover.HasEnded(m.ID) {
+		if m.ID != v.node.Self && !v.node.Port.StateOf(m.ID).HasEnded() {
 			return false
 		}
 	}

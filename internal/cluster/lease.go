@@ -100,9 +100,9 @@ func (p *publishPauser) updateStale(already bool) bool {
 		p.isBehind.Store(false)
 		return false
 	}
-	isReached := func(id message.NodeID) bool { return !p.node.Port.IsSilent(id) }
+	isReached := func(id message.NodeID) bool { return p.node.Port.StateOf(id).IsAnswering() }
 	mayLeadUnseen := func(id message.NodeID) bool {
-		return id != p.node.Self && !isReached(id) && !p.node.Port.HasEnded(id)
+		return id != p.node.Self && !isReached(id) && !p.node.Port.IsRefusing(id)
 	}
 	return already || p.isBehind.Load() || !p.node.HasMajority(st.Voters, isReached) || slices.ContainsFunc(st.Voters, mayLeadUnseen)
 }

@@ -78,14 +78,14 @@ const silencePoll = 50 * time.Millisecond
 // awaitPredecessor waits until another node has delivered the last messages and the will of a session's former connection, so that
 // they precede everything from the new one. Only that order depends on it, so it shares remote_enqueue_timeout with the handover.
 func (c *Cluster) awaitPredecessor(ctx context.Context, node message.NodeID, id message.SessionID, since time.Time) {
-	if c.cfg.Port.IsSilent(node) {
+	if !c.cfg.Port.StateOf(node).IsAnswering() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.EnqueueTimeout()-time.Since(since))
 	defer cancel()
 	go func() {
 		defer cancel()
-		cadence.Await(ctx, silencePoll, func() bool { return c.cfg.Port.IsSilent(node) })
+		cadence.Await(ctx, silencePoll, func() bool { return !c.cfg.Port.StateOf(node).IsAnswering() })
 	}()
 	req := &clusterpb.AwaitClosedRequest{Claim: &clusterpb.Claim{Mountpoint: id.Mountpoint, ClientId: id.ClientID}}
 	if resp, err := c.transferClientOf(node).AwaitClosed(ctx, req); err == nil { // release 0.5 lacks the call

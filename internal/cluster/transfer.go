@@ -31,7 +31,7 @@ func (c *Cluster) transferClientOf(node message.NodeID) clusterpb.TransferServic
 // checkClaim returns a test that is true for as long as the caller may have the queue of a session.
 func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim) (isTheirs func() bool, err error) {
 	c := s.c
-	if c.Failover.IsStopping(c.cfg.Self) {
+	if c.Failover.IsStopping() {
 		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", c.cfg.Name)
 	}
 	if err := c.Failover.Await(ctx, phase.Phase.HandsOverQueues); err != nil {

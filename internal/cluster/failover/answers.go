@@ -7,6 +7,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/monotonic"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover/phase"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
+	"github.com/mqadmin/mqadmin/internal/cluster/liveness"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -61,7 +62,7 @@ func (f *Failover) KnowsAllRegistrations() bool {
 // MayMissRegistrations reports whether another member may be accepting clients without a majority.
 func (f *Failover) MayMissRegistrations() bool {
 	return slices.ContainsFunc(f.cfg.Meta.Members(), func(m *state.Member) bool {
-		return m.ID != f.cfg.Self && (!m.Up || !f.cfg.Port.IsUp(m.ID))
+		return m.ID != f.cfg.Self && !f.cfg.Port.StateOf(m.ID).IsPartner()
 	})
 }
 
@@ -80,7 +81,7 @@ func (f *Failover) KnowsAllMembers() bool {
 
 // CanDispatchTo implements router.Cluster.
 func (f *Failover) CanDispatchTo(node message.NodeID) bool {
-	return f.cfg.Port.IsUp(node) && !f.IsStopping(node)
+	return f.cfg.Port.StateOf(node).TakesWork()
 }
 
 // ListNodes implements group.Failover.
@@ -149,7 +150,7 @@ func (f *Failover) WasFetched(job ticket.ID) bool {
 // AwaitSteady implements handover.Failover. A source that has announced its stop hands no queue over, so the caller waits until
 // the link is down and it can ask the holder.
 func (f *Failover) AwaitSteady(ctx context.Context, source message.NodeID) handover.Situation {
-	f.awaitChange(ctx, func() bool { return !f.IsStopping(source) || !f.cfg.Port.IsUp(source) })
+	f.awaitChange(ctx, func() bool { return f.cfg.Port.StateOf(source) != liveness.Stopping })
 	_ = f.Await(ctx, phase.Phase.ServesClients) // the caller notices the end of ctx
 	return handover.Situation{IsSourceUp: f.cfg.Port.IsUp(source), CatchUps: f.tracker.current().resumptions}
 }

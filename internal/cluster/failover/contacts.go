@@ -11,10 +11,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
-// contacts has the announced stops of the members, and the starts of their outages. The zero value is ready to use.
+// contacts has the history of the links to the members. The zero value is ready to use.
 type contacts struct {
-	// stopping has the nodes that have announced their stop, until their link is up again.
-	stopping sync.Map
 	// waitBegan has the time from which the outage of each node counts.
 	waitBegan sync.Map
 	// linked has the nodes to which this process has ever had a link.
@@ -26,7 +24,6 @@ type contacts struct {
 func (c *contacts) recordLink(node message.NodeID, isUp bool) {
 	c.restartWait(node)
 	if isUp {
-		c.stopping.Delete(node)
 		c.linked.Store(node, nil)
 	}
 }
@@ -37,20 +34,6 @@ func (c *contacts) findWaitStart(node message.NodeID) time.Time {
 	at, _ := c.waitBegan.LoadOrStore(node, time.Now())
 	since, _ := at.(time.Time)
 	return since
-}
-
-// IsStopping reports whether a node, which may be this one, has announced its stop and has not returned since.
-func (f *Failover) IsStopping(node message.NodeID) bool {
-	_, ok := f.contacts.stopping.Load(node)
-	return ok
-}
-
-// HasEnded reports whether the process of a member is known not to run. A member that is merely silent may be cut off.
-func (f *Failover) HasEnded(node message.NodeID) bool {
-	if f.cfg.Port.IsUp(node) || f.cfg.Port.IsHeard(node) {
-		return false
-	}
-	return f.IsStopping(node) || f.cfg.Port.HasEnded(node)
 }
 
 // callLinked calls all reachable data nodes at the same time. It returns them, and the first error.

@@ -114,6 +114,8 @@ type Failover struct {
 	generation    atomic.Uint32
 	// hasAcceptedAlone: this process has resumed a session without a majority, so even a sealed replica may be outdated.
 	hasAcceptedAlone atomic.Bool
+	// isStopping: this node has announced its stop.
+	isStopping atomic.Bool
 	// expectsJoin is explained in wiped.go.
 	expectsJoin atomic.Bool
 	downs       *metrics.Counter

@@ -35,7 +35,7 @@ func (f *Failover) findHeir() (heir message.NodeID) {
 // expectsTakeover reports whether the holder will dispatch the jobs of this node after its stop.
 func (f *Failover) expectsTakeover() bool {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	if !f.HasReplica(f.cfg.Self) || f.IsStopping(r.Holder) {
+	if !f.HasReplica(f.cfg.Self) || !f.CanDispatchTo(r.Holder) {
 		return false
 	}
 	canSurvive := f.cfg.Settings.RegistersAlone() && !f.cfg.Meta.HasLegacyLevel()

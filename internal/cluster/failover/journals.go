@@ -109,7 +109,7 @@ func differs(resp, previous *clusterpb.DescribeJournalResponse) bool {
 // mayBeRunning reports whether another data node has a link, or at least has not been declared down.
 func (f *Failover) mayBeRunning(m *state.Member) bool {
 	isOtherDataNode := m.ID != f.cfg.Self && !m.Witness
-	return isOtherDataNode && (m.Up || f.cfg.Port.IsUp(m.ID))
+	return isOtherDataNode && !f.cfg.Port.StateOf(m.ID).IsWrittenOff()
 }
 
 // surveyMembers returns the inputs of phase.State.Judge, apart from the time.
@@ -121,7 +121,7 @@ func (f *Failover) surveyMembers(j *journals) phase.Survey {
 		HasNoPartner: len(members) <= 1 || st.Merging || f.cfg.Meta.Stage().IsGivenUp(),
 	}
 	for _, m := range members {
-		if !f.mayBeRunning(m) || f.HasEnded(m.ID) {
+		if !f.mayBeRunning(m) || f.cfg.Port.StateOf(m.ID).HasEnded() {
 			continue
 		}
 		r := j.find(m.ID)

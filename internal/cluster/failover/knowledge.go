@@ -32,7 +32,7 @@ func (f *Failover) JudgeKnowledge() Knowledge {
 		return CatchingUp
 	case s.Phase.ServesClients() && !s.HasServedAlone() && st.NetsplitSince.IsZero() && f.cfg.Meta.HasLease():
 		return Informed
-	case !f.cfg.HasMajority(st.Voters, func(id message.NodeID) bool { return !f.cfg.Port.IsSilent(id) }):
+	case !f.cfg.HasMajority(st.Voters, func(id message.NodeID) bool { return f.cfg.Port.StateOf(id).IsAnswering() }):
 		return CutOff
 	}
 	survey := f.surveyMembers(s.journals)

@@ -35,5 +35,5 @@ func (f *Failover) findLostPartner() (message.NodeID, bool) {
 // reassign_after to return with their sessions.
 func (f *Failover) hasSeenEnd(node message.NodeID) bool {
 	_, hadLink := f.contacts.linked.Load(node)
-	return f.HasEnded(node) && (hadLink || f.isOverdue(node))
+	return f.cfg.Port.StateOf(node).HasEnded() && (hadLink || f.isOverdue(node))
 }

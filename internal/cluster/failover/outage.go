@@ -99,8 +99,8 @@ func (o *outage) describe(m *state.Member, r state.Replica) phase.Outage {
 	return phase.Outage{
 		Role:             o.findRole(),
 		IsDeclared:       !m.Up,
-		HasEnded:         o.HasEnded(o.node),
-		HasAnnouncedStop: o.IsStopping(o.node),
+		HasEnded:         o.cfg.Port.StateOf(o.node).HasEnded(),
+		HasAnnouncedStop: o.cfg.Port.HasAnnouncedStop(o.node),
 		HasGracePassed:   o.hasWaited(o.node, o.cfg.Grace),
 		IsOverdue:        o.isOverdue(o.node),
 		MayGoAlone:       r.MayGoAlone,
@@ -117,7 +117,7 @@ func (f *Failover) hasWaited(node message.NodeID, limit time.Duration) bool {
 
 // isOverdue is phase.Outage.IsOverdue.
 func (f *Failover) isOverdue(node message.NodeID) bool {
-	isReturning := f.cfg.Port.IsHeard(node) && f.IsSurvivor()
+	isReturning := f.cfg.Port.StateOf(node).IsConnecting() && f.IsSurvivor()
 	return !isReturning && f.hasWaited(node, f.cfg.Settings.ReassignAfter())
 }
 

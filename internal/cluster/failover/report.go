@@ -123,7 +123,7 @@ func (f *Failover) collectFromReplica(ctx context.Context, holder message.NodeID
 	if !f.cfg.ReachesMajority() && !f.tracker.current().HasServedAlone() { // the link has ended just now, and a new round is about to begin
 		return phase.ReportMissing
 	}
-	if f.findRole() == phase.Survivor && f.HasEnded(holder) {
+	if f.findRole() == phase.Survivor && f.cfg.Port.StateOf(holder).HasEnded() {
 		taken, err := f.cfg.StandIns.ReadTaken(ctx, holder)
 		if err != nil { // the takeover logs the same error
 			return phase.ReportMissing

@@ -31,10 +31,13 @@ func (f *Failover) AnnounceClosing(ctx context.Context) {
 func (f *Failover) StopExchanging(ctx context.Context) error {
 	f.announceStop(ctx)
 	f.finishJobs(ctx)
-	f.contacts.stopping.Store(f.cfg.Self, nil)
+	f.isStopping.Store(true)
 	f.cfg.Port.StopReceiving()
-	return f.cfg.Port.AwaitRest(ctx, f.IsStopping)
+	return f.cfg.Port.AwaitRest(ctx)
 }
+
+// IsStopping reports whether StopExchanging has ended the exchange.
+func (f *Failover) IsStopping() bool { return f.isStopping.Load() }
 
 // StepAside asks the members to take over as soon as their links to this node end. It does not wait for the disk.
 func (f *Failover) StepAside(ctx context.Context) {
@@ -76,7 +79,7 @@ func (s restartService) AnnounceStop(ctx context.Context, _ *clusterpb.AnnounceS
 	if err != nil {
 		return nil, err
 	}
-	f.contacts.stopping.Store(remote.Node, nil)
+	f.cfg.Port.RecordStop(remote.Node)
 	f.tracker.changes.Wake()
 	f.cfg.Groups.OnLink()
 	_ = f.cfg.Outboxes.FlushDispatched(ctx, remote.Node) // it fails only if the caller has given up

@@ -137,8 +137,8 @@ type Failover interface {
 	AnnounceClosing(ctx context.Context)
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.
 	PassOnEverything(ctx context.Context) error
-	// IsStopping reports whether a node has announced its stop.
-	IsStopping(node message.NodeID) bool
+	// IsStopping reports whether this node has announced its stop.
+	IsStopping() bool
 	// CountAtRisk returns the number of durable sessions that may have messages on no other disk than that of a node.
 	CountAtRisk(node message.NodeID) int
 	// DescribeCopy adds the state of a member's replica to its description.

@@ -154,7 +154,7 @@ func (j *Joiner) awaitFullMember(ctx context.Context) {
 	defer cancel()
 	cadence.Await(ctx, 10*time.Millisecond, func() bool {
 		voters := j.node.Meta.Status().Voters
-		isUnlinked := func(m *state.Member) bool { return m.ID != j.node.Self && m.Up && !j.node.Port.IsUp(m.ID) }
+		isUnlinked := func(m *state.Member) bool { return m.ID != j.node.Self && j.node.Port.StateOf(m.ID).IsMissing() }
 		hasFinalRole := slices.Contains(voters, j.node.Self) || len(voters) >= meta.MaxVoters
 		return hasFinalRole && !slices.ContainsFunc(j.node.Meta.Members(), isUnlinked)
 	})

@@ -26,7 +26,7 @@ func (l *Links) explainLink(m *state.Member) *pb.LinkProblem {
 	}
 	_, isTooOld := peer.FindOldNode(err)
 	switch other, isWrongNode := peer.FindWrongNode(err); {
-	case l.node.Port.HasEnded(m.ID):
+	case l.node.Port.IsRefusing(m.ID):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s", address)
 	case errors.Is(err, neterr.Refused):
 		return describe(pb.LinkProblemKind_LINK_PROBLEM_KIND_NOT_LISTENING, "no program listens at %s, or a firewall rejects the connection", address)
@@ -71,12 +71,12 @@ func (l *Links) reportFailures(reported map[message.NodeID]pb.LinkProblemKind) {
 		}
 		kind := problem.GetKind()
 		// A member that was down at this node's start may have been stopped as planned.
-		isUnplanned := !since.IsZero() && !l.cfg.Failover.IsStopping(m.ID)
+		isUnplanned := !since.IsZero() && !l.node.Port.HasAnnouncedStop(m.ID)
 		isMisconfigured := kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_COOKIE || kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_CERTIFICATE ||
 			kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_NEW_DISK || kind == pb.LinkProblemKind_LINK_PROBLEM_KIND_TOO_OLD
 		isLasting := time.Since(cmp.Or(since, l.node.Started)) >= l.cfg.DownAfter
 		isFailure := isUnplanned || isMisconfigured
-		if isFailure && isLasting && reported[m.ID] != kind && !l.cfg.Failover.IsStopping(l.node.Self) {
+		if isFailure && isLasting && reported[m.ID] != kind && !l.cfg.Failover.IsStopping() {
 			reported[m.ID] = kind
 			l.node.Log.Error("a node has failed or cannot be reached; run: mqadmin doctor", "node", m.Name, "cause", problem.GetText())
 		}

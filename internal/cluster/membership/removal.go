@@ -110,7 +110,7 @@ func (r *Remover) removeFormerSelf(ctx context.Context, by peer.Identity) error 
 	if !r.node.IsRunning(m.ID) && !r.node.ReachesMajority() { // only an operator may force a recovery
 		return newDiskError(m.Name)
 	}
-	if m.Up || r.node.IsRunning(m.ID) {
+	if !r.node.Port.StateOf(m.ID).IsWrittenOff() {
 		return apierror.New(pb.ErrorReason_ERROR_REASON_NAME_TAKEN, fmt.Sprintf("a member named %s is running, or was running a moment ago; "+
 			"if that member runs on another machine, give this node a different nodename", m.Name))
 	}

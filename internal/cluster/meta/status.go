@@ -131,6 +131,12 @@ func (s *Store) Member(id message.NodeID) (*state.Member, bool) {
 	return s.activeState().Member(id)
 }
 
+// IsDeclaredDown reports whether a node is a member that was declared down.
+func (s *Store) IsDeclaredDown(id message.NodeID) bool {
+	m, ok := s.Member(id)
+	return ok && !m.Up
+}
+
 // IsMember reports whether a node is a member.
 func (s *Store) IsMember(id message.NodeID) bool {
 	_, ok := s.Member(id)

@@ -52,7 +52,7 @@ func (p *Port) Greet(ctx context.Context, address string) (Identity, error) {
 // without a further pause.
 func (p *Port) IsReachable(ctx context.Context, node message.NodeID) bool {
 	l := p.link(node)
-	if l == nil || !p.IsSilent(node) {
+	if l == nil || p.StateOf(node).IsAnswering() {
 		return l != nil
 	}
 	c, err := p.dialNode(ctx, KindGRPC, l.dialAddress(), node, false)

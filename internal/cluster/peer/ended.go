@@ -8,17 +8,10 @@ import (
 	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/base/neterr"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // A host refuses connections if no process listens, but so does a firewall that rejects packets. The difference is in the
 // connections that were open: the end of a process closes them, whereas behind a firewall they fall silent.
-
-// HasEnded reports whether the process of a member is not running: its host refuses connections, and was not silent before that.
-func (p *Port) HasEnded(node message.NodeID) bool {
-	l := p.link(node)
-	return l != nil && l.hasEnded.Load()
-}
 
 // recordEnd follows each attempt to connect.
 func (l *link) recordEnd(hasEnded bool) {

@@ -41,13 +41,14 @@ type link struct {
 	lastReceived lastData    // from the member
 	readRound    netio.Round // of the goroutine that reads answers
 
-	label           metrics.Label         // of the member in metrics
-	otherGeneration atomic.Bool           // in the last handshake; see Port.OtherGeneration
-	wasEverUp       atomic.Bool           // since the link was created
-	hasEnded        atomic.Bool           // see Port.HasEnded
-	dialState       atomic.Uint32         // see Port.IsOneWay
-	lastFailure     atomic.Pointer[error] // see Port.ExplainLink
-	isConnected     atomic.Bool           // changed with mu held; routing reads it for each message
+	label            metrics.Label // of the member in metrics
+	otherGeneration  atomic.Bool   // in the last handshake; see Port.OtherGeneration
+	wasEverUp        atomic.Bool   // since the link was created
+	hasEnded         atomic.Bool   // see liveness.Signs.IsRefusing
+	hasAnnouncedStop atomic.Bool
+	dialState        atomic.Uint32         // see Port.IsOneWay
+	lastFailure      atomic.Pointer[error] // see Port.ExplainLink
+	isConnected      atomic.Bool           // changed with mu held; routing reads it for each message
 
 	mu      sync.Mutex
 	member  Member // as in the metadata
@@ -252,6 +253,7 @@ func (l *link) connect() (*conn, *frameReader, error) {
 	c.below.Start(&l.readRound, nil)
 	l.wasEverUp.Store(true)
 	l.checkRestart(c.peer.Incarnation)
+	l.hasAnnouncedStop.Store(false)
 	l.markUp(receivedSeq)
 	return c, answers, nil
 }

@@ -53,8 +53,10 @@ type Config struct {
 	// OnLink is called when a link goes up or down, also because the member was removed, in order and
 	// from one goroutine.
 	OnLink func(node message.NodeID, up bool)
-	// OnEnded is called from the same goroutine when Port.HasEnded becomes true for a node that had a link. It may be nil.
+	// OnEnded is called from the same goroutine when a node that had a link begins to refuse connections. It may be nil.
 	OnEnded func(node message.NodeID)
+	// IsDeclaredDown returns that field of liveness.Signs. Nil stands for false.
+	IsDeclaredDown func(node message.NodeID) bool
 	// ReadMessage returns a message that this node has stored, or nil. It may be nil.
 	ReadMessage func(message.ID) *message.Message
 	// MayLackMembers reports whether nodes may have joined that this one does not know. Raft connections of such

@@ -160,25 +160,6 @@ func (p *Port) SetReceiver(r Receiver) {
 // connect. So it is woken every few seconds for as long as a member is unreachable.
 func (p *Port) Changes() *latch.Changes { return &p.changes }
 
-// IsUp reports whether the link to the node is connected.
-func (p *Port) IsUp(node message.NodeID) bool {
-	l := p.link(node)
-	return l != nil && l.isUp()
-}
-
-// IsSilent reports whether a node may be down: its link is down, or has received nothing recently.
-func (p *Port) IsSilent(node message.NodeID) bool {
-	l := p.link(node)
-	return l == nil || !l.isUp() || !l.lastReceived.isRecent()
-}
-
-// IsHeard reports whether the link from a node to this one works. That may be so while the link to the node is down,
-// for example because the node cannot process frames until it has caught up with the metadata.
-func (p *Port) IsHeard(node message.NodeID) bool {
-	in := p.findInbound(node)
-	return in != nil && in.conn.ctx.Err() == nil && in.lastReceived.isRecent()
-}
-
 // Forward queues a message on the link to a member, even while the link is down. It never blocks, and does not allocate. Frames
 // arrive in the order in which they were queued. reply may be called before Forward returns. With a nil error the code is the
 // answer of the other node, or CodeAccepted for a message of QoS 1 or 2 that waits for the next connection.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // This file brings the links of a stopping node to rest, so that both sides know the outcome of every frame.
@@ -17,9 +16,9 @@ const restPoll = 5 * time.Millisecond
 func (p *Port) StopReceiving() { p.ignoresFrames.Store(true) }
 
 // AwaitRest waits until this node has answered all received frames, and its own frames are answered. It does
-// not wait for the answers of nodes for which isStopping returns true.
-func (p *Port) AwaitRest(ctx context.Context, isStopping func(message.NodeID) bool) error {
-	isBusy := func(l *link) bool { return !isStopping(l.node) && (p.owesAnswers(l) || l.awaitsAnswers()) }
+// not wait for the answers of nodes that have announced their stop.
+func (p *Port) AwaitRest(ctx context.Context) error {
+	isBusy := func(l *link) bool { return !l.hasAnnouncedStop.Load() && (p.owesAnswers(l) || l.awaitsAnswers()) }
 	if !cadence.Await(ctx, restPoll, func() bool { return len(p.findMembers(isBusy)) == 0 }) {
 		return ctx.Err()
 	}

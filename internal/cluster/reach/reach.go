@@ -22,8 +22,6 @@ import (
 type Host interface {
 	// ServesAlone reports whether any of the netsplit settings is on.
 	ServesAlone() bool
-	// HasEnded reports whether the process of a member is known not to run.
-	HasEnded(node message.NodeID) bool
 	// EvictClients tells the clients to use another server.
 	EvictClients()
 }

@@ -78,7 +78,7 @@ func (m *Monitor) describeMember(other *state.Member, answer *clusterpb.Describe
 		id:        other.ID,
 		isWitness: other.Witness,
 		isReached: m.isLinked(other.ID) || answer.GetReachesCaller(),
-		hasEnded:  m.cfg.Host.HasEnded(other.ID),
+		hasEnded:  m.cfg.Port.StateOf(other.ID).HasEnded(),
 	}
 	for _, id := range answer.GetPartners() {
 		described.partners = append(described.partners, message.NodeID(id))
@@ -141,7 +141,7 @@ func (s reachService) DescribeLinks(ctx context.Context, _ *clusterpb.DescribeLi
 		return answer, nil
 	}
 	for _, other := range cfg.Meta.Members() {
-		if other.ID == cfg.Self || other.Up && cfg.Port.IsUp(other.ID) {
+		if other.ID == cfg.Self || cfg.Port.StateOf(other.ID).IsPartner() {
 			answer.Partners = append(answer.Partners, uint64(other.ID))
 		}
 	}

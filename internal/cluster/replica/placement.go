@@ -74,7 +74,7 @@ const linkTime = 2 * time.Second
 // isAwaitingLinks reports whether further candidates are about to become reachable. Without the wait, every node that joins
 // would choose the member that admitted it.
 func (p *placement) isAwaitingLinks() bool {
-	isUnlinked := func(m *state.Member) bool { return m.ID != p.cfg.Self && m.Up && !p.cfg.Port.IsUp(m.ID) }
+	isUnlinked := func(m *state.Member) bool { return m.ID != p.cfg.Self && p.cfg.Port.StateOf(m.ID).IsMissing() }
 	if p.firstAsked.IsZero() {
 		p.firstAsked = time.Now()
 	}

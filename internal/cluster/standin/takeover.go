@@ -140,7 +140,7 @@ func (s *Service) ListTakenOver() (names []string) {
 
 // isAbsent reports whether this node has no link to a node in either direction.
 func (s *Service) isAbsent(node message.NodeID) bool {
-	return !s.cfg.Port.IsUp(node) && !s.cfg.Port.IsHeard(node)
+	return s.cfg.Port.StateOf(node).IsOutOfReach()
 }
 
 const (
@@ -180,7 +180,7 @@ func (s *Service) mayBeConnecting(ctx context.Context, node message.NodeID) bool
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	port := s.cfg.Port
-	wasRefusing := port.HasEnded(node)
+	wasRefusing := port.IsRefusing(node)
 	address, _ := port.Address(node)
 	remote, err := port.Greet(ctx, address)
 	if ctx.Err() != nil {

@@ -129,7 +129,8 @@ const orphanRetry = 5 * time.Second
 func (p *Publisher) publishOrphan(id message.SessionID, o *orphan) {
 	stored := p.findCopy(id, &o.will)
 	// A member of two that is only cut off publishes its wills itself.
-	isInherited := o.will.AllowNetsplit && p.cfg.Failover.IsSurvivor() && !p.cfg.Failover.MayHaveSources() && p.cfg.Failover.HasEnded(message.NodeID(stored.GetNode()))
+	hasEnded := p.node.Port.StateOf(message.NodeID(stored.GetNode())).HasEnded()
+	isInherited := o.will.AllowNetsplit && p.cfg.Failover.IsSurvivor() && !p.cfg.Failover.MayHaveSources() && hasEnded
 	mayPublish := isInherited || p.node.Meta.Status().Leads
 	if stored == nil || !mayPublish {
 		return

@@ -34,8 +34,6 @@ type Failover interface {
 	IsSurvivor() bool
 	// MayHaveSources reports whether other nodes may have acted for this one since its last stop, without its knowledge.
 	MayHaveSources() bool
-	// HasEnded reports whether the process of a member is known not to run.
-	HasEnded(node message.NodeID) bool
 }
 
 // Config holds the dependencies of a Publisher.

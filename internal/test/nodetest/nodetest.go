@@ -106,8 +106,9 @@ func StartAt(t *testing.T, name, cookie string, announced func(listens string) s
 	var obs late
 	var d net.Dialer
 	n.Port, err = peer.New(peer.Config{
-		Identity: peer.Identity{Node: id, Name: name, Incarnation: 1, Version: "test", Address: address},
-		Secret:   peer.NewSecret(cookie),
+		Identity:       peer.Identity{Node: id, Name: name, Incarnation: 1, Version: "test", Address: address},
+		Secret:         peer.NewSecret(cookie),
+		IsDeclaredDown: func(node message.NodeID) bool { return n.Meta.IsDeclaredDown(node) },
 		Dial: func(ctx context.Context, a string) (net.Conn, error) {
 			if a == Unreachable {
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
