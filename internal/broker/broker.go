@@ -374,7 +374,7 @@ func (b *Broker) openEngine() (err error) {
 	b.configureReach()
 	b.nextIDs = (&messageIDs{node: b.id.node, incarnation: b.id.incarnation}).next
 	b.presence = newAnnouncer(b)
-	b.quotas = quota.New(b.meta, dataLinks{b.port, b.meta}, b.quotaSettings(cfg), b.metrics)
+	b.quotas = quota.New(b.id.node, b.meta, dataLinks{b.port, b.meta}, b.quotaSettings(cfg), b.metrics)
 	b.sessions = session.New(session.Config{
 		Settings: b.settings.load, Queues: b.queues, Router: b.chooseSessionRouter(), Registrar: registrar{b}, NextIDs: b.nextIDs, AcceptDelay: b.sys.AcceptDelay,
 		OnPanic: func(value any, stack []byte) { b.log.Crash("session", value, stack) }, Notifier: b.notifier, Chain: b.chain, ConnackProperties: b.greetBridge,

@@ -43,6 +43,13 @@ func (s *Store) Usage(user string) state.Usage {
 	return s.activeState().Usage(user)
 }
 
+// CountConnections returns the number of a user's clients that are registered as connected to a node.
+func (s *Store) CountConnections(user string, node message.NodeID) int32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().CountConnections(user, node)
+}
+
 // SessionMemory returns the estimated memory of all durable sessions.
 func (s *Store) SessionMemory() int64 {
 	s.mu.RLock()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/account"
+	"github.com/mqadmin/mqadmin/internal/cluster/liveness"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/session"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -36,12 +37,15 @@ const (
 type Metadata interface {
 	Session(id message.SessionID) (*state.Session, bool)
 	Usage(user string) state.Usage
+	Members() []*state.Member
+	CountConnections(user string, node message.NodeID) int32
 	SessionMemory() int64
 }
 
 // Peers are the other members. *peer.Port implements it.
 type Peers interface {
 	Linked() []message.NodeID
+	StateOf(node message.NodeID) liveness.State
 	Conn(ctx context.Context, node message.NodeID) (*grpc.ClientConn, error)
 }
 
@@ -53,6 +57,7 @@ type Settings struct {
 
 // Keeper implements session.Quotas, and follows the users as a meta.Observer. It is safe for concurrent use.
 type Keeper struct {
+	self     message.NodeID
 	meta     Metadata
 	peers    Peers
 	settings atomic.Pointer[Settings]
@@ -65,8 +70,8 @@ type Keeper struct {
 }
 
 // New returns a Keeper; Run starts its reports to the other members.
-func New(meta Metadata, peers Peers, s *Settings, r *metrics.Registry) *Keeper {
-	k := &Keeper{meta: meta, peers: peers}
+func New(self message.NodeID, meta Metadata, peers Peers, s *Settings, r *metrics.Registry) *Keeper {
+	k := &Keeper{self: self, meta: meta, peers: peers}
 	k.rates.inUse = make(chan struct{}, 1)
 	k.settings.Store(s)
 	k.accounts.Store(&account.Table{})
@@ -148,11 +153,25 @@ func (k *Keeper) CheckRank(user string, rank session.Rank) error {
 }
 
 func (k *Keeper) findExceeded(user string, rank session.Rank) (hit, bool) {
-	if limit := k.findLimit(user, account.Connections); limit > 0 && rank.Connections > limit {
+	exceeds := func(count, limit int32) bool {
+		return limit > 0 && count > limit && count-k.countOutOfReach(user) > limit
+	}
+	if limit := k.findLimit(user, account.Connections); exceeds(rank.Connections, limit) {
 		return hit{user, account.Connections, limit}, true
 	}
 	limit := k.findLimit(user, account.Sessions)
-	return hit{user, account.Sessions, limit}, limit > 0 && rank.Sessions > limit
+	return hit{user, account.Sessions, limit}, exceeds(rank.Sessions, limit)
+}
+
+// countOutOfReach counts a user's clients on the nodes that do not answer. They are likely to return here, perhaps with new client IDs,
+// long before a pair declares their node down.
+func (k *Keeper) countOutOfReach(user string) (clients int32) {
+	for _, m := range k.meta.Members() {
+		if m.ID != k.self && k.peers.StateOf(m.ID).IsOutOfReach() {
+			clients += k.meta.CountConnections(user, m.ID)
+		}
+	}
+	return clients
 }
 
 // hasMemoryFor reports whether a session may be durable.

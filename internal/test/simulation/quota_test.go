@@ -171,3 +171,14 @@ func TestLimitOfRetainedLeavesNoOutdatedValue(t *testing.T) {
 		}
 	})
 }
+
+func TestQuotasOmitTheClientsOfASilentNode(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.expectAdmitted(q.newClientOf("ann", "stays", false), a)
+		q.expectAdmitted(q.newClientOf("ann", "before", false), b)
+		q.Split(q.Nodes[:1], q.Nodes[1:])
+		time.Sleep(10 * time.Second)
+		q.expectAdmitted(q.newClientOf("ann", "after", false), a)
+		q.expectOverQuota(q.newClientOf("ann", "too many", false), a)
+	}, "user_quota.max_connections", "2", "user_quota.max_sessions", "2")
+}

@@ -68,6 +68,7 @@ func New(payloads message.PayloadStore) *State {
 		sessions:      sorted.NewMap[string, *Session](),
 		subs:          newSubTable(),
 		usage:         sorted.NewMap[string, Usage](),
+		connections:   sorted.NewMap[string, int32](),
 		routes:        sorted.NewMap[string, route](),
 		memberships:   sorted.NewMap[string, memberships](),
 		retained:      newRetainedTree(),
@@ -91,6 +92,7 @@ func (s *State) Copy() *State {
 	c.sessions = s.sessions.Copy()
 	c.subs = s.subs.copy()
 	c.usage = s.usage.Copy()
+	c.connections = s.connections.Copy()
 	c.routes = s.routes.Copy()
 	c.memberships = s.memberships.Copy()
 	c.retained = s.retained.Copy()

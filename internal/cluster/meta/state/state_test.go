@@ -73,7 +73,7 @@ func dump(t interface{ Fatal(...any) }, s *State) string {
 	if s.writeRecords(&w); w.err != nil {
 		t.Fatal(w.err)
 	}
-	fmt.Fprintln(&b, s.SessionMemory(), s.usage.Values()) // a snapshot counts them anew
+	fmt.Fprintln(&b, s.SessionMemory(), s.usage.Values(), s.connections.Values()) // a snapshot counts them again
 	for _, r := range s.routes.Scan {
 		fmt.Fprintf(&b, "%+v\n", r)
 	}

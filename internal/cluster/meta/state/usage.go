@@ -1,6 +1,10 @@
 package state
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+)
 
 // This file counts the sessions of each user, and estimates the memory of durable sessions. The numbers change the effect of no
 // command, so members of different versions need not agree on them.
@@ -52,11 +56,29 @@ func (s *State) countSession(e *Session, sign int32) {
 	u.Sessions += sign
 	if e.IsConnected() {
 		u.Connections += sign
+		s.countConnection(user, e.Owner, sign)
 	}
 	if u.Sessions == 0 {
 		s.usage.Delete(user)
 	} else {
 		s.usage.Set(user, u)
+	}
+}
+
+// CountConnections returns the part of Usage.Connections that is on one node.
+func (v *View) CountConnections(user string, node message.NodeID) int32 {
+	n, _ := v.connections.Get(connectionsKey(user, node))
+	return n
+}
+
+func connectionsKey(user string, node message.NodeID) string { return node.String() + user }
+
+func (s *State) countConnection(user string, node message.NodeID, sign int32) {
+	key := connectionsKey(user, node)
+	if n, _ := s.connections.Get(key); n+sign == 0 {
+		s.connections.Delete(key)
+	} else {
+		s.connections.Set(key, n+sign)
 	}
 }
 

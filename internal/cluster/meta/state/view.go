@@ -51,8 +51,9 @@ type View struct {
 	// accounts is replaced as a whole, so copies of the state share it.
 	accounts *account.Table
 
-	// usage, by user name, and sessionMemory follow from sessions, and are not in snapshots.
+	// usage, by user name, connections and sessionMemory follow from sessions, and are not in snapshots.
 	usage         sorted.Map[string, Usage]
+	connections   sorted.Map[string, int32]
 	sessionMemory int64
 }
 
