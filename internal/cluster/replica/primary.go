@@ -241,15 +241,18 @@ func (p *Primary) readMetadata() ownMetadata {
 	return m
 }
 
-// hasLastingMajority is false while the leader is about to change. The record waits then, because a node that records Behind and
+// hasLastingMajority is false while this node is about to lose its leader. The record waits then, because a node that records Behind and
 // then loses its majority leaves no usable replica. A witness passes the leadership on, and among three or more voters, a leader to
 // which no majority can connect loses it.
 func (p *Primary) hasLastingMajority(st meta.Status) bool {
 	if p.cfg.Metadata.IsWitness(st.Leader) {
 		return false
 	}
-	if !st.Leads || len(st.Voters) < 3 {
+	if len(st.Voters) < 3 {
 		return true
+	}
+	if !st.Leads { // its proposals can still arrive when the answers no longer do
+		return p.cfg.Port.IsHeard(st.Leader)
 	}
 	heard := 1 // this node
 	for _, voter := range st.Voters {

@@ -330,3 +330,15 @@ func TestUnreachableLeaderLeavesItsCopyCurrent(t *testing.T) {
 		expectOnly(c.Cluster, c.startWorker(c.second), jobs...)
 	})
 }
+
+// The leader would commit the record, but the node would never learn that, and its copy would be useless.
+func TestNodeThatCannotHearTheLeaderKeepsItsCopyCurrent(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		jobs := c.storeJobs(c.second)
+		time.Sleep(2 * time.Second)
+		c.Net.Partition(c.first.Name, c.second.Name)
+		time.Sleep(10 * time.Second)
+		expectOnly(c.Cluster, c.startWorker(c.first), jobs...)
+	})
+}
