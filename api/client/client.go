@@ -20,8 +20,12 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// dialTimeout limits the time to connect to one address.
-const dialTimeout = 2 * time.Second
+const (
+	// dialTimeout limits the time to connect to one address.
+	dialTimeout = 2 * time.Second
+	// lastDialTimeout applies instead if the host has answered and no other address is left, because a busy broker is better than none.
+	lastDialTimeout = 10 * time.Second
+)
 
 // A node that sends nothing for pingInterval gets a ping, and has pingTimeout to answer it. All versions of the broker close a
 // connection whose pings arrive less than 10 s apart.
@@ -105,8 +109,26 @@ func Dial(ctx context.Context, c Config) (*grpc.ClientConn, error) {
 		return nil, err
 	}
 	return connect(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) {
-		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+		return dialTLS(ctx, address, config)
 	}, append(options, detectSilence())...)
+}
+
+// dialTLS gives up on a silent host after dialTimeout, and leaves the time for the handshake to ctx.
+func dialTLS(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+	raw, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(address) // the dialer has accepted it
+	}
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // detectSilence also pings between calls, so that the next call does not begin on a dead connection.
@@ -151,8 +173,12 @@ func connect(ctx context.Context, addresses []string, dial dialFunc, options ...
 // dialFirst returns a connection to the first address that accepts one.
 func dialFirst(ctx context.Context, addresses []string, dial dialFunc) (net.Conn, error) {
 	failure := &UnreachableError{}
-	for _, address := range addresses {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	for i, address := range addresses {
+		limit := dialTimeout
+		if i == len(addresses)-1 {
+			limit = lastDialTimeout
+		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		conn, err := dial(ctx, address)
 		cancel()
 		if err == nil {
