@@ -41,7 +41,9 @@ func (k *checker) wasHandledDuring(d delivery, a absence) bool {
 // node has handled the message before that one was back.
 func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
 	return k.hasAbsence(func(a absence) bool {
-		wasPublishing := d.Completed > a.died && slices.ContainsFunc(d.Attempts, func(x record.Attempt) bool { return x.Node == a.node && x.At <= a.died })
+		// A simulated node still reads and writes while its disk is copied.
+		mayHaveArrived := func(x record.Attempt) bool { return x.Node == a.node && x.At < a.died+transit }
+		wasPublishing := d.Completed > a.died && slices.ContainsFunc(d.Attempts, mayHaveArrived)
 		wasDelivering := d.first.Node == a.node && d.first.At < a.died+transit && d.first.Completed > a.died-transit
 		return (wasPublishing || wasDelivering) && k.wasHandledDuring(d.delivery, a)
 	})
