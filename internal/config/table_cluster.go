@@ -219,7 +219,7 @@ func storeSettings() []Setting {
 			Doc: "How long a node with a second copy may be down before its offline sessions move to other nodes, which puts their " +
 				"messages on two disks again. A client that reconnects gets its messages immediately. " +
 				"If the node may still be serving clients behind a network cut, its bridges and the jobs of its shared groups wait for this time too. " +
-				"So do the old jobs and QoS 2 messages of a node that starts after a planned stop and finds no majority.",
+				"So do the old jobs and QoS 2 messages of a node that may serve alone, and starts while the holder of its copy is down.",
 		},
 		{
 			Key: "message_store.reassign_on_reconnect", Type: TypeFlag, Default: on, Runtime: true,
