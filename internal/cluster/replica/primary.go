@@ -50,6 +50,8 @@ type Primary struct {
 	mayHaveHiddenTakeover bool
 	// failure is the first reason in this round for which the holder does not follow.
 	failure error
+	// wasIsolated: the port was isolated at some time in this round, so a failed call says nothing about the holder.
+	wasIsolated bool
 	// stalls is the number of stalls at stalledAt.
 	stalls    uint64
 	stalledAt time.Time

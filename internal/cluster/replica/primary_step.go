@@ -16,7 +16,7 @@ import (
 // runRound passes Woken and the results of all following actions to the state machine. A result is dropped once ctx has ended,
 // because a call that has failed then says nothing about the holder.
 func (p *Primary) runRound(ctx context.Context) {
-	p.failure = nil
+	p.failure, p.wasIsolated = nil, false
 	var event protocol.PrimaryEvent = protocol.Woken{}
 	for event != nil && ctx.Err() == nil {
 		next, actions := p.state.Load().Step(p.readView(), event)
@@ -30,6 +30,7 @@ func (p *Primary) runRound(ctx context.Context) {
 
 func (p *Primary) readView() protocol.PrimaryView {
 	cfg, m, g := &p.cfg, p.readMetadata(), p.gate.state()
+	p.wasIsolated = p.wasIsolated || cfg.Port.IsIsolated()
 	v := protocol.PrimaryView{
 		Record: m.record, HasRecord: m.hasRecord, IsCurrent: m.isCurrent, HasPeers: m.members > 1, CanAskHolder: m.canAskHolder,
 		WantsReplica: p.isCopyWanted(), HasLegacyLevel: cfg.Metadata.HasLegacyLevel(), CanResume: p.canResume(m.record.Holder),
@@ -37,7 +38,7 @@ func (p *Primary) readView() protocol.PrimaryView {
 		MayGoAlone: cfg.Host.Settings().ServesAlone || m.members <= 2 || cfg.Metadata.Stage().IsGivenUp(),
 		Store:      cfg.Store.Lineage(), NeedsRepair: cfg.Store.NeedsRepair(), IsSealed: p.isSealed.Load(),
 		Appended: g.appended, Accepted: g.accepted, IsLate: g.isLate, Stream: p.readStream(g),
-		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: cfg.Port.IsIsolated(),
+		UnusedLog: rand.Uint64() | 1, Stalls: cfg.Stalls.Count(), IsIsolated: p.wasIsolated,
 	}
 	p.mayHaveHiddenTakeover = p.mayHaveHiddenTakeover || v.MayGoAlone || v.Record.MayGoAlone
 	// A stream reports a takeover before it ends, so in this order the state machine never sees the end alone.
