@@ -145,7 +145,7 @@ func TestFinishedJobKeepsItsOwnedMessage(t *testing.T) {
 }
 
 // A job that returns gets a new ticket, so the merge could no longer show that the former owner has completed it.
-func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
+func TestJobInDoubtStaysUntilTheSourcesHaveAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, g := newRig(t, true), &fakeGroups{hasOtherMember: true, finished: map[fate.Action][]string{}}
 		defer r.stop()
@@ -159,6 +159,8 @@ func TestJobInDoubtStaysUntilTheSourcesWereAsked(t *testing.T) {
 		r.m.ReturnJobs()
 		r.same([]string{"2"}, g.finished[fate.Return])
 		r.m.SetMissing(sid, 20, alwaysTheirs)
+		r.same([]string{"2"}, g.finished[fate.Return])
+		r.m.SetMissing(sid, 0, alwaysTheirs)
 		r.same([]string{"2", "1"}, g.finished[fate.Return])
 	})
 }

@@ -20,15 +20,23 @@ func TestStoredRequestAppliesOnce(t *testing.T) {
 		"a merge keeps it": {func(one, two *rig) { one.mergeFrom(two); finish(one, OpenRequest{}) }, fate.Retry},
 		"a reset ends it":  {func(one, _ *rig) { one.must(one.m.Get(sid).BeginReset()); finish(one, OpenRequest{}) }, fate.Complete},
 
-		"the next owner has it":       {func(one, two *rig) { two.mergeFrom(one); one.m.Delete(sid) }, fate.Complete},
-		"a missing owner may have it": {func(one, two *rig) { two.mergeFrom(one); finish(two, inDoubt) }, fate.Complete},
-		"the store may be outdated":   {func(one, two *rig) { two.mergeFrom(one); two.m.Delete(sid) }, fate.Complete},
-		"the client repeats it": {func(one, two *rig) {
+		"the next owner has it":     {func(one, two *rig) { two.mergeFrom(one); one.m.Delete(sid) }, fate.Complete},
+		"the store may be outdated": {func(one, two *rig) { two.mergeFrom(one); two.m.Delete(sid) }, fate.Complete},
+		"a missing owner has acted on it": {func(one, two *rig) {
+			two.mergeFrom(one)
+			finish(one, OpenRequest{})
+			finish(two, inDoubt)
+			two.mergeFrom(one)
+			finish(two, OpenRequest{})
+		}, fate.Retry},
+		"a missing owner has not": {func(one, two *rig) {
 			two.mergeFrom(one)
 			a := two.connect(inDoubt)
 			pid := pullAfterDisk(a)[0].PacketID
-			two.must(a.RecordRequest(pid, RequestRetry))
 			two.must(a.Pubcomp(pid))
+			pullAfterDisk(a)
+			two.m.SetMissing(sid, 0, alwaysTheirs)
+			two.must(a.Pubcomp(pullAfterDisk(a)[0].PacketID))
 			pullAfterDisk(a)
 		}, fate.Retry},
 	} {
