@@ -18,6 +18,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 )
 
@@ -81,7 +82,8 @@ type Manager struct {
 	standIns StandIns
 	wheel    *Wheel
 	meters
-	woken chan struct{}
+	yields disorder.Counters
+	woken  chan struct{}
 	// linkEdition changes when the members on another node become reachable or unreachable.
 	linkEdition atomic.Uint64
 	hasAccounts atomic.Bool
@@ -132,6 +134,7 @@ func New(cfg Config) (*Manager, error) {
 }
 
 func (m *Manager) registerMetrics(r *metrics.Registry) {
+	m.yields = disorder.NewCounters(r)
 	m.noMember = r.Counter("router_shared_no_member", "Messages that a shared subscription dropped because it was full or had no subscriber.")
 	m.returned = r.Counter("router_shared_redispatched", "Number of times that a message returned from a subscriber to its shared subscription.")
 	m.lost = r.Counter("router_shared_lost", "QoS 2 messages of shared subscriptions that may be lost. "+

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -13,6 +14,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/topic"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 )
 
@@ -92,6 +94,7 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 	if from == to || from.Mountpoint != to.Mountpoint {
 		return n, errors.New("jobs can move only to another group in the same mountpoint")
 	}
+	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
 	err = m.changeJobs(ctx, from, func(tx *txn.Tx, s *segment, it *disklist.Item) error {
 		if !topic.Match(to.Filter, it.Message.Topic) { // a client library would acknowledge it without calling a handler
 			n.Skipped++
@@ -107,6 +110,9 @@ func (m *Manager) Move(ctx context.Context, from, to Key) (n groupinfo.Transfer,
 		job.Entry.Job.Refusers, job.Entry.Job.IsTooLarge = nil, false
 		s.p.count(tx).Moved++
 		target.count(tx).Accepted++
+		if target.isByTopic(&job.Entry.Job) {
+			countYield()
+		}
 		target.addStored(tx, classNew, &job)
 		n.Done++
 		return nil
@@ -153,6 +159,7 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 	if err != nil {
 		return n, err
 	}
+	countYield := sync.OnceFunc(func() { m.yields.Count(disorder.Operator) })
 	left, err := m.changeEach(ctx, cursors, func(tx *txn.Tx, seg *segment, it *disklist.Item) error {
 		if !s.Matches(new(seg.describeDead(it))) {
 			return nil
@@ -171,6 +178,9 @@ func (m *Manager) ReplayDeadLetters(ctx context.Context, k Key, s groupinfo.Sele
 		setReceived(&job.Entry.Job, received)
 		seg.p.count(tx).Accepted++
 		m.cfg.Queues.CountJobIn()
+		if seg.p.isByTopic(&job.Entry.Job) {
+			countYield()
+		}
 		seg.p.addStored(tx, classNew, &job)
 		n.Done++
 		return nil
