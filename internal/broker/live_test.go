@@ -27,22 +27,22 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/kit/certtest"
 )
 
-// probe has another value of a setting, and the value that its user has.
-type probe struct {
+// liveCase has another value of a setting, and the value that its user has.
+type liveCase struct {
 	value string
 	seen  func(b *Broker) any
 }
 
 // atConnect reads a field of the current session.Settings, whether connections copy it or not.
-func atConnect(value, field string) probe {
-	return probe{value, func(b *Broker) any {
+func atConnect(value, field string) liveCase {
+	return liveCase{value, func(b *Broker) any {
 		return reflect.ValueOf(b.settings.load()).Elem().FieldByName(field).Interface()
 	}}
 }
 
 // exported reads a field of settings that their user reads again and again.
-func exported[S any](value, field string, settings func(*Broker) S) probe {
-	return probe{value, func(b *Broker) any { return reflect.ValueOf(settings(b)).FieldByName(field).Interface() }}
+func exported[S any](value, field string, settings func(*Broker) S) liveCase {
+	return liveCase{value, func(b *Broker) any { return reflect.ValueOf(settings(b)).FieldByName(field).Interface() }}
 }
 
 // checkLimits reads the bounds of password checks.
@@ -73,8 +73,8 @@ func concrete(key string) string {
 	return strings.NewReplacer("$name", name, "$topic_id", "1").Replace(key)
 }
 
-// bridgeProbes has one for each option of a bridge, by its key.
-func bridgeProbes() map[string]probe {
+// bridgeLiveCases has one for each option of a bridge, by its key.
+func bridgeLiveCases() map[string]liveCase {
 	seen := func(b *Broker) any {
 		var out []string
 		for _, s := range b.bridgeSet().List() {
@@ -96,19 +96,19 @@ func bridgeProbes() map[string]probe {
 		".cafile": "/ca", ".capath": "/cas", ".certfile": "/cert", ".keyfile": "/key", ".depth": "7", ".insecure": "on", ".sni": "host", ".tls_version": "tlsv1.3",
 		".alpn": "mqtt",
 	}
-	out := map[string]probe{}
+	out := map[string]liveCase{}
 	for option, value := range options {
-		out["vmq_bridge.tcp.$name"+option], out["vmq_bridge.ssl.$name"+option] = probe{value, seen}, probe{value, seen}
+		out["vmq_bridge.tcp.$name"+option], out["vmq_bridge.ssl.$name"+option] = liveCase{value, seen}, liveCase{value, seen}
 	}
 	for option, value := range safe {
-		out["vmq_bridge.ssl.$name"+option] = probe{value, seen}
+		out["vmq_bridge.ssl.$name"+option] = liveCase{value, seen}
 	}
 	return out
 }
 
-// probes has one for every setting that is said to take effect at run time.
-func probes(dir string) map[string]probe {
-	return map[string]probe{
+// liveCases has one for every setting that is said to take effect at run time.
+func liveCases(dir string) map[string]liveCase {
+	return map[string]liveCase{
 		"message_store.copies":                  exported("1", "Copies", (*Broker).replicaSettings),
 		"message_store.without_copy":            exported("refuse", "Refuses", (*Broker).replicaSettings),
 		"message_store.copy_timeout":            exported("1m", "Timeout", (*Broker).replicaSettings),
@@ -277,10 +277,10 @@ func TestRuntimeSettingsAreSeenByTheirUsers(t *testing.T) {
 	},
 		func() []string { return append(slices.Clone(lines), extra) }, dir)
 	defer b.close()
-	all := probes(dir)
-	maps.Copy(all, bridgeProbes())
-	maps.Copy(all, tokenProbes(t, dir))
-	maps.Copy(all, loginProbes(dir))
+	all := liveCases(dir)
+	maps.Copy(all, bridgeLiveCases())
+	maps.Copy(all, tokenLiveCases(t, dir))
+	maps.Copy(all, loginLiveCases(dir))
 	api := b.adminConfig(nil).Settings
 	for _, key := range config.Keys() {
 		s, _ := config.Lookup(key)

@@ -29,15 +29,15 @@ func token(t *testing.T, claims jwtlib.MapClaims) string {
 	return text
 }
 
-// tokenProbes has one for each setting of vmq_jwt, see probes.
-func tokenProbes(t *testing.T, dir string) map[string]probe {
+// tokenLiveCases has one for each setting of vmq_jwt, see liveCases.
+func tokenLiveCases(t *testing.T, dir string) map[string]liveCase {
 	t.Helper()
 	other := filepath.Join(dir, "other-secret")
 	writeFile(t, other, "b3RoZXI=")
 	key := filepath.Join(dir, "key.json")
 	writeFile(t, key, `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`)
 	ca := certtest.NewCA().File(t)
-	out := map[string]probe{}
+	out := map[string]liveCase{}
 	for name, value := range map[string]string{
 		"key_file KeyFile": key, "secret_file SecretFile": other, "secret_encoding SecretEncoding": "text", "reload_interval Interval": "77s",
 		"jwks_url URL": "https://id.example.com/keys", "jwks_cafile CAFile": ca, "jwks_refresh_interval Refresh": "77s",
@@ -48,7 +48,7 @@ func tokenProbes(t *testing.T, dir string) map[string]probe {
 		"publish Publish": "a/%{https://example.com/b}", "subscribe Subscribe": "a/+", "max_patterns MaxPatterns": "7",
 	} {
 		setting, field, _ := strings.Cut(name, " ")
-		out["vmq_jwt."+setting] = probe{value, func(b *Broker) any {
+		out["vmq_jwt."+setting] = liveCase{value, func(b *Broker) any {
 			s := reflect.ValueOf(hooksOf[*jwt.Plugin](b).Settings())
 			if f := s.FieldByName("Source").FieldByName(field); f.IsValid() {
 				return f.Interface()

@@ -22,8 +22,8 @@ func loginLines(dir string) []string {
 	return out
 }
 
-// loginProbes has one for each setting of the databases, see probes.
-func loginProbes(dir string) map[string]probe {
+// loginLiveCases has one for each setting of the databases, see liveCases.
+func loginLiveCases(dir string) map[string]liveCase {
 	pair := dir + "//pair.pem" // the same file under another name
 	values := map[string]string{
 		"enabled": "off", "host": "127.0.0.2", "port": "2", "password": "other", "pool_size": "7", "user": "other", "database": "7",
@@ -31,7 +31,7 @@ func loginProbes(dir string) map[string]probe {
 		"login": "other", "srv": "db.invalid", "auth_source": "other", "w_mode": "unsafe", "read_preference": "nearest", "ssl.sni": "db.invalid",
 		"database_timeout": "7s", "max_rights_age": "7s", "max_acl_size": "7KB",
 	}
-	out := map[string]probe{}
+	out := map[string]liveCase{}
 	for _, key := range config.Keys() {
 		s, _ := config.Lookup(key)
 		rest, ok := strings.CutPrefix(key, "vmq_diversity.")
@@ -50,7 +50,7 @@ func loginProbes(dir string) map[string]probe {
 		if value == "" {
 			continue // the settings of scripts have their own
 		}
-		out[key] = probe{value, func(b *Broker) any {
+		out[key] = liveCase{value, func(b *Broker) any {
 			s := findRunning[*diversity.Plugin](b).Logins.Settings()
 			text := fmt.Sprint(s.MaxAge, s.MaxACL, s.Limits)
 			for _, d := range s.Databases {

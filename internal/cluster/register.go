@@ -78,7 +78,7 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		if reg.Present && !r.CleanStart {
 			end.Expiry = r.Expiry
 		}
-		c.Wills.Withdraw(r.ID, r.Will)
+		c.Wills.Discard(r.ID, r.Will)
 		c.OnConnectionEnded(ctx, end)
 		return session.Registration{}, sessionError(err)
 	}

@@ -25,5 +25,5 @@ const (
 	missed
 )
 
-// claim reports whether the socket was waiting. Only one caller gets true for each Await.
-func (s *Idle) claim() bool { return s.waits.CompareAndSwap(true, false) }
+// endWait reports whether the socket was waiting. Only one caller gets true for each Await.
+func (s *Idle) endWait() bool { return s.waits.CompareAndSwap(true, false) }

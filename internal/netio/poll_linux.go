@@ -36,7 +36,7 @@ func (p *Poll) Await(s *Idle, raw syscall.RawConn) bool {
 	s.waits.Store(true)
 	var failed error
 	err := raw.Control(func(fd uintptr) { failed = p.add(s, int(fd)) })
-	return err == nil && failed == nil || !s.claim()
+	return err == nil && failed == nil || !s.endWait()
 }
 
 // AwaitNew is Await without a system call, for a reader that has emptied the socket since it was resumed. If it returns
@@ -118,20 +118,20 @@ func (p *Poll) run(raw syscall.RawConn) {
 
 func (p *Poll) resume(list []unix.EpollEvent) {
 	for _, e := range list {
-		if s := p.claimSocket(e); s != nil {
+		if s := p.takeSocket(e); s != nil {
 			s.Reader.Resume()
 		}
 	}
 }
 
-// claimSocket returns the socket of an event if its reader has to be resumed.
-func (p *Poll) claimSocket(e unix.EpollEvent) *Idle {
+// takeSocket returns the socket of an event if its reader has to be resumed.
+func (p *Poll) takeSocket(e unix.EpollEvent) *Idle {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.sockets[e.Fd]
 	switch {
 	case s == nil:
-	case s.claim():
+	case s.endWait():
 		if e.Events&endEvents != 0 && s.watch == watched {
 			s.watch = missed
 		}
@@ -147,7 +147,7 @@ func (p *Poll) claimSocket(e unix.EpollEvent) *Idle {
 
 // Cancel must be called before a socket is closed, as nothing arrives on it afterwards. It reports
 // whether the socket was waiting: then the caller has to resume the reader.
-func (p *Poll) Cancel(s *Idle) bool { return s.claim() }
+func (p *Poll) Cancel(s *Idle) bool { return s.endWait() }
 
 // Forget releases a socket whose reader has ended.
 func (p *Poll) Forget(s *Idle) {

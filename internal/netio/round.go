@@ -77,7 +77,7 @@ func (r *Round) Wake(c wake.Consumer) {
 
 // WakeWriter makes the reader write to w at the end of the round.
 func (r *Round) WakeWriter(w *Writer) {
-	if r.shortening = max(r.shortening, w.shortening); w.claim() {
+	if r.shortening = max(r.shortening, w.shortening); w.markWoken() {
 		r.due = append(r.due, w)
 	}
 }
@@ -98,7 +98,7 @@ func (r *Round) Flush() {
 		r.due = r.due[:n]
 		go func() {
 			for _, w := range rest {
-				w.writeClaimed(true)
+				w.writeReserved(true)
 			}
 		}()
 	}
@@ -109,13 +109,13 @@ func (r *Round) end(now bool) {
 	r.shortening = 0
 	for i, w := range r.due {
 		r.due[i] = nil
-		w.writeClaimed(now)
+		w.writeReserved(now)
 	}
 	if r.due = r.due[:0]; cap(r.due) > 4*maxDue {
 		r.due = nil
 	}
 	if own := r.own; own != nil {
 		r.own = nil
-		own.writeClaimed(now)
+		own.writeReserved(now)
 	}
 }

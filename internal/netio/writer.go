@@ -60,9 +60,9 @@ type socket struct {
 
 // Bits of Writer.state. woken implies one of the others.
 const (
-	running uint32 = 1 << iota // a goroutine writes
-	claimed                    // a reader will call writeClaimed, at the latest before it waits
-	woken                      // there may be data that AppendData has not returned
+	running  uint32 = 1 << iota // a goroutine writes
+	reserved                    // a reader will call writeReserved, at the latest before it waits
+	woken                       // there may be data that AppendData has not returned
 )
 
 // Init sets the source and the connection, before all other calls.
@@ -71,55 +71,55 @@ func (w *Writer) Init(s Source, nc net.Conn) { w.source, w.socket = s, socket{nc
 // Finished returns a channel that is closed after End. Then AppendData is not called any more.
 func (w *Writer) Finished() <-chan struct{} { return w.finished.Done() }
 
-// Wake makes a goroutine write the waiting data: a new one, unless another one writes or has claimed
+// Wake makes a goroutine write the waiting data: a new one, unless another one writes or has reserved
 // to do so.
 func (w *Writer) Wake() {
-	if w.claim() {
-		w.writeClaimed(false)
+	if w.markWoken() {
+		w.writeReserved(false)
 	}
 }
 
 // Flush is Wake, but the caller's goroutine writes as much as it can without waiting.
 func (w *Writer) Flush() {
-	if w.claim() {
-		w.writeClaimed(true)
+	if w.markWoken() {
+		w.writeReserved(true)
 	}
 }
 
-// Push is Wake for data that must be written even if the reader that has claimed the Writer hangs.
+// Push is Wake for data that must be written even if the reader that has reserved the Writer hangs.
 func (w *Writer) Push() {
-	w.claim()
-	w.writeClaimed(false)
+	w.markWoken()
+	w.writeReserved(false)
 }
 
-// claim records that there is data. It returns true if the caller has to call writeClaimed, and false if
+// markWoken records that there is data. It returns true if the caller has to call writeReserved, and false if
 // another goroutine will write the data.
-func (w *Writer) claim() bool {
+func (w *Writer) markWoken() bool {
 	for {
 		s := w.state.Load()
 		if s&woken != 0 {
 			return false // most messages of a burst end here
 		}
-		if w.state.CompareAndSwap(s, s|claimed|woken) {
-			return s&claimed == 0
+		if w.state.CompareAndSwap(s, s|reserved|woken) {
+			return s&reserved == 0
 		}
 	}
 }
 
-// reserve claims the Writer before there is data. It returns true if the caller has to call
-// writeClaimed.
-func (w *Writer) reserve() bool { return w.state.Or(claimed)&claimed == 0 }
+// reserve reserves the Writer before there is data. It returns true if the caller has to call
+// writeReserved.
+func (w *Writer) reserve() bool { return w.state.Or(reserved)&reserved == 0 }
 
-// writeClaimed ends the claim, of any goroutine, and writes the data, if there is any. With now the
+// writeReserved ends the reservation, of any goroutine, and writes the data, if there is any. With now the
 // caller's goroutine writes as much as it can without waiting, and another goroutine the rest.
-func (w *Writer) writeClaimed(now bool) {
+func (w *Writer) writeReserved(now bool) {
 	if now && w.Gathers {
 		runtime.Gosched()
 	}
 	for {
 		s := w.state.Load()
-		next := s &^ claimed
-		starts := s == claimed|woken
+		next := s &^ reserved
+		starts := s == reserved|woken
 		if starts {
 			next |= running
 		}
@@ -137,11 +137,11 @@ func (w *Writer) writeClaimed(now bool) {
 }
 
 // release ends the turn of the running goroutine. It returns false if there is new data that no reader
-// has claimed.
+// has reserved.
 func (w *Writer) release() bool {
 	for {
 		s := w.state.Load()
-		if s&(claimed|woken) == woken {
+		if s&(reserved|woken) == woken {
 			return false
 		}
 		if w.state.CompareAndSwap(s, s&^running) {

@@ -166,7 +166,7 @@ func TestRoundOfMany(t *testing.T) {
 	}
 }
 
-// TestPush: a reader that has claimed a Writer and hangs delays other data, but not that of Push.
+// TestPush: a reader that has reserved a Writer and hangs delays other data, but not that of Push.
 func TestPush(t *testing.T) {
 	s, nc := newSource(t, "s", nil)
 	var r Round

@@ -14,49 +14,49 @@ import (
 // SetSessions makes the reports count the sessions that a change affects.
 func (s *Service) SetSessions(sessions impact.Sessions) { s.sessions = sessions }
 
-// withdrawal is a set of things that a change takes from a user.
-type withdrawal byte
+// revocation is a set of things that a change takes from a user.
+type revocation byte
 
 const (
-	withdrawsRead withdrawal = 1 << iota
-	withdrawsPassword
-	withdrawsUser
-	withdrawsClientIDs
+	revokesRead revocation = 1 << iota
+	revokesPassword
+	revokesUser
+	revokesClientIDs
 )
 
-// findWithdrawals returns the access that each user loses, and the rules after the plan. The empty name stands for all clients.
-func (p *plan) findWithdrawals() (byUser map[string]withdrawal, after *account.Table) {
-	byUser, after = map[string]withdrawal{}, p.view.Accounts().Clone()
+// findRevocations returns the access that each user loses, and the rules after the plan. The empty name stands for all clients.
+func (p *plan) findRevocations() (byUser map[string]revocation, after *account.Table) {
+	byUser, after = map[string]revocation{}, p.view.Accounts().Clone()
 	for _, encoded := range p.command.GetRules() {
 		r := account.Rule{User: encoded.GetUser(), Topic: encoded.GetTopic(), Access: account.Access(encoded.GetAccess())}
 		if r.Access.RevokesRead(after.SetRule(r)) {
-			byUser[r.User] |= withdrawsRead
+			byUser[r.User] |= revokesRead
 		}
 	}
 	for _, u := range p.command.GetPutAccounts() {
 		if former := after.Hash(u.GetName()); former != "" && former != u.GetHash() {
-			byUser[u.GetName()] |= withdrawsPassword
+			byUser[u.GetName()] |= revokesPassword
 		}
 		if u.GetClientId() != "" {
-			byUser[u.GetName()] |= withdrawsClientIDs
+			byUser[u.GetName()] |= revokesClientIDs
 			after.SetUser(account.User{Name: u.GetName(), Hash: u.GetHash(), ClientID: account.IDPattern(u.GetClientId())})
 		}
 	}
 	for _, name := range p.command.GetDropAccounts() {
-		byUser[name] |= withdrawsUser
+		byUser[name] |= revokesUser
 	}
 	return byUser, after
 }
 
 // reportAffected adds the sessions from which the plan takes something away to its report.
 func (s *Service) reportAffected(ctx context.Context, p *plan) {
-	byUser, after := p.findWithdrawals()
+	byUser, after := p.findRevocations()
 	if len(byUser) == 0 || s.sessions == nil {
 		return
 	}
 	var search impact.Search
 	for name, w := range byUser {
-		search.BySubscription = search.BySubscription || w&(withdrawsRead|withdrawsUser) == withdrawsRead
+		search.BySubscription = search.BySubscription || w&(revokesRead|revokesUser) == revokesRead
 		if len(byUser) == 1 && name != "" {
 			search.Field, search.Value = "user", name
 		}
@@ -65,7 +65,7 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 	var all, suspended, orphaned, connected, excluded impact.Count
 	isComplete := search.Run(ctx, s.sessions, func(row *pb.SessionRow) {
 		c := &hook.Client{ID: message.SessionID{Mountpoint: row.GetMountpoint(), ClientID: row.GetClientId()}, Username: row.GetUser(), HasUsername: row.GetUser() != ""}
-		if byUser[c.Username]&withdrawsUser != 0 {
+		if byUser[c.Username]&revokesUser != 0 {
 			if all.Add(row); !row.GetCleanSession() {
 				orphaned.Add(row)
 			}
@@ -75,11 +75,11 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 			all.Add(row)
 			suspended.Add(row)
 		}
-		if byUser[c.Username]&withdrawsClientIDs != 0 && !after.ClientID(c.Username).Matches(c.ID.ClientID) {
+		if byUser[c.Username]&revokesClientIDs != 0 && !after.ClientID(c.Username).Matches(c.ID.ClientID) {
 			all.Add(row)
 			excluded.Add(row)
 		}
-		if byUser[c.Username]&withdrawsPassword != 0 && row.GetIsOnline() {
+		if byUser[c.Username]&revokesPassword != 0 && row.GetIsOnline() {
 			all.Add(row)
 			connected.Add(row)
 		}
@@ -95,7 +95,7 @@ func (s *Service) reportAffected(ctx context.Context, p *plan) {
 	r.Warnings = excluded.AppendWarning(r.Warnings, "sessions with a client id that their user may no longer use",
 		`connected clients stay connected, but cannot reconnect; to delete a session with its messages, use "session disconnect client-id=ID --cleanup"`)
 	if len(p.command.GetDropAccounts()) > 0 && s.groups != nil {
-		isDeleted := func(row *pb.SessionRow) bool { return byUser[row.GetUser()]&withdrawsUser != 0 }
+		isDeleted := func(row *pb.SessionRow) bool { return byUser[row.GetUser()]&revokesUser != 0 }
 		r.Warnings = append(r.Warnings, s.groups.PreviewDisconnects(ctx, search, isDeleted)...)
 	}
 	if !isComplete {

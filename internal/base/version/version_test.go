@@ -12,12 +12,12 @@ func TestString(t *testing.T) {
 		t.Errorf("number.txt has %q; want a number such as 1.2.0 or 1.2.0-dev", number)
 	}
 	if got := String(); !strings.HasPrefix(got, Release()) || (got == Release()) != IsReleased() {
-		t.Errorf("number.txt has %q, but a build without a stamp has the version %q", number, got)
+		t.Errorf("number.txt has %q, but a build without linker flags has the version %q", number, got)
 	}
 	defer func(old string) { Version = old }(Version)
 	Version = "1.2.3"
 	if got := String(); got != "1.2.3" {
-		t.Errorf("stamped 1.2.3, got %q", got)
+		t.Errorf("linked with 1.2.3, got %q", got)
 	}
 }
 

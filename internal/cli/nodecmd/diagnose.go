@@ -65,7 +65,7 @@ func profile(ctx context.Context, f *command.Factory, o diagnosis) error {
 	if o.kind == "goroutines" {
 		ending = ".txt"
 	}
-	return save(ctx, f, o.file, o.kind+stamp()+ending, func(ctx context.Context, w io.Writer) error {
+	return save(ctx, f, o.file, o.kind+formatTimeSuffix()+ending, func(ctx context.Context, w io.Writer) error {
 		conn, err := f.Conn(ctx)
 		if err != nil {
 			return err
@@ -107,7 +107,7 @@ func newReport(f *command.Factory) *cobra.Command {
 }
 
 func report(ctx context.Context, f *command.Factory, o diagnosis) error {
-	return save(ctx, f, o.file, "report"+stamp()+".tar.gz", func(ctx context.Context, w io.Writer) error {
+	return save(ctx, f, o.file, "report"+formatTimeSuffix()+".tar.gz", func(ctx context.Context, w io.Writer) error {
 		conn, err := f.Conn(ctx)
 		if err != nil {
 			return err
@@ -120,7 +120,7 @@ func report(ctx context.Context, f *command.Factory, o diagnosis) error {
 	})
 }
 
-func stamp() string { return time.Now().UTC().Format("-20060102T150405Z") }
+func formatTimeSuffix() string { return time.Now().UTC().Format("-20060102T150405Z") }
 
 // receive writes the parts of a file until the stream ends.
 func receive[T interface{ GetData() []byte }](w io.Writer, next func() (T, error)) error {

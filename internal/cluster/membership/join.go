@@ -127,7 +127,7 @@ func (j *Joiner) changeCluster(ctx context.Context, client clusterpb.ClusterServ
 		return nil, err
 	}
 	// This node is a member now; the join can no longer be undone.
-	j.newDisk.endClaim()
+	j.newDisk.endConflict()
 	a.progress(pb.JoinPhase_JOIN_PHASE_MERGE, "merging this node's sessions and retained messages")
 	ctx, cancel := context.WithTimeout(j.node.Context(), j.cfg.JoinTimeout)
 	defer cancel()
@@ -183,7 +183,7 @@ func (j *Joiner) becomeMember(ctx context.Context, client clusterpb.ClusterServi
 		undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		if isAdmitted {
-			j.withdraw(undoing, client)
+			j.undoAdmission(undoing, client)
 		}
 		if e := j.restoreSelf(undoing, before); e != nil {
 			err = errors.Join(err, e)
@@ -197,7 +197,7 @@ func (j *Joiner) becomeMember(ctx context.Context, client clusterpb.ClusterServi
 	j.node.Port.SetIdentity(id)
 	j.node.Port.SetMembers(peerMembers(other.GetMembers()))
 
-	// An interrupted command still waits for this answer. Otherwise it could not know whether it has to withdraw.
+	// An interrupted command still waits for this answer. Otherwise it could not know whether it has to undo the admission.
 	admitting, cancel := context.WithTimeout(j.node.Context(), admitTimeout)
 	defer cancel()
 	resp, err := client.Admit(admitting, &clusterpb.AdmitRequest{Member: describeSelf(j.node), Cluster: other.GetCluster()})
@@ -241,8 +241,8 @@ func (j *Joiner) commitJoin(ctx context.Context, client clusterpb.ClusterService
 	return resp.GetAdded(), j.node.Meta.CommitJoin(ctx, info)
 }
 
-// withdraw asks the cluster to undo the admission of this node.
-func (j *Joiner) withdraw(ctx context.Context, client clusterpb.ClusterServiceClient) {
+// undoAdmission asks the cluster to undo the admission of this node.
+func (j *Joiner) undoAdmission(ctx context.Context, client clusterpb.ClusterServiceClient) {
 	if _, err := client.Withdraw(ctx, &clusterpb.WithdrawRequest{Node: uint64(j.node.Self)}); err != nil {
 		j.node.Log.Warn("the cluster still lists this node as a member; "+
 			"to remove this node, run `mqadmin cluster leave` on another member", "node", j.node.Name, "error", err)

@@ -128,7 +128,7 @@ func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceC
 	if err := cmp.Or(j.checkKnowsRole(other.GetSelf()), j.checkKeepsLevel(other)); err != nil {
 		return nil, move, err
 	}
-	j.newDisk.noteClaim(other)
+	j.newDisk.noteConflict(other)
 	err = j.checkMembers(ctx, other)
 	if j.status.IsSeeking() && apierror.ReasonOf(err) == pb.ErrorReason_ERROR_REASON_NAME_TAKEN {
 		// An unreachable member with the name of this node is this node before it lost its disk.

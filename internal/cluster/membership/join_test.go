@@ -116,7 +116,7 @@ func TestStrangerWithTheCookieChangesNothing(t *testing.T) {
 			_, err := calls.Admit(ctx, &clusterpb.AdmitRequest{Member: &clusterpb.Member{Id: 99, Name: "x@127.0.0.1", Address: nodetest.Unreachable}})
 			return err
 		},
-		"withdraw another": func() error {
+		"remove another": func() error {
 			_, err := calls.Withdraw(ctx, &clusterpb.WithdrawRequest{Node: uint64(b.ID)})
 			return err
 		},

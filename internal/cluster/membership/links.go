@@ -40,7 +40,7 @@ func (l *Links) Refresh() {
 		l.cfg.Receiver.AddMember(m.Name)
 	}
 	if len(members) > 1 { // also if another node has joined this one
-		l.newDisk.endClaim()
+		l.newDisk.endConflict()
 	}
 	l.node.Port.SetMembers(out)
 	id := l.node.Port.Identity() // may have a later generation than the metadata, see applyStanding

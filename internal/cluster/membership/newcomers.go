@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 )
 
-// watchNewcomers removes the newcomers that have undone their join without withdrawing, as after a crash. The leader would
+// watchNewcomers removes the newcomers that have undone their join without saying so, as after a crash. The leader would
 // do so after Config.JoinTimeout, but until then a node that is otherwise alone could not join another cluster.
 func (a *admission) watchNewcomers() {
 	for cadence.Sleep(a.node.Context(), time.Second) {

@@ -22,17 +22,17 @@ type NewDisk struct {
 	cfg  *Config
 	node *local.Node
 
-	claim      atomic.Pointer[claim]
-	isChecking atomic.Bool // askForClaim is running
+	conflict   atomic.Pointer[conflict]
+	isChecking atomic.Bool // askForConflict is running
 }
 
-// earlyClaimTime is how long after its start a node stops serving its clients when it learns that it has a new disk. Later, they
+// earlyConflictTime is how long after its start a node stops serving its clients when it learns that it has a new disk. Later, they
 // may depend on it more than on the cluster that has appeared.
-const earlyClaimTime = time.Minute
+const earlyConflictTime = time.Minute
 
-// claim is the knowledge that a cluster has a member with this node's name and another disk. It lasts while this node is
+// conflict is the knowledge that a cluster has a member with this node's name and another disk. It lasts while this node is
 // alone, and ends with the process.
-type claim struct {
+type conflict struct {
 	// address is that of a running member.
 	address        string
 	refusesClients bool
@@ -50,7 +50,7 @@ func newDiskError(node string) error {
 
 // RefusesClients reports whether this node refuses clients, because it has lost the data with which it was a member of a cluster.
 func (d *NewDisk) RefusesClients() bool {
-	known := d.claim.Load()
+	known := d.conflict.Load()
 	return known != nil && known.refusesClients
 }
 
@@ -60,7 +60,7 @@ func (d *NewDisk) isAlone() bool {
 
 // OnMistaken is called when another node has dialled this one for a member with another id.
 func (d *NewDisk) OnMistaken(dialer peer.Identity) {
-	isKnown := d.claim.Load() != nil
+	isKnown := d.conflict.Load() != nil
 	if isKnown || !d.isAlone() {
 		return
 	}
@@ -69,13 +69,13 @@ func (d *NewDisk) OnMistaken(dialer peer.Identity) {
 	}
 	d.node.Go(func() {
 		defer d.isChecking.Store(false)
-		d.askForClaim(dialer.Address)
+		d.askForConflict(dialer.Address)
 		cadence.Sleep(d.node.Context(), time.Second) // the dialer may expect a node with another name, and never stop
 	})
 }
 
-// askForClaim asks a node for its members. After an error, that node's next attempt to connect repeats the question.
-func (d *NewDisk) askForClaim(address string) {
+// askForConflict asks a node for its members. After an error, that node's next attempt to connect repeats the question.
+func (d *NewDisk) askForConflict(address string) {
 	ctx, cancel := context.WithTimeout(d.node.Context(), dialBackTimeout)
 	defer cancel()
 	conn, _, err := d.node.Port.DialAddress(ctx, address)
@@ -85,21 +85,21 @@ func (d *NewDisk) askForClaim(address string) {
 	defer conn.Close()
 	other, err := clusterpb.NewClusterServiceClient(conn).Describe(ctx, &clusterpb.DescribeRequest{})
 	if err == nil {
-		d.noteClaim(other)
+		d.noteConflict(other)
 	}
 }
 
-// noteClaim records whether another cluster has this node's name for a member that is down.
-func (d *NewDisk) noteClaim(other *clusterpb.DescribeResponse) {
+// noteConflict records whether another cluster has this node's name for a member that is down.
+func (d *NewDisk) noteConflict(other *clusterpb.DescribeResponse) {
 	isFormerSelf := func(m *clusterpb.Member) bool {
 		return m.GetName() == d.node.Name && m.GetId() != uint64(d.node.Self) && !m.GetRunning()
 	}
 	if d.RefusesClients() || !d.isAlone() || !slices.ContainsFunc(other.GetMembers(), isFormerSelf) {
 		return
 	}
-	found := &claim{address: other.GetSelf().GetAddress()}
-	found.refusesClients = time.Since(d.node.Started) < earlyClaimTime || d.node.Meta.View().SessionCount() == 0
-	d.claim.Store(found)
+	found := &conflict{address: other.GetSelf().GetAddress()}
+	found.refusesClients = time.Since(d.node.Started) < earlyConflictTime || d.node.Meta.View().SessionCount() == 0
+	d.conflict.Store(found)
 	d.node.Log.Warn("this node is a member of a cluster, but has started without its data; if its disk is lost, run: "+ReplaceCommand(d.node.Name),
 		"member", other.GetSelf().GetName(), "refuses_clients", found.refusesClients)
 	if found.refusesClients {
@@ -107,5 +107,5 @@ func (d *NewDisk) noteClaim(other *clusterpb.DescribeResponse) {
 	}
 }
 
-// endClaim is called when this node is no longer alone.
-func (d *NewDisk) endClaim() { d.claim.Store(nil) }
+// endConflict is called when this node is no longer alone.
+func (d *NewDisk) endConflict() { d.conflict.Store(nil) }

@@ -54,7 +54,7 @@ func (r *Replacer) Replace(ctx context.Context, node string, dryRun bool, report
 			"mqadmin cluster join discovery-node=%s", node, r.node.Name))
 	case err != nil:
 		return nil, err
-	case target.ID == r.node.Self && r.newDisk.claim.Load() != nil:
+	case target.ID == r.node.Self && r.newDisk.conflict.Load() != nil:
 		return r.askToReplace(ctx, dryRun, report)
 	case target.ID == r.node.Self && r.newDisk.isAlone():
 		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_NODE_UNKNOWN, fmt.Sprintf("no cluster has asked for %s yet; "+
@@ -213,9 +213,9 @@ func (r *Replacer) removeFormer(ctx context.Context, rep replacement, risks []pb
 	return r.remover.removeUnreachable(ctx, rep.former, leave, true, progress) // the copies that it held were lost with its disk
 }
 
-// askToReplace runs Replace for this node on the member that has claimed it.
+// askToReplace runs Replace for this node on the member that has reported its name conflict.
 func (r *Replacer) askToReplace(ctx context.Context, dryRun bool, report func(step string)) (result *pb.ReplaceResult, err error) {
-	known := r.newDisk.claim.Load()
+	known := r.newDisk.conflict.Load()
 	if known == nil { // it has joined just now
 		return &pb.ReplaceResult{Node: r.node.Name, DryRun: dryRun}, nil
 	}

@@ -65,7 +65,7 @@ func (s clusterService) Invite(ctx context.Context, req *clusterpb.InviteRequest
 	return resp, local.ToStatus(err)
 }
 
-// Withdraw removes the caller, whose join has failed.
+// Withdraw removes the caller, whose join has failed. The name is part of the protocol, and unrelated to reach.Withdrawn.
 func (s clusterService) Withdraw(ctx context.Context, _ *clusterpb.WithdrawRequest) (*clusterpb.WithdrawResponse, error) {
 	return &clusterpb.WithdrawResponse{}, local.ToStatus(s.node.Meta.RemoveMember(ctx, local.Caller(ctx).Node))
 }

@@ -56,7 +56,7 @@ func (s *Store) probeMember(id message.NodeID, hello *metapb.Hello) {
 // answerProbe reports to a node without a leader whether it is a member, and corrects its address.
 func (l *leadership) answerProbe(ctx context.Context, h *metapb.Hello) (*metapb.ControlResponse, error) {
 	id := message.NodeID(h.GetNode())
-	st := l.store.committed() // first, so that the answer never claims to be newer than it is
+	st := l.store.committed() // first, so that the answer never appears newer than it is
 	_, server := l.node.server(id)
 	if m, ok := st.Member(id); ok && server && h.GetAddress() != "" && m.Address != h.GetAddress() {
 		n := *m

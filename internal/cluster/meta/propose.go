@@ -264,7 +264,7 @@ func (s *Store) SetRoutes(ctx context.Context, mountpoint string, filters []stri
 	return s.proposeVolatile(ctx, &metapb.SetRoute{Mountpoint: mountpoint, Filter: filters[0], More: filters[1:]}, o)
 }
 
-// ClearRoutes withdraws filters announced with SetRoutes.
+// ClearRoutes deletes filters announced with SetRoutes.
 func (s *Store) ClearRoutes(ctx context.Context, mountpoint string, filters []string, o Options) (index uint64, err error) {
 	return s.proposeVolatile(ctx, &metapb.ClearRoute{Mountpoint: mountpoint, Filter: filters[0], More: filters[1:]}, o)
 }

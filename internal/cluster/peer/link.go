@@ -67,9 +67,9 @@ type link struct {
 	ackRequested    bool      // by a ping, because the buffer is half full
 	peerIncarnation uint32    // of the member on the last connection, 0 before the first
 
-	// probeSeq is the sequence whose acknowledgement is being timed, since probedAt; 0 for none.
-	probeSeq      uint64
-	probedAt      time.Time
+	// timedSeq is the sequence whose acknowledgement is being timed, since timedFrom; 0 for none.
+	timedSeq      uint64
+	timedFrom     time.Time
 	ackTimes      *metrics.Histogram
 	lastAckMicros atomic.Int64 // last measured time
 }
@@ -284,7 +284,7 @@ func (l *link) markUp(last uint64) {
 	l.nextSeq = max(l.nextSeq, last+1)
 	l.sentSeq = max(last, l.ackedSeq)
 	l.ackWaitSince = time.Now()
-	l.probeSeq, l.ackRequested = 0, false
+	l.timedSeq, l.ackRequested = 0, false
 	l.cursor = 0
 	for l.cursor < l.buffer.Len() && l.buffer.At(l.cursor).seq <= last {
 		l.cursor++

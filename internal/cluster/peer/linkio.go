@@ -32,7 +32,7 @@ func (l *link) encodeBuffered(b []byte) []byte {
 		l.recordWritten(e.seq)
 		b, l.cursor = e.appendTo(b), l.cursor+1
 	}
-	l.startAckProbe()
+	l.startAckTiming()
 	if !l.ackRequested && l.bytes > l.p.cfg.BufferSize/2 {
 		l.ackRequested = true
 		b = appendNumbers(b, typePing, l.ackedSeq) // the member answers at once
@@ -40,11 +40,11 @@ func (l *link) encodeBuffered(b []byte) []byte {
 	return b
 }
 
-// startAckProbe starts to time the acknowledgement of the encoded frames, unless another one is
+// startAckTiming starts to time the acknowledgement of the encoded frames, unless another one is
 // being timed. mu is held.
-func (l *link) startAckProbe() {
-	if l.probeSeq == 0 && l.sentSeq > l.ackedSeq {
-		l.probeSeq, l.probedAt = l.sentSeq, time.Now()
+func (l *link) startAckTiming() {
+	if l.timedSeq == 0 && l.sentSeq > l.ackedSeq {
+		l.timedSeq, l.timedFrom = l.sentSeq, time.Now()
 	}
 }
 
@@ -109,10 +109,10 @@ func (l *link) removeAcked(seq uint64, replies []Reply) ([]Reply, error) {
 	}
 	l.ackedSeq, l.ackRequested = seq, false
 	l.ackWaitSince = time.Now()
-	if l.probeSeq != 0 && seq >= l.probeSeq {
-		l.lastAckMicros.Store(l.ackWaitSince.Sub(l.probedAt).Microseconds())
+	if l.timedSeq != 0 && seq >= l.timedSeq {
+		l.lastAckMicros.Store(l.ackWaitSince.Sub(l.timedFrom).Microseconds())
 		l.ackTimes.Observe(l.lastAckMicros.Load())
-		l.probeSeq = 0
+		l.timedSeq = 0
 	}
 	for l.cursor > 0 && l.buffer.At(0).seq <= seq {
 		acked := l.buffer.PopFront()

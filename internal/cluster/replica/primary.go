@@ -121,7 +121,7 @@ func (p *Primary) canResume(holder message.NodeID) bool {
 }
 
 // IsRecovering reports whether the store is about to be replaced, and answers no batch until then.
-func (p *Primary) IsRecovering() bool { return p.state.Load().IsWithdrawn() }
+func (p *Primary) IsRecovering() bool { return p.state.Load().IsSuspended() }
 
 // AcceptsMessages reports whether the store is known to take messages now. It does not while it waits for a holder that is
 // late or refuses messages without one, and a store that may be outdated is about to be replaced.

@@ -139,8 +139,8 @@ func (p *Primary) apply(action protocol.PrimaryAction) {
 		p.stopStream()
 	case protocol.DeleteAlone:
 		_ = p.deleteFile(p.alonePath())
-	case protocol.Withdraw:
-		p.withdrawStore(a)
+	case protocol.Suspend:
+		p.suspendStore(a)
 	case protocol.RefuseStore:
 		_ = p.writeAloneFile() // without it, the next process repeats the comparison
 		cfg.Host.OnDiverged(p.nameHolder())
@@ -163,7 +163,7 @@ func (p *Primary) nameHolder() string {
 	return p.cfg.Metadata.NameOf(record.Holder)
 }
 
-func (p *Primary) withdrawStore(a protocol.Withdraw) {
+func (p *Primary) suspendStore(a protocol.Suspend) {
 	p.gate.close()
 	p.cfg.Port.StopSending()
 	if a.IsSuperseded {

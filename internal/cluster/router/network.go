@@ -60,7 +60,7 @@ func (r *Router) HasEnded(t outbox.Target, to msgstore.Address) bool {
 	if !isMember {
 		return r.cfg.Cluster.HasCurrentView()
 	}
-	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || to.IsProbe())
+	isForPartition := t.Kind == outbox.ToGroups && (to.ClientID == "" || to.IsSearch())
 	return !m.Up && !isForPartition // clean sessions end when their node is declared down
 }
 

@@ -29,7 +29,7 @@ func (r *Router) lacksAnyQueue(o *outbox.Offer) bool {
 }
 
 // findMoved returns the entries whose sessions have left while an offer was being stored. Such an owner may have read a replica without the
-// entry, so the sender has to offer it there before any later one. A job stays, because a second version would need a probe if its member ends.
+// entry, so the sender has to offer it there before any later one. A job stays, because a second version would need a search if its member ends.
 func (r *Router) findMoved(o *outbox.Offer) (moved []*outbox.Offered) {
 	if o.Kind != outbox.ToSession {
 		return nil

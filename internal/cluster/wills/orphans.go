@@ -82,7 +82,7 @@ func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, f
 			if err != nil {
 				p.node.Log.Error("a will message is unreadable and is lost", "client", id.String(), "error", err)
 				p.cfg.Losses.Add(loss.Loss{Reason: loss.PublishFailed, Client: id})
-				p.Withdraw(id, &queue.Will{Token: stored.GetToken()})
+				p.Discard(id, &queue.Will{Token: stored.GetToken()})
 				continue
 			}
 			w.Token, w.Stamp = stored.GetToken(), stored.GetConnection()

@@ -61,7 +61,7 @@ func (p *Publisher) tryPublish(id message.SessionID, w *queue.Will, waited time.
 			retry(backoff.Next(waited, time.Second, maxRetryPause))
 			return
 		}
-		p.Withdraw(id, w)
+		p.Discard(id, w)
 		done(nil)
 	})
 }

@@ -107,8 +107,8 @@ func (p *Publisher) FindPublisher(id message.SessionID) (node message.NodeID, is
 	return node, ok && node != p.node.Self
 }
 
-// Withdraw deletes the copy of a will that must not be published, or has been. It does not block.
-func (p *Publisher) Withdraw(id message.SessionID, w *queue.Will) {
+// Discard deletes the copy of a will that must not be published, or has been. It does not block.
+func (p *Publisher) Discard(id message.SessionID, w *queue.Will) {
 	if w == nil {
 		return
 	}

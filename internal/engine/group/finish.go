@@ -108,12 +108,12 @@ func (m *Manager) OnUndelivered(tx *txn.Tx, from outbox.Target, job *msgstore.St
 		mayHaveArrived = false // that node did not settle its jobs when it stopped, so a repetition is better than a loss
 	}
 	mayBeInDurableQueue := kind == outbox.ToSession && mayHaveArrived
-	isProbe := kind == outbox.ToGroups && job.Entry.To.IsProbe()
-	needsProbe := mayBeInDurableQueue || isProbe
-	if !needsProbe {
+	isSearch := kind == outbox.ToGroups && job.Entry.To.IsSearch()
+	needsSearch := mayBeInDurableQueue || isSearch
+	if !needsSearch {
 		m.recoverJob(tx, job, mayHaveArrived)
-	} else if !m.probeNodes(tx, *job) {
-		job.Entry.AsProbe().End()
+	} else if !m.searchNodes(tx, *job) {
+		job.Entry.AsSearch().End()
 		m.recoverJob(tx, job, true)
 	}
 }

@@ -110,7 +110,7 @@ func TestJobOfACleanMemberWhoseNodeIsLost(t *testing.T) {
 }
 
 // The dispatcher restarts without the answer to its offer, and the member's session ends meanwhile.
-func TestProbeFindsOutWhetherAFormerMemberHadTheJob(t *testing.T) {
+func TestSearchFindsOutWhetherAFormerMemberHadTheJob(t *testing.T) {
 	for _, hasArrived := range []bool{true, false} {
 		withPair(t, func(c *testCluster, a, b *node) {
 			w, want := b.join("w", durable1), figures{waiting: 1}
@@ -132,7 +132,7 @@ func TestProbeFindsOutWhetherAFormerMemberHadTheJob(t *testing.T) {
 	}
 }
 
-func TestOnlyABoundJobWaitsForItsProbe(t *testing.T) {
+func TestOnlyABoundJobWaitsForItsSearch(t *testing.T) {
 	for p, want := range map[profile]figures{durable1: {waiting: 1}, durable2: {inFlight: 1}} {
 		withPair(t, func(c *testCluster, a, b *node) {
 			w := b.join("w", p)

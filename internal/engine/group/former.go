@@ -14,7 +14,7 @@ import (
 )
 
 // A dispatcher may not know whether a job has reached a durable member. Normally it offers the job again, and the queue recognizes the
-// ticket. So the tickets of a member have to outlive its session. The job is then sent to each node as a probe, until one has seen it.
+// ticket. So the tickets of a member have to outlive its session. A search then takes the job to each node, until one has seen it.
 
 // formerMember has the tickets of the sessions with one id that have ended on this node.
 type formerMember struct {
@@ -130,25 +130,25 @@ func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
 	return seen
 }
 
-// probeNodes reports whether a job has reached its former member on this node, or has left for the next node. A job that may repeat does
+// searchNodes reports whether a job has reached its former member on this node, or has left for the next node. A job that may repeat does
 // not wait for a node that is down.
-func (m *Manager) probeNodes(tx *txn.Tx, job msgstore.Stored) bool {
+func (m *Manager) searchNodes(tx *txn.Tx, job msgstore.Stored) bool {
 	id := message.SessionID{Mountpoint: job.Message.Mountpoint, ClientID: job.Entry.To.ClientID}
-	if !job.Entry.To.IsProbe() {
-		job.Entry.BeginProbe(m.cfg.Self)
+	if !job.Entry.To.IsSearch() {
+		job.Entry.BeginSearch(m.cfg.Self)
 	}
-	probe := job.Entry.AsProbe()
-	if m.cfg.Queues.HasSeen(id, probe.Ticket()) || m.former.findTickets(id).Has(probe.Ticket()) {
+	search := job.Entry.AsSearch()
+	if m.cfg.Queues.HasSeen(id, search.Ticket()) || m.former.findTickets(id).Has(search.Ticket()) {
 		return true
 	}
-	nodes := slices.DeleteFunc(slices.Clone(m.failover.ListNodes()), probe.HasBeenOn)
-	// Running nodes come first, because they could forget the ticket while the probe waits for another one.
+	nodes := slices.DeleteFunc(slices.Clone(m.failover.ListNodes()), search.HasBeenOn)
+	// Running nodes come first, because they could forget the ticket while the search waits for another one.
 	next := slices.IndexFunc(nodes, m.cfg.Cluster.CanDispatchTo)
 	if len(nodes) == 0 || next < 0 && !IsBound(&job) {
 		return false
 	}
 	node := nodes[max(next, 0)]
-	probe.AddNode(node)
+	search.AddNode(node)
 	m.cfg.Outboxes.Add(tx, outbox.Target{Kind: outbox.ToGroups, Node: node}, &disklist.Item{Stored: job, IsStored: true}, 1)
 	return true
 }

@@ -71,7 +71,7 @@ func (b *box) isHeld(it *disklist.Item) bool {
 	if it.Seq > b.hold.until || e.Job.Since == 0 {
 		return false
 	}
-	isForCleanMember := b.target.Kind == ToGroups && e.To.ClientID != "" && !e.To.IsProbe()
+	isForCleanMember := b.target.Kind == ToGroups && e.To.ClientID != "" && !e.To.IsSearch()
 	return isForCleanMember || b.m.cfg.Network.HasEnded(b.target, e.To)
 }
 

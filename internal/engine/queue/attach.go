@@ -14,7 +14,7 @@ type Attachment struct {
 	consumer Consumer
 
 	// Guarded by q.mu.
-	hasClaimed    bool // see claimInbound
+	ownsInbound   bool // see takeInbound
 	defersJobs    bool
 	isDrained     bool // see Drain
 	timesOwnJobs  bool // see DisableAckTimeout
@@ -58,7 +58,7 @@ func (q *Queue) Attach(c Consumer) (*Attachment, error) {
 	if err != nil {
 		q.att = nil
 	} else if q.resetPending { // the client discards its identifiers without a packet
-		a.claimInbound()
+		a.takeInbound()
 	}
 	q.inbound.beginConnection()
 	q.inflight.resendAll()

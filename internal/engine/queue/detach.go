@@ -30,7 +30,7 @@ type DetachOptions struct {
 	// HasDefaultExpiry says that Expiry comes from the broker's setting, so that SetDefaultExpiry may shorten it.
 	HasDefaultExpiry bool
 	// Will is published at once or after its delay; nil if there is none or the client has
-	// withdrawn it.
+	// discarded it.
 	Will *Will
 	// Reason is the reason shown to operators.
 	Reason string
@@ -144,7 +144,7 @@ func (q *Queue) detachConsumer() *Attachment {
 // done is called once it is on disk.
 func (a *Attachment) SetWill(w *Will, done func(error)) { a.q.m.wills.store(a.q.id, nil, w, done) }
 
-// ClearWill deletes the stored will if it is w, because the client has withdrawn it. With
+// ClearWill deletes the stored will if it is w, because the client has discarded it. With
 // nil it deletes the will of a previous connection.
 func (a *Attachment) ClearWill(w *Will) { a.q.m.wills.delete(a.q.id, w) }
 

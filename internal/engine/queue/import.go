@@ -23,7 +23,7 @@ var ErrImportEnded = errors.New("a client or another import has taken the sessio
 // under the same ones. After the first message without DUP, each resent packet stems from an interrupted import instead.
 type Import struct {
 	q *Queue
-	// connectedAt is the ledger's value until a client or another import claims the inbound identifiers.
+	// connectedAt is the ledger's value until a client or another import takes the inbound identifiers.
 	connectedAt uint64
 	// earlier has the identifiers that former imports have left open, by the hash of their content. It is read at the first
 	// renumbered packet.

@@ -144,7 +144,7 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	isLater := p.ConnectedAt > q.ledger.connectedAt
-	isInUse := q.att != nil && q.att.hasClaimed
+	isInUse := q.att != nil && q.att.ownsInbound
 	switch {
 	case isLater && isInUse:
 		q.inbound.markMaybeReleased()

@@ -30,11 +30,11 @@ func hashContent(topic string, payload []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE([]byte(topic)), crc32.IEEETable, payload) | 1
 }
 
-// claimInbound makes the inbound identifiers of this connection replace those of all earlier ones. That waits for the first QoS 2
+// takeInbound makes the inbound identifiers of this connection replace those of all earlier ones. That waits for the first QoS 2
 // packet, because a client that has given up before CONNACK has released nothing. q.mu is held.
-func (a *Attachment) claimInbound() {
-	if !a.hasClaimed {
-		a.hasClaimed = true
+func (a *Attachment) takeInbound() {
+	if !a.ownsInbound {
+		a.ownsInbound = true
 		a.q.ledger.recordConnection(a.q.move.stamp)
 	}
 }
@@ -53,7 +53,7 @@ func (a *Attachment) ReceivePublish(p Incoming, newID func() message.ID, wait fu
 	q := a.q
 	q.lock()
 	defer q.mu.Unlock()
-	a.claimInbound()
+	a.takeInbound()
 	q.inbound.removeIfReused(p)
 	return q.inbound.receivePublish(p.PacketID, p.Sum, newID, wait)
 }
@@ -118,7 +118,7 @@ func (a *Attachment) Pubrel(pid uint16, w wake.Waker, done txn.Done) {
 		tx.Reply(func(_ error, w wake.Waker) { done(ErrDetached, w) })
 		return
 	}
-	a.claimInbound()
+	a.takeInbound()
 	q.inbound.removeID(pid)
 	tx.Batch().DeleteInbound(q.id, pid) // even if it is unknown, because an earlier deletion may not be durable yet
 	tx.Answer(done)

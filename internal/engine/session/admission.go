@@ -20,7 +20,7 @@ var (
 // sweepInterval is the time between two checks of the waiting CONNECTs.
 const sweepInterval = 500 * time.Millisecond
 
-// admission limits the registrations that are in progress, because a command cannot be withdrawn once it is proposed.
+// admission limits the registrations that are in progress, because a command cannot be cancelled once it is proposed.
 // Further CONNECTs wait here, and the newest is admitted first. In the order of arrival, a long line would make every
 // client give up just before its turn, and their retries would keep the line that long.
 type admission struct {

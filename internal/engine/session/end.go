@@ -100,7 +100,7 @@ func (c *conn) detachSession(e *closeReason) {
 	}
 	// Without CONNACK the client has no will (MQTT 5.0 §3.1.2.5).
 	if c.will != nil && (isRefused || c.isWillCancelledBy(e)) {
-		c.withdrawWill()
+		c.discardWill()
 	}
 	hasFailed := e.isFailure() && !(e.isNormal() && c.client.ID.IsWorker())
 	if c.attachment != nil {
@@ -129,13 +129,13 @@ func (c *conn) detachSession(e *closeReason) {
 	}
 }
 
-// withdrawWill deletes the will of the connection wherever it is stored.
-func (c *conn) withdrawWill() {
+// discardWill deletes the will of the connection wherever it is stored.
+func (c *conn) discardWill() {
 	if c.attachment != nil {
 		c.attachment.ClearWill(c.will)
 	}
 	if c.will.Token != 0 {
-		c.m.cfg.WithdrawWill(c.client.ID, c.will)
+		c.m.cfg.DiscardWill(c.client.ID, c.will)
 	}
 	c.will = nil
 }

@@ -129,8 +129,8 @@ type Config struct {
 	Chain *hook.Chain
 	// ConnackProperties returns user properties for CONNACK, if CONNECT had any; may be nil.
 	ConnackProperties func(*hook.Register) []message.UserProperty
-	// WithdrawWill deletes the copy of a will to which the Registrar has given a token.
-	WithdrawWill func(id message.SessionID, w *queue.Will)
+	// DiscardWill deletes the copy of a will to which the Registrar has given a token.
+	DiscardWill func(id message.SessionID, w *queue.Will)
 	// CheckReservation returns ErrReserved if a session belongs to another user. It is required with Settings.ReserveSessions.
 	CheckReservation func(ctx context.Context, id message.SessionID, u message.User) error
 	// Notifier notifies plugins of published wills; may be nil.

@@ -59,7 +59,7 @@ type Conn struct {
 	keepAlive time.Duration
 	buf       []byte
 	in        []byte // the part of buf that was read and not parsed yet
-	// read is Conn.Read, until stampArrivals replaces it with a function that also sets arrived.
+	// read is Conn.Read, until timeArrivals replaces it with a function that also sets arrived.
 	read    func([]byte) (int, error)
 	arrived time.Time
 }

@@ -66,10 +66,10 @@ func TestPayloadsAreJSONThatCompressesModerately(t *testing.T) {
 		const count = 50
 		p := newPayloads(size)
 		for i := range count {
-			want := stamp{publisher: i % 3, seq: int64(i), sentAt: time.Duration(i) * time.Hour}
+			want := label{publisher: i % 3, seq: int64(i), sentAt: time.Duration(i) * time.Hour}
 			b := p.appendPayload(nil, want)
 			if got, isIntact := p.parsePayload(b); got != want || !isIntact || len(b) != size || !json.Valid(b) {
-				t.Fatalf("size %d: stamp %+v of %s", size, got, b)
+				t.Fatalf("size %d: label %+v of %s", size, got, b)
 			}
 			w.Write(b)
 		}
@@ -110,7 +110,7 @@ func newUnconnectedFlow() *Flow {
 func TestOnlyRepeatsThatAnApplicationSeesCount(t *testing.T) {
 	f := newUnconnectedFlow()
 	f.pubs[0].sent.Store(100)
-	job := Frame{kind: packet.TypePublish, qos: 2, PacketID: 1, Payload: f.payloads.appendPayload(nil, stamp{seq: 70})}
+	job := Frame{kind: packet.TypePublish, qos: 2, PacketID: 1, Payload: f.payloads.appendPayload(nil, label{seq: 70})}
 	for i, step := range []struct {
 		worker   int
 		frame    Frame
@@ -122,7 +122,7 @@ func TestOnlyRepeatsThatAnApplicationSeesCount(t *testing.T) {
 	}
 	f.cfg.ToleratesFaults = false
 	for _, seq := range []int64{70, 100} {
-		if err := f.subs[0].recordMessage(f.payloads.appendPayload(nil, stamp{seq: seq})); !errors.Is(err, ErrMisbehaved) {
+		if err := f.subs[0].recordMessage(f.payloads.appendPayload(nil, label{seq: seq})); !errors.Is(err, ErrMisbehaved) {
 			t.Errorf("message %d: %v", seq, err)
 		}
 	}
@@ -142,7 +142,7 @@ func TestPublisherResumesItsExchangesWithTheirPlannedTimes(t *testing.T) {
 		t.Errorf("%+v, %v", f.Counts(), err)
 	}
 	want := packet.AppendPublish(AppendAck(nil, packet.TypePubrel, 65535), packet.V311, &packet.Publish{
-		Dup: true, QoS: 2, PacketID: 1, Topic: "t/0", Payload: f.payloads.appendPayload(nil, stamp{seq: packetIDs, sentAt: packetIDs * time.Second / 10}),
+		Dup: true, QoS: 2, PacketID: 1, Topic: "t/0", Payload: f.payloads.appendPayload(nil, label{seq: packetIDs, sentAt: packetIDs * time.Second / 10}),
 	})
 	if diff := cmp.Diff(want, p.encodeUnfinished()); diff != "" {
 		t.Error(diff)

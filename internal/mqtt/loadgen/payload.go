@@ -9,27 +9,27 @@ import (
 	"time"
 )
 
-// A payload is a JSON object. It begins with a stamp in hexadecimal, and continues with records that are about as
+// A payload is a JSON object. It begins with a label in hexadecimal, and continues with records that are about as
 // compressible as real ones:
 //
 //	{"id":"0003…","data":[{"device":"pump-4711","time":1767225600123,"value":21.53,"status":"ok","trace":"9f3c…"},…]}
 const (
-	stampPrefix = `{"id":"`
-	stampBytes  = 2 + 8 + 8
-	bodyOffset  = len(stampPrefix) + 2*stampBytes
+	labelPrefix = `{"id":"`
+	labelBytes  = 2 + 8 + 8
+	bodyOffset  = len(labelPrefix) + 2*labelBytes
 
 	// MinPayload is the size of the smallest payload.
 	MinPayload = 64
 )
 
-// stamp identifies a message.
-type stamp struct {
+// label identifies a message.
+type label struct {
 	publisher int
 	seq       int64         // begins at 0 for each publisher
 	sentAt    time.Duration // since the start of the flow
 }
 
-// payloads has the parts of payloads that follow the stamp. They are prepared, because formatting a message would cost more than
+// payloads has the parts of payloads that follow the label. They are prepared, because formatting a message would cost more than
 // a broker spends on it. There are so many that a block which a broker compresses rarely contains the same one twice.
 type payloads [][]byte
 
@@ -74,26 +74,26 @@ func appendField(b []byte, random *rand.Rand, i int) []byte {
 	}
 }
 
-func (p payloads) selectBody(s stamp) []byte {
+func (p payloads) selectBody(s label) []byte {
 	const stride = 409 // keeps publishers that advance together apart
 	return p[(uint64(s.seq)+stride*uint64(s.publisher))%uint64(len(p))]
 }
 
-func (p payloads) appendPayload(b []byte, s stamp) []byte {
-	var raw [stampBytes]byte
+func (p payloads) appendPayload(b []byte, s label) []byte {
+	var raw [labelBytes]byte
 	binary.BigEndian.PutUint16(raw[0:], uint16(s.publisher))
 	binary.BigEndian.PutUint64(raw[2:], uint64(s.seq))
 	binary.BigEndian.PutUint64(raw[10:], uint64(s.sentAt))
-	return append(hex.AppendEncode(append(b, stampPrefix...), raw[:]), p.selectBody(s)...)
+	return append(hex.AppendEncode(append(b, labelPrefix...), raw[:]), p.selectBody(s)...)
 }
 
-// parsePayload returns the stamp of a payload, and whether the rest is the body that belongs to it.
-func (p payloads) parsePayload(b []byte) (s stamp, isIntact bool) {
-	if len(b) < bodyOffset || string(b[:len(stampPrefix)]) != stampPrefix {
+// parsePayload returns the label of a payload, and whether the rest is the body that belongs to it.
+func (p payloads) parsePayload(b []byte) (s label, isIntact bool) {
+	if len(b) < bodyOffset || string(b[:len(labelPrefix)]) != labelPrefix {
 		return s, false
 	}
-	var raw [stampBytes]byte
-	_, err := hex.Decode(raw[:], b[len(stampPrefix):bodyOffset])
+	var raw [labelBytes]byte
+	_, err := hex.Decode(raw[:], b[len(labelPrefix):bodyOffset])
 	s.publisher = int(binary.BigEndian.Uint16(raw[0:]))
 	s.seq = int64(binary.BigEndian.Uint64(raw[2:]))
 	s.sentAt = time.Duration(binary.BigEndian.Uint64(raw[10:]))

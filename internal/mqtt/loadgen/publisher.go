@@ -142,7 +142,7 @@ func (p *publisher) appendPublish(out []byte, seq int64) []byte {
 	if p.flow.cfg.QoS > 0 {
 		binary.BigEndian.PutUint16(out[at+p.idAt:], toPacketID(seq))
 	}
-	return p.flow.payloads.appendPayload(out, stamp{publisher: p.index, seq: seq, sentAt: p.findExchange(seq).sentAt})
+	return p.flow.payloads.appendPayload(out, label{publisher: p.index, seq: seq, sentAt: p.findExchange(seq).sentAt})
 }
 
 // readAcks serves one connection.

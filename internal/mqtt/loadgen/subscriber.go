@@ -64,7 +64,7 @@ func (s *subscriber) openSession(ctx context.Context) error {
 	}
 	s.subscribedOn = s.conn
 	if s.flow.cfg.TimesToSocket {
-		return s.conn.stampArrivals()
+		return s.conn.timeArrivals()
 	}
 	return nil
 }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stampArrivals makes fill note when its data reached the socket, which the kernel knows, instead of when
+// timeArrivals makes fill note when its data reached the socket, which the kernel knows, instead of when
 // this process came to read it.
-func (c *Conn) stampArrivals() error {
+func (c *Conn) timeArrivals() error {
 	raw, err := c.Conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func (*Conn) stampArrivals() error {
+func (*Conn) timeArrivals() error {
 	return errors.New("only Linux reports when data reached a socket")
 }
 

@@ -163,7 +163,7 @@ func (p *published) read(ctx context.Context) {
 	}
 }
 
-// replaceKeys puts a set into force, also an empty one: the issuer has then withdrawn its keys. p.mu is held.
+// replaceKeys puts a set into force, also an empty one: the issuer has then revoked its keys. p.mu is held.
 func (p *published) replaceKeys(set *keySet) {
 	p.keys = set.keys
 	warning := ""

@@ -96,8 +96,8 @@ func TestKeysAsIssuersWriteThem(t *testing.T) {
 	}
 }
 
-// An issuer withdraws its last key by publishing an empty set.
-func TestLastKeyIsWithdrawn(t *testing.T) {
+// An issuer revokes its last key by publishing an empty set.
+func TestLastKeyIsRevoked(t *testing.T) {
 	key := signers()["ES256"]
 	synctest.Test(t, func(t *testing.T) {
 		i := newIssuer(t)
@@ -110,7 +110,7 @@ func TestLastKeyIsWithdrawn(t *testing.T) {
 		i.publish()
 		time.Sleep(6 * time.Minute)
 		if _, _, res := connect(t, p, token); res.Allowed() {
-			t.Error("the withdrawn key is accepted")
+			t.Error("the revoked key is accepted")
 		}
 	})
 }

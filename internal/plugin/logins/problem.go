@@ -31,8 +31,8 @@ func newProblemLog(log *slog.Logger, d Database) *problemLog {
 	return &problemLog{log: log.With("plugin", Name, "database", d.Kind, "address", d.Address()), kind: d.Kind, last: map[string]time.Time{}}
 }
 
-// claimLogLine reports whether a problem has not been logged for logInterval, and if so records it as logged.
-func (p *problemLog) claimLogLine(what string) bool {
+// admitLogLine reports whether a problem has not been logged for logInterval, and if so records it as logged.
+func (p *problemLog) admitLogLine(what string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if time.Since(p.last[what]) < logInterval {
@@ -55,14 +55,14 @@ func (p *problemLog) onChange(err error) {
 
 // write logs errors of single queries.
 func (p *problemLog) write(e *dbpool.Error) {
-	if e.Kind > dbpool.NoDatabase && p.claimLogLine(e.Kind.String()) { // onChange has logged all others
+	if e.Kind > dbpool.NoDatabase && p.admitLogLine(e.Kind.String()) { // onChange has logged all others
 		p.log.Error("database "+e.Kind.String()+": clients are refused", "error", e.Err, "remedy", p.remedy(e))
 	}
 }
 
 // warn logs a problem with the row of one client.
 func (p *problemLog) warn(what string, c *hook.Client, remedy string, err error) {
-	if !p.claimLogLine(what) {
+	if !p.admitLogLine(what) {
 		return
 	}
 	args := []any{"client", c.ID.String(), "user", c.Username, "remedy", remedy}

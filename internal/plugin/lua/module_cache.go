@@ -33,7 +33,7 @@ func (st *state) insertRights(L *gopher.LState) int {
 	}
 	acl, err := rights.Parse(st.aclList(4), st.aclList(5), c.Version)
 	if err != nil {
-		if more, ok := st.script.repeats.claimLogLine(err.Error()); ok {
+		if more, ok := st.script.repeats.admitLogLine(err.Error()); ok {
 			st.script.log.Warn("auth_cache.insert: some permissions are invalid and are ignored", "client", c.ID.String(), "error", err, "repeated", more)
 		}
 	}

@@ -133,7 +133,7 @@ func (st *state) noAnswer(method string, err error) int {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}
-	if more, ok := st.script.repeats.claimLogLine("http" + err.Error()); ok {
+	if more, ok := st.script.repeats.admitLogLine("http" + err.Error()); ok {
 		st.script.log.Warn("an HTTP request of a script failed", "method", method, "error", err, "repeated", more)
 	}
 	st.L.Push(gopher.LFalse)

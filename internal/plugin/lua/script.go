@@ -323,7 +323,7 @@ func (s *script) report(h vernemq.Hook, st *state, err error) {
 	case errors.Is(err, vm.ErrMemory):
 		text = "a script used too much memory and was aborted; see vmq_diversity.max_state_memory"
 	}
-	if more, ok := s.repeats.claimLogLine(err.Error()); ok {
+	if more, ok := s.repeats.admitLogLine(err.Error()); ok {
 		s.log.Error(text, "hook", h.String(), "error", err, "repeated", more)
 	}
 }
@@ -344,9 +344,9 @@ const (
 	maxRepeats  = 100 // errors that are remembered
 )
 
-// claimLogLine counts an error and reports whether the caller is to log it. more is the number of
+// admitLogLine counts an error and reports whether the caller is to log it. more is the number of
 // repetitions that were not logged.
-func (r *repeats) claimLogLine(text string) (more int, ok bool) {
+func (r *repeats) admitLogLine(text string) (more int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.seen[text]

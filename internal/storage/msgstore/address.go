@@ -24,7 +24,7 @@ type Address struct {
 //	outbox for the clean sessions of a node     SelectByIndex  Index
 //	outbox for the groups of a node             SelectByRun    Run
 //
-// A Probe is in an outbox for groups too, and has no run.
+// A Search is in an outbox for groups too, and has no run.
 type Selector uint64
 
 // SelectByStamp selects the session that has, or continues, the registration with a stamp.
@@ -48,34 +48,34 @@ func (s Selector) Run() ticket.Run { return ticket.Run(s) }
 // noRun is not the run of any process.
 const noRun ticket.Run = 0
 
-// IsProbe reports whether an entry in an outbox for groups is a Probe.
-func (a Address) IsProbe() bool { return a.ClientID != "" && a.Run() == noRun }
+// IsSearch reports whether an entry in an outbox for groups is a Search.
+func (a Address) IsSearch() bool { return a.ClientID != "" && a.Run() == noRun }
 
-// Probe is a job that goes from node to node, to find out whether its former member has received it.
-type Probe struct{ e *Entry }
+// Search is a job that goes from node to node, to find out whether its former member has received it.
+type Search struct{ e *Entry }
 
-// BeginProbe turns a job whose member has ended into a probe that has been on one node.
-func (e *Entry) BeginProbe(self message.NodeID) {
+// BeginSearch turns a job whose member has ended into a search that has been on one node.
+func (e *Entry) BeginSearch(self message.NodeID) {
 	e.To.Selector = SelectByRun(noRun)
 	e.Job.DispatchID = e.Ticket.ID
 	e.Job.Refusers = []uint64{uint64(self)}
 }
 
-// AsProbe gives access to the data of an entry for which BeginProbe was called.
-func (e *Entry) AsProbe() Probe { return Probe{e} }
+// AsSearch gives access to the data of an entry for which BeginSearch was called.
+func (e *Entry) AsSearch() Search { return Search{e} }
 
 // Ticket returns the ticket with which the job was offered to its member.
-func (p Probe) Ticket() ticket.ID { return p.e.Job.DispatchID }
+func (s Search) Ticket() ticket.ID { return s.e.Job.DispatchID }
 
-// HasBeenOn reports whether the probe has been sent to a node, or has begun there.
-func (p Probe) HasBeenOn(node message.NodeID) bool {
-	return slices.Contains(p.e.Job.Refusers, uint64(node))
+// HasBeenOn reports whether the search has been sent to a node, or has begun there.
+func (s Search) HasBeenOn(node message.NodeID) bool {
+	return slices.Contains(s.e.Job.Refusers, uint64(node))
 }
 
-// AddNode records the next node of the probe.
-func (p Probe) AddNode(node message.NodeID) {
-	p.e.Job.Refusers = append(slices.Clip(p.e.Job.Refusers), uint64(node))
+// AddNode records the next node of the search.
+func (s Search) AddNode(node message.NodeID) {
+	s.e.Job.Refusers = append(slices.Clip(s.e.Job.Refusers), uint64(node))
 }
 
-// End turns the probe into a job again.
-func (p Probe) End() { p.e.Job.Refusers = nil }
+// End turns the search into a job again.
+func (s Search) End() { s.e.Job.Refusers = nil }

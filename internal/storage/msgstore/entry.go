@@ -19,7 +19,7 @@ type Job struct {
 	// DispatchID identifies the present attempt to deliver the job.
 	DispatchID ticket.ID
 	// Refusers are the hashes of the members that may not read the job's topic, or for which it is too large.
-	// A Probe has neither an attempt nor refusers, and keeps its own data in these two fields.
+	// A Search has neither an attempt nor refusers, and keeps its own data in these two fields.
 	Refusers []uint64
 	// Due is the time before which no member gets the job, or 0.
 	Due ticket.Time

@@ -16,9 +16,9 @@ import (
 // Bounds of the committer's caches, in entries. A miss costs a read.
 const (
 	maxHeaders = 16384
-	// probeAfter is how many dequeues may leave the head of a queue where it is
+	// seekAfter is how many dequeues may leave the head of a queue where it is
 	// before the committer looks where the queue begins by now.
-	probeAfter = 256
+	seekAfter = 256
 	// maxScratch is the size up to which the memory for encoding is used again.
 	maxScratch = 1 << 20
 )
@@ -50,7 +50,7 @@ type cachedHeader struct {
 	exists  bool // false: known to be absent
 	touched bool
 	stray   int // dequeues since then that did not move head
-	probe   int // how many of them make the committer look
+	seekAt  int // how many of them make the committer look
 	note    pendingNote
 	openIDs openIDs
 }
@@ -106,7 +106,7 @@ func (in *instance) loadNextQueue() (uint64, error) {
 func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, error) {
 	h, ok := in.headers[sid]
 	if !ok {
-		h = &cachedHeader{sid: sid, probe: probeAfter}
+		h = &cachedHeader{sid: sid, seekAt: seekAfter}
 		in.key = appendSessionKey(in.key[:0], keyHeader, sid)
 		v, closer, err := in.records.Get(in.key)
 		switch {
@@ -128,7 +128,7 @@ func (in *instance) header(sid message.SessionID, create bool) (*cachedHeader, e
 			return nil, nil //nolint:nilnil // none is no error
 		}
 		h.header = header{queue: in.nextQueue}
-		h.exists, h.stray, h.probe = true, 0, probeAfter
+		h.exists, h.stray, h.seekAt = true, 0, seekAfter
 		in.nextQueue++
 		in.touch(h)
 	}
@@ -188,14 +188,14 @@ func (in *instance) finishWrite() {
 
 // catchUp moves the head of a queue that was dequeued out of order. While the head stays where it is, it looks ever less often.
 func (in *instance) catchUp(h *cachedHeader) {
-	if !h.exists || h.stray < h.probe {
+	if !h.exists || h.stray < h.seekAt {
 		return
 	}
 	lower := appendQueueKey(nil, h.queue, h.head)
-	h.stray, h.probe = 0, 2*h.probe
+	h.stray, h.seekAt = 0, 2*h.seekAt
 	_ = each(in.records, lower, after(lower[:9]), func(key, _ []byte) (bool, error) { // an error shows again where it matters
 		if keySeq(key) > h.head {
-			h.head, h.probe = keySeq(key), probeAfter
+			h.head, h.seekAt = keySeq(key), seekAfter
 		}
 		return false, nil
 	})

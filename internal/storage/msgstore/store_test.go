@@ -237,7 +237,7 @@ func TestDeleteSessionPurges(t *testing.T) {
 // Dequeues far from the head still leave a head that is close to the truth.
 func TestHeadCatchesUp(t *testing.T) {
 	s := openMem(t)
-	const n = 4 * probeAfter
+	const n = 4 * seekAfter
 	for i := range uint64(n) {
 		b := s.NewBatch()
 		b.Enqueue(sid("c"), 2*i, msg(i, 0), Entry{}) // gaps
@@ -252,7 +252,7 @@ func TestHeadCatchesUp(t *testing.T) {
 	mustAudit(t, s)
 	equal(t, seqs(t, s, sid("c")), 2*n-2, 2*n)
 	err := s.scan("test", []byte{keyHeader}, func(_, v []byte) (bool, error) {
-		if h, err := decodeHeader(v); err != nil || h.head < 2*(n-2*probeAfter) {
+		if h, err := decodeHeader(v); err != nil || h.head < 2*(n-2*seekAfter) {
 			t.Errorf("%+v %v", h, err)
 		}
 		return true, nil

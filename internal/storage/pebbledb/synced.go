@@ -18,7 +18,7 @@ import (
 // files for a write that a power failure has torn, and silently ignores the rest. That is correct only behind the synced part.
 //
 // The file is written after each fsync, and is itself synced only by Close. It may therefore be outdated or invalid after
-// a power failure, but never claims too much. It is named like Pebble's markers so that older versions delete it together with
+// a power failure, but never reports too much. It is named like Pebble's markers so that older versions delete it together with
 // the database.
 const syncedFile = "marker.synced.000001.sizes"
 

@@ -194,8 +194,8 @@ func (s *stack) openEngine() {
 		Self: self, Txns: txns, Queues: s.queues, Settings: liveSettings{s}, Metrics: s.registry, Logger: log,
 	})
 	s.sessions = session.New(session.Config{
-		WithdrawWill: func(id message.SessionID, w *queue.Will) { s.cluster.Wills.Withdraw(id, w) },
-		Settings:     func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
+		DiscardWill: func(id message.SessionID, w *queue.Will) { s.cluster.Wills.Discard(id, w) },
+		Settings:    func() *session.Settings { return &s.settings }, Queues: s.queues, Router: s.router, Registrar: registrar{s},
 		NextIDs: nextIDs,
 		OnPanic: func(v any, stack []byte) { s.t.Errorf("a connection panicked: %v\n%s", v, stack) },
 		Metrics: s.registry, Logger: log,

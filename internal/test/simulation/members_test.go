@@ -125,7 +125,7 @@ func TestAllMembersHaveNewAddresses(t *testing.T) {
 	}
 }
 
-// A node that was cut off closes the connections that the cluster has ended meanwhile. It must not claim a takeover.
+// A node that was cut off closes the connections that the cluster has ended meanwhile. It must not report a takeover.
 func TestCutOffNodeGivesTheTrueReason(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 57, Nodes: 3, Settings: keepingClients}, func(c *simulation.Cluster) {

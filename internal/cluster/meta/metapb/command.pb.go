@@ -2900,7 +2900,7 @@ func (x *Will) GetConnection() uint64 {
 	return 0
 }
 
-// DropWill deletes a will that was published or withdrawn. Since level 11.
+// DropWill deletes a will that was published or discarded. Since level 11.
 type DropWill struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Mountpoint    string                 `protobuf:"bytes,1,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`

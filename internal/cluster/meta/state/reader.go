@@ -133,7 +133,7 @@ func (s *recordReader) verify() error {
 }
 
 // readRecord reads one message. It allocates memory only for bytes that exist, not for the length
-// that a damaged record claims.
+// that a damaged record states.
 func (s *recordReader) readRecord(m proto.Message) error {
 	n, err := binary.ReadUvarint(s.r)
 	if err != nil {

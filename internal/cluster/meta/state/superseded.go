@@ -87,7 +87,7 @@ func operationOf(c *metapb.Command) any {
 	return nil
 }
 
-// markNeedlessClears marks the withdrawals of routes that the cluster will never have. Otherwise each reply topic of a
+// markNeedlessClears marks the deletions of routes that the cluster will never have. Otherwise each reply topic of a
 // short-lived client would stay in the journal.
 func (v *View) markNeedlessClears(journal []Journalled) {
 	announced := map[itemKey]bool{}

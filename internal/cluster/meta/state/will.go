@@ -21,7 +21,7 @@ func willKey(w *Will) string {
 	return message.SessionID{Mountpoint: w.GetMountpoint(), ClientID: w.GetClient()}.Key()
 }
 
-// Will returns the will of a session's last connection, if it has not been published or withdrawn.
+// Will returns the will of a session's last connection, if it has not been published or discarded.
 func (v *View) Will(id message.SessionID) (*Will, bool) {
 	if w, ok := v.wills.Get(id.Key()); ok {
 		return w, true
@@ -90,7 +90,7 @@ func (s *State) replaceWill(c *metapb.Command, r *metapb.Register, n *Session) {
 	s.addWill(n, r.GetWill())
 }
 
-// dropWill deletes a will that was published or withdrawn, unless a later connection has replaced it.
+// dropWill deletes a will that was published or discarded, unless a later connection has replaced it.
 func (s *State) dropWill(r *metapb.DropWill) {
 	id := message.SessionID{Mountpoint: r.GetMountpoint(), ClientID: r.GetClient()}
 	if w, ok := s.Will(id); ok && w.GetToken() == r.GetToken() {

@@ -133,7 +133,7 @@ func (m *model) machine() protocol.Primary { return m.primaries.values[m.w.prima
 
 func (m *model) canWrite() bool {
 	p := &m.w.primary
-	return p.run == running && p.group.position == 0 && !p.isStopping && !m.machine().IsWithdrawn()
+	return p.run == running && p.group.position == 0 && !p.isStopping && !m.machine().IsSuspended()
 }
 
 // beginGroup passes a group to the log. It is not on the disk yet.
@@ -326,7 +326,7 @@ func (m *model) apply(action protocol.PrimaryAction) {
 		m.startStream(protocol.StartLog{})
 	case protocol.DeleteAlone:
 		w.hasAloneFile = false
-	case protocol.Withdraw:
+	case protocol.Suspend:
 		p.isOpen = false
 	case protocol.KeepStore:
 		w.inStep, w.mayDiverge = 0, true
@@ -347,7 +347,7 @@ func (m *model) announce(t protocol.Takeover, machine protocol.Primary) {
 	}
 	isAvailable := w.record.log == p.announced && w.replicaLog == p.announced && w.replica.position == uint8(t.Position)
 	lacksTail := isAvailable && w.store.position < w.replica.position
-	if lacksTail && !p.wasOpen && !machine.IsWithdrawn() {
+	if lacksTail && !p.wasOpen && !machine.IsSuspended() {
 		m.report(ignoredTail)
 	}
 }

@@ -141,8 +141,8 @@ func NewPrimary(o Opening) Primary {
 // Phase returns the present phase.
 func (p Primary) Phase() Phase { return p.phase }
 
-// IsWithdrawn reports whether the store answers no further batch, because it is about to be replaced.
-func (p Primary) IsWithdrawn() bool { return p.phase >= PhaseDiverged }
+// IsSuspended reports whether the store answers no further batch, because it is about to be replaced.
+func (p Primary) IsSuspended() bool { return p.phase >= PhaseDiverged }
 
 // IsVerified reports whether a holder, or the record in current metadata, has shown the store not to be outdated.
 func (p Primary) IsVerified() bool { return p.comparedBy != 0 || p.proposal != proposedNothing }
@@ -276,6 +276,6 @@ func (s *primaryStep) openStore() {
 		s.phase = PhaseChecking
 	}
 	if s.v.NeedsRepair {
-		s.withdraw(PhaseOutdated)
+		s.suspend(PhaseOutdated)
 	}
 }

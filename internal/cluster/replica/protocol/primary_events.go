@@ -144,8 +144,8 @@ type (
 	StopLog struct{}
 	// DeleteAlone deletes the file alone. If that fails, a later recovery only has to ask for the operator.
 	DeleteAlone struct{}
-	// Withdraw closes the gate and stops all messages to other nodes, so that the store has no further effect.
-	Withdraw struct{ IsSuperseded bool }
+	// Suspend closes the gate and stops all messages to other nodes, so that the store has no further effect.
+	Suspend struct{ IsSuperseded bool }
 	// RefuseStore ends the process with instructions for the operator. It writes the file alone, so the next process does the same.
 	RefuseStore struct{}
 	// ReplaceStore opens the node again, with the fetched replica as its store if there is one.
@@ -232,7 +232,7 @@ func (StartLog) primaryAction()         {}
 func (SendLog) primaryAction()          {}
 func (StopLog) primaryAction()          {}
 func (DeleteAlone) primaryAction()      {}
-func (Withdraw) primaryAction()         {}
+func (Suspend) primaryAction()          {}
 func (RefuseStore) primaryAction()      {}
 func (ReplaceStore) primaryAction()     {}
 func (KeepStore) primaryAction()        {}

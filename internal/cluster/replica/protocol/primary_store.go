@@ -82,15 +82,15 @@ func IsOutdated(store msgstore.Lineage, required msgstore.Position) bool {
 func (s *primaryStep) markOutdated() {
 	mayHaveBeenUsed := s.hasAloneFile || s.phase == PhaseConfirmed
 	if mayHaveBeenUsed || s.v.Record.Store != uint64(s.v.Store.Store) {
-		s.withdraw(PhaseDiverged)
+		s.suspend(PhaseDiverged)
 	} else {
-		s.withdraw(PhaseOutdated)
+		s.suspend(PhaseOutdated)
 	}
 }
 
-func (s *primaryStep) withdraw(next Phase) {
+func (s *primaryStep) suspend(next Phase) {
 	s.phase, s.gate = next, gateClosed
-	s.do(Withdraw{IsSuperseded: next == PhaseSuperseded})
+	s.do(Suspend{IsSuperseded: next == PhaseSuperseded})
 	s.stopLog()
 }
 
@@ -154,7 +154,7 @@ func (s *primaryStep) checkTakeover() bool {
 	if !s.isSupersededBy(t) {
 		return true
 	}
-	s.withdraw(PhaseSuperseded)
+	s.suspend(PhaseSuperseded)
 	s.ask(MatchReplica{Holder: s.v.Record.Holder, Takeover: t, IsUrgent: t.Log == s.sentLog})
 	return false
 }

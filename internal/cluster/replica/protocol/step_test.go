@@ -117,7 +117,7 @@ func TestFormerHolderShowsThatTheStoreIsOutdated(t *testing.T) {
 	r := newPrimaryRun(t)
 	r.v.Record.FormerHolder = 3
 	r.expect(protocol.Compared{Holder: 2, IsAnswered: true}, protocol.Compare{Holder: 3})
-	r.expect(protocol.Compared{Holder: 3, IsAnswered: true, Required: 9}, protocol.Withdraw{}, protocol.DeleteInStep{})
+	r.expect(protocol.Compared{Holder: 3, IsAnswered: true, Required: 9}, protocol.Suspend{}, protocol.DeleteInStep{})
 	r.expect(succeed(protocol.DeleteInStep{}), protocol.FetchReplica{Holder: 2})
 	r.expect(protocol.Fetched{Holder: 2, Result: protocol.FetchMissing}, protocol.FetchReplica{Holder: 3})
 	r.expect(protocol.Fetched{Holder: 3}, protocol.ReplaceStore{})
