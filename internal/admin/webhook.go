@@ -86,9 +86,6 @@ func (v webhookService) ClearWebhookCache(ctx context.Context, req *pb.ClearWebh
 			resp, err := pb.NewWebhookServiceClient(conn).ClearWebhookCache(ctx, &pb.ClearWebhookCacheRequest{
 				User: req.GetUser(), ClientId: req.GetClientId(), LocalOnly: true, DryRun: req.GetDryRun(),
 			})
-			if isOutdated(err) && !req.GetDryRun() {
-				return 0, nil
-			}
 			n := 0
 			for _, node := range resp.GetNodes() {
 				n += int(node.GetCleared())

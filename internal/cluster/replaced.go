@@ -88,7 +88,7 @@ func (c *Cluster) awaitPredecessor(ctx context.Context, node message.NodeID, id 
 		cadence.Await(ctx, silencePoll, func() bool { return !c.cfg.Port.StateOf(node).IsAnswering() })
 	}()
 	req := &clusterpb.AwaitClosedRequest{Claim: &clusterpb.Claim{Mountpoint: id.Mountpoint, ClientId: id.ClientID}}
-	if resp, err := c.transferClientOf(node).AwaitClosed(ctx, req); err == nil { // release 0.5 lacks the call
+	if resp, err := c.transferClientOf(node).AwaitClosed(ctx, req); err == nil {
 		c.cfg.Txns.Observe(ticket.Time(resp.GetClock()))
 	}
 }

@@ -137,13 +137,6 @@ func readinessProblems(m *pb.Member) (out []problem) {
 	if m.Ready == nil || m.GetReady() {
 		return nil
 	}
-	if len(m.GetNotReadyReasons()) == 0 { // an older version
-		return []problem{{
-			kind: finding.NotReadyMetadataBehind, Manual: remedy.NotReady,
-			severity: unavailable, Text: m.GetNode() + " is not accepting clients yet",
-			Help: "It is catching up with the other nodes, or cannot reach a majority of them.",
-		}}
-	}
 	for _, r := range m.GetNotReadyReasons() {
 		out = append(out, problem{
 			kind: finding.NotReady(r.GetCode()), Manual: remedy.NotReady,

@@ -133,9 +133,6 @@ func (e *examination) checkClock(ctx context.Context, node string) {
 		e.addFailure(finding.ClockUnreadable, "clock", "The clock of "+node+" could not be read", err)
 		return
 	}
-	if pong.GetTime() == nil { // an older version
-		return
-	}
 	if skew := measureSkew(sent, time.Now(), pong.GetTime().AsTime()); skew.Abs() > maxSkew {
 		e.add(&pb.Problem{
 			Kind: string(finding.ClockSkew), Manual: remedy.Probes,

@@ -86,7 +86,7 @@ func findPairProblems(resp *pb.ShowClusterResponse) (problems []string) {
 				problems = append(problems, m.GetNode()+" is still exchanging metadata changes with the other node")
 			}
 		case m.GetAutonomy() == nil:
-			problems = append(problems, m.GetNode()+" runs an older version that does not report whether it can serve clients alone")
+			problems = append(problems, m.GetNode()+" has not reported whether it can serve clients alone")
 		case len(obstacles) > 0:
 			problems = append(problems, fmt.Sprintf("%s may not serve clients alone (%s)", m.GetNode(), strings.Join(obstacles, ", ")))
 		case m.GetCordoned():

@@ -26,7 +26,7 @@ func TestSafeToStop(t *testing.T) {
 		want   string
 	}{
 		"one node":            {1, nil, "only 0 of 1 voters would be running, which is not a majority"},
-		"two nodes":           {2, nil, "b runs an older version that does not report whether it can serve clients alone"},
+		"two nodes":           {2, nil, "b has not reported whether it can serve clients alone"},
 		"three nodes":         {3, nil, ""},
 		"non-voter by design": {6, nil, ""},
 		"one of three is down": {

@@ -612,7 +612,7 @@ type DescribeResponse struct {
 	Joining bool `protobuf:"varint,8,opt,name=joining,proto3" json:"joining,omitempty"`
 	// A forced recovery has removed the called node from its cluster.
 	GivenUp bool `protobuf:"varint,9,opt,name=given_up,json=givenUp,proto3" json:"given_up,omitempty"`
-	// The feature level of the cluster. Release 0.5 does not send it.
+	// The feature level of the cluster.
 	Level         uint32 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

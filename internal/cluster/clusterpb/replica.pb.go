@@ -239,7 +239,7 @@ type Fence struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Log      uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
 	Position uint64                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
-	// Counts the takeovers of the store on its holder. The previous release sends 0.
+	// Counts the takeovers of the store on its holder.
 	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -90,7 +90,7 @@ type ReadQueueRequest struct {
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The node whose replica is to be read, or 0 for the store of the called node.
 	ReplicaOf uint64 `protobuf:"varint,4,opt,name=replica_of,json=replicaOf,proto3" json:"replica_of,omitempty"`
-	// The page may have references instead of its large messages. It is always set, and only release 0.5 reads it.
+	// Ignored, although release 0.6 sets it. Every page may have references instead of its large messages.
 	OmitsLarge bool `protobuf:"varint,5,opt,name=omits_large,json=omitsLarge,proto3" json:"omits_large,omitempty"`
 	// If set, the response has no page, but these messages of an earlier page.
 	MessageIds    [][]byte `protobuf:"bytes,6,rep,name=message_ids,json=messageIds,proto3" json:"message_ids,omitempty"`

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
@@ -142,8 +141,6 @@ func explainCallError(m peer.Member, err error) error {
 		return nil
 	case e != nil:
 		return fmt.Errorf("%s: %w", m.Name, e)
-	case st.Code() == codes.Unimplemented:
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, m.Name+" runs a version that cannot change its cookie; upgrade it first")
 	}
 	return newDownError(m, st.Message())
 }

@@ -104,7 +104,7 @@ type mergedQueue struct {
 // mergePages merges all pages of the queue on a source. server is the source itself, or the holder of its replica.
 func (r *Receiver) mergePages(ctx context.Context, s *state.Session, source, server message.NodeID) (mergedQueue, error) {
 	p := pull{r: r, session: s, source: source, server: r.findServer(server)}
-	p.request = &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(min(r.cfg.PageEntries, firstPageEntries)), OmitsLarge: true}
+	p.request = &clusterpb.ReadQueueRequest{Claim: claimOf(s), Limit: uint32(min(r.cfg.PageEntries, firstPageEntries))}
 	if server != source {
 		p.request.ReplicaOf = uint64(source)
 	}

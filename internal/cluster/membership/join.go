@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
@@ -225,16 +223,11 @@ func (j *Joiner) commitJoin(ctx context.Context, client clusterpb.ClusterService
 		return nil, err
 	}
 	offer := j.node.Meta.View().OfferTo(theirs)
-	if plan := theirs.PlanImport(state.ViewOf(offer)); proto.Size(plan) > 0 { // an older discovery node makes no such check
-		if err := theirs.Require(state.FeatureOfProvision(plan)); err != nil {
-			return nil, err
-		}
-	}
 	// An import is not undone, so from here on the join ignores an interruption.
 	ctx, cancel := context.WithTimeout(j.node.Context(), j.cfg.JoinTimeout)
 	defer cancel()
 	resp, err := sendObjects(ctx, client, offer, false)
-	if err != nil && !isUnknownCall(err) { // settleObjects makes up for an unknown call
+	if err != nil {
 		return nil, local.FromStatus(discovery, err)
 	}
 	info.Commit = max(info.Commit, resp.GetCommit())

@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -125,7 +124,7 @@ func (j *Joiner) checkJoin(ctx context.Context, client clusterpb.ClusterServiceC
 	if move != stage.Join {
 		return other, move, err
 	}
-	if err := cmp.Or(j.checkKnowsRole(other.GetSelf()), j.checkKeepsLevel(other)); err != nil {
+	if err := j.checkKeepsLevel(other); err != nil {
 		return nil, move, err
 	}
 	j.newDisk.noteConflict(other)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -104,11 +103,6 @@ func newBusyError(node string) error {
 func (j *Joiner) invite(ctx context.Context, client clusterpb.ClusterServiceClient, name string, a attempt) (*pb.JoinResult, error) {
 	a.progress(pb.JoinPhase_JOIN_PHASE_CHECK, name+" is alone, so it is the node that joins")
 	resp, err := client.Invite(ctx, &clusterpb.InviteRequest{ValidateOnly: a.isDryRun})
-	if isUnknownCall(err) {
-		return nil, apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf(
-			"node %s is already in a cluster with other members, and %s runs an older version; upgrade that node first",
-			j.node.Name, name))
-	}
 	if err != nil {
 		return nil, local.FromStatus(name, err)
 	}
@@ -127,9 +121,4 @@ func (j *Joiner) acceptInvitation(ctx context.Context, from peer.Identity, isDry
 	}
 	encoded, err := proto.Marshal(result)
 	return &clusterpb.InviteResponse{Result: encoded}, err
-}
-
-// isUnknownCall reports whether the other node runs a release that lacks a call.
-func isUnknownCall(err error) bool {
-	return status.Code(err) == codes.Unimplemented && apierror.FromStatus(status.Convert(err)) == nil
 }

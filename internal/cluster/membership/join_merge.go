@@ -59,7 +59,7 @@ func (j *Joiner) mergeFormerState(ctx context.Context, result *pb.JoinResult) er
 		return meta.ErrNoQuorum
 	}
 	if former := j.node.Meta.PendingMerge(); former != nil {
-		if err := j.settleObjects(ctx, former, result); err != nil {
+		if err := j.settleObjects(former, result); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/base/feature"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/metapb"
@@ -29,16 +28,11 @@ func sendObjects(ctx context.Context, client clusterpb.ClusterServiceClient, off
 
 // previewJoin returns the result that a join would have.
 func (j *Joiner) previewJoin(ctx context.Context, client clusterpb.ClusterServiceClient, other *clusterpb.DescribeResponse) (*pb.JoinResult, error) {
-	own, name := j.node.Meta.View(), other.GetSelf().GetName()
-	resp, err := sendObjects(ctx, client, own.AllObjects(), true)
-	result := &pb.JoinResult{JoinedNode: j.node.Name, Members: []string{j.node.Name}, Added: resp.GetAdded(), Dropped: resp.GetReplaced()}
-	switch {
-	case isUnknownCall(err):
-		result.Dropped = own.NameObjects()
-		result.Effect = &pb.Effect{Warnings: []string{name + " runs an older version, so the list has everything that could be replaced"}}
-	case err != nil:
-		return nil, local.FromStatus(name, err)
+	resp, err := sendObjects(ctx, client, j.node.Meta.View().AllObjects(), true)
+	if err != nil {
+		return nil, local.FromStatus(other.GetSelf().GetName(), err)
 	}
+	result := &pb.JoinResult{JoinedNode: j.node.Name, Members: []string{j.node.Name}, Added: resp.GetAdded(), Dropped: resp.GetReplaced()}
 	for _, m := range other.GetMembers() {
 		result.Members = append(result.Members, m.GetName())
 	}
@@ -74,16 +68,9 @@ func (a *admission) importObjects(ctx context.Context, caller peer.Identity, req
 }
 
 // settleObjects makes sure that each former object is in the cluster or in a file, before the former metadata is deleted.
-func (j *Joiner) settleObjects(ctx context.Context, former *state.View, result *pb.JoinResult) (err error) {
+func (j *Joiner) settleObjects(former *state.View, result *pb.JoinResult) (err error) {
 	if former.CountObjects() == 0 {
 		return nil
-	}
-	if now := j.node.Meta.View(); !now.Supports(feature.ConditionalImports) { // the discovery node may have lacked the call Import
-		added, _, err := j.node.Meta.ImportObjects(ctx, state.ViewOf(former.OfferTo(now)))
-		if err != nil {
-			return fmt.Errorf("storing this node's users, settings and groups in the cluster: %w", err)
-		}
-		result.Added = append(result.Added, state.ViewOf(added).NameObjects()...)
 	}
 	replaced := former.FindMissingIn(j.node.Meta.View())
 	result.Dropped = replaced.NameObjects()

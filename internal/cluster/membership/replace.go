@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -126,20 +124,13 @@ func (r *Replacer) dialNewNode(ctx context.Context, rep replacement) (*grpc.Clie
 		err = apierror.New(pb.ErrorReason_ERROR_REASON_NODE_DOWN, rep.name+" still has its data, so it must not be replaced; only its link is down")
 	default:
 		_, err = clusterpb.NewReplacementServiceClient(conn).Rejoin(ctx, &clusterpb.RejoinRequest{ValidateOnly: true})
-		err = explainReplaceError(rep.name, err)
+		err = local.FromStatus(rep.name, err)
 	}
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
 	return conn, nil
-}
-
-func explainReplaceError(node string, err error) error {
-	if status.Code(err) == codes.Unimplemented && apierror.FromStatus(status.Convert(err)) == nil {
-		return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, node+" runs a version without cluster replace; upgrade it first")
-	}
-	return local.FromStatus(node, err)
 }
 
 // planReplacement describes the second copy of a member in result, and returns the risks that its removal must accept.
@@ -242,7 +233,7 @@ func (r *Replacer) askToReplace(ctx context.Context, dryRun bool, report func(st
 	if errors.Is(err, io.EOF) {
 		return result, nil
 	}
-	return nil, explainReplaceError(member.Name, err)
+	return nil, local.FromStatus(member.Name, err)
 }
 
 // checkRejoin fails if this node cannot join the cluster of a member that is about to replace it.

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -11,19 +10,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
-
-// checkKnowsRole keeps a witness from joining through a node of an older release, which would admit it as a data node.
-func (j *Joiner) checkKnowsRole(discovery *clusterpb.Member) error {
-	if !j.node.IsWitness() || discovery.GetLevel() >= state.LevelOfFeature(feature.Witnesses) {
-		return nil
-	}
-	return apierror.New(pb.ErrorReason_ERROR_REASON_VERSION_MISMATCH, fmt.Sprintf(
-		"node %s runs version %s, which does not support witnesses; when all nodes are upgraded, run: mqadmin cluster finalize",
-		discovery.GetName(), discovery.GetVersion()))
-}
 
 // checkRole refuses a join with a witness on either side until the metadata can record the role.
 func (a *admission) checkRole(m *clusterpb.Member) error {

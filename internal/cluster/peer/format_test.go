@@ -53,7 +53,7 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// Release 0.5.0 sets a further option in a Direct.
+// A later release may set a further option in a Direct.
 func TestUnknownOptionIsIgnored(t *testing.T) {
 	b, _ := hex.DecodeString("0205080001630d016703612f230201ac02010200000000000000000000000000000000000000000003612f620000")
 	if got, err := decodeFrame(b[0], b[2:]); err != nil || !bytes.Equal(appendFrame(nil, 1, got), appendFrame(nil, 1, direct("a/b"))) {

@@ -114,8 +114,8 @@ func (m *Monitor) askMember(ctx context.Context, node message.NodeID) *clusterpb
 		return nil
 	}
 	answer, err := clusterpb.NewReachServiceClient(conn).DescribeLinks(ctx, &clusterpb.DescribeLinksRequest{})
-	if status.Code(err) == codes.Unimplemented { // from 0.5.0, and it shows that the network works
-		return &clusterpb.DescribeLinksResponse{ReachesCaller: true}
+	if err != nil {
+		return nil
 	}
 	return answer
 }

@@ -130,8 +130,8 @@ const (
 	// takeoverSuffix is for the file with the number, the log and the basis.
 	takeoverSuffix = ".takeover"
 	takeoverBytes  = 17
-	// fencedSuffix is for the file that names the log of a takeover that permits a stand-in. The previous release has only this
-	// file, and accepts no other content.
+	// fencedSuffix is for the file that names the log of a takeover that permits a stand-in. The data of release 0.5 has
+	// only this file.
 	fencedSuffix = ".fenced"
 )
 
@@ -164,7 +164,7 @@ func (h *held) loadTakeover(log uint64) (protocol.TakeoverLoaded, error) {
 		log = t.Log
 	}
 	isFenced := log != 0 && readLogID(h.cfg.FS, path+fencedSuffix) == log
-	if isFenced && (t.Log != log || !t.PermitsStandIn()) { // the previous release has written it
+	if isFenced && (t.Log != log || !t.PermitsStandIn()) { // release 0.5 has written it
 		t = Takeover{Number: t.Number + 1, Log: log, Basis: protocol.BasisCurrent}
 	}
 	return protocol.TakeoverLoaded{Takeover: t, IsComplete: isFenced || !t.PermitsStandIn()}, nil

@@ -12,7 +12,7 @@ import "github.com/mqadmin/mqadmin/internal/storage/msgstore"
 // another log. The zero value means that there is none.
 type Takeover struct {
 	// Number counts the takeovers of the store on this holder, from 1. A primary sees 0 if it has the record from the
-	// metadata, or from a holder of the previous release.
+	// metadata.
 	Number uint64
 	// Log is the last log that the replica has followed, up to Position, or a later one of its series that the metadata has named
 	// since. Both are 0 for a damaged replica.
