@@ -5,9 +5,6 @@
 package order
 
 import (
-	"slices"
-	"sort"
-
 	"github.com/mqadmin/mqadmin/internal/base/fifo"
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -34,7 +31,7 @@ const (
 	Retrying
 )
 
-// Segment is a list of waiting jobs.
+// Segment is a list of waiting jobs. The zero value is no segment.
 type Segment interface {
 	comparable
 	Kind() Kind
@@ -70,8 +67,9 @@ type Index[S Segment] struct {
 // flow is the state of one topic on this node.
 type flow[S Segment] struct {
 	topic uint64
-	// attempted has the returned and the retrying jobs, by age. They precede the fresh ones.
-	attempted, fresh []Ref[S]
+	// The attempted jobs precede the fresh ones.
+	attempted attemptedJobs[S]
+	fresh     freshJobs[S]
 	// refusers are those of the first job, once it has been read.
 	refusers []uint64
 	claims   []*claim
@@ -102,7 +100,7 @@ func (x *Index[S]) markChanged(f *flow[S]) {
 }
 
 func (x *Index[S]) deleteIfUnused(f *flow[S]) {
-	isEmpty := len(f.attempted)+len(f.fresh)+len(f.claims) == 0
+	isEmpty := len(f.attempted.refs)+len(f.fresh)+len(f.claims) == 0
 	if isEmpty && x.flows[f.topic] == f { // a line may have kept a flow that was deleted before
 		delete(x.flows, f.topic)
 	}
@@ -115,43 +113,24 @@ func (x *Index[S]) deleteIfUnused(f *flow[S]) {
 func (x *Index[S]) Add(topic uint64, ref Ref[S]) {
 	f := x.openFlow(topic)
 	if ref.Segment.Kind() == Fresh {
-		f.fresh = append(f.fresh, ref)
+		f.fresh.add(ref)
 	} else {
-		f.attempted = slices.Insert(f.attempted, f.countAttemptedUntil(ref.Since), ref)
+		f.attempted.add(ref)
 		f.refusers = nil
 	}
 	x.size++
 	x.markChanged(f)
 }
 
-// countAttemptedUntil returns the number of attempted jobs that were accepted at a time or before it.
-func (f *flow[S]) countAttemptedUntil(since ticket.Time) int {
-	return sort.Search(len(f.attempted), func(i int) bool { return f.attempted[i].Since > since })
-}
-
 func (f *flow[S]) hasAttempted(job Job) bool {
-	sameAge := f.attempted[f.countAttemptedUntil(job.Since-1):f.countAttemptedUntil(job.Since)]
-	return slices.ContainsFunc(sameAge, func(ref Ref[S]) bool { return ref.Job == job })
+	return f.attempted.find(job.Since, func(ref Ref[S]) bool { return ref.Job == job }) >= 0
 }
 
 // Remove forgets a job that has left its segment.
 func (x *Index[S]) Remove(topic uint64, ref Ref[S]) {
 	f := x.flows[topic]
-	if f == nil {
+	if f == nil || !f.attempted.remove(ref) && !f.fresh.remove(ref) {
 		return
-	}
-	list := &f.attempted
-	if ref.Segment.Kind() == Fresh {
-		list = &f.fresh
-	}
-	switch at := slices.Index(*list, ref); {
-	case at < 0:
-		return
-	case len(*list) == 1:
-		*list = nil
-	default: // it is usually near the front
-		copy((*list)[1:], (*list)[:at])
-		*list = (*list)[1:]
 	}
 	f.refusers = nil
 	x.size--
@@ -161,7 +140,7 @@ func (x *Index[S]) Remove(topic uint64, ref Ref[S]) {
 // RemoveAll forgets all waiting jobs, and keeps the claims.
 func (x *Index[S]) RemoveAll() {
 	for _, f := range x.flows {
-		f.attempted, f.fresh = nil, nil
+		f.attempted, f.fresh = attemptedJobs[S]{}, nil
 		f.refusers = nil
 	}
 	x.size = 0
@@ -207,9 +186,9 @@ func (x *Index[S]) Review(g Group, limit int) {
 // findNext returns the first job of the topic and its member, even if that has no room. The member is nil if there is no job, or it
 // has to wait for something else.
 func (f *flow[S]) findNext(g Group) (first Ref[S], w *dispatch.Worker) {
-	list := f.attempted
-	if len(list) == 0 {
-		list = f.fresh
+	list := f.attempted.refs
+	if len(list) == 0 && len(f.fresh) > 0 {
+		list = f.fresh[0].refs
 	}
 	if len(list) == 0 || list[0].Segment.Kind() == Retrying {
 		return first, nil

@@ -1,0 +1,97 @@
+package order
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// jobList is a sorted list from which any job can be removed in amortized constant time. A removed job leaves a hole, which has no
+// segment but keeps the fields that a binary search compares. The first element is never a hole.
+type jobList[S Segment] struct {
+	refs  []Ref[S]
+	holes int
+}
+
+func (r Ref[S]) isHole() bool {
+	var none S
+	return r.Segment == none
+}
+
+func (l *jobList[S]) removeAt(i int) {
+	var none S
+	l.refs[i].Segment = none
+	l.holes++
+	for len(l.refs) > 0 && l.refs[0].isHole() {
+		l.refs = l.refs[1:]
+		l.holes--
+	}
+	if 2*l.holes >= len(l.refs) { // the copy frees the memory of the holes
+		*l = jobList[S]{refs: append([]Ref[S](nil), slices.DeleteFunc(l.refs, Ref[S].isHole)...)}
+	}
+}
+
+// attemptedJobs has the returned and the retrying jobs of a topic, by age.
+type attemptedJobs[S Segment] struct{ jobList[S] }
+
+// countUntil returns the number of elements that were accepted at a time or before it.
+func (l *attemptedJobs[S]) countUntil(since ticket.Time) int {
+	return sort.Search(len(l.refs), func(i int) bool { return l.refs[i].Since > since })
+}
+
+func (l *attemptedJobs[S]) add(ref Ref[S]) {
+	l.refs = slices.Insert(l.refs, l.countUntil(ref.Since), ref)
+}
+
+// find returns the position of a matching job that was accepted at a time, or -1.
+func (l *attemptedJobs[S]) find(since ticket.Time, matches func(Ref[S]) bool) int {
+	first := sort.Search(len(l.refs), func(i int) bool { return l.refs[i].Since >= since })
+	for i := first; i < len(l.refs) && l.refs[i].Since == since; i++ {
+		if !l.refs[i].isHole() && matches(l.refs[i]) {
+			return i
+		}
+	}
+	return -1
+}
+
+// remove reports whether the list had the job.
+func (l *attemptedJobs[S]) remove(ref Ref[S]) bool {
+	at := l.find(ref.Since, func(other Ref[S]) bool { return other == ref })
+	if at >= 0 {
+		l.removeAt(at)
+	}
+	return at >= 0
+}
+
+// freshJobs has the fresh jobs of a topic, in the order in which they were added. Each of its lists has jobs of one segment, sorted by
+// their sequence numbers. No list is empty.
+type freshJobs[S Segment] []jobList[S]
+
+func (f *freshJobs[S]) add(ref Ref[S]) {
+	if len(*f) > 0 {
+		last := &(*f)[len(*f)-1]
+		if last.refs[0].Segment == ref.Segment && last.refs[len(last.refs)-1].Seq < ref.Seq {
+			last.refs = append(last.refs, ref)
+			return
+		}
+	}
+	*f = append(*f, jobList[S]{refs: []Ref[S]{ref}})
+}
+
+// remove reports whether one of the lists had the job.
+func (f *freshJobs[S]) remove(ref Ref[S]) bool {
+	for i := range *f {
+		l := &(*f)[i]
+		at := sort.Search(len(l.refs), func(at int) bool { return l.refs[at].Seq >= ref.Seq })
+		if at == len(l.refs) || l.refs[at] != ref {
+			continue
+		}
+		l.removeAt(at)
+		if len(l.refs) == 0 {
+			*f = slices.Delete(*f, i, i+1)
+		}
+		return true
+	}
+	return false
+}
