@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -96,6 +97,19 @@ func (c *cursor) visitPage(fn func(*disklist.Item) error) error {
 			return err
 		}
 		c.after = it.Seq
+	}
+	return err
+}
+
+// visitRest calls visit for the remaining jobs, with one transaction for each page.
+func (c *cursor) visitRest(ctx context.Context, visit func(*disklist.Item)) (err error) {
+	for err == nil && c.after < c.last {
+		c.withPage(func(*txn.Tx) {
+			err = c.visitPage(func(it *disklist.Item) error {
+				visit(it)
+				return ctx.Err()
+			})
+		})
 	}
 	return err
 }

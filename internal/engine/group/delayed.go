@@ -35,10 +35,14 @@ type Wheel struct {
 	pacedUntil  time.Time
 	// retryAt has the lines whose first message was refused last time.
 	retryAt map[bucket]time.Time
+
+	// For listings; see delayed_index.go. Guarded by the transaction lock.
+	indexes     map[*segment]dueIndex
+	indexExpiry *time.Timer
 }
 
 func newWheel(m *Manager) *Wheel {
-	w := &Wheel{m: m, changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}}
+	w := &Wheel{m: m, changed: make(chan struct{}, 1), retryAt: map[bucket]time.Time{}, indexes: map[*segment]dueIndex{}}
 	w.registerMetrics(m.cfg.Metrics)
 	return w
 }
@@ -128,26 +132,31 @@ func isSelectedBy(s groupinfo.DelayedSelection, it *disklist.Item) bool {
 	return it.Entry.Job.Due != wasRouted && s.Matches(it.Entry.Job.Due, it.Message)
 }
 
-// visitMessages calls visit inside of a transaction with the selected messages, except in the spans for which isWanted is false. A message
+// visitMessages calls visit inside of a transaction with the selected messages. It may skip those that cannot be on the page. A message
 // that moves meanwhile may be visited twice.
-func (w *Wheel) visitMessages(ctx context.Context, s groupinfo.DelayedSelection, isWanted func(bucket) bool, visit func(*segment, *disklist.Item)) error {
+func (w *Wheel) visitMessages(ctx context.Context, s groupinfo.DelayedSelection, page *delayedPage, visit func(*segment, *disklist.Item)) error {
 	for _, stage := range listStages() {
 		cursors, err := w.selectStage(ctx, stage, s)
-		for _, c := range cursors {
-			isNeeded := c.segment.isBlocked() || isWanted(c.segment.bucket)
-			for isNeeded && err == nil && c.after < c.last {
-				c.withPage(func(*txn.Tx) {
-					err = c.visitPage(func(it *disklist.Item) error {
-						if isSelectedBy(s, it) {
-							visit(c.segment, it)
-						}
-						return ctx.Err()
-					})
-				})
-			}
-		}
 		if err != nil {
 			return err
+		}
+		for _, c := range cursors {
+			if !c.segment.isBlocked() && !page.overlaps(c.segment.bucket) {
+				continue
+			}
+			visitSelected := func(it *disklist.Item) {
+				if isSelectedBy(s, it) {
+					visit(c.segment, it)
+				}
+			}
+			if page.from != "" {
+				if err := w.visitIndexed(ctx, &c, page, visitSelected); err != nil {
+					return err
+				}
+			}
+			if err := c.visitRest(ctx, visitSelected); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -160,6 +169,11 @@ type delayedPage struct {
 	// Messages that are due outside of this range cannot be on the page.
 	earliest, latest ticket.Time
 	rows             []groupinfo.Delayed
+}
+
+func newDelayedPage(from string, limit int) *delayedPage {
+	earliest, _ := groupinfo.ParseDelayedID(from)
+	return &delayedPage{from: from, limit: limit, earliest: earliest, latest: ^ticket.Time(0)}
 }
 
 func (page *delayedPage) overlaps(b bucket) bool {
@@ -181,9 +195,8 @@ func (page *delayedPage) makeRoom(id string) (*groupinfo.Delayed, bool) {
 
 // ListDelayed returns up to limit messages whose ID is at least from, in the order of their IDs. Each has at most maxPayload bytes of its payload.
 func (w *Wheel) ListDelayed(ctx context.Context, s groupinfo.DelayedSelection, from string, limit, maxPayload int) ([]groupinfo.Delayed, error) {
-	page := delayedPage{from: from, limit: limit, latest: ^ticket.Time(0)}
-	page.earliest, _ = groupinfo.ParseDelayedID(from)
-	err := w.visitMessages(ctx, s, page.overlaps, func(seg *segment, it *disklist.Item) {
+	page := newDelayedPage(from, limit)
+	err := w.visitMessages(ctx, s, page, func(seg *segment, it *disklist.Item) {
 		if due := it.Entry.Job.Due; page.earliest <= due && due <= page.latest {
 			if row, ok := page.makeRoom(groupinfo.FormatDelayedID(due, it.Message.ID)); ok {
 				seg.describeDelayed(row, it, maxPayload)
@@ -211,7 +224,7 @@ func (s *segment) describeDelayed(row *groupinfo.Delayed, it *disklist.Item, max
 // DeleteDelayed deletes messages, and returns when that is on disk. The count is valid after an error too.
 func (w *Wheel) DeleteDelayed(ctx context.Context, s groupinfo.DelayedSelection, isDryRun bool) (n int, err error) {
 	if isDryRun {
-		err = w.visitMessages(ctx, s, func(bucket) bool { return true }, func(*segment, *disklist.Item) { n++ })
+		err = w.visitMessages(ctx, s, newDelayedPage("", 0), func(*segment, *disklist.Item) { n++ })
 		return n, err
 	}
 	remove := func(tx *txn.Tx, seg *segment, it *disklist.Item) error {

@@ -1,0 +1,115 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sort"
+	"time"
+	"unsafe"
+
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// A segment has its delayed messages in the order of their arrival, and a listing shows them by due time. From its second page on, a listing
+// therefore uses a temporary index of each segment, so that it does not read the whole segment for every page.
+
+// dueIndexLifetime is how long the indexes are kept after their last use.
+const dueIndexLifetime = 30 * time.Second
+
+// dueIndex lists the messages of a segment up to the sequence number last, by due time. Some may have left since. Listings share
+// places, and never change it.
+type dueIndex struct {
+	places []duePlace
+	last   uint64
+}
+
+type duePlace struct {
+	due ticket.Time
+	seq uint64
+}
+
+// visitIndexed visits the messages of a segment that its index selects for a page, and moves the cursor to the end of the index.
+func (w *Wheel) visitIndexed(ctx context.Context, c *cursor, page *delayedPage, visit func(*disklist.Item)) error {
+	index, err := w.extendIndex(ctx, *c, page.earliest)
+	first := sort.Search(len(index.places), func(i int) bool { return index.places[i].due >= page.earliest })
+	for _, place := range index.places[first:] {
+		if err != nil || place.due > page.latest {
+			break
+		}
+		one := cursor{segment: c.segment, after: place.seq - 1, last: place.seq}
+		err = one.visitRest(ctx, visit)
+	}
+	c.after = index.last
+	return err
+}
+
+// extendIndex returns the index of a segment, after it has added the new messages that fit into the memory budget. A few new messages
+// are not worth sorting the index again.
+func (w *Wheel) extendIndex(ctx context.Context, c cursor, earliest ticket.Time) (dueIndex, error) {
+	var index dueIndex
+	room := 0
+	w.m.cfg.Txns.Do(func(*txn.Tx) {
+		w.keepIndexesFrom(earliest)
+		index, room = w.indexes[c.segment], w.countFreePlaces()
+	})
+	if c.last <= index.last+disklist.PageSize || room < disklist.PageSize {
+		return index, nil
+	}
+	var added []duePlace
+	var err error
+	c.after = index.last
+	for c.after < c.last && len(added)+disklist.PageSize <= room {
+		c.withPage(func(*txn.Tx) {
+			err = c.visitPage(func(it *disklist.Item) error {
+				added = append(added, duePlace{it.Entry.Job.Due, it.Seq})
+				return ctx.Err()
+			})
+		})
+		if err != nil {
+			return index, err
+		}
+	}
+	index = dueIndex{places: slices.Concat(index.places, added), last: min(c.after, c.last)}
+	slices.SortFunc(index.places, func(a, b duePlace) int { return cmp.Compare(a.due, b.due) })
+	w.m.cfg.Txns.Do(func(*txn.Tx) {
+		if len(added) <= w.countFreePlaces() { // another listing may have taken the room
+			w.indexes[c.segment] = index
+			w.keepIndexesFrom(earliest)
+		}
+	})
+	return index, nil
+}
+
+// keepIndexesFrom deletes the indexes of empty segments, and renews the lifetime of the others. If room is short, it also deletes those
+// of the spans that end before a due time.
+func (w *Wheel) keepIndexesFrom(earliest ticket.Time) {
+	isShort := w.countFreePlaces() < int(w.m.findPartition(delayedKey()).measure(w.lacksIndex).count)
+	maps.DeleteFunc(w.indexes, func(s *segment, _ dueIndex) bool {
+		isPassed := !s.isBlocked() && s.bucket.end() <= earliest
+		return s.Len() == 0 || isShort && isPassed
+	})
+	if w.indexExpiry != nil {
+		w.indexExpiry.Stop()
+	}
+	w.indexExpiry = time.AfterFunc(dueIndexLifetime, func() {
+		w.m.cfg.Txns.Do(func(*txn.Tx) { clear(w.indexes) })
+	})
+}
+
+func (w *Wheel) lacksIndex(s *segment) bool { return w.indexes[s].last < s.Last() }
+
+func (w *Wheel) countFreePlaces() int {
+	free := math.MaxInt32
+	if b := w.m.cfg.Budget; b != nil {
+		free = int(min(b.BufferBytes()/int64(unsafe.Sizeof(duePlace{})), math.MaxInt32))
+	}
+	for _, index := range w.indexes {
+		free -= len(index.places)
+	}
+	return free
+}
