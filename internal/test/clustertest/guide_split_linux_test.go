@@ -58,7 +58,7 @@ func (g *guide) mosquitto(t *testing.T) {
 	}
 }
 
-// split stops one node by force. The other goes on as the seed's four
+// split stops one node by force. The other goes on as the four
 // allow_*_during_netsplit settings permit; when the first is back, both agree
 // without a further restart.
 func (g *guide) split(t *testing.T, dead, alive *host) {

@@ -152,7 +152,7 @@ func (r *reader) follow(t *testing.T, page string) {
 		}
 	}()
 	for _, b := range readTutorial(t, page) {
-		if slices.Contains(b.where, "package") { // the tests of scripts/packages install packages
+		if slices.Contains(b.where, "package") || slices.Contains(b.where, "container") { // packages and the image have their own tests
 			continue
 		}
 		ok := t.Run(fmt.Sprintf("line %d", b.line), func(t *testing.T) {
