@@ -89,6 +89,7 @@ func TestJobsOverREST(t *testing.T) {
 		{"admin", "POST /node/cordon", "", `"changed":true`},
 		{"admin", "POST /node/drain", "", `"changed":false`},
 		{"admin", "POST /node/uncordon", "", `"changed":true`},
+		{"admin", "POST /node/release-held", "", `"changed":false`},
 		{"admin", "POST /cluster/remove", `{"node":"other@127.0.0.1"}`, "NODE_UNKNOWN"},
 		{"admin", "POST /cluster/replace", `{"node":"other@127.0.0.1"}`, "NODE_UNKNOWN"},
 		{"admin", "POST /cluster/finalize", "{}", `"changed":false`},
