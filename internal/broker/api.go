@@ -22,7 +22,7 @@ const adminRole = pb.Role_ROLE_ADMIN
 // identify is for servers that other nodes call.
 func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, bool)) admin.Config {
 	finder := b.finder()
-	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger}
+	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
 	provisioner := b.users.newService()
 	return admin.Config{
 		Name: b.name, Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},

@@ -409,7 +409,7 @@ func (b *Broker) openEngine() (err error) {
 	b.connectDelivery()
 	b.port.SetReceiver(b.router)
 	b.followSettings()
-	b.settingsSync = settingsSync{b, make(chan struct{}, 1)}
+	b.settingsSync = settingsSync{b, make(chan struct{}, 1), new(sync.Mutex)}
 	b.metaEvents.router.Store(b.router)
 	b.users = newClusterUsers(b)
 	// The router sends a session's messages here once the cluster expects them.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
@@ -12,6 +13,7 @@ import (
 type settingsSync struct {
 	b       *Broker
 	changed chan struct{} // capacity 1
+	turn    *sync.Mutex   // keeps an older view from being applied after a newer one
 }
 
 // Apply implements meta.Observer. Changing a setting may take longer than an
@@ -43,6 +45,8 @@ func (e settingsSync) run(ctx context.Context) {
 
 // applySettings makes the cluster-wide settings take effect on this node.
 func (e settingsSync) applySettings() {
+	e.turn.Lock()
+	defer e.turn.Unlock()
 	if err := e.b.live.Share(e.b.meta.View().Settings()); err != nil {
 		e.b.log.Error("cannot apply a cluster-wide setting on this node", "error", err)
 	}

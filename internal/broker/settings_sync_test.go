@@ -107,7 +107,6 @@ func TestResetOfOneMemberKeepsTheClusters(t *testing.T) {
 		}
 	}
 	set("60", true)
-	poll.Until(t, "the cluster's value", func() bool { return b.meta.View().Settings()[key] == "60" })
 	set("70", false)
 	for _, tc := range []struct {
 		all  bool

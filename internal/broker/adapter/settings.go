@@ -21,6 +21,8 @@ type Settings struct {
 	Live *config.Live
 	Meta *meta.Store // has those of the whole cluster
 	Log  *slog.Logger
+	// ApplyShared makes the settings in Meta take effect. A command calls it before it returns, because the next command builds on them.
+	ApplyShared func()
 }
 
 // Set implements admin.Settings.
@@ -215,6 +217,7 @@ func (a Settings) Share(ctx context.Context, changes []admin.Change) error {
 		}
 		set[key] = c.Value
 	}
+	defer a.ApplyShared()
 	return notShared(a.Meta.ChangeSettings(ctx, set, nil))
 }
 
@@ -239,6 +242,7 @@ func (a Settings) Unshare(ctx context.Context, r admin.ResetRequest) error {
 	if len(drop) == 0 {
 		return nil
 	}
+	defer a.ApplyShared()
 	return notShared(a.Meta.ChangeSettings(ctx, nil, drop))
 }
 
