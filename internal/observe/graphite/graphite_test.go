@@ -240,3 +240,24 @@ func value(r *metrics.Registry, name string) int64 {
 	}
 	return -1
 }
+
+// The push then ends before the function that should interrupt it has run.
+func TestStopDuringAPush(t *testing.T) {
+	for range 100 {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			s, reg := &server{}, registry()
+			stopAndSample := func() []metrics.Sample {
+				s.conn.Close()
+				cancel()
+				return reg.Samples()
+			}
+			New(Config{Settings: defaults, Samples: stopAndSample, Dial: s.dial, Metrics: reg}).Run(ctx)
+			synctest.Wait()
+			if pushes, dialled := s.take(); pushes != 0 || dialled != 1 {
+				t.Fatalf("%d pushes over %d connections", pushes, dialled)
+			}
+		})
+	}
+}
