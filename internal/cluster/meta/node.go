@@ -53,6 +53,7 @@ type node struct {
 	bootstrapped bool
 	// timeout is how long Raft waits for a leader. It belongs to the run loop.
 	timeout time.Duration
+	ballot  ballot
 	// inventory is the content of inventoryFile. It belongs to the run loop.
 	inventory      inventory
 	hasNewSnapshot atomic.Bool // since updateInventory
@@ -104,7 +105,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 			return nil, fmt.Errorf("creating a single-node cluster: %w", err)
 		}
 	}
-	n.raft, err = raft.NewRaft(conf, n, cache, n.log, n.snaps, n.trans)
+	n.raft, err = raft.NewRaft(conf, n, cache, timedVotes{n.log, &n.ballot}, n.snaps, n.trans)
 	if err != nil {
 		return nil, fmt.Errorf("starting raft: %w", err)
 	}

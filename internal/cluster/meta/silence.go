@@ -75,6 +75,8 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 			timeout = apartTimeout
 		case leader != 0 && silent < limit+rank*electionTurn:
 			timeout = backstop * limit
+		case leader == 0:
+			timeout = s.node.chooseElectionTime()
 		}
 		// The last heartbeats that the voters got from an ended leader differ by up to one heartbeat.
 		heartbeat := limit / 5
@@ -84,6 +86,9 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		if silent >= limit {
 			leader = 0
 		}
+	}
+	if leader != 0 {
+		s.node.ballot.forget()
 	}
 	if err := s.node.setTimeout(timeout); err != nil {
 		s.log.Warn("could not change the Raft timeout", "timeout", timeout, "error", err)

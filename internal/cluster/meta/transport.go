@@ -84,6 +84,9 @@ func (t *transport) forwardRPCs() {
 				rpc.Respond(nil, err)
 				continue
 			}
+			if t.node.Load().standInsteadOfWitness(rpc) {
+				continue
+			}
 			rpc = t.wrapSnapshot(rpc)
 			select {
 			case t.rpcs <- rpc:
@@ -191,13 +194,15 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 // leader.
 func (t *transport) elect(id raft.ServerID) {
 	rpc := raft.RPC{
-		Command: &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(t.LocalAddr()),
-		}},
+		Command:  &raft.TimeoutNowRequest{RPCHeader: t.newHeader(id)},
 		RespChan: make(chan raft.RPCResponse, 1),
 	}
 	select {
 	case t.rpcs <- rpc:
 	case <-t.stopping:
 	}
+}
+
+func (t *transport) newHeader(id raft.ServerID) raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(t.LocalAddr())}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -87,4 +89,35 @@ func (n *node) listDataSuccessors() []follower {
 		id, err := message.ParseNodeID(string(f.id))
 		return err != nil || n.store.IsWitness(id)
 	})
+}
+
+// standInsteadOfWitness refuses the pre-vote of a witness that would vote for this node, and reports whether it has done so.
+//
+// Raft refuses a pre-vote while the voter still has a leader, so the voter that gives its leader up last wins. That is the witness, which
+// would then need a second election to pass the leadership on.
+func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
+	req, ok := rpc.Command.(*raft.RequestPreVoteRequest)
+	if !ok || !n.canWinVoteOf(req) {
+		return false
+	}
+	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: n.trans.newHeader(n.id), Term: n.raft.CurrentTerm()}, nil)
+	if _, isOpen := n.ballot.findSlowest(&n.store.links); !isOpen {
+		n.trans.elect(n.id)
+	}
+	return true
+}
+
+// canWinVoteOf reports whether this node and a witness that asks for a pre-vote are a majority without a leader, and this node has
+// all entries of the witness.
+func (n *node) canWinVoteOf(req *raft.RequestPreVoteRequest) bool {
+	s := n.store
+	if s.cfg.IsWitness || n.raft.State() != raft.Candidate || len(n.voters()) > 3 || n.log.Err() != nil {
+		return false
+	}
+	asker, err := message.ParseNodeID(string(req.ID))
+	if err != nil || !s.IsWitness(asker) || s.links.get(asker) != connected {
+		return false
+	}
+	var entry raft.Log
+	return n.log.GetLog(req.LastLogIndex, &entry) == nil && entry.Term == req.LastLogTerm
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
 // The survivor may acknowledge a job only when the majority has recorded that its copy is behind.
@@ -30,6 +32,25 @@ func TestSlowWitnessDoesNotStopTheJobs(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 				expectOnly(c.Cluster, worker, jobs...)
+			})
+		})
+	}
+}
+
+// A vote takes three writes, which together outlast the time that Raft gives an election.
+func TestVoterWithASlowDiskElectsALeader(t *testing.T) {
+	t.Parallel()
+	const write = 2 * time.Second
+	for name, fail := range map[string]func(*simulation.Node){"crash": (*simulation.Node).Kill, "silence": (*simulation.Node).PowerOff} {
+		t.Run(name, func(t *testing.T) {
+			runWitnessedPair(t, nil, func(c witnessedPair) {
+				c.witness.SlowDownMetadata(write)
+				time.Sleep(10 * time.Second)
+				fail(c.first)
+				time.Sleep(10 * write)
+				if !c.second.Parts().Meta.Status().Leads {
+					c.T.Errorf("the survivor does not lead\n%s", c.History.About(60))
+				}
 			})
 		})
 	}
