@@ -79,7 +79,7 @@ func newStrictPlan(seed uint64) plan {
 func (w *workload) runEvents() {
 	defer w.ended.Store(true)
 	if v := w.plan.slowVoter; v != nil && v.isDistant {
-		w.c.Net.MoveAway(w.c.Nodes[2].Name, v.commit)
+		w.c.Net.MoveAway(w.c.Nodes[2].Name, v.commit/2) // an entry waits for the round trip of its predecessor, and then for its own
 	} else if v != nil {
 		w.c.Nodes[2].SlowDownMetadata(v.commit)
 	}
