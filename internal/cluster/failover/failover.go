@@ -38,6 +38,7 @@ type Primary interface {
 	AwaitChecked(ctx context.Context) error
 	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.
 	FindExposed() msgstore.Position
+	FindTaker() message.NodeID
 	// EndExposure sets that position to 0, also for later processes, unless ctx has ended.
 	EndExposure(ctx context.Context) error
 }

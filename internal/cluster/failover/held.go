@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -75,10 +76,11 @@ func (f *Failover) NameAwaitedHolder() string {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
 	p := f.Phase()
 	isWaiting := p == phase.Withholding || p == phase.Collecting
-	if !isWaiting || !f.cfg.Meta.IsMember(r.Holder) || f.cfg.Port.IsUp(r.Holder) || f.lacksMajority() {
+	awaited := f.findAwaited(r, f.cfg.Port.IsUp)
+	if !isWaiting || awaited == 0 || f.lacksMajority() {
 		return ""
 	}
-	return f.cfg.NameOf(r.Holder)
+	return f.cfg.NameOf(awaited)
 }
 
 // lacksMajority reports whether the node could dispatch no job even with the report.
@@ -108,7 +110,7 @@ func (f *Failover) ReleaseHeld(ctx context.Context) error {
 // until is the time at which it stops waiting, or zero if it waits for as long as that node is a member.
 func (f *Failover) DescribeHold() (holder string, until time.Time) {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	if m, ok := f.cfg.Meta.Member(r.Holder); ok {
+	if m, ok := f.cfg.Meta.Member(cmp.Or(f.findAwaited(r, f.cfg.Port.IsUp), r.Holder)); ok {
 		holder = m.Name
 	}
 	switch {

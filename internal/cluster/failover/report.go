@@ -42,7 +42,7 @@ func (f *Failover) askHolder(s snapshot) {
 		return
 	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	f.report.holder = cmp.Or(f.report.holder, r.Holder)
+	f.report.holder = cmp.Or(f.report.holder, f.cfg.Primary.FindTaker(), r.Holder)
 	for {
 		result := f.collectReport(s.round)
 		if _, actions := s.Answer(s.Round, result); actions.Has(phase.ReleaseJobs) {
@@ -66,14 +66,24 @@ func (f *Failover) askHolder(s snapshot) {
 // isWorthAsking reports whether collectReport may succeed now.
 func (f *Failover) isWorthAsking() bool {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	return f.canCollect() && (r.MayGoAlone || f.cfg.Port.IsUp(r.Holder) || !f.needsHolder(r))
+	return f.canCollect() && (r.MayGoAlone || f.findAwaited(r, f.cfg.Port.IsUp) == 0 || !f.needsHolder(r))
+}
+
+// findAwaited returns a member that may have handed out stored work and is not present, or 0. A new holder cannot speak for the former one.
+func (f *Failover) findAwaited(r state.Replica, isPresent func(message.NodeID) bool) message.NodeID {
+	for _, node := range []message.NodeID{f.cfg.Primary.FindTaker(), r.Holder} {
+		if node != f.cfg.Self && f.cfg.Meta.IsMember(node) && !isPresent(node) {
+			return node
+		}
+	}
+	return 0
 }
 
 // needsHolder reports whether only the holder can end the wait. A node that needs a majority has learned of every takeover when it
 // has recorded that its replica is behind.
 func (f *Failover) needsHolder(r state.Replica) bool {
 	isKnownUnused := !r.MayGoAlone && r.Behind && f.cfg.Primary.FindExposed() == 0 && !f.isOwnReplicaInUse()
-	return f.cfg.Meta.IsMember(r.Holder) && !isKnownUnused && !f.report.isWaived.Load()
+	return !isKnownUnused && !f.report.isWaived.Load()
 }
 
 // canCollect reports whether the records of all former holders are with members to which this node can have links.
@@ -101,16 +111,18 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 		return phase.ReportMissing
 	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	hasHolder := f.cfg.Meta.IsMember(r.Holder)
+	hadHolder := f.cfg.Meta.IsMember(r.Holder)
 	asked, err := f.deleteTaken(ctx, segments)
 	now, _ := f.cfg.Meta.Replica(f.cfg.Self) // without the holder, deleteTaken has waited until the record says Behind
+	awaited := f.findAwaited(r, func(node message.NodeID) bool { return slices.Contains(asked, node) })
+	wasRemovedMeanwhile := hadHolder && !f.cfg.Meta.IsMember(r.Holder) // its notes may not have been inherited yet
 	switch {
-	case err != nil || f.cfg.Meta.Stage().HasGivenUpView():
+	case err != nil || f.cfg.Meta.Stage().HasGivenUpView() || wasRemovedMeanwhile:
 		return phase.ReportMissing
-	case !hasHolder || slices.Contains(asked, r.Holder):
+	case awaited == 0:
 		return phase.Reported
 	case r.MayGoAlone:
-		return f.collectFromReplica(ctx, r.Holder)
+		return f.collectFromReplica(ctx, awaited)
 	case f.canCollect() && !f.needsHolder(now):
 		return phase.Reported
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -16,8 +17,8 @@ import (
 // Stored work is exposed if the holder may have handed it out, and the store has not applied the holder's report. While the file
 // in-step exists, a process has to assume that of all work. This file keeps the answer for the time after that.
 
-// exposedFile has the position of the last exposed group, or 0. Without the file everything is exposed, so a full disk can always
-// record a takeover by deleting it.
+// exposedFile has the position of the last exposed group, or 0, and the holder of that time. Without the file everything is exposed,
+// so a full disk can always record a takeover by deleting it.
 const exposedFile = "exposed"
 
 const everything msgstore.Position = math.MaxUint64
@@ -26,6 +27,7 @@ const everything msgstore.Position = math.MaxUint64
 type exposure struct {
 	turn  *semaphore.Weighted // is held while the file changes
 	until atomic.Uint64
+	taker atomic.Uint64 // a message.NodeID
 	// isStartOpen: the previous process has ended in step, and this one does not know yet whether the holder has taken over.
 	isStartOpen atomic.Bool
 }
@@ -37,8 +39,9 @@ func (p *Primary) loadExposure(o protocol.Opening) {
 	e.turn = semaphore.NewWeighted(1)
 	e.isStartOpen.Store(o.InStepLog != 0 || o.IsSealed)
 	e.until.Store(uint64(everything))
-	if b, err := atomicfile.Read(p.cfg.FS, p.exposedPath()); err == nil && len(b) == 8 {
+	if b, err := atomicfile.Read(p.cfg.FS, p.exposedPath()); err == nil && len(b) == 16 {
 		e.until.Store(binary.BigEndian.Uint64(b))
+		e.taker.Store(binary.BigEndian.Uint64(b[8:]))
 	}
 }
 
@@ -51,6 +54,9 @@ func (p *Primary) FindExposed() msgstore.Position {
 	return msgstore.Position(p.exposure.until.Load())
 }
 
+// FindTaker returns the node to which the work was exposed, or 0. The replica may have moved to another holder since.
+func (p *Primary) FindTaker() message.NodeID { return message.NodeID(p.exposure.taker.Load()) }
+
 // EndExposure records that the store has applied the holder's report, or does without it. The caller ends ctx in Host.OnTakeover,
 // and the call has no effect afterwards.
 func (p *Primary) EndExposure(ctx context.Context) error {
@@ -59,6 +65,7 @@ func (p *Primary) EndExposure(ctx context.Context) error {
 		return ctx.Err()
 	}
 	p.exposure.isStartOpen.Store(false)
+	p.exposure.taker.Store(0)
 	return p.writeExposure(0)
 }
 
@@ -85,6 +92,9 @@ func (p *Primary) exposeTakeover(t Takeover) {
 
 // raiseExposure takes 0 for an unknown position. turn is held.
 func (p *Primary) raiseExposure(until msgstore.Position) error {
+	if r, _ := p.cfg.Metadata.Replica(p.cfg.Self); !p.cfg.Metadata.IsMember(p.FindTaker()) {
+		p.exposure.taker.Store(uint64(r.Holder))
+	}
 	if known := msgstore.Position(p.exposure.until.Load()); until != 0 && known != everything {
 		until = max(until, known)
 	}
@@ -102,7 +112,8 @@ func (p *Primary) writeExposure(until msgstore.Position) error {
 	}
 	err := atomicfile.MkdirAll(p.cfg.FS, p.cfg.Dir, 0o750)
 	if err == nil {
-		err = atomicfile.Replace(p.cfg.FS, p.exposedPath(), binary.BigEndian.AppendUint64(nil, uint64(until)))
+		content := binary.BigEndian.AppendUint64(nil, uint64(until))
+		err = atomicfile.Replace(p.cfg.FS, p.exposedPath(), binary.BigEndian.AppendUint64(content, p.exposure.taker.Load()))
 	}
 	if err != nil { // the content is unknown, so the next call has to write
 		until = everything

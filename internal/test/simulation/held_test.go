@@ -233,3 +233,29 @@ func TestCrashAfterAReplacedDiskResetsNoSession(t *testing.T) {
 		}
 	})
 }
+
+// The third node gets the second copy after a while, but cannot know what the former holder has handed out.
+func TestNewHolderDoesNotReleaseHeldJobs(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"message_store.new_copy_after": "20s"}}, func(c *simulation.Cluster) {
+		awaitCopies(c)
+		q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+		q.declare(groupRules{})
+		a := c.Nodes[0]
+		b, third := holderOf(c, a)
+		q.cutPowerInTurn(a, b, "old")
+		time.Sleep(30 * time.Second)
+		if findCurrentHolder(a) != third.Parts().Node {
+			t.Fatal("the holder has not changed")
+		}
+		q.expectWork(a)
+
+		a.Stop()
+		q.startAndWait(a)
+		q.expectWork(a)
+
+		q.startAndWait(b)
+		q.expectWork(a)
+		q.expectFigures(groupFigures{completed: 1})
+	})
+}
