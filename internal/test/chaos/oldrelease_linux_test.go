@@ -81,6 +81,19 @@ func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 	r.receiveAll(ctx, loads)
 }
 
+// A pair that runs the former release with the formats of the one before changes its level in the middle of the rolling upgrade.
+func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
+	old, former := findRelease(t, refusedRelease, *refusedBin), findFormerRelease(t)
+	ctx, r := t.Context(), formMixedRing(t, chooseSeed(t), old, old)
+	for _, n := range r.nodes {
+		r.install(ctx, n, former)
+	}
+	if result := r.nodes[0].Admin(ctx, "cluster", "show", "--jq", ".finalize_pending"); strings.TrimSpace(result.Stdout) != "true" {
+		t.Fatalf("want a cluster that is not finalized, got %+v", result)
+	}
+	r.upgradeUnderLoad(ctx)
+}
+
 // queueOnEachNode leaves messages for an offline subscriber and for an offline member of a group on each node.
 func (r *ring) queueOnEachNode(ctx context.Context) []*traffic {
 	loads := []*traffic{r.ownTraffic(true), r.ownTraffic(false)}
