@@ -172,6 +172,18 @@ func (k *container) chooseFiles() {
 	}
 }
 
+// OptionalPasswordFile returns the password file if the image has chosen it, and otherwise "". The image does not contain that
+// file, so a container has none until it gets a user.
+func (c *Config) OptionalPasswordFile() string {
+	const key = "vmq_passwd.password_file"
+	at := c.Origin(key)
+	isFromImage := at.Kind == FromDefault || at.Kind == FromFile && at.File == c.Origin(containerKey).File
+	if c.String(containerKey) == "" || !isFromImage {
+		return ""
+	}
+	return c.String(key)
+}
+
 // addListeners opens the listeners that VerneMQ's image opens without being asked.
 func (k *container) addListeners() {
 	if k.hasLocal { // the file has all listeners

@@ -195,3 +195,28 @@ func TestContainerFiles(t *testing.T) {
 		t.Run(name, s.check)
 	}
 }
+
+func TestOnlyThePasswordFileOfTheImageIsOptional(t *testing.T) {
+	const passwords = "vmq_passwd.password_file = /data/vmq.passwd\n"
+	const image = passwords + "container.vernemq_dir = /vernemq\n"
+	for name, test := range map[string]struct {
+		conf, env, want string
+		files           disk
+	}{
+		"no container": {conf: passwords},
+		"image":        {conf: image, want: "/data/vmq.passwd"},
+		"as VerneMQ":   {conf: image, env: eula, want: "/vernemq/etc/vmq.passwd"},
+		"variable":     {conf: image, env: "BROKER_VMQ_PASSWD__PASSWORD_FILE=/data/vmq.passwd"},
+		"vernemq.conf": {conf: image, files: disk{"/vernemq/etc/vernemq.conf": passwords}},
+	} {
+		o := test.files.withStat()
+		o.Environ = append(strings.Fields(test.env), "DOCKER_IP_ADDRESS=10.0.0.7")
+		c, err := Parse("/etc/mqadmin/broker.conf", []byte(test.conf), o)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got := c.OptionalPasswordFile(); got != test.want {
+			t.Errorf("%s: got %q, want %q", name, got, test.want)
+		}
+	}
+}

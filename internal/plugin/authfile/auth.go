@@ -43,6 +43,8 @@ func (e *ParseError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.
 type FileOptions struct {
 	// Path of the file.
 	Path string
+	// OptionalPath is a path at which a missing file is not an error, until a file has been loaded. It grants no access either.
+	OptionalPath string
 	// ReadFile returns its content; os.ReadFile in the broker.
 	ReadFile func(path string) ([]byte, error)
 	// Interval between re-reads; 0 for never.
@@ -60,6 +62,7 @@ type file[T any] struct {
 	read      func(path string) ([]byte, error)
 	log       *slog.Logger
 	onChanged func() // may be nil
+	optional  string // see FileOptions.OptionalPath
 
 	good   atomic.Pointer[T] // nil until the first good load
 	failed atomic.Bool
@@ -80,7 +83,7 @@ func newFile[T any](plugin string, o FileOptions, parse func(string, []byte) (*T
 	}
 	f := &file[T]{
 		plugin: plugin, parse: parse, read: o.ReadFile, log: o.Logger, path: o.Path, interval: o.Interval,
-		wake: make(chan struct{}, 1), onChanged: o.OnChanged,
+		wake: make(chan struct{}, 1), onChanged: o.OnChanged, optional: o.OptionalPath,
 	}
 	o.Metrics.Gauge("auth_file_error", "The value is 1 while the password file or ACL file of a plugin cannot be loaded, and 0 otherwise.", func() int64 {
 		if f.failed.Load() {
@@ -96,6 +99,11 @@ func (f *file[T]) load() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data, err := f.readContent(f.path)
+	if f.isOmitted(f.path, err) {
+		f.cause.Store(new("the file " + f.path + " does not exist"))
+		f.clearFailure()
+		return nil
+	}
 	if err != nil {
 		return f.fail(err)
 	}
@@ -120,6 +128,12 @@ func (f *file[T]) load() error {
 		f.log.Info("file reloaded", "plugin", f.plugin, "file", f.path)
 	}
 	return nil
+}
+
+// isOmitted reports whether the error of a read only says that the optional file has not been created yet.
+func (f *file[T]) isOmitted(path string, err error) bool {
+	isOptional := f.optional != "" && path == f.optional
+	return isOptional && errors.Is(err, fs.ErrNotExist) && f.good.Load() == nil
 }
 
 // listWarnings describes the entries of the loaded file that may not have the intended effect.
@@ -153,6 +167,9 @@ func (f *file[T]) parseContent(path string, data []byte) (*T, error) {
 // check returns an error if a file cannot be used.
 func (f *file[T]) check(path string) error {
 	data, err := f.readContent(path)
+	if f.isOmitted(path, err) {
+		return nil
+	}
 	if err == nil {
 		_, err = f.parseContent(path, data)
 	}

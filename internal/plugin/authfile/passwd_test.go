@@ -172,6 +172,31 @@ func gauge(t *testing.T, r *metrics.Registry) int64 {
 	return 0
 }
 
+func TestOptionalFile(t *testing.T) {
+	m, reg := &memory{err: fs.ErrNotExist}, metrics.New()
+	p := NewPasswd(FileOptions{Path: "pw", OptionalPath: "pw", ReadFile: m.read, Metrics: reg})
+	if p.Check("pw") != nil || p.Check("other") == nil {
+		t.Error("only the optional file may be missing")
+	}
+	for _, step := range []struct {
+		name, data    string
+		err           error
+		fails, allows bool
+	}{
+		{name: "missing", err: fs.ErrNotExist},
+		{name: "unreadable", err: fs.ErrPermission, fails: true},
+		{name: "created", data: entry6("a", "1"), allows: true},
+		{name: "deleted", err: fs.ErrNotExist, fails: true, allows: true},
+	} {
+		*m = memory{data: step.data, err: step.err}
+		err := p.Reload()
+		_, r := p.AuthOnRegister(t.Context(), register("a", "1"))
+		if (err != nil) != step.fails || (gauge(t, reg) == 1) != step.fails || r.Allowed() != step.allows {
+			t.Errorf("%s: error %v, gauge %d, allowed %t", step.name, err, gauge(t, reg), r.Allowed())
+		}
+	}
+}
+
 func TestFileLifeCycle(t *testing.T) {
 	m := &memory{err: fs.ErrNotExist}
 	var l logs

@@ -61,15 +61,15 @@ func newKind(name, fileKey, intervalKey string, hooks any, open func(FileOptions
 		Name: name, Hooks: hooks,
 		Open: func(env plugin.Env, c *config.Config) (plugin.Instance, error) {
 			p := &instance{fileKey: fileKey, intervalKey: intervalKey, fileAuth: open(FileOptions{
-				Path: c.String(fileKey), ReadFile: os.ReadFile, Interval: c.Duration(intervalKey),
+				Path: c.String(fileKey), OptionalPath: c.OptionalPasswordFile(), ReadFile: os.ReadFile, Interval: c.Duration(intervalKey),
 				Logger: env.Logger.With("part", "auth"), Metrics: env.Metrics, OnChanged: env.OnHooksChanged,
 			})}
 			p.applyLimits(c)
 			return p, nil
 		},
 		CheckFiles: func(c *config.Config) error {
-			path := c.String(fileKey)
-			if err := open(FileOptions{Path: path, ReadFile: os.ReadFile, Metrics: metrics.New()}).Check(path); err != nil {
+			o := FileOptions{Path: c.String(fileKey), OptionalPath: c.OptionalPasswordFile(), ReadFile: os.ReadFile, Metrics: metrics.New()}
+			if err := open(o).Check(o.Path); err != nil {
 				return fmt.Errorf("%s: the file cannot be used, so the plugin grants no access: %w", fileKey, err)
 			}
 			return nil
