@@ -37,6 +37,9 @@ func (c *command) console(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
+	defer func() {
+		err = explainDeniedPath(err, cfg.String("data_dir"), cfg.String("log_dir"), cfg.String("run_dir"))
+	}()
 	if err := broker.CheckStart(cfg); err != nil {
 		return err
 	}

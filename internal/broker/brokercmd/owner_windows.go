@@ -26,3 +26,6 @@ func keepOwner(path, former string, _ fs.FileInfo) error {
 	}
 	return nil
 }
+
+// explainDeniedPath has no advice on Windows, where access lists decide and not the owner.
+func explainDeniedPath(err error, _ ...string) error { return err }
