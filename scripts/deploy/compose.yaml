@@ -1,14 +1,14 @@
 # Three brokers that find each other, on this machine's ports 1883 to 1885.
 #
 #   make image && docker load -i dist/mqadmin.oci.tar
-#   printf 'COOKIE=%s\nPASSWORD=%s\n' "$(openssl rand -hex 16)" "$(openssl rand -hex 8)" >.env
+#   cd scripts/deploy
+#   printf 'COMPOSE_PROJECT_NAME=mqadmin\nCOOKIE=%s\nPASSWORD=%s\n' "$(openssl rand -hex 16)" "$(openssl rand -hex 8)" >.env
 #   docker compose up -d
 #
 # Clients log in as alice, with the password in .env.
 #
 # The image sets max_online_messages, max_offline_messages and message_store.reserved_space to auto, so durable sessions and
 # groups keep their messages while the volumes have room. A variable such as BROKER_MAX_OFFLINE_MESSAGES overrides that.
-name: mqadmin
 
 x-environment: &environment
   BROKER_DISTRIBUTED_COOKIE: ${COOKIE:?write COOKIE=... into .env, 16 random characters or more}
@@ -19,6 +19,7 @@ x-environment: &environment
 x-broker: &broker
   image: mqadmin:latest
   read_only: true
+  tmpfs: [/run/mqadmin]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
@@ -41,7 +42,8 @@ services:
     ports: ["1885:1883"]
     volumes: ["data-3:/var/lib/mqadmin"]
 
+# With these names, the brokers find their data under any project name.
 volumes:
-  data-1:
-  data-2:
-  data-3:
+  data-1: {name: mqadmin_data-1}
+  data-2: {name: mqadmin_data-2}
+  data-3: {name: mqadmin_data-3}
