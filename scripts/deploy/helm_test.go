@@ -50,13 +50,22 @@ type object struct {
 
 type podSpec struct {
 	Containers []container
-	Volumes    []struct {
-		Name   string
-		Secret struct {
-			SecretName string `yaml:"secretName"`
-		}
-		ConfigMap struct{ Name string } `yaml:"configMap"`
+	Volumes    []volume
+	Security   struct {
+		RunAsUser  int `yaml:"runAsUser"`
+		RunAsGroup int `yaml:"runAsGroup"`
+		FSGroup    int `yaml:"fsGroup"`
+	} `yaml:"securityContext"`
+}
+
+type volume struct {
+	Name   string
+	Secret struct {
+		SecretName  string      `yaml:"secretName"`
+		DefaultMode os.FileMode `yaml:"defaultMode"`
 	}
+	ConfigMap struct{ Name string } `yaml:"configMap"`
+	EmptyDir  *struct{}             `yaml:"emptyDir"`
 }
 
 type container struct {
@@ -68,9 +77,16 @@ type container struct {
 		ContainerPort int `yaml:"containerPort"`
 	}
 	VolumeMounts []struct {
-		Name      string
-		MountPath string `yaml:"mountPath"`
+		Name       string
+		MountPath  string `yaml:"mountPath"`
+		IsReadOnly bool   `yaml:"readOnly"`
 	} `yaml:"volumeMounts"`
+	Security struct {
+		AllowsEscalation bool `yaml:"allowPrivilegeEscalation"`
+		IsRootReadOnly   bool `yaml:"readOnlyRootFilesystem"`
+		Capabilities     struct{ Drop []string }
+	} `yaml:"securityContext"`
+	Resources      struct{ Limits struct{ Memory string } }
 	StartupProbe   probe `yaml:"startupProbe"`
 	LivenessProbe  probe `yaml:"livenessProbe"`
 	ReadinessProbe probe `yaml:"readinessProbe"`

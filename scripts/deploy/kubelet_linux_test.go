@@ -11,27 +11,38 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/test/clustertest"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
-// kubelet runs the containers of the StatefulSet mqadmin as ordinary processes. Each pod has a loopback address, which replaces
-// its DNS name and 0.0.0.0. Each container has a directory, which is put before its absolute paths.
+// kubelet runs the pods of the StatefulSet mqadmin, with their volumes, probes and hooks.
 type kubelet struct {
 	t       *testing.T
 	ctx     context.Context
 	objects objects
 	dir     string
 	network string // the first three parts of the addresses
+
+	newRunner func(*pod) runner
+}
+
+// runner runs the containers of one pod.
+type runner interface {
+	// translate adapts an argument, a variable or a file to the place where the container runs.
+	translate(c container, text string) string
+	prepareVolume(dir string) error
+	newContainer(c container) *exec.Cmd
+	// newCommand returns a further process in a container.
+	newCommand(c container, words []string) *exec.Cmd
+	// locatePort returns the address at which the test reaches a port of the pod.
+	locatePort(port int) string
 }
 
 type pod struct {
 	*kubelet
+	runner        runner
 	spec          podSpec
 	name, address string
 	loopback      string // replaces 127.0.0.1
@@ -44,7 +55,10 @@ func newKubelet(ctx context.Context, t *testing.T, all objects) *kubelet {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return &kubelet{t: t, ctx: ctx, objects: all, dir: dir, network: fmt.Sprintf("127.%d.%d", 1+rand.IntN(250), rand.IntN(250))}
+	return &kubelet{
+		t: t, ctx: ctx, objects: all, dir: dir, network: fmt.Sprintf("127.%d.%d", 1+rand.IntN(250), rand.IntN(250)),
+		newRunner: func(p *pod) runner { return processRunner{p} },
+	}
 }
 
 // startPod starts a pod from the current objects. A pod that has run before finds its data again.
@@ -53,19 +67,16 @@ func (k *kubelet) startPod(number int) *pod {
 		kubelet: k, spec: k.objects["StatefulSet/mqadmin"].Spec.Template.Spec,
 		name: fmt.Sprint("mqadmin-", number), address: fmt.Sprint(k.network, ".", number+1), loopback: fmt.Sprint(k.network, ".", number+101),
 	}
+	p.runner = k.newRunner(p)
 	os.RemoveAll(p.locate("volumes", "run"))
+	p.createVolumes()
 	p.updateVolumes()
 	for _, c := range p.spec.Containers {
-		p.mountVolumes(c)
-		words := c.Command
-		if words == nil {
-			words = []string{"/usr/bin/broker", "console"}
-		}
 		log, err := os.Create(p.locate(c.Name + ".log"))
 		if err != nil {
 			k.t.Fatal(err)
 		}
-		cmd := p.newCommand(c, words)
+		cmd := p.runner.newContainer(c)
 		cmd.Stdout, cmd.Stderr = log, log
 		if err := cmd.Start(); err != nil {
 			k.t.Fatal(err)
@@ -87,14 +98,29 @@ func (p *pod) locate(parts ...string) string {
 	return filepath.Join(p.dir, p.name, filepath.Join(parts...))
 }
 
+func (p *pod) createVolumes() {
+	for _, c := range p.spec.Containers {
+		for _, m := range c.VolumeMounts {
+			dir := p.locate("volumes", m.Name)
+			if err := cmp.Or(os.MkdirAll(dir, 0o755), p.runner.prepareVolume(dir)); err != nil {
+				p.t.Fatal(err)
+			}
+		}
+	}
+}
+
 // updateVolumes writes the files of secrets and config maps.
 func (p *pod) updateVolumes() {
 	for _, v := range p.spec.Volumes {
 		for key := range p.objects["Secret/"+v.Secret.SecretName].Data {
-			writeFile(p.t, p.locate("volumes", v.Name, key), p.readSecret(v.Secret.SecretName, key))
+			file := p.locate("volumes", v.Name, key)
+			writeFile(p.t, file, p.readSecret(v.Secret.SecretName, key))
+			if err := os.Chmod(file, cmp.Or(v.Secret.DefaultMode, 0o644)); err != nil {
+				p.t.Fatal(err)
+			}
 		}
 		for key, text := range p.objects["ConfigMap/"+v.ConfigMap.Name].Data {
-			writeFile(p.t, p.locate("volumes", v.Name, key), p.translate(p.spec.Containers[0], text))
+			writeFile(p.t, p.locate("volumes", v.Name, key), p.runner.translate(p.spec.Containers[0], text))
 		}
 	}
 }
@@ -115,56 +141,22 @@ func (k *kubelet) addSecret(name string, files map[string]string) {
 	k.objects["Secret/"+name] = object{Data: data}
 }
 
-func (p *pod) mountVolumes(c container) {
-	writeFile(p.t, p.locate(c.Name, "/etc/mqadmin/broker.conf"), p.translate(c, readFile(p.t, imageFile)))
-	writeFile(p.t, p.locate(c.Name, "/etc/mqadmin/vmq.acl"), "topic #\n")
-	for _, m := range c.VolumeMounts {
-		volume, link := p.locate("volumes", m.Name), p.locate(c.Name, m.MountPath)
-		os.Remove(link)
-		// Kubernetes lets everybody write to an empty directory.
-		err := cmp.Or(os.MkdirAll(volume, 0o777), os.Chmod(volume, 0o777), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(volume, link))
-		if err != nil {
-			p.t.Fatal(err)
-		}
-	}
-}
-
-// translate replaces the variables, names, addresses and paths of a container.
-func (p *pod) translate(c container, text string) string {
-	text = strings.NewReplacer("$(POD_NAME)", p.name, "0.0.0.0", p.address, "127.0.0.1", p.loopback).Replace(text)
-	// The pods must find each other before they are ready.
-	if service := p.objects["StatefulSet/mqadmin"].Spec.ServiceName; p.objects["Service/"+service].Spec.PublishNotReadyAddresses {
-		for i := range 3 {
-			text = strings.ReplaceAll(text, fmt.Sprintf("mqadmin-%d.%s", i, service), fmt.Sprint(p.network, ".", i+1))
-		}
-	}
-	return regexp.MustCompile(`/(etc|var|run)/`).ReplaceAllString(text, p.locate(c.Name)+"$0")
-}
-
-func (p *pod) newCommand(c container, words []string) *exec.Cmd {
-	cmd := exec.CommandContext(p.ctx, filepath.Join(clustertest.Bin(), filepath.Base(words[0])))
-	for _, word := range words[1:] {
-		cmd.Args = append(cmd.Args, p.translate(c, word))
-	}
-	// These are the defaults in the image.
-	for _, v := range []string{"BROKER_RUN_DIR=/run/mqadmin", "MQADMIN_SOCKET=/run/mqadmin/admin.sock"} {
-		cmd.Env = append(cmd.Env, p.translate(c, v))
-	}
+func (p *pod) listVariables(c container) (list []string) {
 	for _, v := range c.Env {
-		value := p.translate(c, v.Value)
+		value := p.runner.translate(c, v.Value)
 		if ref := v.ValueFrom.SecretKeyRef; ref.Name != "" {
 			value = p.readSecret(ref.Name, ref.Key)
 		} else if v.ValueFrom.FieldRef.FieldPath == "metadata.name" {
 			value = p.name
 		}
-		cmd.Env = append(cmd.Env, v.Name+"="+value)
+		list = append(list, v.Name+"="+value)
 	}
-	return cmd
+	return list
 }
 
 // exec runs a command in the broker's container.
 func (p *pod) exec(words ...string) (string, error) {
-	out, err := p.newCommand(p.spec.Containers[0], words).CombinedOutput()
+	out, err := p.runner.newCommand(p.spec.Containers[0], words).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%s: %q: %w: %s", p.name, words, err, out)
 	}
@@ -184,7 +176,7 @@ func (p *pod) mustExec(words ...string) string {
 func (p *pod) resolvePort(name string) string {
 	for _, port := range p.spec.Containers[0].Ports {
 		if port.Name == name {
-			return fmt.Sprint(p.address, ":", port.ContainerPort)
+			return p.runner.locatePort(port.ContainerPort)
 		}
 	}
 	p.t.Fatalf("the pod has no port %q", name)

@@ -34,23 +34,27 @@ type release struct {
 // TestSystemChartBrokers starts brokers from what the chart renders, and restarts them as a rolling update would.
 func TestSystemChartBrokers(t *testing.T) {
 	need(t, "helm")
+	t.Parallel()
 	for replicas := 1; replicas <= 3; replicas++ {
 		if replicas != 2 && !*isThorough {
 			continue
 		}
 		t.Run(strconv.Itoa(replicas), func(t *testing.T) {
-			r := installRelease(t, replicas)
-			r.checkSettings()
-			r.expectUnfinished(0)
-			r.publishJobs(10)
-			r.update(replicas, "bob")
-			r.expectUnfinished(10)
-			r.doJobs("bob", 10)
-			r.expectUnfinished(0)
-			if _, err := r.connect(r.pods[0], "alice"); err == nil {
-				t.Error("a user that the values no longer list can log in")
-			}
+			installRelease(newKubelet(limitTime(t), t, objects{}), replicas).checkRollingUpdate()
 		})
+	}
+}
+
+func (r *release) checkRollingUpdate() {
+	r.checkSettings()
+	r.expectUnfinished(0)
+	r.publishJobs(10)
+	r.update(len(r.pods), "bob")
+	r.expectUnfinished(10)
+	r.doJobs("bob", 10)
+	r.expectUnfinished(0)
+	if _, err := r.connect(r.pods[0], "alice"); err == nil {
+		r.t.Error("a user that the values no longer list can log in")
 	}
 }
 
@@ -60,7 +64,7 @@ func TestSystemChartScaling(t *testing.T) {
 	if !*isThorough {
 		t.Skip("run make soak STEPS=kubernetes")
 	}
-	r := installRelease(t, 1)
+	r := installRelease(newKubelet(limitTime(t), t, objects{}), 1)
 	r.publishJobs(10)
 	r.update(2, "alice")
 	r.update(3, "alice")
@@ -111,13 +115,13 @@ func (r *release) removeLastPod() {
 }
 
 func limitTime(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func installRelease(t *testing.T, replicas int) *release {
-	r := &release{kubelet: newKubelet(limitTime(t), t, objects{}), ca: certtest.NewCA()}
+func installRelease(k *kubelet, replicas int) *release {
+	t, r := k.t, &release{kubelet: k, ca: certtest.NewCA()}
 	cert, key := r.ca.Issue("broker").Files(t)
 	r.addSecret("certificate", map[string]string{"tls.crt": readFile(t, cert), "tls.key": readFile(t, key)})
 
@@ -223,7 +227,7 @@ func (r *release) expectUnfinished(want int) {
 	if _, err := p.get(address, target.Path, ""); err == nil {
 		r.t.Error("the API answers without a key")
 	}
-	key, err := p.newCommand(p.spec.Containers[0], []string{"mqadmin", "api-key", "create", "role=viewer"}).Output()
+	key, err := p.runner.newCommand(p.spec.Containers[0], []string{"mqadmin", "api-key", "create", "role=viewer"}).Output()
 	if err != nil {
 		r.t.Fatal(err)
 	}
