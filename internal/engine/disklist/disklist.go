@@ -23,6 +23,7 @@ type Store interface {
 	ListQueue(name message.SessionID, from uint64, limit int) ([]msgstore.Stored, error)
 	FindLoaded(id message.ID) *message.Message
 	ReadMessage(id message.ID) (*message.Message, error)
+	ReadNeighbors(list []message.Reference, found map[message.ID]*message.Message)
 	Notes(name message.SessionID, fn func(key uint64, value *fields.Reader)) error
 }
 

@@ -79,6 +79,7 @@ func (m *Memory) takeFetches() (batch []*fetch) {
 
 // read adds the messages that the store still has.
 func (f fetched) read(store Store, missing []message.Reference) (err error) {
+	store.ReadNeighbors(missing, f)
 	for _, r := range missing {
 		if f[r.ID] == nil {
 			f[r.ID], err = store.ReadMessage(r.ID)

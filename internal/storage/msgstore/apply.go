@@ -3,6 +3,7 @@ package msgstore
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -123,7 +124,7 @@ func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 		in.db.Fail(err)
 	}
 	if in.changes != nil {
-		if err := in.changes.Apply(pb, nil); err != nil {
+		if err := in.collectChanges(pb); err != nil {
 			in.db.Fail(err)
 		}
 		if in.changes.Len() > maxEarlyChanges && in.s.isAwaitingLog() { // the replica gets a snapshot instead
@@ -136,4 +137,15 @@ func (in *instance) writeBatch(pb *pebble.Batch, sync bool) error {
 		defer in.recordSyncTime(time.Now())
 	}
 	return in.db.Write(pb, &pebble.WriteOptions{Sync: sync})
+}
+
+// collectChanges leaves room after a large write, because appending the end of the group would otherwise copy all changes again.
+func (in *instance) collectChanges(pb *pebble.Batch) error {
+	const groupEndBytes = 256
+	if pb.Len() > groupEndBytes {
+		if err := in.changes.SetRepr(slices.Grow(in.changes.Repr(), pb.Len()+groupEndBytes)); err != nil {
+			return err
+		}
+	}
+	return in.changes.Apply(pb, nil)
 }

@@ -40,18 +40,18 @@ func originOf(id message.ID) origin { return origin{id.Origin, id.Incarnation} }
 func newBodies() bodies { return bodies{counts: map[message.ID]body{}, floors: map[origin]uint64{}} }
 
 // trim keeps the cache within its bounds. It runs between writes.
-func (c *bodies) trim() {
+func (c *bodies) trim(limit int) {
 	if len(c.floors) > maxOrigins {
 		clear(c.floors)
 	}
-	if len(c.counts) <= maxBodies {
+	if len(c.counts) <= limit {
 		return
 	}
 	for id := range c.counts {
 		if floor, ok := c.floors[originOf(id)]; ok {
 			c.floors[originOf(id)] = max(floor, id.Sequence)
 		}
-		if delete(c.counts, id); len(c.counts) <= maxBodies {
+		if delete(c.counts, id); len(c.counts) <= limit {
 			return
 		}
 	}
@@ -62,7 +62,9 @@ func (c *bodies) trim() {
 func (in *instance) place(o *op, queue uint64) (_ record, err error) {
 	m, seq := o.msg, o.seq
 	known := in.bodies.counts[m.ID]
-	if known.refs == 0 {
+	// A message that moves between two queues cannot differ from its body if it is the copy that was read from there.
+	isStored := known.refs > 0 || known.size > 0 && in.s.loaded.Find(m.ID) == m
+	if !isStored {
 		in.body = m.AppendBinary(in.body[:0])
 		if len(in.body) < in.findEmbedLimit(o.entry) || m.ID.IsZero() {
 			return record{body: in.body, size: len(in.body)}, nil
@@ -71,7 +73,7 @@ func (in *instance) place(o *op, queue uint64) (_ record, err error) {
 			return record{}, err
 		}
 	}
-	if known.refs == 0 {
+	if !isStored && known.refs == 0 {
 		if err := in.writeBody(m.ID, known); err != nil {
 			return record{}, err
 		}
@@ -128,9 +130,13 @@ func (in *instance) letGo(r *record, queue, seq uint64) error {
 		in.deleted.Add(int64(r.size))
 		return nil
 	}
-	known, err := in.findBody(r.id)
-	if err != nil {
-		return err
+	known, isCached := in.bodies.counts[r.id]
+	if !isCached { // the record has the size, so the body is not read
+		refs, err := in.countReferences(r.id)
+		if err != nil {
+			return err
+		}
+		known = body{refs: refs, size: r.size}
 	}
 	in.key = appendRefKey(in.key[:0], r.id, queue, seq)
 	in.records.Delete(in.key)
@@ -174,12 +180,13 @@ func (in *instance) findBody(id message.ID) (known body, err error) {
 	if err := closer.Close(); err != nil {
 		return body{}, err
 	}
-	prefix := id.AppendBinary([]byte{keyRef})
-	err = each(in.records, prefix, after(prefix), func(_, _ []byte) (bool, error) {
-		known.refs++
-		return true, nil
-	})
+	known.refs, err = in.countReferences(id)
 	return known, err
+}
+
+func (in *instance) countReferences(id message.ID) (int, error) {
+	in.key = id.AppendBinary(append(in.key[:0], keyRef))
+	return in.records.Count(in.key, after(in.key))
 }
 
 // findFloor returns the floor for the origin of a message. It begins as the highest stored sequence.

@@ -57,7 +57,7 @@ func TestEvictedBodiesRaiseTheFloor(t *testing.T) {
 	for n := range uint64(count) {
 		c.counts[idOf(n+1)] = body{refs: 1, size: 500}
 	}
-	c.trim()
+	c.trim(maxBodies)
 	if len(c.counts) != maxBodies {
 		t.Errorf("the cache has %d bodies", len(c.counts))
 	}

@@ -101,6 +101,20 @@ func (m model) step(rng *rand.Rand, b *Batch, next *uint64) {
 	}
 }
 
+// moveFirst sometimes moves the store's own copy of a message to another queue, as the dispatch of a job does.
+func (m model) moveFirst(rng *rand.Rand, s *Store, b *Batch, next *uint64) {
+	from, to := fmt.Sprint("c", rng.IntN(10)), fmt.Sprint("c", rng.IntN(5))
+	page, _ := s.ReadQueue(sid(from), 0, 1)
+	if len(page) == 0 || m.queues[to] == nil || m.queues[from][page[0].Seq] != page[0].Message.ID { // the store lags behind the model
+		return
+	}
+	*next++
+	b.Dequeue(sid(from), page[0].Seq)
+	b.Enqueue(sid(to), *next, page[0].Message, Entry{QoS: 1})
+	delete(m.queues[from], page[0].Seq)
+	m.queues[to][*next] = page[0].Message.ID
+}
+
 // matches compares the store with the model.
 func (m model) matches(s *Store) error {
 	notes := map[string]uint64{}
@@ -167,11 +181,16 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 	if seed%2 == 0 {
 		c.memTable = 16 << 10 // flushes, new logs and compactions as well
 	}
+	evictsCounts := seed%3 > 0
+	if evictsCounts {
+		c.cachedBodies = 1
+	}
 	s := open(t, c)
 	var next uint64
 	for i := range batches {
 		m := r.models[i].clone()
 		b := s.NewBatch()
+		m.moveFirst(rng, s, b, &next)
 		m.step(rng, b, &next)
 		r.models = append(r.models, m)
 		s.Commit(b, func(err error) {
@@ -185,6 +204,9 @@ func runToCrash(t *testing.T, seed uint64, mode SyncMode) crashRun {
 		}
 		if rng.IntN(4) == 0 {
 			commit(t, s, func(b *Batch) { b.PutMeta("k", nil) }) // let the disk catch up
+		}
+		if evictsCounts && rng.IntN(16) == 0 { // the references of a body are then partly in Pebble, and partly in the write buffer
+			pauseStore(t, s).Close()
 		}
 	}
 	closeStore(t, s)

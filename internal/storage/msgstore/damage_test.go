@@ -116,7 +116,7 @@ func TestOnlyUnreadableMessagesAreLost(t *testing.T) {
 	flipPayload(t, fs, ".sst", 30)
 	flipPayload(t, fs, ".sst", 70)
 	flipPayload(t, fs, ".log", 250)
-	if lost := countLost(t, fs, false); lost < 3 || lost > 9 {
+	if lost := countLost(t, fs, false); lost < 3 || lost > 2*blockBytes/1000+1 {
 		t.Errorf("two blocks and one batch are damaged, and %d messages are lost", lost)
 	}
 }

@@ -6,9 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
-
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/storage/pebbledb"
 )
@@ -24,6 +21,7 @@ const extendLog = 256 << 10
 type instance struct {
 	s      *Store
 	db     *pebbledb.DB
+	tables *tablePolicy
 	exited chan struct{} // the committer has returned
 	wg     sync.WaitGroup
 
@@ -46,31 +44,21 @@ func (s *Store) openInstance() (*instance, error) {
 	if s.c.Repairs != nil { // the store keeps working until it is closed, so that its replica stays current
 		onDamage = s.onDamage
 	}
+	tables := &tablePolicy{fs: s.c.FS, dir: s.c.Dir}
 	db, err := pebbledb.Open(s.c.Dir, pebbledb.Options{
 		FS: s.c.FS, DeferSync: s.c.Sync != SyncAlways, MemTableBytes: s.c.memTable, Cache: s.cache, Logger: s.log,
-		OpenFiles: s.c.OpenFiles, ExtendLog: extendLog, Tune: tunePebble, FlushesAfterRanges: true, OnDamage: onDamage,
+		OpenFiles: s.c.OpenFiles, ExtendLog: extendLog, Tune: tables.tunePebble, FlushesAfterRanges: true, OnDamage: onDamage,
 	})
 	if err != nil {
 		return nil, err
 	}
-	in := &instance{s: s, db: db, exited: make(chan struct{})}
+	in := &instance{s: s, db: db, tables: tables, exited: make(chan struct{})}
 	if err := in.load(); err != nil {
 		db.Fail(err)
 		return nil, firstError(err, db.Close())
 	}
 	s.latest.Store(db)
 	return in, nil
-}
-
-func tunePebble(o *pebble.Options) {
-	// Each flush has keys of all kinds, so each compaction rewrites the long-lived records of a small store. With lower
-	// thresholds, that happens after every flush, and takes a third of the CPU time of QoS 2 between nodes.
-	o.L0CompactionThreshold = 16 // Pebble counts each flush twice
-	o.Experimental.TombstoneDenseCompactionThreshold = 0.5
-	for i := range o.Levels {
-		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
-		o.Levels[i].BlockSizeThreshold = 1 // a large message gets its own block, so reading a neighbour does not load it
-	}
 }
 
 // start starts the committer and its helpers.
@@ -91,7 +79,7 @@ func (in *instance) start() {
 }
 
 func (in *instance) reclaimer() reclaimer {
-	return reclaimer{db: in.db, deleted: &in.deleted, isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log}
+	return reclaimer{db: in.db, tables: in.tables, deleted: &in.deleted, isTight: in.s.takeShrinkRequest, compactions: in.s.n.reclaims, log: in.s.log}
 }
 
 // syncLogs is the fsync of SyncInterval.

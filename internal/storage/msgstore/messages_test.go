@@ -83,3 +83,26 @@ func TestJobIsEmbeddedUnlessItIsLarge(t *testing.T) {
 	}
 	mustAudit(t, s)
 }
+
+func TestReadNeighborsReturnsOnlyWantedMessages(t *testing.T) {
+	const missing, distant = 10, 99
+	s := openMem(t)
+	fill(t, s, 0, 20, 1000)
+	commitUnbuffered(t, s, func(*Batch) {})
+	fill(t, s, 20, 80, 1000)
+	drain(t, s, missing, 1)
+	list := []message.Reference{{ID: msg(distant, 0).ID, Size: 1000}}
+	for seq := uint64(40); seq > 0; seq -= 2 {
+		list = append(list, message.Reference{ID: msg(seq, 0).ID, Size: 1000})
+	}
+	found := map[message.ID]*message.Message{}
+	s.ReadNeighbors(list, found)
+	if len(found) != len(list)-2 {
+		t.Errorf("it has found %d of %d messages, want all but the missing and the distant one", len(found), len(list))
+	}
+	for id, m := range found {
+		if id.Sequence%2 != 0 || m != s.FindLoaded(id) || !bytes.Equal(m.Payload, msg(id.Sequence, 1000).Payload) {
+			t.Errorf("message %v is not wanted, not shared or wrong", id)
+		}
+	}
+}

@@ -102,7 +102,8 @@ type Config struct {
 	// Repairs is nil if a damaged store is to fail instead.
 	Repairs *Repairs
 
-	memTable uint64 // size of a memtable, small in tests
+	memTable     uint64 // size of a memtable, small in tests
+	cachedBodies int    // replaces maxBodies in tests
 }
 
 // Errors of the store.

@@ -27,6 +27,7 @@ func (in *instance) purge() {
 // purgeQueue drops up to purgeChunk records in one batch, and all that is left
 // with the last of them.
 func (in *instance) purgeQueue(queue uint64) (n int, err error) {
+	defer in.records.EndFinds()
 	prefix := appendQueueRange(nil, keyQueue, queue)
 	end, isLast := after(prefix), true
 	err = each(in.records, prefix, end, func(key, v []byte) (bool, error) {

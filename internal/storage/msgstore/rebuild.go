@@ -125,7 +125,8 @@ func (r *rebuild) writeDatabase(dir string) (err error) {
 	if err := atomicfile.MkdirAll(r.fs, dir, 0o750); err != nil {
 		return err
 	}
-	db, err := pebbledb.Open(dir, pebbledb.Options{FS: r.fs, MemTableBytes: memTableBytes, OpenFiles: replicaOpenFiles, Logger: r.log, Tune: tunePebble})
+	tables := &tablePolicy{fs: r.fs, dir: dir}
+	db, err := pebbledb.Open(dir, pebbledb.Options{FS: r.fs, MemTableBytes: memTableBytes, OpenFiles: replicaOpenFiles, Logger: r.log, Tune: tables.tunePebble})
 	if err != nil {
 		return err
 	}

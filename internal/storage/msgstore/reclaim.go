@@ -35,6 +35,7 @@ const (
 // reclaimer gives the disk space of deleted messages back.
 type reclaimer struct {
 	db          *pebbledb.DB
+	tables      *tablePolicy
 	deleted     *atomic.Int64 // bytes since the last flush
 	isTight     func() bool
 	compactions *metrics.Counter // may be nil
@@ -61,13 +62,19 @@ func (r reclaimer) run(ctx context.Context) {
 
 // reclaimOnce does not flush a busy database. That flushes by itself, at moments when it has no redo records to write.
 func (r reclaimer) reclaimOnce(ctx context.Context, isBusy bool) error {
+	isTight := r.isTight()
+	savesTime := isBusy && !isTight && r.tables.hasAmpleSpace()
+	r.tables.savesTime.Store(savesTime)
+	if savesTime && r.db.Metrics().Table.Local.LiveSize < lazyBytes {
+		return nil
+	}
 	if !isBusy && r.deleted.Load() >= flushBytes {
 		r.deleted.Store(0)
 		if err := r.db.FlushAndWait(ctx); err != nil {
 			return err
 		}
 	}
-	isTight, ratio := r.isTight(), uint64(2)
+	ratio := uint64(2)
 	if isTight {
 		ratio = tightRatio
 	}

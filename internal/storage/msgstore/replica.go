@@ -48,9 +48,10 @@ type Replica struct {
 // OpenReplica opens a directory that began as a Checkpoint of the original.
 func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error) {
 	r := &Replica{cache: pebble.NewCache(replicaCacheBytes)}
+	tables := &tablePolicy{fs: fs, dir: dir}
 	r.db, err = pebbledb.Open(dir, pebbledb.Options{
-		FS: fs, MemTableBytes: memTableBytes, Cache: r.cache, OpenFiles: replicaOpenFiles, ExtendLog: extendLog, Logger: log, Tune: tunePebble,
-		FlushesAfterRanges: true,
+		FS: fs, MemTableBytes: memTableBytes, Cache: r.cache, OpenFiles: replicaOpenFiles, ExtendLog: extendLog, Logger: log,
+		Tune: tables.tunePebble, FlushesAfterRanges: true,
 	})
 	if err != nil {
 		r.cache.Unref()
@@ -62,7 +63,9 @@ func OpenReplica(fs vfs.FS, dir string, log *slog.Logger) (_ *Replica, err error
 		r.Close()
 		return nil, fmt.Errorf("opening the replica in %s: %w", dir, err)
 	}
-	r.reclaiming.Go(func() { reclaimer{db: r.db, deleted: &r.written, isTight: r.isTight, log: log}.run(ctx) })
+	r.reclaiming.Go(func() {
+		reclaimer{db: r.db, tables: tables, deleted: &r.written, isTight: r.isTight, log: log}.run(ctx)
+	})
 	return r, nil
 }
 
@@ -120,7 +123,7 @@ func (r *Replica) Apply(list []Changes, p Progress) error {
 	for _, c := range list {
 		size += len(c)
 	}
-	pb := r.db.NewBatchWithSize(size)
+	pb := writebuf.NewBatch(r.db.DB, size)
 	defer func() { _ = pb.Close() }()
 	for _, c := range list {
 		switch {

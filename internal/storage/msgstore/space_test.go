@@ -86,7 +86,7 @@ func TestSpaceOfRecentMessagesComesBack(t *testing.T) {
 				_ = pb.Set(key, value, nil)
 			}
 		}
-		if err := firstError(db.Write(pb, pebble.Sync), pb.Close(), db.FlushAndWait(t.Context()), s.in.reclaimer().reclaimOnce(t.Context(), true)); err != nil {
+		if err := firstError(db.Write(pb, pebble.Sync), pb.Close(), db.FlushAndWait(t.Context()), s.in.reclaimer().reclaimOnce(t.Context(), false)); err != nil {
 			t.Fatal(err)
 		}
 		if size := db.Metrics().Table.Local.LiveSize; (size < garbageBytes) != isDeletion {

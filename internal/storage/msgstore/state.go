@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -183,7 +184,7 @@ func (in *instance) finishWrite() {
 		}
 		delete(in.headers, sid)
 	}
-	in.bodies.trim()
+	in.bodies.trim(cmp.Or(in.s.c.cachedBodies, maxBodies))
 }
 
 // catchUp moves the head of a queue that was dequeued out of order. While the head stays where it is, it looks ever less often.

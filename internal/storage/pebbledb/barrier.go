@@ -216,6 +216,9 @@ func (f *barrier) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if log, ok := file.(*barrierFile); ok && log.kind == kindLog && f.extend > 0 {
 		log.end = 0
 	}
+	if err == nil && strings.HasSuffix(name, ".sst") {
+		file = &tableFile{File: file}
+	}
 	if err == nil && c == compactionCategory {
 		return &scratchFile{File: file, f: f}, nil
 	}

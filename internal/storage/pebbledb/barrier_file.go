@@ -57,6 +57,9 @@ func (w *barrierFile) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// largeWrite is the size from which writing zeros first costs more than it saves.
+const largeWrite = 16 << 10
+
 // grow extends a log with zeros before n bytes are written beyond its end. The fsync of a file with
 // a constant length does not wait for the file system's journal, which takes most of the time of a
 // small write. Pebble reads zeros as the end of a log.
@@ -66,7 +69,7 @@ func (w *barrierFile) grow(n int64) error {
 		return nil
 	}
 	w.end = w.size
-	if n >= int64(w.f.extend) {
+	if n >= int64(min(w.f.extend, largeWrite)) {
 		return nil
 	}
 	w.end += int64(w.f.extend)

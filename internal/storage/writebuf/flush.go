@@ -33,7 +33,7 @@ func (b *Buffer) flush(write func(*pebble.Batch) error, setsBase bool) error {
 	if !setsBase || b.isBacklog(kept) {
 		flushed, kept = append(flushed, kept...), nil
 	}
-	pb := b.db.NewBatchWithSize(estimateFlushBytes(flushed, kept))
+	pb := NewBatch(b.db, estimateFlushBytes(flushed, kept))
 	defer func() { _ = pb.Close() }()
 	b.appendRecords(pb, flushed)
 	if b.hasRedo {

@@ -81,8 +81,35 @@ func isSuccessor(key, next []byte) bool {
 	return len(next) == len(key) && bytes.HasPrefix(next, key[:last]) && int(next[last]) == int(key[last])+1
 }
 
-// EndFinds releases the tables that Find has opened.
+// Count returns the number of records that Scan would show. Like Find, it keeps Pebble's tables open.
+func (b *Buffer) Count(lower, upper []byte) (n int, err error) {
+	if b.counter == nil {
+		if b.counter, err = b.db.NewIter(nil); err != nil {
+			return 0, err
+		}
+	}
+	for _, e := range b.index.listLatest(lower, upper, false) {
+		if e.state == present {
+			n++
+		}
+	}
+	it := b.counter
+	it.SetBounds(lower, upper)
+	for ok := it.SeekGE(lower); ok; ok = it.Next() {
+		isBuffered := b.index.byKey[string(it.Key())] != nil
+		if !isBuffered && !b.deleted.contain(it.Key()) {
+			n++
+		}
+	}
+	return n, it.Error()
+}
+
+// EndFinds releases the tables that Find and Count have opened.
 func (b *Buffer) EndFinds() {
+	if b.counter != nil {
+		_ = b.counter.Close() // Count has returned its error
+		b.counter = nil
+	}
 	if b.finder != nil {
 		_ = b.finder.Close() // Find has returned its error
 		b.finder = nil

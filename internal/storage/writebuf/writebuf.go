@@ -39,6 +39,8 @@ type Buffer struct {
 	// finder is the iterator of Find, or nil, and findLimit is memory for its searches.
 	finder    *pebble.Iterator
 	findLimit []byte
+	// counter is the iterator of Count, or nil.
+	counter *pebble.Iterator
 
 	// hasRedo: the database has redo records. lastRedo is the number of the last one that was written.
 	hasRedo  bool
@@ -171,7 +173,7 @@ func (b *Buffer) Commit(write func(*pebble.Batch) error) error {
 	if isFull || len(b.deleted) > 0 || b.changedBytes > maxRedoBytes {
 		return b.flush(write, true)
 	}
-	pb := b.db.NewBatch()
+	pb := NewBatch(b.db, 0) // its one write sets the size
 	defer func() { _ = pb.Close() }()
 	if slices.ContainsFunc(b.changed, (*record).needsRedo) {
 		b.appendRedo(pb, b.changed)
@@ -192,4 +194,12 @@ func (b *Buffer) publish() {
 func (b *Buffer) forgetChanges() {
 	clear(b.changed)
 	b.changed, b.changedBytes = b.changed[:0], 0
+}
+
+// maxReusedBytes is the size up to which the memory of a batch is used again. Pebble keeps a larger batch as a memory table.
+const maxReusedBytes = 4 << 20
+
+// NewBatch returns a batch with room for size bytes. Unlike Pebble's default, it reuses the memory of large batches too.
+func NewBatch(db *pebble.DB, size int) *pebble.Batch {
+	return db.NewBatchWithSize(size, pebble.WithMaxRetainedSizeBytes(maxReusedBytes))
 }

@@ -150,6 +150,10 @@ func TestBufferBehavesLikeAMap(t *testing.T) {
 					if got, exists, err := b.Find([]byte(k)); err != nil || exists != (work[k] != "") || string(got) != work[k] {
 						t.Fatalf("Find: %s is %q (%v, %v), want %q", k, got, exists, err, work[k])
 					}
+					upper := string(k[0] + 3)
+					if got, err := b.Count([]byte(k), []byte(upper)); err != nil || got != len(scan(t, b, k, upper, false)) {
+						t.Fatalf("Count: %d records from %s to %s (%v) in %v", got, k, upper, err, work)
+					}
 				}
 			},
 		})
