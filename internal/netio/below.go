@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"io"
 	"net"
 	"sync"
 	"syscall"
@@ -20,8 +21,9 @@ type BelowTLS struct {
 	try     func(fd uintptr) bool
 	readErr error // of try
 
-	mu      sync.Mutex // guards written, as TLS may write from any goroutine
-	written []byte
+	mu          sync.Mutex // guards written and isGathering, as TLS may write from any goroutine
+	written     []byte
+	isGathering bool
 }
 
 // belowTLSBuffer is the size of one read.
@@ -73,10 +75,11 @@ func (c *BelowTLS) fill() (err error) {
 
 // Write implements net.Conn for TLS.
 func (c *BelowTLS) Write(b []byte) (int, error) {
-	if c.round == nil {
+	c.mu.Lock()
+	if c.round == nil && !c.isGathering {
+		c.mu.Unlock()
 		return c.Conn.Write(b)
 	}
-	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.written = append(c.written, b...)
 	return len(b), nil
@@ -89,4 +92,20 @@ func (c *BelowTLS) TakeWritten(b []byte) []byte {
 	defer c.mu.Unlock()
 	b, c.written = c.written, b[:0]
 	return b
+}
+
+// WriteGathered writes b to the TLS connection above c, and sends all its records with one system call. It is for a connection with
+// one writer and without Start. After an error, the connection can only be closed.
+func (c *BelowTLS) WriteGathered(tls io.Writer, b []byte) error {
+	c.mu.Lock()
+	c.isGathering = true
+	c.mu.Unlock()
+	_, err := tls.Write(b)
+	c.mu.Lock() // a later record must not overtake these
+	defer c.mu.Unlock()
+	if err == nil {
+		_, err = c.Conn.Write(c.written)
+	}
+	c.isGathering, c.written = false, c.written[:0]
+	return err
 }

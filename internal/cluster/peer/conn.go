@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"net"
+	"slices"
 
 	"github.com/mqadmin/mqadmin/internal/netio"
 )
@@ -76,6 +77,21 @@ func (p *Port) closeConns(match func(*conn) bool) {
 	for _, c := range found {
 		c.abort()
 	}
+}
+
+// Write sends the log of a replica with fewer system calls than TLS, which makes one for each record.
+func (c *conn) Write(b []byte) (n int, err error) {
+	const recordBytes, gatheredBytes = 16 << 10, 128 << 10
+	if c.kind != KindReplica || len(b) <= recordBytes {
+		return c.Conn.Write(b)
+	}
+	for part := range slices.Chunk(b, gatheredBytes) {
+		if err := c.below.WriteGathered(c.Conn, part); err != nil {
+			return n, err
+		}
+		n += len(part)
+	}
+	return n, nil
 }
 
 // Close closes the TCP connection without a TLS close notification, which could block if the other

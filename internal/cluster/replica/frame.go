@@ -188,10 +188,10 @@ func (s *frameServer) handleRequest(header [headerBytes]byte) error {
 }
 
 func (s *frameServer) receiveEntries(after uint64, size int64) error {
-	s.body.Reset()
-	if size == 0 { // the primary is idle, so the memory of its largest request is released
+	if size == 0 && s.body.Len() == 0 { // after two empty requests the primary is idle, so the memory of its largest one is released
 		s.body = bytes.Buffer{}
 	}
+	s.body.Reset()
 	if _, err := io.CopyN(&s.body, s.r, size); err != nil { // the buffer grows with the data, not with the header
 		return err
 	}
