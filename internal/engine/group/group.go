@@ -94,6 +94,7 @@ type Manager struct {
 	partitions map[Key]*partition
 	recent     *partition // the last result of findPartition, or nil
 	accounts   map[message.SessionID]map[Key]*account
+	drain      dispatch.Drain
 	intake     intake
 	former     formerMembers
 	taken      map[message.SessionID]*takenJobs // by the name of a segment

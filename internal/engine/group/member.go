@@ -94,6 +94,7 @@ func (m *Manager) issueCredit(tx *txn.Tx, a *account) {
 		m.cfg.Queues.WidenWindow(tx, a.id, a.key.Name, a.key.Filter, uint16(window))
 	}
 	a.lastWindow = window
+	limits.Drain = m.drain.AssignPlaces(&a.Account, tx.Time())
 	a.Divide(limits, tx.Time(), func(node message.NodeID, credit dispatch.Credit) {
 		m.sendCredit(tx, node, a, credit)
 	})
@@ -125,6 +126,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	a.builtIn.recordSize(dispatched.Bytes)
 	limits := a.limitsOf(queue.Capacity{Limit: math.MaxUint16})
 	dispatched.IsFresh, dispatched.IsAlone = isFresh(&d.Job), a.Window(limits) == 1
+	dispatched.IsFromBacklog = d.Job.DispatchID.Time >= d.Job.Since+dispatch.BacklogAge
 	isNew := a.Open(d.Job.DispatchID, dispatched)
 	d.Job.ShowsAttempt = id.IsWorker() || a.declared != nil && a.declared.HasRetries()
 	// The queue holds back a job in the standby place, and the surplus of partitions that have used the same free place at once.

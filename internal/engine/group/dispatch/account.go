@@ -23,6 +23,8 @@ type Job struct {
 	LeavesRoom bool
 	// IsFresh: the job has not waited in its partition.
 	IsFresh bool
+	// IsFromBacklog: it has waited there for at least BacklogAge.
+	IsFromBacklog bool
 	// IsAlone: the window was 1 at its arrival, so the job is sent only when the client has no other.
 	IsAlone bool
 }
@@ -40,6 +42,7 @@ type Completion struct {
 // Account divides the window of a member among the partitions.
 type Account struct {
 	window      window
+	drainer     drainer
 	jobs        map[ticket.ID]Job
 	bytes       int64
 	dispatchers []dispatcher
@@ -86,6 +89,7 @@ func (a *Account) Open(id ticket.ID, job Job) bool {
 	d.credit = d.credit.takeOne()
 	d.last, d.lastAt = id, job.Since
 	d.supply.recordArrival(job)
+	a.drainer.recordArrival(job)
 	a.window.recordArrival(job, len(a.jobs))
 	a.add(id, job, d)
 	return true
@@ -120,7 +124,9 @@ func (a *Account) Close(id ticket.ID) (Job, bool) {
 
 // RecordCompletion follows Close for a job that the member has completed.
 func (a *Account) RecordCompletion(job Job, c Completion) {
-	a.window.recordCompletion(job, c, a.findDispatcher(job.Dispatcher).supply.delay)
+	supplyDelay := a.findDispatcher(job.Dispatcher).supply.delay
+	a.window.recordCompletion(job, c, supplyDelay)
+	a.drainer.recordCompletion(c, supplyDelay, a.window.jobTime)
 }
 
 // Review shrinks the window of a member that hangs or is idle. measureUnanswered returns the age of the oldest packet that the client
@@ -155,6 +161,8 @@ type Limits struct {
 	Jobs int
 	// Fixed replaces the adapted window, unless it is 0.
 	Fixed int
+	// Drain limits the credit for an adapted window, unless it is 0.
+	Drain int
 	// Bytes is 0 for no limit.
 	Bytes int64
 	// IsStalled: the member takes no further job at present.
@@ -179,6 +187,9 @@ func (a *Account) countCapacity(limits Limits) int {
 // member's queue.
 func (a *Account) Divide(limits Limits, now ticket.Time, send func(message.NodeID, Credit)) {
 	size := a.countCapacity(limits)
+	if limits.Drain > 0 && limits.Fixed == 0 {
+		size = min(size, limits.Drain)
+	}
 	free := size - len(a.jobs)
 	if limits.IsStalled || limits.Bytes > 0 && a.bytes >= limits.Bytes {
 		free = 0

@@ -21,6 +21,9 @@ type worker struct {
 	// flush is the interval at which the client sends its acknowledgements, or 0.
 	flush   ticket.Time
 	isBound bool
+	// backlogBytes is the size of the jobs if they count as a backlog, and otherwise 0.
+	backlogBytes int
+	drain        Drain
 
 	Account
 	now            ticket.Time
@@ -50,7 +53,7 @@ func (w *worker) run(jobs int) float64 {
 	began := w.now
 	w.mostHeld, w.completed = 0, 0
 	for w.completed < jobs {
-		w.Divide(roomy, w.now, w.useCredit)
+		w.Divide(Limits{Jobs: roomy.Jobs, Drain: w.drain.AssignPlaces(&w.Account, w.now)}, w.now, w.useCredit)
 		for len(w.parked) > 0 && w.sent < w.Window(roomy) {
 			w.parked[0]()
 			w.parked = w.parked[1:]
@@ -78,7 +81,7 @@ func (w *worker) useCredit(_ message.NodeID, c Credit) {
 
 func (w *worker) receive(id ticket.ID, leavesRoom bool) {
 	w.underway--
-	w.Open(id, Job{Since: w.now, LeavesRoom: leavesRoom, IsAlone: w.Window(roomy) == 1})
+	w.Open(id, Job{Since: w.now, LeavesRoom: leavesRoom, IsAlone: w.Window(roomy) == 1, Bytes: w.backlogBytes, IsFromBacklog: w.backlogBytes > 0})
 	readyAt := w.now + w.sync
 	w.schedule(readyAt, func() { w.parked = append(w.parked, func() { w.send(id, w.now-readyAt) }) })
 }
@@ -115,6 +118,7 @@ func TestWindowLetsEachWorkerReachItsSpeed(t *testing.T) {
 		"300 ms with QoS 2":        {worker{work: 300 * ms, refill: 5 * ms, isBound: true}, 3.3, 1},
 		"distant":                  {worker{work: 5 * ms, distance: 300 * ms, refill: 5 * ms}, 200, 200},
 		"distant with QoS 2":       {worker{work: 5 * ms, distance: 600 * ms, refill: 5 * ms, isBound: true}, 200, 300},
+		"fast at a distance":       {worker{work: ms, distance: 80 * ms, refill: 5 * ms, isBound: true}, 1000, 200},
 		"slow with 30 threads":     {worker{work: second, threads: 30, refill: 5 * ms}, 30, 80},
 		"acknowledges in batches":  {worker{work: 5 * ms, flush: 500 * ms, refill: 5 * ms}, 200, 300},
 		"short batches with QoS 2": {worker{work: ms, flush: 50 * ms, refill: 5 * ms, isBound: true}, 1000, 300},
@@ -126,9 +130,15 @@ func TestWindowLetsEachWorkerReachItsSpeed(t *testing.T) {
 		"150 ms with QoS 2, standby": {worker{work: 150 * ms, refill: 80 * ms, sync: 40 * ms, isBound: true}, 5.2, 1},
 		"distant, slow cluster":      {worker{work: 5 * ms, distance: 300 * ms, refill: 220 * ms, sync: 140 * ms, isBound: true}, 200, 300},
 	} {
-		c.run(2000)
-		if rate := c.run(2000); rate < 0.9*c.rate || c.worker.mostHeld > c.mostHeld {
-			t.Errorf("%s: %.1f of %.1f jobs a second, with up to %d jobs", name, rate, c.rate, c.worker.mostHeld)
+		for _, bytes := range []int{0, drainBytes} { // the second leaves the worker the smallest share of a drain
+			w := c.worker
+			w.backlogBytes = bytes
+			for w.run(2000); w.now < 3*second; {
+				w.run(2000)
+			}
+			if rate := w.run(2000); rate < 0.9*c.rate || w.mostHeld > c.mostHeld {
+				t.Errorf("%s, %d bytes: %.1f of %.1f jobs a second, with up to %d jobs", name, bytes, rate, c.rate, w.mostHeld)
+			}
 		}
 	}
 }
