@@ -41,7 +41,7 @@ type ClusterSizes struct {
 var (
 	OrdinaryCluster = ClusterSizes{
 		Times: OrdinaryTimes, Rounds: 5, Rate: 5 * time.Second, Storm: 20 * time.Second, Sessions: 100_000, Queued: 10_000, Nodes: []int{1, 3, 5},
-		Members: 800, Backlog: 5_000_000, Rows: 3_000_000,
+		Members: 800, Backlog: 2_000_000, Rows: 3_000_000,
 	}
 	QuickCluster = ClusterSizes{
 		Times: QuickTimes, Rounds: 3, Rate: 2 * time.Second, Storm: 8 * time.Second, Sessions: 10_000, Queued: 10_000, Nodes: []int{1, 3},

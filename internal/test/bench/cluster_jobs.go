@@ -83,7 +83,8 @@ func (c *Cluster) measureBacklog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		got[i], err = runBacklog(ctx, s, int64(jobs))
+		s.Publishers, s.Window, s.Waiting = 1, 1000, int64(jobs)
+		got[i], err = runBacklog(ctx, s)
 		if stop(); err != nil {
 			return fmt.Errorf("a backlog of %d jobs: %w", jobs, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/loadgen"
@@ -93,27 +92,5 @@ func (s Spec) measureWork(flow *loadgen.Flow, work func() error) (r Result, err 
 	}
 	r = Result{Units: flow.Counts().Received - received, Seconds: time.Since(began).Seconds(), CPU: after - before}
 	r.RSS, err = residentBytes(s.PID)
-	return r, err
-}
-
-// runBacklog publishes jobs while the subscribers are offline, and then lets them receive them. The brokers must be new, because
-// the result has the sum of their peaks of memory.
-func runBacklog(ctx context.Context, s Spec, jobs int64) (r Result, err error) {
-	cfg := s.configureFlow()
-	cfg.Publishers, cfg.Window, cfg.Count, cfg.Backlog = 1, 1000, jobs, math.MaxInt
-	flow := loadgen.New(cfg)
-	defer flow.Close()
-	if err := flow.Connect(ctx); err != nil {
-		return r, err
-	}
-	r, err = s.measureWork(flow, func() error {
-		if err := flow.StartWithBacklog(ctx); err != nil {
-			return err
-		}
-		return flow.Wait(ctx, nil)
-	})
-	if err == nil {
-		r.RSS, err = s.sumPeakBytes()
-	}
 	return r, err
 }

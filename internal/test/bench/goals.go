@@ -25,7 +25,7 @@ type Goal struct {
 	Name, title string
 	layout      layout
 	spec        Spec
-	// limit is the target, as a multiple of the CPU time of release 0.5.0.
+	// limit is the target, as a multiple of the CPU time of release 0.6.0.
 	limit float64
 	// stages are those whose share of the CPU time is limited to maxShare.
 	stages []*stage
@@ -53,16 +53,28 @@ func Goals(t Times) []Goal {
 		s.Kind, s.Rate = Rate, rate
 		return s
 	}
+	withCleanPublishers := func(s Spec) Spec {
+		s.DurablePublishers = false
+		return s
+	}
+	backlog, large, paced := newJobSpec(t), sizeJobs(16<<10), paceJobs(500)
+	backlog.Kind, backlog.PayloadBytes, backlog.Waiting = Backlog, 1<<10, t.scaleBacklog(200_000)
+	large.Window = 200 / large.Publishers
+	paced.PayloadBytes = 1 << 10
 	group := find("shared 10→5 QoS 1")
 	crowded := group
 	crowded.Window = 6000 / group.Publishers
 	both, lock := []*stage{lockStage, committerStage}, []*stage{lockStage}
 	goals := []Goal{
-		{"jobs-256", "Jobs of 256 bytes, full load", pairWithTwoCopies, sizeJobs(256), 0.65, both},
-		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, sizeJobs(1 << 10), 0.65, both},
+		{"backlog", "Jobs of 1 KB that wait, and then drain", pairWithTwoCopies, backlog, 0.65, nil},
+		{"jobs-256", "Jobs of 256 bytes, full load", pairWithTwoCopies, sizeJobs(256), maxNoise, both},
+		{"jobs-1k", "Jobs of 1 KB, full load", pairWithTwoCopies, sizeJobs(1 << 10), maxNoise, both},
 		{"jobs-16k", "Jobs of 16 KB, full load", pairWithTwoCopies, sizeJobs(16 << 10), 0.8, both},
-		{"clean-group", "Clean group", oneNode, group, 0.65, lock},
-		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), 0.75, nil},
+		{"clean-64", "Clean publishers, 64 bytes, full load", pairWithTwoCopies, withCleanPublishers(sizeJobs(Payload)), 0.8, both},
+		{"clean-16k", "Clean publishers, 16 KB, 200 outstanding", pairWithTwoCopies, withCleanPublishers(large), 0.7, both},
+		{"clean-500", "Clean publishers, 1 KB, 500 a second", pairWithTwoCopies, withCleanPublishers(paced), 0.85, nil},
+		{"clean-group", "Clean group", oneNode, group, maxNoise, lock},
+		{"fan-in", "Fan-in at QoS 1", oneNode, find("fan-in 100→1 QoS 1"), maxNoise, nil},
 		{"jobs-lone", "Jobs at 5 a second", pairWithTwoCopies, paceJobs(5), maxNoise, nil},
 		{"jobs-light", "Jobs at 40 a second", pairWithTwoCopies, paceJobs(40), maxNoise, nil},
 		{"jobs-64", "Jobs of 64 bytes, full load", pairWithTwoCopies, sizeJobs(Payload), maxNoise, both},

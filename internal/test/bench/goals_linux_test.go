@@ -111,7 +111,7 @@ func TestReplicated(t *testing.T) {
 	l := newLauncher(t)
 	l.Bin = findPrograms(t)
 	got := runReplicated(t, l, "replicated jobs", "replicated rabbitmq")
-	expectTexts(t, got, "| Full load |", "| 500 a second |", "| This broker, QoS 2 jobs | 2 | 2 | yes |", "skipping replicated rabbitmq")
+	expectTexts(t, got, "| Full load |", "| 500 a second |", "| Backlog |", "| This broker, QoS 2 jobs | 2 | 2 | yes |", "skipping replicated rabbitmq")
 }
 
 func TestSystemReplicatedNATS(t *testing.T) {

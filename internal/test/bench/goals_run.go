@@ -65,7 +65,7 @@ func (g *GoalRunner) Run(ctx context.Context, goals []Goal, want func(name strin
 func (g *GoalRunner) measure(ctx context.Context, goal Goal) (GoalResult, error) {
 	r := GoalResult{Goal: goal, shares: map[*stage]float64{}, peers: map[string]series{}}
 	rounds := g.Rounds
-	if goal.spec.Kind == Connects { // a broker that has had connections reuses their memory
+	if goal.spec.Kind == Connects || goal.spec.Kind == Backlog { // a second round would reuse the memory and the tables of the first
 		rounds = 1
 	}
 	for len(r.this) < g.Rounds {
@@ -92,6 +92,9 @@ func (g *GoalRunner) measureRounds(ctx context.Context, r *GoalResult, rounds in
 		}
 		defer other.stop()
 		turns = append(turns, func() error { return g.addRound(ctx, &r.other, other) })
+	}
+	if len(r.this)%2 == 1 {
+		slices.Reverse(turns)
 	}
 	for range rounds {
 		for _, takeTurn := range turns {
@@ -144,6 +147,10 @@ func (g *GoalRunner) measureShares(ctx context.Context, r *GoalResult, d deploym
 		return err
 	}
 	d.spec.Counted = nil
+	length := d.spec.Warmup + d.spec.Measure
+	if d.spec.Kind == Backlog || d.spec.Kind == Connects { // these take as long as their work does
+		length = time.Duration(1+r.this[len(r.this)-1].Seconds) * time.Second
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		_, err := g.Launcher.load(ctx, d.spec)
@@ -153,7 +160,7 @@ func (g *GoalRunner) measureShares(ctx context.Context, r *GoalResult, d deploym
 	for i, n := range d.nodes {
 		file := filepath.Join(g.Profiles, fmt.Sprintf("%s-%d.pprof", r.Name, i+1))
 		files = append(files, file)
-		group.Go(func() error { return saveProfile(ctx, n, d.spec.Warmup+d.spec.Measure, file) })
+		group.Go(func() error { return saveProfile(ctx, n, length, file) })
 	}
 	if err := group.Wait(); err != nil {
 		return err

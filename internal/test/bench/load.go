@@ -21,6 +21,8 @@ const (
 	Flow Kind = "flow"
 	// Rate publishes Spec.Rate messages a second.
 	Rate Kind = "rate"
+	// Backlog publishes Spec.Waiting messages while the subscribers are offline, and then lets them receive those.
+	Backlog Kind = "backlog"
 	// Flood publishes as fast as the broker reads, without regard to lost messages.
 	Flood Kind = "flood"
 	// Connects opens Spec.Connections and measures until the last CONNACK.
@@ -70,6 +72,8 @@ type Spec struct {
 	Warmup, Measure       time.Duration
 	// First makes a Flow measure its first messages, so many deliveries, instead of those of a time.
 	First int64
+	// Waiting is the number of messages in a Backlog.
+	Waiting int64
 	// Whole makes a run count all its messages, and the CPU time until the last is acknowledged. The count in a fixed time is
 	// inexact when the latency is nearly as long, as on a busy machine.
 	Whole bool
@@ -121,6 +125,8 @@ func Run(ctx context.Context, s Spec) (Result, error) {
 	switch s.Kind {
 	case Flow, Rate:
 		return runFlow(ctx, s)
+	case Backlog:
+		return runBacklog(ctx, s)
 	case Flood:
 		return runFlood(ctx, s)
 	case Connects, Idle:

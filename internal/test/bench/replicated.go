@@ -19,8 +19,9 @@ const RabbitMQ = "rabbitmq"
 
 const (
 	// replicatedNodes is the smallest cluster in which nats-server and RabbitMQ survive the loss of a node.
-	replicatedNodes = 3
-	replicatedRate  = 500
+	replicatedNodes   = 3
+	replicatedRate    = 500
+	replicatedBacklog = 50_000
 	// peerStartTime limits the start of a cluster of another broker.
 	peerStartTime = 5 * time.Minute
 )
@@ -59,8 +60,8 @@ type replicatedCluster interface {
 // ReplicatedResult has the measurements of a contestant.
 type ReplicatedResult struct {
 	contestant
-	broker      string
-	full, paced series
+	broker               string
+	full, paced, backlog series
 }
 
 // listContestants uses pairs at QoS 1 for the comparison, because neither of the other brokers has shared subscriptions, and
@@ -132,18 +133,21 @@ func (r *Replicated) measure(ctx context.Context, c contestant) (ReplicatedResul
 		s.Also = append(s.Also, n.PID)
 	}
 	var messages int64
-	for run := range 2 * r.Rounds { // the light load comes first, so that it does not pay for cleaning up after the full one
-		results := &result.paced
-		s.Kind, s.Rate, s.KeepsSessions = Rate, replicatedRate, run == 2*r.Rounds-1
-		if run >= r.Rounds {
-			s.Kind, results = Flow, &result.full
-		}
+	s.Rate, s.Waiting = replicatedRate, r.Times.scaleBacklog(replicatedBacklog)
+	loads := []struct { // the light load comes first, so that it does not pay for cleaning up after the others
+		kind    Kind
+		results *series
+	}{{Rate, &result.paced}, {Flow, &result.full}, {Backlog, &result.backlog}}
+	runs := len(loads) * r.Rounds
+	for run := range runs {
+		load := loads[run/r.Rounds]
+		s.Kind, s.KeepsSessions = load.kind, run == runs-1
 		got, err := r.Launcher.load(ctx, s)
 		if err != nil {
 			return result, err
 		}
 		fmt.Fprintf(r.Log, "  %s, %s: %d delivered, %s\n", c.name, s.Kind, got.Units, got.short())
-		*results, messages = append(*results, got), messages+got.Units
+		*load.results, messages = append(*load.results, got), messages+got.Units
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTime)
 	defer cancel()
@@ -173,4 +177,12 @@ func MarkdownReplicated(w io.Writer, all []ReplicatedResult) {
 	}
 	writeLoad("Full load", func(r ReplicatedResult) series { return r.full })
 	writeLoad(fmt.Sprintf("%d a second", replicatedRate), func(r ReplicatedResult) series { return r.paced })
+	fmt.Fprintln(w)
+	table(w, []string{"Backlog", "Nodes", "Copies", "Synced", "Messages/s", "CPU time", "Peak memory"}, func(row func(...string)) {
+		for _, r := range all {
+			s := r.backlog
+			row(r.broker+", "+r.title, strconv.Itoa(r.nodes), strconv.Itoa(r.copies), r.syncs, fmt.Sprintf("%.0f", s.median(Result.perSecond)),
+				fmt.Sprintf("%.0f µs", s.median(Result.microsPerUnit)), fmt.Sprintf("%.0f MiB", s.median(Result.mebibytes)))
+		}
+	})
 }

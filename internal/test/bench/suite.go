@@ -133,7 +133,10 @@ func (s *Suite) one(ctx context.Context, sc Scenario, servers map[string]*Server
 }
 
 // runTime limits one run.
-func runTime(s Spec) time.Duration { return s.Warmup + s.Measure + time.Minute }
+func runTime(s Spec) time.Duration {
+	const perWaiting = 10 * time.Millisecond
+	return s.Warmup + s.Measure + time.Duration(s.Waiting)*perWaiting + time.Minute
+}
 
 // load runs the load process for one run.
 func (l *Launcher) load(ctx context.Context, s Spec) (Result, error) { return l.loadAs(ctx, nil, s) }
