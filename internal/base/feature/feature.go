@@ -34,4 +34,5 @@ const (
 // The features of release 0.7.
 const (
 	UnconfirmedOverflow Feature = "unconfirmed_overflow=drop_old"
+	CarriedCounts       Feature = "jobs that the node of their worker counts as accepted"
 )

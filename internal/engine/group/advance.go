@@ -147,7 +147,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	e.To.Cluster = m.cfg.Cluster.ClusterID()
 	if isKept {
-		it.IsStored = true // the member stores the job, so the count of this node has to survive a crash too
+		p.tieCountToJob(tx, it, &e.Job)
 	} else {
 		e.To.Selector = msgstore.SelectByRun(w.Run)
 	}

@@ -92,11 +92,14 @@ func linkKey(store, heir message.NodeID) message.NodeID { return store - heir }
 
 // save adds the counters to the transaction, if they have changed.
 func (p *partition) save(tx *txn.Tx) {
-	if !p.isUnsaved {
+	c := p.findLastingCounters()
+	unstored := p.counters.Accepted - c.Accepted
+	if !p.isUnsaved && unstored == p.unstoredAtSave {
 		return
 	}
+	p.unstoredAtSave = unstored
 	p.isUnsaved, p.isStored = false, true
-	tx.LazyBatch().PutNote(p.countersName, 0, p.inherited.appendTo(appendCounters(make([]byte, 0, 32), p.counters)))
+	tx.LazyBatch().PutNote(p.countersName, 0, p.inherited.appendTo(appendCounters(make([]byte, 0, 32), c)))
 }
 
 func (p *partition) clearCounters(tx *txn.Tx) {
@@ -104,7 +107,7 @@ func (p *partition) clearCounters(tx *txn.Tx) {
 		tx.LazyBatch().DeleteSession(p.countersName)
 	}
 	p.counters, p.inherited = groupinfo.Counters{}, nil
-	p.downgraded = 0
+	p.downgraded, p.unstoredAtSave = 0, 0
 	p.isUnsaved, p.isStored = false, false
 }
 
@@ -144,6 +147,9 @@ func isTally(e *msgstore.Entry) bool { return e.Job.Death != nil && e.Job.Death.
 // takeTally moves the counters into an item. It returns nil if they are all 0. The payload begins with their sum, which is all that
 // release 0.5 reads. Its parts follow, because the store of a removed node may still return.
 func (p *partition) takeTally(tx *txn.Tx) *disklist.Item {
+	for _, s := range p.segments { // the tally has the counts of these jobs, so they must not take them along
+		s.SecureAll(tx)
+	}
 	sum := p.inherited.addTo(p.counters)
 	if sum == (groupinfo.Counters{}) {
 		return nil

@@ -40,6 +40,9 @@ func (m *Manager) FinishJob(tx *txn.Tx, member message.SessionID, job *msgstore.
 // applyFate counts a job that is in no queue or segment, and stores it unless it has ended. member is the client that had it last.
 func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgstore.Stored, end queue.JobEnd) {
 	j := &job.Entry.Job
+	if f.Action != fate.Forget {
+		p.countIfUncounted(tx, j)
+	}
 	if f.IsFailure {
 		queue.CountFailure(tx, j, p.m.findDeclaration(p.key))
 	}

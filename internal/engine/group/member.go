@@ -142,7 +142,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 	if isOverloaded {
 		err = queue.ErrFull
 	} else if !m.isDraining || !d.Clean {
-		err = m.cfg.Queues.Enqueue(tx, &a.place, id, d)
+		err = m.enqueueAndCount(tx, a, d)
 	}
 	if err == nil {
 		arrival.record(tx, a)

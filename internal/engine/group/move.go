@@ -110,7 +110,7 @@ func (m *Manager) DrainMembers(ctx context.Context) (resume func()) {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isDraining = true })
 	cadence.Await(ctx, movePoll, func() bool {
 		var members []message.SessionID
-		m.cfg.Queues.CountJobs(func(id message.SessionID, _, _ string) { members = append(members, id) })
+		m.cfg.Queues.CountJobs(func(id message.SessionID, _, _ string, _ bool) { members = append(members, id) })
 		return !slices.ContainsFunc(slices.Compact(members), func(id message.SessionID) bool {
 			q, ok := m.cfg.Queues.Info(id)
 			return ok && !q.Durable
@@ -131,6 +131,7 @@ func (m *Manager) Save() {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		for s := range m.ownSegments {
 			s.SecureAll(tx)
+			s.p.save(tx)
 		}
 		m.intake.mustSave = m.intake.isUnsaved
 		m.deferWork(tx)

@@ -48,7 +48,8 @@ type partition struct {
 	// inherited has the counters of removed nodes, and adopted those in the replicas of nodes that are down.
 	inherited           tallies
 	adopted             map[message.NodeID]tallies
-	isUnsaved, isStored bool // about the counters
+	isUnsaved, isStored bool   // about the counters
+	unstoredAtSave      uint64 // the jobs that the saved counters leave out
 	isDue               bool
 }
 

@@ -28,15 +28,23 @@ func (s *survey) findReport(k Key) *groupinfo.Report {
 	return s.reports[k]
 }
 
+func (s *survey) addInFlight(k Key, isUncounted bool) {
+	r := s.findReport(k)
+	r.InFlight++
+	if isUncounted {
+		r.Accepted++
+	}
+}
+
 // Reports implements groupinfo.Reader. The counters, the waiting jobs and the queues are read in one transaction, so that they add up.
 func (m *Manager) Reports() []groupinfo.Report {
 	s := survey{m, map[Key]*groupinfo.Report{}, map[membership]int{}}
 	members := s.listMembers()
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		m.cfg.Outboxes.CountJobs(tx, func(id message.SessionID) bool { return members[id] }, func(k Key) { s.findReport(k).InFlight++ })
-		m.cfg.Queues.CountJobs(func(id message.SessionID, name, filter string) {
+		m.cfg.Outboxes.CountJobs(tx, func(id message.SessionID) bool { return members[id] }, s.addInFlight)
+		m.cfg.Queues.CountJobs(func(id message.SessionID, name, filter string, isUncounted bool) {
 			k := Key{Mountpoint: id.Mountpoint, Name: name, Filter: filter}
-			s.findReport(k).InFlight++
+			s.addInFlight(k, isUncounted)
 			s.inFlight[membership{k, id.ClientID}]++
 		})
 		for _, p := range m.partitions {
@@ -84,7 +92,7 @@ func (s *survey) addPartition(tx *txn.Tx, p *partition) {
 		return
 	}
 	r := s.findReport(p.key)
-	r.Counters, r.Own = p.sumCounters(), p.counters
+	r.Counters, r.Own = addCounters(r.Counters, p.sumCounters()), p.findLastingCounters()
 	r.Downgraded = p.downgraded
 	r.Waiting, r.WaitingBytes = waiting.count, waiting.bytes
 	r.Retrying, r.RetryingBytes = retrying.count, retrying.bytes

@@ -7,7 +7,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/backoff"
 	"github.com/mqadmin/mqadmin/internal/base/fields"
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
-	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
@@ -33,8 +32,8 @@ type box struct {
 	settled                     ticket.Set                  // see SettleAll
 	hold                        hold
 
-	jobs           map[ticket.ID]groupinfo.Key // see CountJobs
-	hasUnknownJobs bool                        // a previous process may have stored further ones
+	jobs           map[ticket.ID]listedJob // see CountJobs
+	hasUnknownJobs bool                    // a previous process may have stored further ones
 
 	// The entries up to doubtSeq may have arrived. That matters even on the same node, which the session may have left meanwhile.
 	doubtSeq uint64

@@ -8,6 +8,12 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
+// listedJob has what CountJobs reports about a job.
+type listedJob struct {
+	group       groupinfo.Key
+	isUncounted bool
+}
+
 // recordJob reports whether an entry is a job, and if so includes it in CountJobs.
 func (b *box) recordJob(it *disklist.Item) bool {
 	e := &it.Entry
@@ -15,13 +21,13 @@ func (b *box) recordJob(it *disklist.Item) bool {
 		return false
 	}
 	if b.jobs == nil {
-		b.jobs = map[ticket.ID]groupinfo.Key{}
+		b.jobs = map[ticket.ID]listedJob{}
 	}
 	mountpoint := b.target.Session.Mountpoint
 	if it.Message != nil {
 		mountpoint = it.Message.Mountpoint
 	}
-	b.jobs[e.Ticket.ID] = groupinfo.Key{Mountpoint: mountpoint, Name: e.Group, Filter: e.Filter}
+	b.jobs[e.Ticket.ID] = listedJob{groupinfo.Key{Mountpoint: mountpoint, Name: e.Group, Filter: e.Filter}, e.Job.IsUncounted}
 	return true
 }
 
@@ -43,14 +49,14 @@ func (b *box) findStoredJobs() {
 
 // CountJobs calls count for each job that its receiver has not accepted yet. isMember selects the sessions for which a previous
 // process may have stored jobs.
-func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, count func(groupinfo.Key)) {
+func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, count func(k groupinfo.Key, isUncounted bool)) {
 	for b := range m.busy {
 		if b.hasUnknownJobs && (b.target.Kind == ToGroups || isMember(b.target.Session)) {
 			b.findStoredJobs()
 		}
-		for id, k := range b.jobs {
+		for id, j := range b.jobs {
 			if !b.dispatched[id].isAnswered {
-				count(k)
+				count(j.group, j.isUncounted)
 			}
 		}
 	}

@@ -52,6 +52,17 @@ func (m *Manager) IsIncomplete(id message.SessionID) bool {
 	return q.move.isIncomplete()
 }
 
+// MayBeWithFormerOwner reports whether an earlier offer of d may have reached a queue that is not merged yet.
+func (m *Manager) MayBeWithFormerOwner(at *Place, id message.SessionID, d *Delivery) bool {
+	q := m.find(id, at)
+	if q == nil {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return d.Stamp < q.move.missing
+}
+
 // blockInDoubt blocks the messages in doubt for a new connection, and holds the others if need be. q.mu is held.
 func (q *Queue) blockInDoubt() {
 	if q.move.isIncomplete() {

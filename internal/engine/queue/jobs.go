@@ -40,13 +40,18 @@ type Groups interface {
 
 // jobs tracks the messages that shared groups have dispatched to a queue. Guarded by Queue.mu.
 type jobs struct {
-	stored   map[uint64]groupKey // by sequence number
-	isUnread bool                // a previous process may have stored further ones
-	isListed bool                // in Manager.workers
-	finished []finishedJob       // for the next transaction
+	stored   map[uint64]storedJob // by sequence number
+	isUnread bool                 // a previous process may have stored further ones
+	isListed bool                 // in Manager.workers
+	finished []finishedJob        // for the next transaction
 }
 
 type groupKey struct{ group, filter string }
+
+type storedJob struct {
+	groupKey
+	isUncounted bool
+}
 
 type finishedJob struct {
 	Stored
@@ -59,9 +64,9 @@ func (j *jobs) addStored(seq uint64, e *msgstore.Entry) {
 		return
 	}
 	if j.stored == nil {
-		j.stored = map[uint64]groupKey{}
+		j.stored = map[uint64]storedJob{}
 	}
-	j.stored[seq] = groupKey{e.Group, e.Filter}
+	j.stored[seq] = storedJob{groupKey{e.Group, e.Filter}, e.Job.IsUncounted}
 }
 
 // Capacity describes a session as a member of one group.
@@ -229,7 +234,7 @@ func (q *Queue) readJobs(isWanted func(groupKey) bool) ([]Stored, error) {
 	if err := q.indexJobs(); err != nil {
 		return nil, err
 	}
-	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq]) })
+	seqs := slices.DeleteFunc(slices.Sorted(maps.Keys(q.jobs.stored)), func(seq uint64) bool { return !isWanted(q.jobs.stored[seq].groupKey) })
 	return q.readMessages(seqs)
 }
 

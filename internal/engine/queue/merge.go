@@ -109,7 +109,11 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 	isOpen := pair.OurIndex >= 0 && e != nil && e.sentHere && g.q.att != nil
 	addsRequest := pair.Theirs == pair.Ours && theirs.Entry.Job.Request > ours.Entry.Job.Request
 	bindsJob := pair.Ours == ticket.Waiting && theirs.Entry.Job.IsBound
-	isHigher := pair.Theirs > pair.Ours || addsRequest || bindsJob
+	addsCount := pair.Theirs == pair.Ours && ours.Entry.Job.IsUncounted && !theirs.Entry.Job.IsUncounted && !ours.Entry.Job.IsBound
+	if pair.OurIndex >= 0 && !ours.Entry.Job.IsUncounted {
+		theirs.Entry.Job.IsUncounted = false
+	}
+	isHigher := pair.Theirs > pair.Ours || addsRequest || bindsJob || addsCount
 	winner, loser := &ours, theirs
 	if isHigher && !isOpen {
 		winner, loser = &theirs, ours

@@ -188,13 +188,13 @@ func (q *Queue) listAsWorker() {
 }
 
 // CountJobs calls count for each job in a queue, under the lock of that queue.
-func (m *Manager) CountJobs(count func(member message.SessionID, group, filter string)) {
+func (m *Manager) CountJobs(count func(member message.SessionID, group, filter string, isUncounted bool)) {
 	for key := range m.workers.Range {
 		key.(*Queue).countJobs(count)
 	}
 }
 
-func (q *Queue) countJobs(count func(member message.SessionID, group, filter string)) {
+func (q *Queue) countJobs(count func(member message.SessionID, group, filter string, isUncounted bool)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.contents == nil || q.closed {
@@ -202,15 +202,16 @@ func (q *Queue) countJobs(count func(member message.SessionID, group, filter str
 		return
 	}
 	for _, g := range q.jobs.stored {
-		count(q.sessionID(), g.group, g.filter)
+		count(q.sessionID(), g.group, g.filter, g.isUncounted)
 	}
 	for i := range q.jobs.finished {
-		count(q.sessionID(), q.jobs.finished[i].Entry.Group, q.jobs.finished[i].Entry.Filter)
+		e := &q.jobs.finished[i].Entry
+		count(q.sessionID(), e.Group, e.Filter, e.Job.IsUncounted)
 	}
 	for _, list := range [...][]*entry{q.inflight.byID.all(), q.backlog.blocked.listUnstored(), q.backlog.memory.All()} {
 		for _, e := range list {
 			if e.seq == 0 && e.isJob() {
-				count(q.sessionID(), e.group, e.filter)
+				count(q.sessionID(), e.group, e.filter, e.job.IsUncounted)
 			}
 		}
 	}

@@ -37,6 +37,8 @@ type Job struct {
 	ShowsAttempt bool
 	// LeavesRoom: the partition could have dispatched another job to the member, so the member's window is large enough.
 	LeavesRoom bool
+	// IsUncounted: no node has the job in its count of accepted jobs yet.
+	IsUncounted bool
 	// Request says whether the member has asked for a retry or a dead letter during the present attempt.
 	Request Request
 	// Death is set in a dead letter.
@@ -74,6 +76,7 @@ const (
 	jobError
 	jobRequest // this bit and the next one
 	_
+	jobUncounted
 )
 
 func (j *Job) appendFate(b []byte) []byte {
@@ -83,6 +86,7 @@ func (j *Job) appendFate(b []byte) []byte {
 		fields.Flag(j.IsTooLarge)*jobTooLarge |
 		fields.Flag(j.ShowsAttempt)*jobShowsAttempt |
 		fields.Flag(j.LeavesRoom)*jobLeavesRoom |
+		fields.Flag(j.IsUncounted)*jobUncounted |
 		fields.Flag(j.Due != 0)*jobDue |
 		fields.Flag(j.Death != nil && j.Death.Code != 0)*jobCode |
 		fields.Flag(j.ReceivedAt != 0)*jobReceivedAt |
@@ -115,6 +119,7 @@ func (j *Job) readFate(r *fields.Reader) {
 	j.IsTooLarge = flags&jobTooLarge != 0
 	j.ShowsAttempt = flags&jobShowsAttempt != 0
 	j.LeavesRoom = flags&jobLeavesRoom != 0
+	j.IsUncounted = flags&jobUncounted != 0
 	j.Request = Request(flags / jobRequest % 4)
 	if flags&jobDue != 0 {
 		j.Due = ticket.Time(r.Number())

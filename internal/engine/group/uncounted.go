@@ -1,0 +1,60 @@
+package group
+
+import (
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/engine/disklist"
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
+)
+
+// A crash must not separate a job from its count, so both have to reach a disk in one batch. A job that leaves for a durable member
+// without having been stored therefore takes its count along; see DESIGN.md.
+
+// tieCountToJob prepares an item for the outbox of a member that will store it. offered is the job in the outbox.
+func (p *partition) tieCountToJob(tx *txn.Tx, it *disklist.Item, offered *msgstore.Job) {
+	if it.IsStored || !p.m.supports(feature.CarriedCounts) {
+		it.IsStored = true
+		return
+	}
+	p.count(tx).Accepted-- // findLastingCounters has never included it
+	offered.IsUncounted = true
+}
+
+// enqueueAndCount adds a job to the queue of a member. If a former owner of the session may have counted the job, it stays uncounted
+// until the merge, or until it leaves the queue.
+func (m *Manager) enqueueAndCount(tx *txn.Tx, a *account, d *queue.Delivery) error {
+	mustCount := d.Job.IsUncounted && !m.cfg.Queues.MayBeWithFormerOwner(&a.place, a.id, d)
+	if mustCount {
+		d.Job.IsUncounted = false
+	}
+	err := m.cfg.Queues.Enqueue(tx, &a.place, a.id, d)
+	if mustCount && err == nil {
+		m.findPartition(a.key).count(tx).Accepted++
+	}
+	return err
+}
+
+// countIfUncounted is called for a job that ends on this node, or enters its partition.
+func (p *partition) countIfUncounted(tx *txn.Tx, j *msgstore.Job) {
+	if j.IsUncounted {
+		j.IsUncounted = false
+		p.count(tx).Accepted++
+	}
+}
+
+// countUnstored returns the number of jobs that wait only in memory. Their publishers have no acknowledgement yet.
+func (p *partition) countUnstored() (n uint64) {
+	for _, s := range p.segments {
+		n += uint64(s.Len() - s.CountStored())
+	}
+	return n
+}
+
+// findLastingCounters leaves those jobs out, because a crash forgets them, and another node may count them. The result never falls.
+func (p *partition) findLastingCounters() groupinfo.Counters {
+	c := p.counters
+	c.Accepted -= min(p.countUnstored(), c.Accepted)
+	return c
+}
