@@ -3,6 +3,7 @@ package simulation_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"runtime"
@@ -19,6 +20,8 @@ const (
 	// maxRise is the factor by which a count may not exceed its recorded value.
 	maxRise     = 1.2
 	allocations = "allocations"
+	linkBytes   = "link bytes"
+	blockReads  = "block reads"
 )
 
 // jobCost has the counts for one job on both nodes together, by name.
@@ -43,6 +46,40 @@ type costWorkload struct {
 	interval            time.Duration
 }
 
+// costShape describes the clients and their group.
+type costShape struct {
+	hasDurablePublishers, hasDurableWorkers, isDeclared bool
+	qos                                                 byte
+}
+
+var durableShape = costShape{hasDurablePublishers: true, hasDurableWorkers: true, qos: 2}
+
+func listCostShapes() (all []costShape) {
+	for bits := range byte(16) {
+		all = append(all, costShape{bits&1 != 0, bits&2 != 0, bits&4 != 0, 1 + bits>>3})
+	}
+	return all
+}
+
+func (s costShape) String() string {
+	session, group := map[bool]string{false: "clean", true: "durable"}, map[bool]string{false: "undeclared", true: "declared"}
+	return fmt.Sprintf("QoS %d, %s, %s publishers, %s workers", s.qos, group[s.isDeclared], session[s.hasDurablePublishers], session[s.hasDurableWorkers])
+}
+
+// connectClients puts the publishers on one node and the workers on the other.
+func (s costShape) connectClients(c *simulation.Cluster) (publishers, workers []*simulation.Client) {
+	awaitCopies(c)
+	c.Net.SetDelay(0)
+	if s.isDeclared {
+		declareJobs(c)
+	}
+	for i := range 4 {
+		publishers = append(publishers, connect(c, fmt.Sprint("publisher", i), 4, s.hasDurablePublishers, c.Nodes[0]))
+		workers = append(workers, newWorker(c, fmt.Sprint("worker", i), s.hasDurableWorkers, c.Nodes[1]))
+	}
+	return publishers, workers
+}
+
 // TestJobCosts notices a slowdown without timing anything. UPDATE_GOLDEN=1 records the present counts.
 // It is not parallel, because it counts the allocations of the whole process.
 func TestJobCosts(t *testing.T) {
@@ -51,6 +88,11 @@ func TestJobCosts(t *testing.T) {
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // goroutines then form the same batches on every machine
 	got := map[string]jobCost{}
+	run := func(name string, measure func(*simulation.Cluster) jobCost) {
+		o := simulation.Options{Seed: 1, Nodes: 2, SyncTime: time.Millisecond, Settings: map[string]string{"max_inflight_messages": "100"}}
+		bubbleWithoutReplay(t, o, func(c *simulation.Cluster) { got[name] = measure(c) })
+		t.Logf("%s: %v", name, got[name])
+	}
 	for _, w := range []costWorkload{
 		{"single jobs of 64 bytes", 64, 100, 1, 25 * time.Millisecond},
 		{"single jobs of 1 KB", 1 << 10, 100, 1, 25 * time.Millisecond},
@@ -59,17 +101,20 @@ func TestJobCosts(t *testing.T) {
 		{"bursts of 256 bytes", 256, 5, 200, 25 * time.Millisecond},
 		{"bursts of 1 KB", 1 << 10, 5, 200, 25 * time.Millisecond},
 	} {
-		o := simulation.Options{Seed: 1, Nodes: 2, SyncTime: time.Millisecond, Settings: map[string]string{"max_inflight_messages": "100"}}
-		bubbleWithoutReplay(t, o, func(c *simulation.Cluster) { got[w.name] = w.measure(c) })
-		t.Logf("%s: %v", w.name, got[w.name])
+		run(w.name, func(c *simulation.Cluster) jobCost { return w.measure(c, durableShape, true) })
 	}
+	for _, shape := range listCostShapes() {
+		w := costWorkload{shape.String(), 1 << 10, 50, 1, 25 * time.Millisecond}
+		run(w.name, func(c *simulation.Cluster) jobCost { return w.measure(c, shape, false).raiseToNoise() })
+	}
+	run("a backlog of 1 KB drains", measureDrain)
 	if os.Getenv("UPDATE_GOLDEN") != "" {
 		writeCosts(t, got)
 	}
 	recorded := readCosts(t)
 	for workload, cost := range got {
-		if len(cost) != len(costMetrics)+1 {
-			t.Errorf("%s: a metric of costMetrics is missing: %v", workload, cost)
+		if len(cost) != len(recorded[workload]) {
+			t.Errorf("%s: the counts are %v, but %v are recorded", workload, cost, recorded[workload])
 		}
 		for name, n := range cost {
 			switch was := recorded[workload][name]; {
@@ -126,21 +171,14 @@ func writeCosts(t *testing.T, costs map[string]jobCost) {
 	}
 }
 
-// measure sends QoS 2 jobs from durable publishers on one node to durable workers on the other.
-func (w costWorkload) measure(c *simulation.Cluster) jobCost {
-	awaitCopies(c)
-	c.Net.SetDelay(0)
-	var publishers, workers []*simulation.Client
-	for i := range 4 {
-		publishers = append(publishers, connect(c, fmt.Sprint("publisher", i), 4, true, c.Nodes[0]))
-		workers = append(workers, connect(c, fmt.Sprint("worker", i), 4, true, c.Nodes[1]))
-		subscribe(c, workers[i], "$share/g/jobs", 2)
-	}
+// measure takes much longer if it counts allocations.
+func (w costWorkload) measure(c *simulation.Cluster, shape costShape, countsAllocations bool) jobCost {
+	publishers, workers := shape.connectClients(c)
 	sent := 0
 	runSteps := func(steps int) {
 		for range steps {
 			for range w.jobsEachStep {
-				publishers[sent%len(publishers)].Publish("jobs", fmt.Sprintf("%0*d", w.payloadBytes, sent), 2, false)
+				publishers[sent%len(publishers)].Publish("jobs", fmt.Sprintf("%0*d", w.payloadBytes, sent), shape.qos, false)
 				sent++
 			}
 			time.Sleep(w.interval)
@@ -149,24 +187,83 @@ func (w costWorkload) measure(c *simulation.Cluster) jobCost {
 	}
 	runSteps(2) // the first jobs create the partition and the outbox
 	before := sumCostMetrics(c)
-	allocated := countAllocations(func() { runSteps(w.steps) })
-	cost := sumCostMetrics(c)
-	cost[allocations] = float64(allocated)
-	for name, n := range cost {
-		cost[name] = math.Round(1000*(n-before[name])/float64(w.steps*w.jobsEachStep)) / 1000
+	cost := jobCost{}
+	if countsAllocations {
+		cost[allocations] = float64(countAllocations(func() { runSteps(w.steps) }))
+	} else {
+		runSteps(w.steps)
 	}
+	maps.Copy(cost, sumCostMetrics(c))
+	expectReceived(c, workers, sent)
+	return cost.divideSince(before, w.steps*w.jobsEachStep)
+}
+
+// measureDrain restarts the node with the backlog, so that it has the jobs and their reference counts only in its tables.
+func measureDrain(c *simulation.Cluster) jobCost {
+	const jobs = 2000
+	publishers, workers := durableShape.connectClients(c)
+	for _, worker := range workers {
+		worker.Disconnect()
+	}
+	time.Sleep(time.Second)
+	for i := range jobs {
+		publishers[i%len(publishers)].Publish("jobs", fmt.Sprintf("%01024d", i), 2, false)
+	}
+	time.Sleep(5 * time.Second)
+	dispatcher := c.Nodes[0]
+	snapshot, err := dispatcher.Parts().Store.Pause(c.T.Context(), time.Second) // flushes the write buffer
+	if err != nil {
+		c.T.Fatal(err)
+	}
+	snapshot.Close()
+	dispatcher.Stop()
+	startNode(c, dispatcher)
+	c.AwaitSettled()
+	awaitCopies(c)
+	sumCosts := func() jobCost {
+		sums, cache := sumCostMetrics(c), dispatcher.Parts().Store.Database().Metrics().BlockCache
+		sums[blockReads] = float64(cache.Hits + cache.Misses)
+		return sums
+	}
+	before := sumCosts()
+	for _, worker := range workers {
+		mustResume(c, worker, c.Nodes[1])
+	}
+	time.Sleep(5 * time.Second)
+	expectReceived(c, workers, jobs)
+	return sumCosts().divideSince(before, jobs).raiseToNoise()
+}
+
+// raiseToNoise hides counts that are so low that they depend on the moments at which timers fire.
+func (sums jobCost) raiseToNoise() jobCost {
+	for name, noise := range (jobCost{"transactions": 1, "batches": 0.5, "syncs": 0.25, "redo bytes": 50, blockReads: 0.4}) {
+		if sums[name] > 0 {
+			sums[name] = max(sums[name], noise)
+		}
+	}
+	return sums
+}
+
+// divideSince turns sums into the cost of each job since an earlier reading.
+func (sums jobCost) divideSince(before jobCost, jobs int) jobCost {
+	for name, n := range sums {
+		sums[name] = math.Round(1000*(n-before[name])/float64(jobs)) / 1000
+	}
+	return sums
+}
+
+func expectReceived(c *simulation.Cluster, workers []*simulation.Client, sent int) {
 	received := 0
 	for _, worker := range workers {
 		received += len(worker.Got())
 	}
 	if received != sent {
-		c.T.Fatalf("%s: the workers have received %d of %d jobs", w.name, received, sent)
+		c.T.Fatalf("the workers have received %d of %d jobs", received, sent)
 	}
-	return cost
 }
 
 func sumCostMetrics(c *simulation.Cluster) jobCost {
-	sums := jobCost{}
+	sums := jobCost{linkBytes: float64(c.Effort().LinkBytes)}
 	for _, n := range c.Nodes {
 		for _, s := range n.Parts().Metrics.Samples() {
 			if m, ok := costMetrics[s.Name]; ok {
