@@ -20,6 +20,7 @@ type inflight struct {
 	lastOrder uint64 // the highest entry.order
 	// progressOrder is the lowest order that the client has acknowledged since the last resendOlder, or 0.
 	progressOrder uint64
+	pubackOrder   uint64 // the highest order that has got a PUBACK
 	lastID        uint16 // last assigned packet identifier
 	idOffset      uint16 // offset of the first identifier in its half
 	timesHeavy    uint16 // how often bytes has reached maxBytes, until the metrics have it

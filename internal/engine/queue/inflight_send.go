@@ -154,18 +154,40 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 	}
 	waiting := w.toSend.All()
 	w.toSend.Clear()
-	for _, e := range w.entries() {
-		if e.state >= entrySent && e.sentAt <= than && e.order < progress && !e.isRetired() && !e.isJob() {
-			w.queuePacket(e)
-		}
+	isDue := func(e *entry) bool { return e.sentAt <= than && e.order < progress }
+	for _, e := range w.listResent(isDue) {
+		w.queuePacket(e)
 	}
 	for _, o := range waiting {
 		w.toSend.Push(o)
 	}
 }
 
+// listResent returns the entries whose packets are sent again, in order. The client takes a repeated QoS 1 message for a new one, so
+// that waits until all later messages of its topic are repeated behind it, unless the client has skipped it.
+func (w *inflight) listResent(isDue func(*entry) bool) (list []*entry) {
+	hasNewer := map[string]bool{}
+	for _, e := range slices.Backward(w.entries()) {
+		if e.state < entrySent || e.isRetired() || e.isJob() {
+			continue
+		}
+		isOutdated := e.qos == 1 && hasNewer[e.msg.Topic] && e.order > w.pubackOrder
+		if isDue(e) && !isOutdated {
+			list = append(list, e)
+		}
+		if !isDue(e) || e.qos == 2 {
+			hasNewer[e.msg.Topic] = true
+		}
+	}
+	slices.Reverse(list)
+	return list
+}
+
 // recordProgress records an acknowledgement. A client that works through earlier messages has not lost the later ones, and
 // sending them again would only lengthen its backlog.
 func (w *inflight) recordProgress(e *entry) {
 	w.progressOrder = min(cmp.Or(w.progressOrder, e.order), e.order)
+	if e.qos == 1 {
+		w.pubackOrder = max(w.pubackOrder, e.order)
+	}
 }
