@@ -350,7 +350,7 @@ func (b *Broker) openQueues() (err error) {
 		Store: b.store, Losses: b.losses, Metrics: b.metrics, Logger: b.log.With("part", "queue"),
 		Txns: b.txns, Budget: b.budget, Disk: &b.diskLimits, Settings: liveSettings{b}, Observer: queueObserver{b}, Tracer: b.sys.Tracer,
 		OfflineRules: session.OfflineRules{Hooks: b.hooks, Source: offlineSource{b}},
-		FindHoldTime: func(id message.SessionID) time.Duration { return b.cluster.FindHoldTime(id) },
+		Upstream:     lateCluster{b},
 	})
 	return err
 }

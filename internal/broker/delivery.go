@@ -8,6 +8,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/legacy/upgrade"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -77,12 +78,15 @@ func (b *Broker) runDelivery(ctx context.Context) {
 	running.Wait()
 }
 
-// lateCluster gives the router the failover, which is created after it.
+// lateCluster gives the router and the queues the cluster, which is created after them.
 type lateCluster struct{ b *Broker }
 
 func (l lateCluster) HasCurrentView() bool  { return l.b.cluster.Failover.HasCurrentView() }
 func (l lateCluster) AcceptsOffers() bool   { return l.b.cluster.Failover.AcceptsOffers() }
 func (l lateCluster) KnowsAllMembers() bool { return l.b.cluster.Failover.KnowsAllMembers() }
+
+func (l lateCluster) HasGaps() bool                      { return l.b.cluster.HasGaps() }
+func (l lateCluster) MayOvertake(c queue.Candidate) bool { return l.b.cluster.MayOvertake(c) }
 
 func (l lateCluster) CanDispatchTo(node message.NodeID) bool {
 	return l.b.cluster.Failover.CanDispatchTo(node)

@@ -13,6 +13,7 @@
 //	observer.go, members.go    a session, a member or a link changes
 //	reconcile.go               this node starts, or its view of the metadata is replaced
 //	reassign.go, transfer.go   sessions and their queues move to other members
+//	order.go                   messages wait for older ones on other nodes
 //	lease.go                   PUBLISHes wait while this node may lack subscriptions
 //	ban.go, declarations.go    operators change bans and declared groups
 package cluster
@@ -29,6 +30,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover"
+	"github.com/mqadmin/mqadmin/internal/cluster/gaps"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
@@ -61,6 +63,7 @@ type Cluster struct {
 	// Sessions.
 	receiver          *handover.Receiver // fetches the queues of sessions that move here
 	sender            *handover.Sender   // hands over those of sessions that have moved
+	gaps              *gaps.Tracker
 	ending            handover.EndingSessions
 	mover             *mover
 	publishes         *publishPauser
@@ -91,6 +94,7 @@ func New(cfg Config) *Cluster {
 	c.publishes = &publishPauser{node: c.node, sessions: cfg.Sessions}
 	c.replaced = &replacedConnections{node: c.node}
 	c.Verifier = &Verifier{node: c.node, failover: c.Failover, grace: cfg.DownAfter}
+	c.gaps = gaps.New(gaps.Config{Node: c.node, Txns: cfg.Txns, Queues: cfg.Queues, Outboxes: cfg.Outboxes, Failover: c.Failover, StandIns: cfg.StandIns})
 	c.initHandover()
 	c.initMembership()
 	return c
@@ -127,6 +131,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	c.node.Start()
 	c.Membership.Start()
 	c.Failover.Start()
+	c.gaps.OpenAll()
 	c.node.Go(c.announceStart)
 	c.node.Go(c.publishes.watchLease)
 	c.node.Go(c.Verifier.watchKnowledge)

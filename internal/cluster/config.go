@@ -9,6 +9,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/base/stall"
 	"github.com/mqadmin/mqadmin/internal/base/steady"
 	"github.com/mqadmin/mqadmin/internal/cluster/failover"
+	"github.com/mqadmin/mqadmin/internal/cluster/gaps"
 	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -96,6 +97,7 @@ type Replicas interface {
 type StandIns interface {
 	handover.StandIns
 	failover.StandIns
+	gaps.StandIns
 	// ReportTaken answers a node that asks which of its jobs this node has taken.
 	ReportTaken(ctx context.Context, node message.NodeID, segments group.Segments) (group.Segments, error)
 }

@@ -16,7 +16,7 @@ func (c *Cluster) initHandover() {
 	cfg := handover.Config{
 		Self: c.cfg.Self, Queues: c.cfg.Queues, Txns: c.cfg.Txns, Outboxes: c.cfg.Outboxes, Metadata: c.cfg.Meta, Ending: &c.ending,
 		Groups: c.cfg.Groups, Remnants: c.cfg.Remnants, StandIns: c.cfg.StandIns, Settings: c.cfg.Settings,
-		Nodes: handoverNodes{c}, Tasks: c.node, Failover: c.Failover, PageEntries: queue.PageEntries, MemoryBytes: c.cfg.TransferBytes,
+		Nodes: handoverNodes{c}, Tasks: c.node, Failover: c.Failover, Gaps: c.gaps, PageEntries: queue.PageEntries, MemoryBytes: c.cfg.TransferBytes,
 		Metrics: c.cfg.Metrics, Logger: slog.New(logging.LimitRepeated(c.log.Handler())), // a failed node concerns all its sessions
 	}
 	c.receiver, c.sender = handover.NewReceiver(c.ctx, cfg), handover.NewSender(cfg)

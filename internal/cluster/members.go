@@ -16,6 +16,7 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	if _, hasReplica := c.cfg.Meta.Replica(node); up || hasReplica {
 		c.receiver.Retry()
 	}
+	c.gaps.OnLink(node)
 	c.cfg.Outboxes.OnLink(node)
 	c.cfg.Groups.OnLink()
 	if r, _ := c.cfg.Meta.Replica(c.cfg.Self); up && r.Holder == node {

@@ -16,6 +16,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 		switch e := e.(type) {
 		case state.SessionChanged:
 			c.replaced.record(index, e)
+			c.gaps.OnSessionChanged(index, e)
 			c.onSessionChanged(e)
 		case state.WillTakenOver:
 			c.Wills.OnTakenOver(e)
@@ -31,6 +32,7 @@ func (c *Cluster) Apply(index uint64, events []state.Event) {
 // Reset implements meta.Observer for a replaced view.
 func (c *Cluster) Reset(_ uint64, v *state.View) {
 	c.Failover.OnReset(v)
+	c.node.AddTask(c.gaps.OpenAll)
 	c.node.AddTask(c.syncWithView)
 }
 

@@ -94,14 +94,9 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 	if opened.ReportAsNew {
 		onResetSeen = func() { c.confirmReset(r.ID, opened.Queue, reg.Epoch) }
 	}
-	var expectsInbound func(bool) bool
+	var expectsInbound func(bool) session.InboundOutlook
 	if id := r.ID; len(reg.Sources) > 0 || c.cfg.Replicas.ExpectsInbound() {
-		expectsInbound = func(allowNetsplit bool) bool {
-			if c.cfg.Replicas.ExpectsInbound() {
-				return true
-			}
-			return c.receiver.ExpectsInbound(id, !allowNetsplit && c.cfg.Meta.Status().NetsplitSince.IsZero())
-		}
+		expectsInbound = func(allowNetsplit bool) session.InboundOutlook { return c.judgeInbound(id, allowNetsplit) }
 	}
 	return session.Registration{
 		Stamp: reg.Stamp.Time, OnResetSeen: onResetSeen, WithoutQuorum: reg.WithoutQuorum || r.AllowNetsplit && c.Failover.MayMissRegistrations(),
@@ -109,6 +104,18 @@ func (c *Cluster) Register(ctx context.Context, r session.RegisterRequest) (sess
 		OtherUser: reg.Present && reg.User == nil, SubscriptionsRemoved: reg.SubscriptionsRemoved,
 		HandoverWait: (*session.HandoverWait)(opened.Wait), ExpectsInbound: expectsInbound, Rank: session.Rank(reg.Rank),
 	}, nil
+}
+
+// judgeInbound is session.Registration.ExpectsInbound.
+func (c *Cluster) judgeInbound(id message.SessionID, allowNetsplit bool) session.InboundOutlook {
+	isOnSource := c.receiver.ExpectsInbound(id, !allowNetsplit && c.cfg.Meta.Status().NetsplitSince.IsZero())
+	switch {
+	case isOnSource && c.receiver.IsFetchingInbound(id):
+		return session.InboundFetching
+	case isOnSource || c.cfg.Replicas.ExpectsInbound():
+		return session.InboundMissing
+	}
+	return session.InboundSettled
 }
 
 // confirmReset records in the background that a client has received session present = 0.

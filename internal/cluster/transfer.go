@@ -49,7 +49,7 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 		return nil, err
 	}
 	if !c.canApply(ctx, claim.GetEpoch()) {
-		return nil, status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node", c.cfg.Name)
+		return nil, c.newUninformedError()
 	}
 	c.awaitJournal(ctx, remote.Node, claim)
 	return c.sender.CheckClaim(ctx, remote.Node, claim)
@@ -74,6 +74,9 @@ func (s transferService) ReadQueue(ctx context.Context, req *clusterpb.ReadQueue
 		remote, err := s.c.node.CheckCaller(ctx)
 		if err != nil {
 			return nil, err
+		}
+		if !s.c.canApply(ctx, req.GetClaim().GetEpoch()) {
+			return nil, s.c.newUninformedError()
 		}
 		return s.c.cfg.StandIns.ReadQueue(ctx, remote.Node, req)
 	}
@@ -103,19 +106,6 @@ func (s transferService) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQ
 		return nil, err
 	}
 	return &clusterpb.DeleteQueueResponse{}, withholdIfEnding(ctx, s.c.sender.DeleteQueue(ctx, req, isTheirs))
-}
-
-func (s transferService) FlushOutbox(ctx context.Context, req *clusterpb.FlushOutboxRequest) (*clusterpb.FlushOutboxResponse, error) {
-	if _, err := s.checkClaim(ctx, req.GetClaim()); err != nil {
-		return nil, err
-	}
-	cfg, id, owner := &s.c.cfg, handover.SessionOf(req.GetClaim()), local.Caller(ctx).Node
-	cfg.Port.Changes().Await(ctx, func() bool { return cfg.Port.IsUp(owner) }) // the link in this direction may come up later
-	cfg.StandIns.FlushOutbox(ctx, id)
-	if err := cfg.Outboxes.Flush(ctx, id); err != nil {
-		return nil, local.ToStatus(err)
-	}
-	return &clusterpb.FlushOutboxResponse{HasBacklog: cfg.Outboxes.HasBacklog(owner), Clock: uint64(cfg.Txns.Observe(0))}, nil
 }
 
 func (s transferService) ReportTaken(ctx context.Context, req *clusterpb.ReportTakenRequest) (*clusterpb.ReportTakenResponse, error) {
@@ -155,7 +145,6 @@ func (c *Cluster) canApply(ctx context.Context, index uint64) bool {
 	return true
 }
 
-// FindHoldTime is queue.Config.FindHoldTime.
-func (c *Cluster) FindHoldTime(id message.SessionID) time.Duration {
-	return c.receiver.FindHoldTime(id)
+func (c *Cluster) newUninformedError() error {
+	return status.Errorf(codes.Unavailable, "node %s cannot reach the leader, so it does not know yet that the session moved to another node", c.cfg.Name)
 }

@@ -73,7 +73,7 @@ func clusterSettings() []Setting {
 		{
 			Key: "remote_enqueue_timeout", Type: TypeDuration, Words: []string{infinity}, Default: "5000", Runtime: true,
 			Doc: "How long a client waits for its queued messages after it reconnects to a different node. " +
-				"The messages have to be fetched from the previous node. If the messages do not arrive in time, the client is connected without them.",
+				"The messages have to be fetched from the previous node. After this time the client is connected, and gets them in order as they arrive.",
 		},
 		{
 			Key: "link_ack_timeout", Type: TypeDuration, Default: "2s",

@@ -461,6 +461,122 @@ func (x *FlushOutboxResponse) GetClock() uint64 {
 	return 0
 }
 
+type FlushOutboxesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the caller's metadata.
+	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	// The node whose replica has the outboxes, or 0 for the store of the called node.
+	ReplicaOf uint64 `protobuf:"varint,2,opt,name=replica_of,json=replicaOf,proto3" json:"replica_of,omitempty"`
+	// The replica may be taken over for this call.
+	MayTakeOver   bool `protobuf:"varint,3,opt,name=may_take_over,json=mayTakeOver,proto3" json:"may_take_over,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushOutboxesRequest) Reset() {
+	*x = FlushOutboxesRequest{}
+	mi := &file_transfer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushOutboxesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushOutboxesRequest) ProtoMessage() {}
+
+func (x *FlushOutboxesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushOutboxesRequest.ProtoReflect.Descriptor instead.
+func (*FlushOutboxesRequest) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FlushOutboxesRequest) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *FlushOutboxesRequest) GetReplicaOf() uint64 {
+	if x != nil {
+		return x.ReplicaOf
+	}
+	return 0
+}
+
+func (x *FlushOutboxesRequest) GetMayTakeOver() bool {
+	if x != nil {
+		return x.MayTakeOver
+	}
+	return false
+}
+
+type FlushOutboxesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller has accepted all entries.
+	IsComplete    bool   `protobuf:"varint,1,opt,name=is_complete,json=isComplete,proto3" json:"is_complete,omitempty"`
+	Clock         uint64 `protobuf:"varint,2,opt,name=clock,proto3" json:"clock,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlushOutboxesResponse) Reset() {
+	*x = FlushOutboxesResponse{}
+	mi := &file_transfer_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlushOutboxesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlushOutboxesResponse) ProtoMessage() {}
+
+func (x *FlushOutboxesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transfer_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlushOutboxesResponse.ProtoReflect.Descriptor instead.
+func (*FlushOutboxesResponse) Descriptor() ([]byte, []int) {
+	return file_transfer_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FlushOutboxesResponse) GetIsComplete() bool {
+	if x != nil {
+		return x.IsComplete
+	}
+	return false
+}
+
+func (x *FlushOutboxesResponse) GetClock() uint64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
+}
+
 type AwaitClosedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Claim         *Claim                 `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
@@ -470,7 +586,7 @@ type AwaitClosedRequest struct {
 
 func (x *AwaitClosedRequest) Reset() {
 	*x = AwaitClosedRequest{}
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +598,7 @@ func (x *AwaitClosedRequest) String() string {
 func (*AwaitClosedRequest) ProtoMessage() {}
 
 func (x *AwaitClosedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[7]
+	mi := &file_transfer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +611,7 @@ func (x *AwaitClosedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitClosedRequest.ProtoReflect.Descriptor instead.
 func (*AwaitClosedRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{7}
+	return file_transfer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AwaitClosedRequest) GetClaim() *Claim {
@@ -514,7 +630,7 @@ type AwaitClosedResponse struct {
 
 func (x *AwaitClosedResponse) Reset() {
 	*x = AwaitClosedResponse{}
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +642,7 @@ func (x *AwaitClosedResponse) String() string {
 func (*AwaitClosedResponse) ProtoMessage() {}
 
 func (x *AwaitClosedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[8]
+	mi := &file_transfer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +655,7 @@ func (x *AwaitClosedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitClosedResponse.ProtoReflect.Descriptor instead.
 func (*AwaitClosedResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{8}
+	return file_transfer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AwaitClosedResponse) GetClock() uint64 {
@@ -559,7 +675,7 @@ type ReportTakenRequest struct {
 
 func (x *ReportTakenRequest) Reset() {
 	*x = ReportTakenRequest{}
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +687,7 @@ func (x *ReportTakenRequest) String() string {
 func (*ReportTakenRequest) ProtoMessage() {}
 
 func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[9]
+	mi := &file_transfer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +700,7 @@ func (x *ReportTakenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenRequest.ProtoReflect.Descriptor instead.
 func (*ReportTakenRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{9}
+	return file_transfer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportTakenRequest) GetLanes() []byte {
@@ -603,7 +719,7 @@ type ReportTakenResponse struct {
 
 func (x *ReportTakenResponse) Reset() {
 	*x = ReportTakenResponse{}
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -615,7 +731,7 @@ func (x *ReportTakenResponse) String() string {
 func (*ReportTakenResponse) ProtoMessage() {}
 
 func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[10]
+	mi := &file_transfer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -628,7 +744,7 @@ func (x *ReportTakenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportTakenResponse.ProtoReflect.Descriptor instead.
 func (*ReportTakenResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{10}
+	return file_transfer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReportTakenResponse) GetLanes() []byte {
@@ -646,7 +762,7 @@ type AnnounceClosingRequest struct {
 
 func (x *AnnounceClosingRequest) Reset() {
 	*x = AnnounceClosingRequest{}
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +774,7 @@ func (x *AnnounceClosingRequest) String() string {
 func (*AnnounceClosingRequest) ProtoMessage() {}
 
 func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[11]
+	mi := &file_transfer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,7 +787,7 @@ func (x *AnnounceClosingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingRequest) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{11}
+	return file_transfer_proto_rawDescGZIP(), []int{13}
 }
 
 type AnnounceClosingResponse struct {
@@ -682,7 +798,7 @@ type AnnounceClosingResponse struct {
 
 func (x *AnnounceClosingResponse) Reset() {
 	*x = AnnounceClosingResponse{}
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +810,7 @@ func (x *AnnounceClosingResponse) String() string {
 func (*AnnounceClosingResponse) ProtoMessage() {}
 
 func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transfer_proto_msgTypes[12]
+	mi := &file_transfer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +823,7 @@ func (x *AnnounceClosingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceClosingResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceClosingResponse) Descriptor() ([]byte, []int) {
-	return file_transfer_proto_rawDescGZIP(), []int{12}
+	return file_transfer_proto_rawDescGZIP(), []int{14}
 }
 
 var File_transfer_proto protoreflect.FileDescriptor
@@ -749,6 +865,15 @@ const file_transfer_proto_rawDesc = "" +
 	"\x13FlushOutboxResponse\x12\x1f\n" +
 	"\vhas_backlog\x18\x01 \x01(\bR\n" +
 	"hasBacklog\x12\x14\n" +
+	"\x05clock\x18\x02 \x01(\x04R\x05clock\"s\n" +
+	"\x14FlushOutboxesRequest\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1d\n" +
+	"\n" +
+	"replica_of\x18\x02 \x01(\x04R\treplicaOf\x12\"\n" +
+	"\rmay_take_over\x18\x03 \x01(\bR\vmayTakeOver\"N\n" +
+	"\x15FlushOutboxesResponse\x12\x1f\n" +
+	"\vis_complete\x18\x01 \x01(\bR\n" +
+	"isComplete\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x04R\x05clock\"E\n" +
 	"\x12AwaitClosedRequest\x12/\n" +
 	"\x05claim\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.ClaimR\x05claim\"+\n" +
@@ -759,11 +884,12 @@ const file_transfer_proto_rawDesc = "" +
 	"\x13ReportTakenResponse\x12\x14\n" +
 	"\x05lanes\x18\x01 \x01(\fR\x05lanes\"\x18\n" +
 	"\x16AnnounceClosingRequest\"\x19\n" +
-	"\x17AnnounceClosingResponse2\xd7\x04\n" +
+	"\x17AnnounceClosingResponse2\xbd\x05\n" +
 	"\x0fTransferService\x12X\n" +
 	"\tReadQueue\x12$.mqadmin.cluster.v1.ReadQueueRequest\x1a%.mqadmin.cluster.v1.ReadQueueResponse\x12^\n" +
 	"\vDeleteQueue\x12&.mqadmin.cluster.v1.DeleteQueueRequest\x1a'.mqadmin.cluster.v1.DeleteQueueResponse\x12^\n" +
-	"\vFlushOutbox\x12&.mqadmin.cluster.v1.FlushOutboxRequest\x1a'.mqadmin.cluster.v1.FlushOutboxResponse\x12^\n" +
+	"\vFlushOutbox\x12&.mqadmin.cluster.v1.FlushOutboxRequest\x1a'.mqadmin.cluster.v1.FlushOutboxResponse\x12d\n" +
+	"\rFlushOutboxes\x12(.mqadmin.cluster.v1.FlushOutboxesRequest\x1a).mqadmin.cluster.v1.FlushOutboxesResponse\x12^\n" +
 	"\vAwaitClosed\x12&.mqadmin.cluster.v1.AwaitClosedRequest\x1a'.mqadmin.cluster.v1.AwaitClosedResponse\x12^\n" +
 	"\vReportTaken\x12&.mqadmin.cluster.v1.ReportTakenRequest\x1a'.mqadmin.cluster.v1.ReportTakenResponse\x12j\n" +
 	"\x0fAnnounceClosing\x12*.mqadmin.cluster.v1.AnnounceClosingRequest\x1a+.mqadmin.cluster.v1.AnnounceClosingResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
@@ -780,7 +906,7 @@ func file_transfer_proto_rawDescGZIP() []byte {
 	return file_transfer_proto_rawDescData
 }
 
-var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_transfer_proto_goTypes = []any{
 	(*Claim)(nil),                   // 0: mqadmin.cluster.v1.Claim
 	(*ReadQueueRequest)(nil),        // 1: mqadmin.cluster.v1.ReadQueueRequest
@@ -789,12 +915,14 @@ var file_transfer_proto_goTypes = []any{
 	(*DeleteQueueResponse)(nil),     // 4: mqadmin.cluster.v1.DeleteQueueResponse
 	(*FlushOutboxRequest)(nil),      // 5: mqadmin.cluster.v1.FlushOutboxRequest
 	(*FlushOutboxResponse)(nil),     // 6: mqadmin.cluster.v1.FlushOutboxResponse
-	(*AwaitClosedRequest)(nil),      // 7: mqadmin.cluster.v1.AwaitClosedRequest
-	(*AwaitClosedResponse)(nil),     // 8: mqadmin.cluster.v1.AwaitClosedResponse
-	(*ReportTakenRequest)(nil),      // 9: mqadmin.cluster.v1.ReportTakenRequest
-	(*ReportTakenResponse)(nil),     // 10: mqadmin.cluster.v1.ReportTakenResponse
-	(*AnnounceClosingRequest)(nil),  // 11: mqadmin.cluster.v1.AnnounceClosingRequest
-	(*AnnounceClosingResponse)(nil), // 12: mqadmin.cluster.v1.AnnounceClosingResponse
+	(*FlushOutboxesRequest)(nil),    // 7: mqadmin.cluster.v1.FlushOutboxesRequest
+	(*FlushOutboxesResponse)(nil),   // 8: mqadmin.cluster.v1.FlushOutboxesResponse
+	(*AwaitClosedRequest)(nil),      // 9: mqadmin.cluster.v1.AwaitClosedRequest
+	(*AwaitClosedResponse)(nil),     // 10: mqadmin.cluster.v1.AwaitClosedResponse
+	(*ReportTakenRequest)(nil),      // 11: mqadmin.cluster.v1.ReportTakenRequest
+	(*ReportTakenResponse)(nil),     // 12: mqadmin.cluster.v1.ReportTakenResponse
+	(*AnnounceClosingRequest)(nil),  // 13: mqadmin.cluster.v1.AnnounceClosingRequest
+	(*AnnounceClosingResponse)(nil), // 14: mqadmin.cluster.v1.AnnounceClosingResponse
 }
 var file_transfer_proto_depIdxs = []int32{
 	0,  // 0: mqadmin.cluster.v1.ReadQueueRequest.claim:type_name -> mqadmin.cluster.v1.Claim
@@ -804,17 +932,19 @@ var file_transfer_proto_depIdxs = []int32{
 	1,  // 4: mqadmin.cluster.v1.TransferService.ReadQueue:input_type -> mqadmin.cluster.v1.ReadQueueRequest
 	3,  // 5: mqadmin.cluster.v1.TransferService.DeleteQueue:input_type -> mqadmin.cluster.v1.DeleteQueueRequest
 	5,  // 6: mqadmin.cluster.v1.TransferService.FlushOutbox:input_type -> mqadmin.cluster.v1.FlushOutboxRequest
-	7,  // 7: mqadmin.cluster.v1.TransferService.AwaitClosed:input_type -> mqadmin.cluster.v1.AwaitClosedRequest
-	9,  // 8: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
-	11, // 9: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
-	2,  // 10: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
-	4,  // 11: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
-	6,  // 12: mqadmin.cluster.v1.TransferService.FlushOutbox:output_type -> mqadmin.cluster.v1.FlushOutboxResponse
-	8,  // 13: mqadmin.cluster.v1.TransferService.AwaitClosed:output_type -> mqadmin.cluster.v1.AwaitClosedResponse
-	10, // 14: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
-	12, // 15: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
-	10, // [10:16] is the sub-list for method output_type
-	4,  // [4:10] is the sub-list for method input_type
+	7,  // 7: mqadmin.cluster.v1.TransferService.FlushOutboxes:input_type -> mqadmin.cluster.v1.FlushOutboxesRequest
+	9,  // 8: mqadmin.cluster.v1.TransferService.AwaitClosed:input_type -> mqadmin.cluster.v1.AwaitClosedRequest
+	11, // 9: mqadmin.cluster.v1.TransferService.ReportTaken:input_type -> mqadmin.cluster.v1.ReportTakenRequest
+	13, // 10: mqadmin.cluster.v1.TransferService.AnnounceClosing:input_type -> mqadmin.cluster.v1.AnnounceClosingRequest
+	2,  // 11: mqadmin.cluster.v1.TransferService.ReadQueue:output_type -> mqadmin.cluster.v1.ReadQueueResponse
+	4,  // 12: mqadmin.cluster.v1.TransferService.DeleteQueue:output_type -> mqadmin.cluster.v1.DeleteQueueResponse
+	6,  // 13: mqadmin.cluster.v1.TransferService.FlushOutbox:output_type -> mqadmin.cluster.v1.FlushOutboxResponse
+	8,  // 14: mqadmin.cluster.v1.TransferService.FlushOutboxes:output_type -> mqadmin.cluster.v1.FlushOutboxesResponse
+	10, // 15: mqadmin.cluster.v1.TransferService.AwaitClosed:output_type -> mqadmin.cluster.v1.AwaitClosedResponse
+	12, // 16: mqadmin.cluster.v1.TransferService.ReportTaken:output_type -> mqadmin.cluster.v1.ReportTakenResponse
+	14, // 17: mqadmin.cluster.v1.TransferService.AnnounceClosing:output_type -> mqadmin.cluster.v1.AnnounceClosingResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -831,7 +961,7 @@ func file_transfer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transfer_proto_rawDesc), len(file_transfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	TransferService_ReadQueue_FullMethodName       = "/mqadmin.cluster.v1.TransferService/ReadQueue"
 	TransferService_DeleteQueue_FullMethodName     = "/mqadmin.cluster.v1.TransferService/DeleteQueue"
 	TransferService_FlushOutbox_FullMethodName     = "/mqadmin.cluster.v1.TransferService/FlushOutbox"
+	TransferService_FlushOutboxes_FullMethodName   = "/mqadmin.cluster.v1.TransferService/FlushOutboxes"
 	TransferService_AwaitClosed_FullMethodName     = "/mqadmin.cluster.v1.TransferService/AwaitClosed"
 	TransferService_ReportTaken_FullMethodName     = "/mqadmin.cluster.v1.TransferService/ReportTaken"
 	TransferService_AnnounceClosing_FullMethodName = "/mqadmin.cluster.v1.TransferService/AnnounceClosing"
@@ -37,8 +38,11 @@ type TransferServiceClient interface {
 	ReadQueue(ctx context.Context, in *ReadQueueRequest, opts ...grpc.CallOption) (*ReadQueueResponse, error)
 	// DeleteQueue deletes a queue of which the owner has merged all pages.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
-	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions.
+	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions. It is used
+	// only until the upgrade from release 0.6 is finalized.
 	FlushOutbox(ctx context.Context, in *FlushOutboxRequest, opts ...grpc.CallOption) (*FlushOutboxResponse, error)
+	// FlushOutboxes returns when the caller has answered the entries that wait for any of its sessions. Since release 0.7.
+	FlushOutboxes(ctx context.Context, in *FlushOutboxesRequest, opts ...grpc.CallOption) (*FlushOutboxesResponse, error)
 	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
 	AwaitClosed(ctx context.Context, in *AwaitClosedRequest, opts ...grpc.CallOption) (*AwaitClosedResponse, error)
 	// ReportTaken returns the jobs that this node has lent from the caller's replica.
@@ -85,6 +89,16 @@ func (c *transferServiceClient) FlushOutbox(ctx context.Context, in *FlushOutbox
 	return out, nil
 }
 
+func (c *transferServiceClient) FlushOutboxes(ctx context.Context, in *FlushOutboxesRequest, opts ...grpc.CallOption) (*FlushOutboxesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FlushOutboxesResponse)
+	err := c.cc.Invoke(ctx, TransferService_FlushOutboxes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *transferServiceClient) AwaitClosed(ctx context.Context, in *AwaitClosedRequest, opts ...grpc.CallOption) (*AwaitClosedResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AwaitClosedResponse)
@@ -125,8 +139,11 @@ type TransferServiceServer interface {
 	ReadQueue(context.Context, *ReadQueueRequest) (*ReadQueueResponse, error)
 	// DeleteQueue deletes a queue of which the owner has merged all pages.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
-	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions.
+	// FlushOutbox returns when the caller has the entries that wait on this node for one of its sessions. It is used
+	// only until the upgrade from release 0.6 is finalized.
 	FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error)
+	// FlushOutboxes returns when the caller has answered the entries that wait for any of its sessions. Since release 0.7.
+	FlushOutboxes(context.Context, *FlushOutboxesRequest) (*FlushOutboxesResponse, error)
 	// AwaitClosed returns when this node has delivered what came from a replaced connection, including its will. Since release 0.6.
 	AwaitClosed(context.Context, *AwaitClosedRequest) (*AwaitClosedResponse, error)
 	// ReportTaken returns the jobs that this node has lent from the caller's replica.
@@ -151,6 +168,9 @@ func (UnimplementedTransferServiceServer) DeleteQueue(context.Context, *DeleteQu
 }
 func (UnimplementedTransferServiceServer) FlushOutbox(context.Context, *FlushOutboxRequest) (*FlushOutboxResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FlushOutbox not implemented")
+}
+func (UnimplementedTransferServiceServer) FlushOutboxes(context.Context, *FlushOutboxesRequest) (*FlushOutboxesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushOutboxes not implemented")
 }
 func (UnimplementedTransferServiceServer) AwaitClosed(context.Context, *AwaitClosedRequest) (*AwaitClosedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AwaitClosed not implemented")
@@ -236,6 +256,24 @@ func _TransferService_FlushOutbox_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _TransferService_FlushOutboxes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FlushOutboxesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TransferServiceServer).FlushOutboxes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: TransferService_FlushOutboxes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TransferServiceServer).FlushOutboxes(ctx, req.(*FlushOutboxesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _TransferService_AwaitClosed_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(AwaitClosedRequest)
 	if err := dec(in); err != nil {
@@ -308,6 +346,10 @@ var TransferService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FlushOutbox",
 			Handler:    _TransferService_FlushOutbox_Handler,
+		},
+		{
+			MethodName: "FlushOutboxes",
+			Handler:    _TransferService_FlushOutboxes_Handler,
 		},
 		{
 			MethodName: "AwaitClosed",

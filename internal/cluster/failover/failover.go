@@ -9,7 +9,7 @@
 //	a member is down     outage.go, adopt.go   the takeover, and the sessions that move
 //	                     settle.go             the jobs that this node had dispatched to it
 //	this node stops      stop.go, heir.go      a planned stop, and the jobs that it passes on
-//	other packages ask   answers.go, copies.go
+//	other packages ask   answers.go, copies.go, expected.go
 package failover
 
 import (
@@ -28,6 +28,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
@@ -120,6 +121,7 @@ type Failover struct {
 	// expectsJoin is explained in wiped.go.
 	expectsJoin atomic.Bool
 	downs       *metrics.Counter
+	yields      disorder.Counters
 }
 
 // New returns a Failover in the first phase. Start lets it proceed.
@@ -129,6 +131,7 @@ func New(cfg Config) *Failover {
 	cfg.Outboxes.HoldJobs()
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
+	f.yields = disorder.NewCounters(cfg.Metrics)
 	hasJobs := cfg.Groups.CountWaiting()+cfg.Groups.CountDelayed()+cfg.Outboxes.CountDispatched() > 0
 	f.expectsJoin.Store(cfg.WasWiped && hasJobs)
 	if hasJobs || f.hasWorkers() { // other nodes may still offer jobs for those workers

@@ -33,6 +33,7 @@ type Metadata interface {
 	IsMember(id message.NodeID) bool
 	NameOf(id message.NodeID) string
 	Members() []*state.Member
+	HasLevel(level uint32) bool
 	// WaitApplied returns when this node has applied index, WaitVisible when every member has.
 	WaitApplied(ctx context.Context, index uint64) error
 	WaitVisible(ctx context.Context, index uint64) error
@@ -68,6 +69,15 @@ type Failover interface {
 	HadSplitBrain(id message.SessionID) bool
 	// IsProvisional reports whether the metadata may show registrations that will never be committed. FetchAll follows its end.
 	IsProvisional() bool
+	// IsExpected reports whether messages should wait for a node. CountYield counts the decision that they no longer do.
+	IsExpected(node message.NodeID) bool
+	CountYield(node message.NodeID)
+}
+
+// Gaps has queues wait for the outboxes of all nodes. Implemented by gaps.Tracker.
+type Gaps interface {
+	// OnArrival is called when the queue of a session with sources has been opened.
+	OnArrival(q *queue.Queue)
 }
 
 // Groups remembers the members of shared groups. Implemented by group.Manager.
@@ -113,6 +123,7 @@ type Config struct {
 
 	Nodes    Nodes
 	Failover Failover
+	Gaps     Gaps
 	StandIns StandIns
 	Settings LiveSettings
 	Tasks    Tasks

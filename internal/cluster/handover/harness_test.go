@@ -94,7 +94,7 @@ func newWorld(t *testing.T) *world {
 		n.queues.Start()
 		cfg := Config{
 			Self: n.id, Queues: n.queues, Txns: txns, Outboxes: outboxes, StandIns: noStandIns{}, Metadata: n,
-			Nodes: n, Failover: n, Groups: n, Settings: n, Tasks: &wg, Ending: new(EndingSessions), PageEntries: 2,
+			Nodes: n, Failover: n, Gaps: n, Groups: n, Settings: n, Tasks: &wg, Ending: new(EndingSessions), PageEntries: 2,
 			Metrics: n.metrics, Logger: slog.New(slog.DiscardHandler),
 		}
 		n.receiver, n.sender = NewReceiver(ctx, cfg), NewSender(cfg)
@@ -225,6 +225,11 @@ func (n *node) FormerTickets(message.SessionID) ticket.Set          { return n.f
 func (*node) QueueOptions() queue.Options                           { return unlimited() }
 func (n *node) EnqueueTimeout() time.Duration                       { return n.timeout }
 
+func (*world) HasLevel(uint32) bool               { return true }
+func (n *node) IsExpected(to message.NodeID) bool { return n.IsUp(to) }
+func (*node) CountYield(message.NodeID)           {}
+func (*node) OnArrival(*queue.Queue)              {}
+
 type tasks struct{ sync.WaitGroup }
 
 func (t *tasks) AddTask(fn func()) { t.Go(fn) }
@@ -274,13 +279,7 @@ func (c calls) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueReques
 	return nil, c.to.sender.DeleteQueue(ctx, req, isTheirs)
 }
 
-func (c calls) FlushOutbox(context.Context, *clusterpb.FlushOutboxRequest, ...grpc.CallOption) (*clusterpb.FlushOutboxResponse, error) {
-	return &clusterpb.FlushOutboxResponse{Clock: uint64(c.to.sender.cfg.Txns.Observe(0))}, nil
-}
-
 type noStandIns struct{ StandIns }
-
-func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
 
 func openRequest() queue.OpenRequest {
 	return queue.OpenRequest{ID: sid, Durable: true, Expiry: message.NeverExpires, Options: unlimited()}

@@ -1,43 +1,141 @@
 package handover
 
 import (
+	"math"
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
+
+// Pages arrive in the order of their tickets. The queue therefore sends its entries up to the frontier, which is the time that all
+// sources have reached, except for those that are skipped.
 
 // heldPause replaces the pause of a transfer while the messages of a connected client wait for it.
 const heldPause = 500 * time.Millisecond
 
-// unlinkedHold is how long a source that is up may lack a link. A node that returns from a cut takes a new incarnation, and connects all
-// its links again one by one.
-const unlinkedHold = time.Second
+// MaxStall is the time without any progress after which the order no longer waits for a node that the cluster still counts on, such as
+// one whose disk fails.
+const MaxStall = 30 * time.Second
 
-// FindHoldTime is queue.Config.FindHoldTime. A source with a link has remote_enqueue_timeout to hand its messages over, from the
-// beginning of the transfer or from the last change of a link.
-func (r *Receiver) FindHoldTime(id message.SessionID) time.Duration {
-	s, ok := r.cfg.Metadata.Session(id)
-	if !ok || s.Owner != r.cfg.Self || !s.IsConnected() {
-		return 0
-	}
-	r.mu.Lock()
-	waited := time.Since(r.retriedAt)
-	r.mu.Unlock()
-	awaited := listSources(s, r.cfg.Self) // a merge of the metadata has added them, and their transfer is about to begin
-	if t := r.findTransfer(s); t != nil {
-		awaited, waited = t.undrained(s), min(waited, time.Since(t.began))
-	}
-	switch limit := r.cfg.Settings.EnqueueTimeout(); {
-	case slices.ContainsFunc(awaited, r.cfg.Nodes.IsUp):
-		return max(limit-waited, 0)
-	case slices.ContainsFunc(awaited, r.isDeclaredUp):
-		return max(min(limit, unlinkedHold)-waited, 0)
-	}
-	return 0
+// endOfTime is later than every ticket.
+const endOfTime = ticket.Time(math.MaxUint64)
+
+// patience says whether messages wait for a source.
+type patience uint8
+
+const (
+	sourceAwaited patience = iota
+	// sourceAbsent is skipped until it is expected again.
+	sourceAbsent
+	// sourceStalled is skipped until it hands over a further page.
+	sourceStalled
+)
+
+// reading is the progress of one source. Guarded by Receiver.mu.
+type reading struct {
+	// merged is the end of the merged pages. reached follows it when the queue has been told, but never is endOfTime, because a source
+	// can have more than its replica.
+	merged, reached ticket.Time
+	patience        patience
+	// idleSince is the time from which messages have waited without progress, or zero.
+	idleSince time.Time
 }
 
-func (r *Receiver) isDeclaredUp(node message.NodeID) bool {
-	m, ok := r.cfg.Metadata.Member(node)
-	return ok && m.Up
+// AwaitsSource reports whether a source that is not skipped may have an entry that is older than a ticket.
+func (r *Receiver) AwaitsSource(id message.SessionID, issued ticket.Time) bool {
+	s, ok := r.cfg.Metadata.Session(id)
+	if !ok || len(s.Sources) == 0 || s.Owner != r.cfg.Self || !s.IsConnected() {
+		return false
+	}
+	t := r.findTransfer(s)
+	if t == nil { // a merge of the metadata has added the sources, and their transfer is about to begin
+		return slices.ContainsFunc(listSources(s, r.cfg.Self), r.cfg.Failover.IsExpected)
+	}
+	return slices.ContainsFunc(t.undrained(s), func(node message.NodeID) bool { return t.judgeSource(s, node, issued) })
+}
+
+// judgeSource reports whether a ticket waits for a source, which it skips if need be.
+func (t *transfer) judgeSource(s *state.Session, node message.NodeID, issued ticket.Time) (isAwaited bool) {
+	cfg := &t.r.cfg
+	if !s.AwaitsNode(node) && !cfg.Nodes.IsUp(node) { // its replica was merged
+		return false
+	}
+	replica, hasReplica := FindReplica(cfg.Metadata, node)
+	isExpected, canReadReplica := cfg.Failover.IsExpected(node), hasReplica && cfg.isReachable(replica.Holder)
+	t.r.mu.Lock()
+	at := t.readings[node]
+	before := at.patience
+	if issued > at.reached {
+		isReadingReplica := canReadReplica && before == sourceAwaited && t.answeredAt[node].IsZero()
+		at.updatePatience(isExpected || isReadingReplica)
+		t.readings[node] = at
+	}
+	t.r.mu.Unlock()
+	if before == sourceAwaited && at.patience != sourceAwaited {
+		cfg.Failover.CountYield(node)
+	}
+	return issued > at.reached && at.patience == sourceAwaited
+}
+
+func (at *reading) updatePatience(mayAnswer bool) {
+	switch {
+	case !mayAnswer:
+		at.patience, at.idleSince = sourceAbsent, time.Time{}
+	case at.idleSince.IsZero():
+		at.patience, at.idleSince = sourceAwaited, time.Now()
+	case time.Since(at.idleSince) >= MaxStall:
+		at.patience = sourceStalled
+	}
+}
+
+// advanceFrontier follows the merge of a page.
+func (t *transfer) advanceFrontier(node message.NodeID, page *queue.Page) {
+	merged := page.Span.Until
+	if page.IsLast {
+		merged = endOfTime
+	}
+	t.changeReading(node, func(at *reading) { at.merged = max(at.merged, merged) })
+	if s, ok := t.findKnownSession(); ok { // first, or a newer entry would pass those that are still in doubt
+		t.r.cfg.Queues.SetMerged(t.id, t.findMerged(t.listAwaited(s)), t.r.cfg.isCurrent(s))
+	}
+	t.changeReading(node, func(at *reading) {
+		if page.Span.Until > at.reached { // a transfer that keeps starting over makes no progress
+			*at = reading{merged: at.merged, reached: page.Span.Until}
+		}
+	})
+	t.r.cfg.Queues.Wake(t.id)
+}
+
+func (t *transfer) changeReading(node message.NodeID, change func(*reading)) {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	at := t.readings[node]
+	change(&at)
+	t.readings[node] = at
+}
+
+// findMerged returns the time up to which all of some sources are merged.
+func (t *transfer) findMerged(sources []state.Source) ticket.Time {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	merged := endOfTime
+	for _, src := range sources {
+		merged = min(merged, t.readings[src.Node].merged)
+	}
+	return merged
+}
+
+// isHolding reports whether messages wait for a source.
+func (t *transfer) isHolding() bool {
+	missing := t.listMissing()
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	return slices.ContainsFunc(missing, func(node message.NodeID) bool {
+		since := t.readings[node].idleSince
+		return !since.IsZero() && time.Since(since) < MaxStall
+	})
 }

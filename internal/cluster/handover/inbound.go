@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -63,10 +62,17 @@ func (t *transfer) askReplica(ctx context.Context, node message.NodeID) error {
 }
 
 // recordInbound follows the first page of a source. The rest of a long queue may take much longer.
-func (r *Receiver) recordInbound(s *state.Session, source message.NodeID) {
-	if t := r.findTransfer(s); t != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		t.hasInbound[source] = true
-	}
+func (t *transfer) recordInbound(source message.NodeID) {
+	t.r.mu.Lock()
+	defer t.r.mu.Unlock()
+	t.hasInbound[source] = true
+}
+
+// IsFetchingInbound reports whether the first request for the inbound packet identifiers of a session is still running. A new
+// registration would begin it again.
+func (r *Receiver) IsFetchingInbound(id message.SessionID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := r.transfers[id]
+	return t != nil && !t.hasAsked
 }

@@ -236,6 +236,9 @@ func (r *Receiver) openQueue(o queue.OpenRequest, reg state.Registration) (*queu
 	if o.MayHaveSources != r.cfg.Failover.MayHaveSources() { // EndDoubts may have come too early for this queue
 		r.Restart(&reg.Session)
 	}
+	if err == nil && o.WillFetch {
+		r.cfg.Gaps.OnArrival(q)
+	}
 	if err == nil {
 		err = r.cfg.dropCopied(r.ctx, &reg.Session)
 	}

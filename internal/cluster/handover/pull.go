@@ -216,12 +216,15 @@ func (r *Receiver) mergePage(ctx context.Context, s *state.Session, source messa
 	}
 	r.recordSplitBrain(s.ID)
 	r.cfg.Queues.MergeHistory(s.ID, page.History)
-	err := r.cfg.Queues.Merge(ctx, s.ID, page)
-	if err == nil {
-		r.moved.Add(len(page.Entries))
-		r.recordInbound(s, source)
+	if err := r.cfg.Queues.Merge(ctx, s.ID, page); err != nil {
+		return err
 	}
-	return err
+	r.moved.Add(len(page.Entries))
+	if t := r.findTransfer(s); t != nil {
+		t.recordInbound(source)
+		t.advanceFrontier(source, &page)
+	}
+	return nil
 }
 
 // removeSource removes the stays of a node from the session. It is no error if the session has ended or has another registration.

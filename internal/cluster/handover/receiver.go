@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
@@ -24,7 +23,6 @@ type Receiver struct {
 	opened        *sync.Cond                 // opening has changed
 	transfers     map[message.SessionID]*transfer
 	nodeBack      latch.Broadcast         // woken by Retry
-	retriedAt     time.Time               // of the last Retry
 	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
 	servers       map[message.NodeID]*server
 
@@ -95,7 +93,6 @@ func (r *Receiver) Retry() {
 	r.forgetFlushes()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.retriedAt = time.Now()
 	r.nodeBack.Wake()
 }
 

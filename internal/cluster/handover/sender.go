@@ -3,7 +3,6 @@ package handover
 import (
 	"context"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -54,9 +53,6 @@ func (c *Config) isCurrent(session *state.Session) func() bool {
 	}
 }
 
-// orderTimeout limits a wait on which only the order of messages depends.
-const orderTimeout = time.Second
-
 // ReadQueue returns a page of a queue, or messages that a page has omitted.
 func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest, isTheirs func() bool) (*clusterpb.ReadQueueResponse, error) {
 	if ids := req.GetMessageIds(); len(ids) > 0 {
@@ -76,11 +72,9 @@ func (s *Sender) ReadQueue(ctx context.Context, req *clusterpb.ReadQueueRequest,
 	if err != nil {
 		return nil, err
 	}
-	// The client's next messages must not overtake those that this node has acknowledged, or that the owner will.
+	// The client's next messages must not overtake those for clean sessions and groups, which do not wait for outboxes.
 	if hasClient := ok && session.IsConnected(); hasClient && req.GetAfter() == 0 || len(page.Inbound) > 0 {
-		waiting, cancel := context.WithTimeout(ctx, orderTimeout)
-		defer cancel()
-		_ = s.cfg.Outboxes.FlushAll(waiting)
+		_ = s.cfg.Outboxes.FlushRecent(ctx, MaxStall) // only the order depends on it
 	}
 	return &clusterpb.ReadQueueResponse{Page: EncodePage(&page), Clock: uint64(s.cfg.Txns.Observe(0))}, nil
 }
@@ -99,18 +93,12 @@ func (s *Sender) DeleteQueue(ctx context.Context, req *clusterpb.DeleteQueueRequ
 	return s.cfg.Txns.Flush(ctx)
 }
 
-// applyTimeout limits how long a source may take to apply the registration of the next owner. It does not
-// depend on the time that a client waits for the source, which may be 0.
-const applyTimeout = 5 * time.Second
-
 // AwaitRegistration waits until this node has applied the registration with the epoch of a request.
 func AwaitRegistration(ctx context.Context, m Metadata, epoch uint64) error {
 	const overlay = 1 << 63 // set in epochs assigned without quorum, which are no Raft indexes
 	if epoch&overlay != 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
-	defer cancel()
 	if err := m.WaitApplied(ctx, epoch); err != nil {
 		return status.Errorf(codes.Unavailable, "this node has not yet learned that the session moved to another node: %v", err)
 	}

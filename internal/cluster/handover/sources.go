@@ -137,6 +137,7 @@ func (t *transfer) askSource(ctx context.Context, s *state.Session, node message
 
 // markDrained records that a source has handed over all its messages.
 func (t *transfer) markDrained(node message.NodeID) {
+	defer t.r.cfg.Queues.Wake(t.id)
 	defer t.progress.Wake()
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()

@@ -32,7 +32,6 @@ type transfer struct {
 	r     *Receiver
 	id    message.SessionID
 	epoch message.Epoch
-	began time.Time
 	stop  context.CancelFunc
 	asked chan firstAnswers // receives one value, once every source was asked
 	// settled is closed if the only step left is to remove the last source from the metadata; see markSettled.
@@ -49,6 +48,7 @@ type transfer struct {
 	// linkedAt and lacksReplica are for ExpectsInbound.
 	linkedAt     map[message.NodeID]time.Time
 	lacksReplica map[message.NodeID]bool
+	readings     map[message.NodeID]reading
 	// drained are the sources that have handed over all their messages.
 	drained  []message.NodeID
 	hasAsked bool // every source was asked once
@@ -113,8 +113,9 @@ func (r *Receiver) findTransfer(s *state.Session) *transfer {
 // transfer ends at once.
 func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 	ctx, cancel := context.WithCancel(r.ctx)
-	t := &transfer{r: r, id: id, epoch: epoch, began: time.Now(), stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
+	t := &transfer{r: r, id: id, epoch: epoch, stop: cancel, asked: make(chan firstAnswers, 1), state: fetching}
 	t.answeredAt, t.hasInbound = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
+	t.readings = map[message.NodeID]reading{}
 	t.linkedAt, t.lacksReplica = map[message.NodeID]time.Time{}, map[message.NodeID]bool{}
 	r.mu.Lock()
 	if s, ok := r.cfg.Metadata.Session(id); ok && s.HasEpoch(epoch) { // otherwise t ends at once, and must not stop that of a later registration
@@ -195,14 +196,21 @@ func (t *transfer) awaitRetry(ctx context.Context, a firstAnswers, nodeBack <-ch
 		cadence.Await(ctx, storePoll, isStoreWorking)
 		return false
 	}
-	if t.r.FindHoldTime(t.id) > 0 {
-		pause = heldPause
-	}
-	select {
-	case <-nodeBack:
-		return true
-	case <-time.After(pause):
-	case <-ctx.Done():
+	for left := pause; left > 0; {
+		step := left
+		if slices.ContainsFunc(a.missing, t.r.cfg.Failover.IsExpected) { // a message may begin to wait at any time
+			step = min(left, heldPause)
+		}
+		select {
+		case <-nodeBack:
+			return true
+		case <-time.After(step):
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil || t.isHolding() {
+			break
+		}
+		left -= step
 	}
 	return false
 }

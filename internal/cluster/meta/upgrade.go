@@ -20,6 +20,13 @@ func (s *Store) HasLegacyLevel() bool {
 	return s.activeState().Level() < state.LevelSeals
 }
 
+// HasLevel reports whether the cluster has at least a level.
+func (s *Store) HasLevel(level uint32) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.activeState().Level() >= level
+}
+
 // Supports reports whether the cluster's level includes a feature. It is for callers that can do without it.
 func (s *Store) Supports(f feature.Feature) bool {
 	s.mu.RLock()

@@ -41,6 +41,9 @@ func (r *Router) routeMessage(m *message.Message, o *session.PublishOptions, p *
 	if err := a.checkQueues(); err != nil {
 		return err
 	}
+	if len(a.hits) > 0 {
+		r.former.recordMessage(m, a.index)
+	}
 	a.jobs = a.groups[:a.declared]
 	if len(a.groups) > 0 && (a.isQueued || r.cfg.Settings().UpgradeQoS) {
 		a.jobs = a.groups

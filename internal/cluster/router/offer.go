@@ -12,6 +12,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
@@ -115,6 +116,9 @@ func (r *Router) receiveForClean(from peer.Identity, f *peer.ReceivedEnvelope, w
 	if isRepeated {
 		f.Done(peer.CodeAccepted)
 		return
+	}
+	if isLate := r.former.recordMessage(f.Message, e.To.Index()); isLate { // it may have been acknowledged, so it must not be refused
+		r.counters.yields.Count(disorder.NodeMissing)
 	}
 	mayRepeat := e.InDoubt || e.Ticket.Time < r.startedAt // a stand-in may have offered it to the previous process
 	r.receivePublish(from.Name, &peer.Publish{Message: f.Message, Applied: e.To.Index(), Waker: w}, mayRepeat, f.Done)

@@ -18,9 +18,13 @@ import (
 func (r *Router) Receive(_ context.Context, from peer.Identity, frame peer.Frame, done func(peer.Code)) {
 	switch f := frame.(type) {
 	case *peer.Publish:
-		if f.Message.Topic == "" {
+		switch {
+		case f.Message.Topic == "":
 			r.answerFrame(from.Name, done, r.receiveNote(from.Node, f.Message.Payload))
-		} else {
+		case r.former.recordMessage(f.Message, f.Applied):
+			r.counters.lateRefused.Inc()
+			done(peer.CodeError)
+		default:
 			r.receivePublish(from.Name, f, false, done)
 		}
 	case *peer.Direct:

@@ -30,6 +30,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
 	"github.com/mqadmin/mqadmin/internal/observe/logging"
 	"github.com/mqadmin/mqadmin/internal/observe/loss"
 	"github.com/mqadmin/mqadmin/internal/observe/metrics"
@@ -133,7 +134,8 @@ type Router struct {
 	startedAt   ticket.Time
 	cleanMu     sync.Mutex
 	seenByClean ticket.Set // the tickets of messages for clean sessions; guarded by cleanMu
-	fullFilters sync.Map   // *fullFilters by node
+	former      formerConnections
+	fullFilters sync.Map // *fullFilters by node
 
 	// Retained messages.
 	retain        retainTable
@@ -144,7 +146,8 @@ type Router struct {
 type counters struct {
 	matchesLocal, matchesRemote       *metrics.Counter
 	retainTooLarge, retainUnavailable *metrics.Counter
-	remoteFailed                      *metrics.Counter
+	remoteFailed, lateRefused         *metrics.Counter
+	yields                            disorder.Counters
 	delayed                           delayedCounters
 }
 
@@ -204,7 +207,10 @@ func (r *Router) registerMetrics(m *metrics.Registry) {
 		retainUnavailable: m.Counter("retain_unavailable", "Messages that were routed to subscribers but not retained, because the "+
 			"node could not reach a majority of the cluster."),
 		remoteFailed: m.Counter("router_remote_failed", "Messages that this node forwarded to another node, and that the other node did not accept."),
-		delayed:      newDelayedCounters(m),
+		lateRefused: m.Counter("router_late_refused", "Unacknowledged messages that clean sessions did not get, because they arrived from another "+
+			"node after newer messages from the publisher's next connection."),
+		yields:  disorder.NewCounters(m),
+		delayed: newDelayedCounters(m),
 	}
 	m.Gauge("router_subscriptions", "Subscriptions in the routing tables of this node.", func() int64 { return r.tables.countEntries() })
 	m.Gauge("router_memory", "Approximate size of the routing tables, in bytes.", func() int64 { return r.tables.countEntries() * bytesPerEntry })

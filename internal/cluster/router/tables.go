@@ -117,6 +117,7 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 	for _, e := range events {
 		switch e := e.(type) {
 		case state.SessionChanged:
+			r.recordFormer(index, e)
 			r.onSessionChanged(e)
 		case state.SubscriptionsChanged:
 			r.onSubscriptionsChanged(e)
@@ -135,6 +136,9 @@ func (r *Router) applyEvents(index uint64, events []state.Event) {
 			r.retainedIndex.Store(index)
 			r.tables.setRetained(e.Mountpoint, e.Topic, e.Message)
 		case state.MemberChanged: // package peer opens and closes the links
+			if e.New == nil {
+				r.former.forgetNode(e.Old.ID)
+			}
 			r.outboxes.Wake()
 		}
 	}

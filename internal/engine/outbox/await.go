@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"maps"
 	"time"
@@ -24,11 +25,12 @@ func (m *Manager) Flush(ctx context.Context, id message.SessionID) error {
 }
 
 func (m *Manager) flush(ctx context.Context, t Target) error {
-	return m.await(ctx, 0, func(yield func(*box) bool) {
+	_, err := m.await(ctx, flushRequest{boxes: func(yield func(*box) bool) {
 		if b := m.boxes[t]; b != nil {
 			yield(b)
 		}
-	})
+	}})
+	return err
 }
 
 // FlushDispatched is Flush for the entries of the kind ToGroups.
@@ -39,30 +41,78 @@ func (m *Manager) FlushDispatched(ctx context.Context, node message.NodeID) erro
 // FlushAll is Flush for all outboxes. An owner that has kept refusing its entries gets only one more offer. It may have
 // finished its start during the last pause.
 func (m *Manager) FlushAll(ctx context.Context) error {
-	return m.await(ctx, maxPause/2, maps.Keys(m.busy))
+	_, err := m.await(ctx, flushRequest{boxes: maps.Keys(m.busy), lastPause: maxPause / 2})
+	return err
 }
 
-// await ends the pauses of some outboxes, and waits until each is answered or stuck. They continue as if their last pause had been no
-// longer than lastPause.
-func (m *Manager) await(ctx context.Context, lastPause time.Duration, boxes iter.Seq[*box]) error {
+// FlushRecent is FlushAll without the long backlogs of sessions, whose owners call FlushTo.
+func (m *Manager) FlushRecent(ctx context.Context, maxStall time.Duration) error {
+	isLong := func(b *box) bool { return b.target.Kind == ToSession && b.list.Len() > maxUnanswered }
+	_, err := m.await(ctx, flushRequest{boxes: maps.Keys(m.busy), omits: isLong, lastPause: maxPause / 2, maxStall: maxStall})
+	return err
+}
+
+// FlushTo is FlushAll for the sessions of one owner. isComplete reports that it has accepted all entries.
+func (m *Manager) FlushTo(ctx context.Context, owner message.NodeID, maxStall time.Duration) (isComplete bool, err error) {
+	isForOthers := func(b *box) bool {
+		b.locate()
+		return b.target.Kind != ToSession || b.node != owner
+	}
+	return m.await(ctx, flushRequest{boxes: maps.Keys(m.busy), omits: isForOthers, lastPause: maxPause / 2, maxStall: maxStall})
+}
+
+// ErrStalled means that no entry was answered for the time that a caller has allowed.
+var ErrStalled = errors.New("the messages that wait for other nodes make no progress")
+
+type flushRequest struct {
+	boxes iter.Seq[*box]
+	omits func(*box) bool // may be nil
+	// The outboxes continue as if their last pause had been no longer than lastPause.
+	lastPause time.Duration
+	maxStall  time.Duration // 0 is no limit
+}
+
+// await ends the pauses of some outboxes, and waits until each is answered, stuck or without a reachable owner.
+func (m *Manager) await(ctx context.Context, r flushRequest) (areAllAnswered bool, err error) {
 	goals := map[*box]uint64{}
-	txn.Visit(m.cfg.Txns, boxes, func(b *box, tx *txn.Tx) {
+	txn.Visit(m.cfg.Txns, r.boxes, func(b *box, tx *txn.Tx) {
+		if r.omits != nil && r.omits(b) {
+			return
+		}
 		goals[b] = b.list.Last()
-		b.pause = min(b.pause, lastPause)
+		b.pause = min(b.pause, r.lastPause)
 		b.resumption.Stop()
 		b.schedule(tx)
 	})
+	areAllAnswered = true
+	var left uint64
 	isOver := func(b *box, seq uint64) bool {
-		return b.list.Len() == 0 || b.answered >= seq || !b.locate() || b.isStuck()
+		switch {
+		case b.list.Len() == 0 || b.answered >= seq:
+			return true
+		case !b.locate() || b.isStuck():
+			areAllAnswered = false
+			return true
+		}
+		left += seq - b.answered
+		return false
 	}
-	for began := time.Now(); len(goals) > 0; {
+	for began, progressAt := time.Now(), time.Now(); len(goals) > 0; {
+		before := left
+		left = 0
 		m.cfg.Txns.Do(func(*txn.Tx) { maps.DeleteFunc(goals, isOver) })
+		if left != before {
+			progressAt = time.Now()
+		}
+		if r.maxStall > 0 && time.Since(progressAt) >= r.maxStall {
+			return false, ErrStalled
+		}
 		pause := min(max(time.Since(began)/10, awaitPoll), maxAwaitPoll)
 		if len(goals) > 0 && !cadence.Pause(ctx, pause) {
-			return ctx.Err()
+			return false, ctx.Err()
 		}
 	}
-	return nil
+	return areAllAnswered, nil
 }
 
 // HasBacklog reports whether entries for the sessions of a node were acknowledged to their publishers without its answer.

@@ -23,8 +23,8 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		return nil, err
 	}
 	d.Stamp = cmp.Or(d.Stamp, q.move.stamp)
-	if d.HasSources || q.move.hold != nil {
-		q.updateHold()
+	if d.HasSources {
+		q.move.hasSources = true
 	}
 	isAccepted, err := in.acceptMessage()
 	if !d.Ticket.IsZero() && (err == nil || errors.Is(err, ErrFull)) {

@@ -20,12 +20,15 @@ func (oldestFirst) dropOldest(*Queue) bool      { return false }
 // addNewest sends the message at once if nothing is before it and the window has room.
 func (oldestFirst) addNewest(q *Queue, e *entry) {
 	b := &q.backlog
+	if q.isAwaited(e) {
+		b.unloadMemory() // the disk has the order of the tickets
+	}
 	if b.hasUnread() || b.isMemoryFull(q.m.pageSize) {
 		b.addStored(e.seq)
 		return
 	}
 	b.position = max(b.position, e.seq)
-	if b.memory.Len() == 0 && !q.move.isHeld(e) && q.inflight.reserveSlot(e) {
+	if b.memory.Len() == 0 && !q.holdIfEarly(e) && q.inflight.reserveSlot(e) {
 		// The packet identifier is written together with the message, so an online QoS 2
 		// subscriber costs one write.
 		e.ready = e.qos < 2

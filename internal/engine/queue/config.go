@@ -2,7 +2,6 @@ package queue
 
 import (
 	"log/slog"
-	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/engine/diskshare"
@@ -26,9 +25,8 @@ type Config struct {
 	Tracer   Tracer
 	// OfflineRules keep unreadable messages from filling the queues of offline sessions, while RunEvictions runs.
 	OfflineRules OfflineRules
-	// FindHoldTime returns how long the messages of a session may wait for older ones on a reachable node. It is called under the lock
-	// of the queue.
-	FindHoldTime func(message.SessionID) time.Duration
+	// Upstream is nil if no message can arrive from another node.
+	Upstream Upstream
 	// Budget is the memory budget of the node; nil means no limit.
 	Budget *budget.Budget
 	// Disk limits the largest backlogs when room runs out. It may be nil.

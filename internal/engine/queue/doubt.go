@@ -1,9 +1,8 @@
 package queue
 
 import (
-	"time"
-
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // move is the state of a queue whose session comes from another node, or leaves for one. Guarded by Queue.mu.
@@ -11,14 +10,17 @@ type move struct {
 	stamp   uint64 // see OpenRequest.Stamp
 	token   uint64 // see Page.Token; 0 unless the queue is being exported
 	missing uint64 // see SetMissing
-	// hold ends the hold, and is nil without one; see hold.go.
-	hold *time.Timer
+	// merged and arrived are set by SetMerged and SetArrival.
+	merged, arrived ticket.Time
 	// restoredEnd is above the sequence numbers that a previous process has stored.
 	restoredEnd uint64
 	// doubtsRestored is OpenRequest.MayHaveSources.
 	doubtsRestored bool
 	// isFetching: the former owners are being asked for the first time.
 	isFetching bool
+	// hasSources is Candidate.HasSources.
+	hasSources bool
+	hold       holdState
 }
 
 // isInDoubt reports whether a message must wait, because a former owner that is still missing may have delivered it. A job
@@ -30,7 +32,9 @@ func (v move) mayBeDelivered(e *entry) bool {
 		return false
 	}
 	isRestored := e.seq < v.restoredEnd
-	return e.stamp < v.missing || v.doubtsRestored && isRestored
+	isMerged := !e.isJob() && e.ticket.Time <= v.merged
+	mayBeOnSource := e.stamp < v.missing && !isMerged
+	return mayBeOnSource || v.doubtsRestored && isRestored
 }
 
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
@@ -63,11 +67,8 @@ func (m *Manager) MayBeWithFormerOwner(at *Place, id message.SessionID, d *Deliv
 	return d.Stamp < q.move.missing
 }
 
-// blockInDoubt blocks the messages in doubt for a new connection, and holds the others if need be. q.mu is held.
+// blockInDoubt blocks the messages in doubt for a new connection. q.mu is held.
 func (q *Queue) blockInDoubt() {
-	if q.move.isIncomplete() {
-		q.updateHold()
-	}
 	b := &q.backlog
 	if b.blocked == nil && q.move.isIncomplete() {
 		b.blocked = newBlocked()
@@ -92,14 +93,34 @@ func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 		hasChanged := until < v.missing || v.doubtsRestored
 		v.missing = min(v.missing, until)
 		v.doubtsRestored, v.isFetching = false, false
-		q.updateHold()
-		if h := q.backlog.blocked; h != nil && hasChanged {
-			permissions := h.permissions
-			q.backlog.unblockMessages()
-			h.permissions, h.move = permissions, q.move
+		v.hasSources = until != 0
+		if hasChanged {
+			q.reviewDoubts()
 		}
 	}
 	q.mu.Unlock()
 	q.wakeConsumer()
 	q.offerJobsBack()
+}
+
+// SetMerged ends the doubt about the messages up to a time, because all missing former owners have handed over their versions of them.
+// Jobs stay in doubt. See SetMissing for isCurrent.
+func (m *Manager) SetMerged(id message.SessionID, until ticket.Time, isCurrent func() bool) {
+	for _, q := range m.queuesOf(id) {
+		q.lock()
+		if until > q.move.merged && isCurrent() {
+			q.move.merged = until
+			q.reviewDoubts()
+		}
+		q.mu.Unlock()
+	}
+}
+
+// reviewDoubts has the blocked messages judged again after a change of q.move. q.mu is held.
+func (q *Queue) reviewDoubts() {
+	if h := q.backlog.blocked; h != nil {
+		permissions := h.permissions
+		q.backlog.unblockMessages()
+		h.permissions, h.move = permissions, q.move
+	}
 }

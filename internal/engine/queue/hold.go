@@ -1,44 +1,121 @@
 package queue
 
-import "time"
+import (
+	"slices"
+	"time"
 
-// A client can be connected while a former owner still has older messages: that node has failed to answer, or has only just become
-// reachable. The queue then holds its waiting messages, so that the merge can put the older ones before them. Only the order depends
-// on a hold, so it has a time limit, and ends before a limit of the queue would drop a message.
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+)
 
-// isHeld reports whether a message must not enter the window yet. Jobs have no order that a merge could restore.
-func (v move) isHeld(e *entry) bool { return v.hold != nil && !e.isJob() }
+// A queue holds a message while an older one can still arrive from another node, so that the older one can take its place before it.
+// Only the order depends on a hold, so it yields before a limit of the queue would drop a message.
 
-// updateHold begins or ends the hold. q.mu is held.
-func (q *Queue) updateHold() {
-	var left time.Duration
-	if q.att != nil && q.m.cfg.FindHoldTime != nil && !q.isHalfFull() {
-		left = q.m.cfg.FindHoldTime(q.sessionID())
-	}
-	switch v := &q.move; {
-	case v.hold == nil && left > 0:
-		v.hold = q.m.cfg.Txns.AfterFunc(left, q.onHoldOver)
-	case v.hold != nil && left <= 0:
-		v.hold.Reset(0) // its goroutine may wake the connection, which a holder of q.mu may not
+// Upstream knows which messages can still arrive from other nodes. Its methods are called under the lock of a queue.
+type Upstream interface {
+	// HasGaps is false if MayOvertake is false for all sessions without sources. It is cheap enough for each message.
+	HasGaps() bool
+	// MayOvertake reports whether a message has to wait. If so, Manager.Wake follows when older messages have arrived.
+	MayOvertake(Candidate) bool
+}
+
+// Candidate is a stored message that is about to be sent.
+type Candidate struct {
+	Session message.SessionID
+	Message *message.Message
+	// Issued is the time of its ticket, and Arrived the argument of Queue.SetArrival.
+	Issued, Arrived ticket.Time
+	// HasSources is false if no former owner has messages of the session.
+	HasSources bool
+}
+
+// holdState says what has become of the last message that a queue has judged.
+type holdState uint8
+
+const (
+	holdNone holdState = iota
+	// holdWaiting: it waits, and the queue will judge it again.
+	holdWaiting
+	// holdYielded: it was sent although older ones are missing.
+	holdYielded
+)
+
+// holdPoll is the time after which a held message is judged again, because no event announces that a node is skipped.
+const holdPoll = 250 * time.Millisecond
+
+// SetArrival records when the session has come from another node.
+func (q *Queue) SetArrival(t ticket.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.move.arrived = t
+}
+
+// Wake has a session judge its held messages again.
+func (m *Manager) Wake(id message.SessionID) {
+	for _, q := range m.queuesOf(id) {
+		q.wakeConsumer()
 	}
 }
 
-func (q *Queue) onHoldOver() {
+// mayLackOlder reports whether any message may have to wait. q.mu is held.
+func (q *Queue) mayLackOlder() bool {
+	up := q.m.cfg.Upstream
+	return q.stored && up != nil && !q.opts.LIFO && (q.move.hasSources || up.HasGaps())
+}
+
+// mayOvertake is false for a job, which its group orders. q.mu is held, and mayLackOlder is true.
+func (q *Queue) mayOvertake(e *entry) bool {
+	return e.seq != 0 && !e.isJob() && q.m.cfg.Upstream.MayOvertake(Candidate{
+		Session: q.sessionID(), Message: e.msg, Issued: e.ticket.Time, Arrived: q.move.arrived, HasSources: q.move.hasSources,
+	})
+}
+
+// holdIfEarly reports whether the next message must not enter the window yet. q.mu is held.
+func (q *Queue) holdIfEarly(e *entry) bool {
+	switch v := &q.move; {
+	case !q.mayLackOlder() || !q.mayOvertake(e):
+		if v.hold == holdYielded {
+			v.hold = holdNone
+		}
+		return false
+	case v.hold == holdYielded:
+		return false
+	case q.isHalfFull():
+		v.hold = holdYielded
+		q.m.yields.Count(disorder.QueueFull)
+		return false
+	case v.hold == holdNone:
+		v.hold = holdWaiting
+		q.m.cfg.Txns.AfterFunc(holdPoll, q.onHoldPoll)
+	}
+	return true
+}
+
+func (q *Queue) onHoldPoll() {
 	q.mu.Lock()
-	q.move.hold = nil
-	q.updateHold() // a link may have come up meanwhile
+	if q.move.hold == holdWaiting {
+		q.move.hold = holdNone
+	}
 	q.mu.Unlock()
 	q.wakeConsumer()
 }
 
-// isHalfFull reports whether the waiting messages use half of a limit for online sessions. q.mu is held.
+// isAwaited reports whether a new entry is older than one in memory that has to wait. q.mu is held.
+func (q *Queue) isAwaited(e *entry) bool {
+	return q.mayLackOlder() && !e.isJob() && slices.ContainsFunc(q.backlog.memory.All(), func(newer *entry) bool {
+		return newer.seq > e.seq && q.mayOvertake(newer)
+	})
+}
+
+// isHalfFull reports whether the waiting messages use half of a limit that would drop some of them. q.mu is held.
 func (q *Queue) isHalfFull() bool {
-	o := q.opts
-	count := q.countUnblocked()
-	if q.onlineLimit() < 0 { // MaxOnline may still apply to QoS 0
-		count = q.backlog.memory.Len()
+	if limit := q.onlineLimit(); limit >= 0 && q.countUnblocked() >= limit/2 {
+		return true
 	}
-	hasMany := o.MaxOnline >= 0 && count >= o.MaxOnline/2
-	isLarge := o.MaxOnlineBytes > 0 && int64(q.backlog.memory.bytes) >= o.MaxOnlineBytes/2
-	return hasMany || isLarge || q.isOverBudget()
+	o, memory := q.opts, &q.backlog.memory
+	hasUnstored := memory.Len() > 0 && memory.Back().seq == 0 // the limits of the memory drop only QoS 0
+	hasMany := o.MaxOnline >= 0 && memory.Len() >= o.MaxOnline/2
+	isLarge := o.MaxOnlineBytes > 0 && int64(memory.bytes) >= o.MaxOnlineBytes/2
+	return hasUnstored && (hasMany || isLarge || q.isOverBudget())
 }

@@ -24,7 +24,7 @@ func (q *Queue) applyRequest(r OpenRequest) {
 	q.epoch, q.expiry = r.Epoch, r.Expiry
 	q.inflight.upperHalf, q.resetPending = r.UpperHalf, r.ResetPending
 	q.move = move{
-		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd, hold: q.move.hold,
+		stamp: r.Stamp, missing: r.SourcesUntil, restoredEnd: q.move.restoredEnd, arrived: q.move.arrived, hasSources: r.SourcesUntil != 0,
 		doubtsRestored: r.MayHaveSources, isFetching: r.WillFetch && !r.MayHaveSources,
 	}
 	q.absence.hasDefaultExpiry, q.eviction = false, nil

@@ -78,7 +78,7 @@ func (a *Attachment) sendWaiting(p *pull) {
 		e := b.order.next(&b.memory)
 		expired := e.msg.Expired(p.now)
 		if needsSlot := e.qos > 0 && !expired; needsSlot {
-			if q.inflight.toSend.Len() > p.limit || q.move.isHeld(e) || !q.inflight.reserveSlot(e) {
+			if q.inflight.toSend.Len() > p.limit || q.holdIfEarly(e) || !q.inflight.reserveSlot(e) {
 				break
 			}
 		}

@@ -167,7 +167,7 @@ type Registration struct {
 	// messages of the client may be missing.
 	PreviousIncomplete bool
 	// ExpectsInbound reports whether such a record is worth waiting for. Its argument is allow_publish_during_netsplit. It may be nil.
-	ExpectsInbound func(allowNetsplit bool) bool
+	ExpectsInbound func(allowNetsplit bool) InboundOutlook
 	// WithoutQuorum: the client may have been connected to another node since its last connection here, unknown to this node.
 	WithoutQuorum bool
 	// ReportAsNew: CONNACK has session present = 0, so that the client discards its messages in

@@ -83,7 +83,7 @@ type sessionData struct {
 	previousIncomplete bool                          // see Registration.PreviousIncomplete
 	expiry             uint32                        // session expiry interval in seconds
 	onResetSeen        func()                        // see Registration.OnResetSeen; nil once it was called
-	expectsInbound     func(bool) bool               // see Registration.ExpectsInbound; nil after the first QoS 2 PUBLISH
+	expectsInbound     func(bool) InboundOutlook     // see Registration.ExpectsInbound; nil after the first QoS 2 PUBLISH
 	stamp              uint64                        // see Registration.Stamp
 	trustedAt          monotonic.Instant             // see renewTrust; 0 if the connection needs no checks
 	startedAt          int64                         // Unix nanoseconds

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"context"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -13,8 +12,20 @@ import (
 
 const (
 	identifierPoll = 10 * time.Millisecond
-	// maxIdentifierWait ends the connection, so that the client can try a node that reaches its former one.
+	// maxIdentifierWait ends a connection with InboundMissing, so that the client can try a node that reaches its former one.
 	maxIdentifierWait = 5 * time.Second
+)
+
+// InboundOutlook says whether the identifiers of a former node are going to arrive.
+type InboundOutlook uint8
+
+const (
+	// InboundSettled means that they have arrived, or are not worth waiting for.
+	InboundSettled InboundOutlook = iota
+	// InboundFetching means that a request for them is running. It may take any time, and a new connection would begin it again.
+	InboundFetching
+	// InboundMissing means that a request has failed, and will be repeated.
+	InboundMissing
 )
 
 // hasIdentifiersFor reports whether a packet can be handled with the identifiers that the queue has.
@@ -29,15 +40,18 @@ func (c *conn) hasIdentifiersFor(p packet.Packet) bool {
 	case *packet.Ack:
 		isResent = p.Kind == packet.TypePubrel
 	}
-	return !isResent || !c.expectsInbound(c.mayPublishAlone())
+	return !isResent || c.expectsInbound(c.mayPublishAlone()) == InboundSettled
 }
 
 // awaitIdentifiers returns when hasIdentifiersFor lets all packets pass, or the connection has ended. Only the deferring goroutine calls it.
 func (c *conn) awaitIdentifiers(d *deferredPackets) {
 	d.lacksIdentifiers = false
-	ctx, cancel := context.WithTimeout(c.ctx, maxIdentifierWait)
-	defer cancel()
-	if !cadence.Await(ctx, identifierPoll, func() bool { return !c.expectsInbound(c.mayPublishAlone()) }) {
+	began, outlook := time.Now(), InboundFetching
+	cadence.Await(c.ctx, identifierPoll, func() bool {
+		outlook = c.expectsInbound(c.mayPublishAlone())
+		return outlook == InboundSettled || outlook == InboundMissing && time.Since(began) >= maxIdentifierWait
+	})
+	if outlook != InboundSettled {
 		d.lock()
 		defer d.unlock()
 		c.fail(packet.ServerBusy, "the client's previous node has not handed over its unfinished QoS 2 messages; connect again")

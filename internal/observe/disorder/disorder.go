@@ -13,6 +13,8 @@ const (
 	SplitBrain Reason = "split_brain"
 	// NodeMissing: a node continues without messages that neither their node nor its replica can provide.
 	NodeMissing Reason = "node_missing"
+	// QueueFull: a limit of a queue would drop messages if it waited longer.
+	QueueFull Reason = "queue_full"
 	// Operator: a command has replayed or moved jobs.
 	Operator Reason = "operator"
 )
@@ -23,9 +25,9 @@ type Counters struct{ byReason map[Reason]*metrics.Counter }
 // NewCounters registers the metric. All Counters of one registry share their values.
 func NewCounters(r *metrics.Registry) Counters {
 	c := Counters{byReason: map[Reason]*metrics.Counter{}}
-	for _, why := range []Reason{SplitBrain, NodeMissing, Operator} {
+	for _, why := range []Reason{SplitBrain, NodeMissing, QueueFull, Operator} {
 		c.byReason[why] = r.Counter("order_yielded", "Decisions to deliver the messages of a session or a by_topic group although older ones "+
-			"may arrive later. The reason is split_brain, node_missing or operator.", metrics.Label{Name: "reason", Value: string(why)})
+			"may arrive later. The reason is split_brain, node_missing, queue_full or operator.", metrics.Label{Name: "reason", Value: string(why)})
 	}
 	return c
 }

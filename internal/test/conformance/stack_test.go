@@ -123,7 +123,8 @@ func (noListeners) Resume() error { return nil }
 // noStandIns is a node that holds no second copy.
 type noStandIns struct{ cluster.StandIns }
 
-func (noStandIns) FlushOutbox(context.Context, message.SessionID) {}
+func (noStandIns) FlushRemoved(context.Context, message.NodeID) error { return nil }
+func (noStandIns) FlushOutbox(context.Context, message.SessionID)     {}
 
 // start opens everything; after stop it may be called again, for a restart.
 func (s *stack) start() {

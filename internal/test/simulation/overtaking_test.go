@@ -22,10 +22,11 @@ func TestNewMessagesWaitForASourceWithABadDisk(t *testing.T) {
 	for name, tc := range map[string]struct {
 		repairAfter time.Duration
 		later, want []string
+		yields      int64
 	}{
-		"until it answers":           {time.Second, []string{"new"}, []string{"old", "new"}},
-		"for remote_enqueue_timeout": {8 * time.Second, []string{"new"}, []string{"new", "old"}},
-		"while their queue has room": {8 * time.Second, many, append(slices.Clone(many), "old")},
+		"until it answers":           {12 * time.Second, []string{"new"}, []string{"old", "new"}, 0},
+		"until it is skipped":        {40 * time.Second, []string{"new"}, []string{"new", "old"}, 1},
+		"while their queue has room": {8 * time.Second, many, append(slices.Clone(many), "old"), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, pairWith("message_store.copies", "1", "max_online_messages", "20"), func(c *simulation.Cluster) {
@@ -41,7 +42,9 @@ func TestNewMessagesWaitForASourceWithABadDisk(t *testing.T) {
 					pub.Publish("t", payload, 1, false)
 					time.Sleep(10 * time.Millisecond)
 				}
+				time.Sleep(tc.repairAfter)
 				expectSequence(c, sub, tc.want...)
+				expectYields(c, owner, tc.yields)
 			})
 		})
 	}

@@ -11,11 +11,20 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
+// This file replaces package gaps while a member may run release 0.6, which lacks the call FlushOutboxes. The next release can delete
+// it, together with the call FlushOutbox.
+
+// IsUnfinalized reports whether that is so.
+func IsUnfinalized(m Metadata) bool { return !m.HasLevel(state.LevelV07) }
+
 // flushOutboxes asks the reachable members for the entries that wait there for a session, so that the client gets them in the order
 // of their tickets. The returned function waits for the answers, for at most remote_enqueue_timeout. Only the order depends on them.
 //
 // A member without a backlog for this node is not asked again until a link changes or a session moves here.
 func (r *Receiver) flushOutboxes(ctx context.Context, s *state.Session) (await func()) {
+	if !IsUnfinalized(r.cfg.Metadata) {
+		return func() {}
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Settings.EnqueueTimeout())
 	r.mu.Lock()
 	flushed := r.flushed

@@ -1,0 +1,155 @@
+// Package gaps tells the queues of this node when an older message may still be in an outbox of some node.
+//
+// The messages that one node has accepted for a session arrive in order. A message can therefore overtake another one only if its
+// publisher has changed nodes. Each event that can stand for such a change opens the ticket.Gap of a node, and a flush of that node or of
+// its replica closes it. See "The order in a session" in ../../engine/DESIGN.md.
+package gaps
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/cluster/failover"
+	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
+	"github.com/mqadmin/mqadmin/internal/engine/outbox"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// StandIns send the outboxes in the replicas that this node holds. Implemented by standin.Service.
+type StandIns interface {
+	// FlushReplica is outbox.Manager.FlushTo for the replica of a member. The code NotFound means that it is not usable, or would need a
+	// takeover that is not allowed.
+	FlushReplica(ctx context.Context, node, owner message.NodeID, mayTakeOver bool) (isComplete bool, err error)
+	// FlushRemoved does the same for the open replicas of removed nodes.
+	FlushRemoved(ctx context.Context, owner message.NodeID) error
+}
+
+// Config holds the dependencies of a Tracker.
+type Config struct {
+	*local.Node
+	Txns     *txn.Manager
+	Queues   *queue.Manager
+	Outboxes *outbox.Manager
+	Failover *failover.Failover
+	StandIns StandIns
+}
+
+// Tracker has the gaps of all data nodes, including this one. Its methods may be called from any goroutine.
+type Tracker struct {
+	cfg     Config
+	anyOpen atomic.Bool
+
+	mu    sync.Mutex // guards nodes and their fields; no other lock is taken under it
+	nodes map[message.NodeID]*upstream
+}
+
+// upstream is a node that offers entries to this one. One flusher runs for it while its gap is open.
+type upstream struct {
+	gap ticket.Gap
+	// waiting has the sessions that hold a message for it.
+	waiting map[message.SessionID]struct{}
+	// urged ends the pause of the flusher.
+	urged     chan struct{}
+	isSkipped bool
+}
+
+// New returns a Tracker without open gaps.
+func New(cfg Config) *Tracker { return &Tracker{cfg: cfg, nodes: map[message.NodeID]*upstream{}} }
+
+// OnSessionChanged opens the gap of a node on which a connection has ended. It does not block.
+func (t *Tracker) OnSessionChanged(index uint64, e state.SessionChanged) {
+	if e.Old == nil || !e.Old.IsConnected() {
+		return
+	}
+	if e.New == nil || !e.New.IsConnected() || e.New.Owner != e.Old.Owner {
+		t.openGap(e.Old.Owner, max(index, 1))
+	}
+}
+
+// OnLink opens the gap of a node whose link has changed, because this node may learn late which connections have ended there.
+func (t *Tracker) OnLink(node message.NodeID) {
+	t.openGap(node, t.cfg.Meta.Applied()+1)
+	t.urge(node)
+}
+
+// OpenAll is for a node that has missed events, because it has just started or its view was replaced.
+func (t *Tracker) OpenAll() {
+	for _, m := range t.cfg.Meta.DataNodes() {
+		t.openGap(m.ID, 1)
+	}
+}
+
+// OnArrival has all nodes flushed for a queue that has come from another node, whose gaps this one does not know.
+func (t *Tracker) OnArrival(q *queue.Queue) {
+	q.SetArrival(t.advanceClock())
+	for _, m := range t.cfg.Meta.DataNodes() {
+		t.openGap(m.ID, ticket.NoConnection)
+		t.urge(m.ID)
+	}
+}
+
+// advanceClock returns a time that is later than all known tickets, and than all its earlier results.
+func (t *Tracker) advanceClock() ticket.Time { return t.cfg.Txns.Observe(t.cfg.Txns.Observe(0) + 1) }
+
+func (t *Tracker) openGap(node message.NodeID, connection uint64) {
+	t.mu.Lock()
+	u := t.nodes[node]
+	if u == nil {
+		u = &upstream{waiting: map[message.SessionID]struct{}{}, urged: make(chan struct{}, 1)}
+		t.nodes[node] = u
+	}
+	wasOpen := u.gap.IsOpen()
+	u.gap.Open(connection)
+	t.anyOpen.Store(true)
+	t.mu.Unlock()
+	if !wasOpen {
+		t.cfg.Go((&flusher{Tracker: t, node: node, upstream: u}).run)
+	}
+}
+
+func (t *Tracker) urge(node message.NodeID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	latch.Signal(t.nodes[node].urged)
+}
+
+// HasGaps implements queue.Upstream.
+func (t *Tracker) HasGaps() bool { return t.anyOpen.Load() }
+
+// MayOvertake is queue.Upstream.MayOvertake for the entries in outboxes.
+func (t *Tracker) MayOvertake(c queue.Candidate) (mustWait bool) {
+	if !t.HasGaps() {
+		return false
+	}
+	connection := t.findConnection(c.Message)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, u := range t.nodes {
+		if node == c.Message.ID.Origin || !u.gap.Holds(c.Issued, connection, c.Arrived) {
+			continue
+		}
+		if len(u.waiting) == 0 {
+			latch.Signal(u.urged)
+		}
+		u.waiting[c.Session], mustWait = struct{}{}, true
+	}
+	return mustWait
+}
+
+// findConnection returns the number of the connection that has published a message, or a higher one.
+func (t *Tracker) findConnection(m *message.Message) uint64 {
+	if m.Publisher == "" { // the broker's own messages have no order across nodes
+		return 0
+	}
+	s, ok := t.cfg.Meta.Session(message.SessionID{Mountpoint: m.Mountpoint, ClientID: m.Publisher})
+	if !ok || s.Owner != m.ID.Origin {
+		return ticket.UnknownConnection
+	}
+	return s.Epoch.Index
+}

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
+	"github.com/mqadmin/mqadmin/internal/engine/queue"
+)
+
+// HasGaps implements queue.Upstream.
+func (c *Cluster) HasGaps() bool { return c.gaps.HasGaps() }
+
+// MayOvertake implements queue.Upstream. An older message is either in the queue of a source, or in an outbox.
+func (c *Cluster) MayOvertake(m queue.Candidate) bool {
+	return c.gaps.MayOvertake(m) || m.HasSources && c.receiver.AwaitsSource(m.Session, m.Issued)
+}
+
+func (s transferService) FlushOutboxes(ctx context.Context, req *clusterpb.FlushOutboxesRequest) (*clusterpb.FlushOutboxesResponse, error) {
+	c := s.c
+	owner, err := c.node.CheckCaller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !c.Failover.Phase().HandsOverQueues() {
+		return nil, status.Errorf(codes.Unavailable, "node %s cannot use its message store at present", c.cfg.Name)
+	}
+	knowsOwners := c.canApply(ctx, req.GetApplied())
+	resp, err := c.gaps.ServeFlush(ctx, owner.Node, req)
+	if err == nil && !knowsOwners {
+		resp.IsComplete = false
+	}
+	return resp, err
+}
