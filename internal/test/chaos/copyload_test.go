@@ -185,7 +185,7 @@ func (g abandonedGroup) finish(ctx context.Context) outcome {
 func (r *ring) awaitCopies(ctx context.Context) {
 	r.t.Helper()
 	r.await(ctx, func(ctx context.Context) error {
-		return clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.nodes...)
+		return clustertest.CheckCopies(ctx, clustertest.CopyCurrent, r.listDataNodes()...)
 	})
 }
 

@@ -80,10 +80,13 @@ func shell(t *testing.T, format string, args ...any) {
 	}
 }
 
+// bridgeAddress is the address at which the nodes reach this process.
+const bridgeAddress = "192.168.100.1"
+
 // createBridge sets up the network of the lab. The names of namespaces are kept in /run.
 func createBridge(t *testing.T) {
 	t.Helper()
-	shell(t, "mount -t tmpfs tmpfs /run; ip link set lo up; ip link add br0 type bridge; ip address add 192.168.100.1/24 dev br0; ip link set br0 up")
+	shell(t, "mount -t tmpfs tmpfs /run; ip link set lo up; ip link add br0 type bridge; ip address add %s/24 dev br0; ip link set br0 up", bridgeAddress)
 }
 
 // newLab forms a cluster of the programs in a directory.

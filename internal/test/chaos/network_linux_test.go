@@ -150,8 +150,9 @@ func (l *lab) watchUncertain(ctx context.Context) (count func() int) {
 // hop connects a subscriber to one random node after the other, until ctx ends.
 func (f *traffic) hop(ctx context.Context, s *subscriber, rng *rand.Rand) {
 	s.mayForget = true
+	nodes := f.listDataNodes()
 	for ctx.Err() == nil {
-		s.addrs = addresses{f.nodes[rng.IntN(len(f.nodes))].MQTT}
+		s.addrs = addresses{nodes[rng.IntN(len(nodes))].MQTT}
 		stay, cancel := context.WithTimeout(ctx, time.Duration(500+rng.IntN(6000))*time.Millisecond)
 		f.report(s.run(stay, 0))
 		cancel()

@@ -108,7 +108,7 @@ const (
 var (
 	networkFaults = []networkFault{cutLink, cutOneWay, pauseNode, packetLoss}
 	labSizes      = []int{2, 3, 5}
-	upgradeSizes  = []int{2, 3}
+	upgradeCases  = []topology{plainPair, pairWithWitness, threeNodes}
 	labColumns    = []string{"situation", "runs", "sent", "acked", "lost", "QoS 2 twice", "again after session present = 0", "refused", "out of order"}
 )
 
@@ -133,10 +133,10 @@ func networkTable(results map[string]outcome) table {
 	return b
 }
 
-func upgradeTable(results map[int]outcome) table {
+func upgradeTable(results map[topology]outcome) table {
 	b := table{name: "upgrade", columns: labColumns}
-	for _, size := range upgradeSizes {
-		b.rows = append(b.rows, labRow(fmt.Sprintf("%d nodes: upgrade, go back, upgrade, finalize", size), results[size]))
+	for _, top := range upgradeCases {
+		b.rows = append(b.rows, labRow(string(top), results[top]))
 	}
 	return b
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/packet"
 )
@@ -29,12 +31,12 @@ func (r *ring) startRetryLoad(ctx context.Context) *retryLoad {
 	topic := "topic=" + l.root + "/+"
 	mustRun(ctx, r.t, r.nodes[0], "group", "add", "name="+l.name, topic, "retry-delay=3s", "on-reject=retry", resumesExchanges)
 	mustRun(ctx, r.t, r.nodes[0], "sink", "add", "name=web", topic, "retry-delay=3s", "type=http", "url="+target.URL)
-	for _, n := range r.nodes {
+	for _, n := range r.listDataNodes() {
 		s := l.subscriber(ctx, n)
 		s.version = packet.V5
 		s.rejects = func(p *packet.Publish) bool { return l.failOnce(l.failedByWorker, string(p.Payload)) }
 	}
-	l.pacedPublishers(4*paceInterval, r.nodes...)
+	l.pacedPublishers(4*paceInterval, r.listDataNodes()...)
 	l.pubs = slices.DeleteFunc(l.pubs, func(p *publisher) bool { return p.qos != 2 })
 	l.begin(ctx)
 	return l
@@ -74,4 +76,41 @@ func (l *retryLoad) checkSink(ctx context.Context) {
 	if len(l.failedByWorker) == 0 || len(l.failedBySink) == 0 {
 		l.t.Error("the load had no retries")
 	}
+}
+
+// topicBacklog is a by_topic group whose workers are slower than its publishers, and fail the first attempt of every tenth job.
+type topicBacklog struct {
+	*traffic
+	isCatchingUp atomic.Bool
+}
+
+func (r *ring) startTopicBacklog(ctx context.Context) *topicBacklog {
+	b := &topicBacklog{traffic: r.declareWorkQueue(ctx, "policy=by_topic", "retry-delay=100ms", "on-reject=retry")}
+	processed := &readings{values: map[string][]string{}, failed: map[string]bool{}}
+	for _, s := range b.subs {
+		s.version = packet.V5
+		s.rejects = func(m *packet.Publish) bool {
+			if !b.isCatchingUp.Load() {
+				time.Sleep(250 * time.Millisecond)
+			}
+			return processed.process(m)
+		}
+	}
+	for _, n := range slices.Repeat(r.listDataNodes(), 3) {
+		b.addJobPublisher(r.from(n)...)
+	}
+	for _, p := range b.pubs {
+		p.window, p.interval = 2, 300*time.Millisecond
+	}
+	b.begin(ctx)
+	return b
+}
+
+// catchUp lets the workers finish the backlog. The publishers must have stopped.
+func (b *topicBacklog) catchUp(ctx context.Context) {
+	if g, err := b.nodes[0].Group(ctx, b.name); g.GetWaiting() == 0 {
+		b.t.Errorf("the by_topic group has no backlog: %v, %v", g, err)
+	}
+	b.isCatchingUp.Store(true)
+	b.awaitEmpty(ctx, b.name)
 }

@@ -132,12 +132,13 @@ func (r *ring) leader(ctx context.Context) *clustertest.Node {
 	return nil
 }
 
-// from returns the addresses of all nodes, the given one first: a client whose node has ended uses
+// from returns the addresses of all data nodes, the given one first: a client whose node has ended uses
 // the next one.
 func (r *ring) from(n *clustertest.Node) (a addresses) {
-	i := slices.Index(r.nodes, n)
-	for k := range r.nodes {
-		a = append(a, r.nodes[(i+k)%len(r.nodes)].MQTT)
+	nodes := r.listDataNodes()
+	i := slices.Index(nodes, n)
+	for k := range nodes {
+		a = append(a, nodes[(i+k)%len(nodes)].MQTT)
 	}
 	return a
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"testing"
 	"time"
 
@@ -19,17 +18,18 @@ import (
 )
 
 // TestRollingUpgrade upgrades the nodes of the former release one after the other, goes back, upgrades them again, and finalizes. The load
-// has QoS 1 and 2 for single subscribers, shared groups, retries and a sink. No message may be lost, and none of QoS 2 may arrive twice.
+// has QoS 1 and 2 for single subscribers, shared groups, retries, a by_topic backlog and a sink. No message may be lost, and
+// none of QoS 2 may arrive twice.
 func TestRollingUpgrade(t *testing.T) {
-	programs, s, results := findFormerRelease(t), chooseSeed(t), map[int]outcome{}
-	for _, size := range upgradeSizes {
+	programs, s, results := findFormerRelease(t), chooseSeed(t), map[topology]outcome{}
+	for _, top := range upgradeCases {
 		var sum outcome
 		for i := range repeat(max(*labRuns, 1)) {
-			t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-				sum.add(formMixedRing(t, s+uint64(i), slices.Repeat([]string{programs}, size)...).upgradeUnderLoad(t.Context()))
+			t.Run(string(top), func(t *testing.T) {
+				sum.add(top.form(t, s+uint64(i), programs).upgradeUnderLoad(t.Context()))
 			})
 		}
-		results[size] = sum
+		results[top] = sum
 	}
 	upgradeTable(results).write(t)
 }
@@ -57,8 +57,8 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	for _, isShared := range []bool{false, true} {
 		loads = append(loads, r.startUpgradeLoad(ctx, hopping, isShared, true), r.startUpgradeLoad(ctx, hopping, isShared, false))
 	}
-	work := r.startRetryLoad(ctx)
-	loads = append(loads, work.traffic)
+	work, backlog := r.startRetryLoad(ctx), r.startTopicBacklog(ctx)
+	loads = append(loads, work.traffic, backlog.traffic)
 	time.Sleep(calmTime)
 	for _, programs := range []string{clustertest.Bin(), r.nodes[0].Bin, clustertest.Bin()} {
 		for _, n := range r.others(nil) {
@@ -67,11 +67,13 @@ func (r *ring) upgradeUnderLoad(ctx context.Context) (sum outcome) {
 	}
 	mustRun(ctx, r.t, r.anyNode(), "cluster", "finalize", "--must-change")
 	time.Sleep(calmTime)
-	r.install(ctx, r.anyNode(), clustertest.Bin()) // the first restart with the new formats
+	r.install(ctx, r.nodes[r.rng.IntN(2)], clustertest.Bin()) // the first restart with the new formats
 	settle()
 	for _, f := range loads {
 		f.stopSending()
 	}
+	backlog.catchUp(ctx)
+	r.awaitEmpty(ctx, work.name)
 	defer work.checkSink(ctx)
 	for _, f := range loads {
 		o := f.finish(ctx)
@@ -102,7 +104,7 @@ func (r *ring) startUpgradeLoad(ctx, hopping context.Context, isShared, isOnline
 	f := r.ownTraffic(isShared)
 	online, leave := context.WithCancel(ctx)
 	f.leave = leave
-	for _, n := range r.nodes {
+	for _, n := range r.listDataNodes() {
 		s, rng := f.subscriber(ctx, n), rand.New(rand.NewPCG(r.rng.Uint64(), 0))
 		f.receiving.Go(func() {
 			if isOnline {
@@ -112,7 +114,7 @@ func (r *ring) startUpgradeLoad(ctx, hopping context.Context, isShared, isOnline
 			f.report(s.run(online, 0))
 		})
 	}
-	f.pacedPublishers(8*paceInterval, r.nodes...)
+	f.pacedPublishers(8*paceInterval, r.listDataNodes()...)
 	f.send(ctx)
 	return f
 }

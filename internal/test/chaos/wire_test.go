@@ -61,13 +61,13 @@ type addresses []string
 // dial connects a durable session to the first broker that takes it, until that
 // works or ctx ends.
 func (a addresses) dial(ctx context.Context, id string, version byte) (c *conn, present bool, err error) {
-	for {
+	for began := time.Now(); ; {
 		if c, present, err = tryDial(ctx, a[0], id, version); err == nil || ctx.Err() != nil {
 			return c, present, err
 		}
 		copy(a, append(a[1:len(a):len(a)], a[0])) // the next one has its turn
 		select {
-		case <-time.After(5 * time.Millisecond): // the broker is being started
+		case <-time.After(5*time.Millisecond + time.Since(began)/100): // the broker is being started
 		case <-ctx.Done():
 		}
 	}

@@ -48,7 +48,7 @@ func TestWitnessFaults(t *testing.T) {
 	results := table{columns: []string{"fault", "acked", "lost", "twice", "backlog handed out", "clients disconnected"}}
 	defer func() { t.Log(results.text("")) }()
 	results.rows = append(results.rows, l.runWithJobs("the witness joins", func(ctx context.Context) []string {
-		l.addNode(ctx, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), "cluster.role = witness")))
+		l.addNode(ctx, l.addHost(t, clustertest.Bin(), append(clustertest.PairSettings(), witnessRole)))
 		return []string{"–", "–"}
 	}))
 	selected := regexp.MustCompile(*witnessCases)

@@ -1,0 +1,75 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+)
+
+// topology is the set of nodes in a cluster.
+type topology string
+
+const (
+	plainPair       topology = "pair"
+	pairWithWitness topology = "pair with a witness"
+	threeNodes      topology = "three nodes"
+)
+
+const witnessRole = "cluster.role = witness"
+
+// listSettings returns the settings of each node. A pair has those of a production cluster, and its witness comes last.
+func (top topology) listSettings() [][]string {
+	pair := clustertest.PairSettings
+	switch top {
+	case plainPair:
+		return [][]string{pair(), pair()}
+	case pairWithWitness:
+		return [][]string{pair(), pair(), append(pair(), witnessRole)}
+	default:
+		return slices.Repeat([][]string{{"shared_subscription_policy = random"}}, 3)
+	}
+}
+
+// form starts a cluster of the programs in a directory.
+func (top topology) form(t *testing.T, seed uint64, programs string) *ring {
+	t.Helper()
+	var configs []clustertest.Config
+	for i, settings := range top.listSettings() {
+		configs = append(configs, clustertest.Config{Bin: programs, Name: fmt.Sprintf("n%d@127.0.0.1", i+1), Settings: settings})
+	}
+	r := formRing(t.Context(), t, seed, configs)
+	r.awaitCopies(t.Context())
+	return r
+}
+
+func isWitness(n *clustertest.Node) bool { return slices.Contains(n.Settings, witnessRole) }
+
+// listDataNodes returns the nodes that serve clients.
+func (r *ring) listDataNodes() []*clustertest.Node {
+	return slices.DeleteFunc(slices.Clone(r.nodes), isWitness)
+}
+
+// awaitEmpty returns the figures of a group when no node has a job of it left. It waits for as long as the backlog shrinks.
+func (r *ring) awaitEmpty(ctx context.Context, name string) (last *pb.Group) {
+	r.t.Helper()
+	for last == nil || last.GetUnfinished() > 0 {
+		r.await(ctx, func(context.Context) error {
+			g, err := r.nodes[0].Group(ctx, name)
+			if err != nil {
+				return err
+			}
+			if last != nil && g.GetUnfinished() >= last.GetUnfinished() {
+				return fmt.Errorf("jobs are stuck: %v", g)
+			}
+			last = g
+			return nil
+		})
+		time.Sleep(300 * time.Millisecond) // each command is a process
+	}
+	return last
+}
