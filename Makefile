@@ -108,6 +108,7 @@ nightly: ## Run every fuzz target for a minute
 bench: ## Measure the broker beside other brokers, then run make latency; BENCH=-quick for a short run
 	$(GO) run ./scripts/bench $(BENCH)
 	$(if $(BENCH),,$(MAKE) latency)
+	$(if $(BENCH),,$(GO) test -count=1 -v -timeout 30m ./internal/test/scale -size 3000 -cpu-time)
 
 latency: ## Print the latency of commands, and of clients during bulk jobs, floods, new copies and backups
 	$(GO) test -count=1 -v -parallel 1 ./internal/test/clustertest -run 'Speed|TestJoin$$|KillOneOfThree|StartTwice|DeleteManySessions' -jobs-at-scale
@@ -123,6 +124,8 @@ chaos: ## Restart and kill nodes, cut links and fail disks under load for MINUTE
 		-steady 15s -backlog 5000000 -cut 1m -lab-runs $(or $(LAB_RUNS),3) -old-bin '$(OLD_BIN)' -refused-bin '$(REFUSED_BIN)' -write
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run SinksThroughFaults -full-sinks
 	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run Witness -lab-runs 1 -witness .
+	$(GO) test -count=1 -v -timeout 30m -parallel 4 ./internal/test/chaos -run PowerCuts -power-cuts
+	$(GO) test -count=1 -v -timeout 30m ./internal/test/chaos -run LastValues -lab-runs 1 -last-values .
 	$(GO) test -count=1 -v -timeout 60m ./internal/test/workers -all
 	$(GO) test -count=1 -timeout 30m -run BackupWhileSessionsMove ./internal/test/simulation -backup-seeds $(or $(RUNS),$$(($(MINUTES) / 5 + 1)))
 	$(GO) test -count=1 -timeout 30m -run Crash ./internal/engine/session ./internal/storage/msgstore -seeds $(or $(SEEDS),$$(($(MINUTES) * 30)))

@@ -69,7 +69,11 @@ type process struct {
 func (c *Cluster) node(number int) *Node {
 	n := &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds, c: c, number: number}
 	n.defects = &defects{schedule: c.Net.schedule, name: "disk of " + n.Name, syncTime: c.o.SyncTime, isSteady: c.o.HasSteadySyncs}
-	n.disk = newDisk(vfs.NewCrashableMem(), n.defects)
+	files := vfs.NewCrashableMem()
+	if c.o.NeverCrashes {
+		files = vfs.NewMem()
+	}
+	n.disk = newDisk(files, n.defects)
 	if c.o.ShiftsTasks {
 		n.offset = cadence.Offset(c.Net.schedule.find("offset of " + n.Name).duration(time.Second))
 	}

@@ -145,3 +145,8 @@ func (n *Node) RemoveData(dir string) error {
 	syncNames(n.disk.mem, "/")
 	return err
 }
+
+// DialMQTT connects to the node's MQTT listener, for a test that has its own client. The caller closes the connection.
+func (n *Node) DialMQTT(ctx context.Context, clientID string) (*Conn, error) {
+	return n.dialAsClient(ctx, clientID)
+}
