@@ -66,12 +66,35 @@ func (k *checker) wasOvertakenOnMissingNode(s swap) bool {
 	})
 }
 
+// wasHeldForMissingNode reports whether the message was stored before a power cut, and has waited for a missing node that may have
+// delivered it. That node had the message, its second copy or its session.
+func (k *checker) wasHeldForMissingNode(s swap) bool {
+	return k.hasAbsence(func(a absence) bool {
+		isMissing := func(node string) bool { return node == a.node }
+		wasExposed := func(x step) bool { return isMissing(x.node) || k.hasHolder(x.node, x.at, a.From, isMissing) }
+		stored := k.listSteps(s.delivery, a.From)
+		isInDoubt := slices.ContainsFunc(stored, wasExposed) || len(stored) > 0 && len(k.listSteps(s.delivery, a.To, withheld)) > 0
+		hasWaited := s.copies[len(s.copies)-1].At > k.findStart(a)
+		return isInDoubt && hasWaited && k.wasHandledDuring(s.later, a)
+	})
+}
+
+// findStart returns the time from which a missing node could answer again, which precedes the end of its start.
+func (k *checker) findStart(a absence) record.Time {
+	for _, m := range k.Starts {
+		if m.Node == a.node && m.At > a.died {
+			return m.At
+		}
+	}
+	return a.To
+}
+
 // hasComeFromMissingNode applies the rule for repeats if the old value had been processed before, and otherwise that for order.
 func (k *checker) hasComeFromMissingNode(r relapse) bool {
 	if slices.ContainsFunc(r.copies, func(a arrival) bool { return !a.HasFailed && a.isBefore(r.final) }) {
 		return k.wasRepeatedForMissingNode(r.delivery)
 	}
-	return k.wasOvertakenOnMissingNode(r.swap)
+	return k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap)
 }
 
 func (k *checker) wasCountedOnMissingNode(b imbalance) bool {

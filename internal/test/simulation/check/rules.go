@@ -81,6 +81,7 @@ func newRules() rules {
 		},
 		order: []rule[swap]{
 			impossible("order/power-cut", (*checker).wasOvertakenOnMissingNode),
+			impossible("order/held", (*checker).wasHeldForMissingNode),
 			chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach),
 		},
 		lastValue: []rule[relapse]{impossible("last-value/power-cut", (*checker).hasComeFromMissingNode)},

@@ -54,6 +54,16 @@ func listPowerCutExamples() []example {
 			func(s story) { s.pub.Messages[8].Attempts[0].Node = "n1" },
 		},
 		{
+			"order/held", // the message has not waited for n2
+			func(s story) {
+				s.withhold().cutPower(90*sec + 500*ms).sub.Receipts[8].Node = "n1"
+				s.Starts = []record.Moment{{At: 101 * sec, Node: "n2"}}
+				s.Entries[8].Node, s.Merges[0].Node = "n1", "n1"
+				s.pub.Messages[9].Acknowledged = record.Never // so that it need not be the last value
+			},
+			func(s story) { s.Starts[0].At = 110 * sec },
+		},
+		{
 			"last-value/power-cut", // the exchange had ended
 			func(s story) { s.cutPower(90*sec + 2*ms).repeatAtQoS1("m8") },
 			func(s story) { s.cutPower(95 * sec) },
