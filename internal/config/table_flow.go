@@ -144,7 +144,7 @@ func overloadSettings() []Setting {
 		{
 			Key: "shared_subscription_look_ahead", Type: TypeInt, Min: 1, Max: atLeast, Default: "1000000", Runtime: true,
 			Doc: "With the policy `by_topic`, the maximum number of jobs of a group that a node passes over to find work for an idle member. " +
-				"Each takes about 30 bytes of memory, and each of their topics about 250.",
+				"Each takes about 30 bytes of memory, and each of their topics about 360. All groups share a sixteenth of memory_budget for that.",
 		},
 		{
 			Key: "shared_subscription_overflow", Type: TypeEnum, Words: []string{"drop", "refuse"}, Default: "drop", Runtime: true,

@@ -74,7 +74,7 @@ func protocolSettings() []Setting {
 				"another node gets a message only if none is connected to this node, or if the message has had to wait. " +
 				"The policy `local_only` chooses only among the subscribers on this node. " +
 				"The policy `by_topic` sends all messages of one topic to the same subscriber, like hash_topic in EMQX. " +
-				"The messages of a topic that one node accepts then stay in order, also while subscribers come and go, unless a node goes down.",
+				"The messages of a topic then stay in order through any node, also while subscribers come and go, and when a node is taken over.",
 		},
 		{
 			Key: "shared_subscription_timeout_action", Type: TypeEnum, Words: []string{"ignore", "requeue"}, Default: "ignore", Status: NoEffect,

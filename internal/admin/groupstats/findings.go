@@ -136,7 +136,7 @@ func judgeLookAhead(g *pb.Group) *pb.GroupFinding {
 	return &pb.GroupFinding{
 		Kind: "look_ahead_full", IsProblem: isServed(g),
 		Text: "So many jobs wait for busy topics on " + strings.Join(nodes, ", ") + " that later jobs of other topics are not sent.",
-		Help: "Raise shared_subscription_look_ahead, or spread the jobs over more topics.",
+		Help: "Raise shared_subscription_look_ahead and memory_budget, or spread the jobs over more topics.",
 	}
 }
 

@@ -30,6 +30,8 @@ type Budget struct {
 	Incoming Pool
 	// Segments counts the waiting jobs of shared groups that are in memory, and Outboxes the entries for other nodes.
 	Segments, Outboxes Pool
+	// TopicIndexes counts the indexes of all groups with the policy by_topic.
+	TopicIndexes Pool
 
 	bytes    int64
 	used     atomic.Int64
@@ -47,6 +49,7 @@ func New(bytes int64) *Budget {
 	b := &Budget{bytes: min(bytes, Unlimited)}
 	b.Windows.limit, b.Incoming.limit = b.bytes/8, b.BufferBytes()
 	b.Segments.limit, b.Outboxes.limit = b.bytes/16, b.bytes/16
+	b.TopicIndexes.limit = b.bytes / 16
 	return b
 }
 

@@ -35,4 +35,5 @@ const (
 const (
 	UnconfirmedOverflow Feature = "unconfirmed_overflow=drop_old"
 	CarriedCounts       Feature = "jobs that the node of their worker counts as accepted"
+	TopicGrants         Feature = "the order of a topic across nodes"
 )

@@ -87,7 +87,8 @@ func (n Node) describeMemory(v map[string]int64) *pb.NodeMemory {
 	m := &pb.NodeMemory{
 		Budget: n.Budget.Bytes(), Used: n.Budget.Used(), Queues: n.Queues.MemoryBytes(), Incoming: n.Budget.Incoming.Used(),
 		Links: v["cluster_link_buffered_bytes"], Store: v["message_store_cache_bytes"] + v["message_store_pending_bytes"], Routes: v["router_memory"],
-		Groups: n.Budget.Segments.Used(), Spool: n.Budget.Outboxes.Used(), Retained: v["memory_retained_bytes"], Sessions: v["memory_sessions_bytes"],
+		Groups: n.Budget.Segments.Used() + n.Budget.TopicIndexes.Used(), Spool: n.Budget.Outboxes.Used(),
+		Retained: v["memory_retained_bytes"], Sessions: v["memory_sessions_bytes"],
 	}
 	metadata := m.GetRetained() + max(m.GetRoutes(), m.GetSessions()) // the last two overlap
 	m.Other = max(m.GetUsed()-m.GetQueues()-m.GetGroups()-m.GetSpool()-m.GetIncoming()-m.GetLinks()-m.GetStore()-metadata, 0)

@@ -146,3 +146,8 @@ func (s *Service) FlushOutbox(ctx context.Context, id message.SessionID) {
 func (s *Service) Settle(node message.NodeID, id ticket.ID) {
 	go s.eachOpen(func(in *standIn) { in.txns.Do(func(tx *txn.Tx) { in.outboxes.Settle(tx, node, id) }) })
 }
+
+// FindInheritedJobs implements group.StandIns.
+func (s *Service) FindInheritedJobs(givenUp []message.NodeID, found func(group.Key)) {
+	s.eachOpen(func(in *standIn) { in.outboxes.FindInheritedJobs(givenUp, found) })
+}

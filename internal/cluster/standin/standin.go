@@ -140,8 +140,14 @@ func (in *standIn) OnUndelivered(_ *txn.Tx, from outbox.Target, job *msgstore.St
 	})
 }
 
-// IsMisdirected implements outbox.Groups. The claims of the node have ended with it.
+// IsMisdirected implements outbox.Groups. All its jobs are in doubt, so they follow their members.
 func (*standIn) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
+
+// OnJobUnderway implements outbox.Groups. The groups call FindInheritedJobs instead of following each job.
+func (*standIn) OnJobUnderway(*msgstore.Stored, message.NodeID) {}
+
+// OnJobLeft implements outbox.Groups in the same way.
+func (*standIn) OnJobLeft(*txn.Tx, *msgstore.Stored, message.NodeID, bool) {}
 
 // dispatchJobs adds the jobs of the node to the partitions of this one, once.
 func (in *standIn) dispatchJobs() error {

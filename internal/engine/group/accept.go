@@ -94,9 +94,8 @@ func (m *Manager) Accept(tx *txn.Tx, a *Arrival) bool {
 
 func (p *partition) newJob(tx *txn.Tx, policy string) msgstore.Job {
 	j := msgstore.Job{Since: tx.Time(), Policy: policy}
-	if p.isByTopic(&j) { // the time orders the jobs of a topic, even if the clock is coarse or is set back
-		p.lastSince = max(j.Since, p.lastSince+1)
-		j.Since = p.lastSince
+	if p.isByTopic(&j) {
+		j.Since = p.issueSince(tx)
 	}
 	setReceived(&j, ticket.Time(p.m.toWall(j.Since).UnixMicro()))
 	return j

@@ -26,21 +26,23 @@ func (p *partition) advance(tx *txn.Tx) {
 		latch.Signal(p.m.wheel.changed)
 		return
 	}
-	if slices.ContainsFunc(p.segments, func(s *segment) bool { return s.Len() > 0 }) {
+	hasEntries := slices.ContainsFunc(p.segments, func(s *segment) bool { return s.Len() > 0 })
+	if hasEntries {
 		if !p.hasFreshRoster {
 			p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 		}
 		// A job that is due joins a segment of classReturned, and these precede the new jobs.
 		mayDispatch := p.advanceClass(tx, classRetry, !p.isPaused())
 		mayDispatch = p.advanceClass(tx, classReturned, mayDispatch)
-		if mayDispatch || !p.isPaused() && p.isLookAheadFull() {
-			mayDispatch = p.dispatchIndexed(tx) && mayDispatch
-		}
 		p.advanceClass(tx, classNew, mayDispatch)
 		p.advanceClass(tx, classDead, false)
+	}
+	if p.isOrdered {
+		p.advanceTopics(tx)
+	}
+	if hasEntries {
 		p.trimSegments(tx)
 	}
-	p.reviewTopics(tx)
 }
 
 // advanceClass reports whether the jobs of later segments may be dispatched.
@@ -56,9 +58,6 @@ func (p *partition) advanceClass(tx *txn.Tx, c class, mayDispatch bool) bool {
 			mayDispatch = mayDispatch && p.m.hold.isLong
 		case s.isRetrying():
 			p.releaseDue(tx, s, s.isOwn() && p.hasEnded())
-			if it := s.findHead(); it != nil && p.isByTopic(&it.Entry.Job) {
-				mayDispatch = p.scanSegment(tx, s, false) && mayDispatch
-			}
 		default:
 			mayDispatch = p.advanceSegment(tx, s, mayDispatch)
 		}
@@ -134,6 +133,9 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	target := p.targetOf(w, isKept)
 	m.cfg.Cluster.CountDispatch(w.Node)
 	m.cfg.Queues.CountJobOut()
+	if p.isOrdered && p.isByTopic(&e.Job) {
+		m.peers.countYields()
+	}
 	if m.cfg.Tracer != nil {
 		m.cfg.Tracer.OnDispatched(w.Member, it.Message)
 	}
@@ -156,7 +158,7 @@ func (p *partition) dispatch(tx *txn.Tx, w *dispatch.Worker, it *disklist.Item, 
 	}
 	offered := &disklist.Item{Stored: msgstore.Stored{Message: it.Message, Entry: *e}, IsStored: it.IsStored, Done: it.TakeDone()}
 	m.cfg.Outboxes.Add(tx, target, offered, 1)
-	p.claimTopic(w, &offered.Stored)
+	p.claimDispatched(w, &offered.Stored)
 }
 
 // isKeptByMember reports whether the queue of a member stores a job. No queue stores QoS 0, so the dispatcher keeps such a job as it

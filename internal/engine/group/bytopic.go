@@ -7,155 +7,95 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/engine/group/order"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// This file keeps the topic index of a partition in step with its segments, and dispatches the jobs that the index selects.
+// This file dispatches the jobs that the topic index selects. topicindex.go and dispatched.go fill the index, grants.go carries its
+// notes, and peers.go says which nodes it has to ask.
 
 func (p *partition) isByTopic(j *msgstore.Job) bool { return p.policyOf(j) == dispatch.ByTopic }
 
+// useOrder is called at each sign of the policy by_topic. Until the first one, a partition and its node spend nothing on order.
+func (p *partition) useOrder() {
+	if !p.isOrdered {
+		p.isOrdered = true
+		p.topics.NumberRequestsFrom(uint64(p.m.cfg.Txns.Run()))
+		p.m.peers.start()
+		p.awaitsQueues = p.m.peers.awaitsQueues(p.key)
+	}
+}
+
+// isStopped reports whether no job may be dispatched, because of a pause or of a node that is down.
+func (p *partition) isStopped() bool {
+	return p.isPaused() || p.m.peers.awaited != "" || p.awaitsQueues
+}
+
+// describeRules is describeGroup for the calls that need no horizon.
+func (p *partition) describeRules() order.Group {
+	return order.Group{
+		Pool: &p.pool, HasRetries: p.declared != nil && p.declared.HasRetries(), Latest: p.lastSince,
+		IsStopped: p.isStopped(), Peers: p.m.peers.asked, GivenUp: p.m.peers.givenUp,
+	}
+}
+
 func (p *partition) describeGroup() order.Group {
-	return order.Group{Pool: &p.pool, HasRetries: p.declared != nil && p.declared.HasRetries()}
-}
-
-func identify(msg *message.Message, j *msgstore.Job) order.Job {
-	return order.Job{Since: j.Since, Origin: msg.ID.Origin}
-}
-
-// Kind implements order.Segment.
-func (s *segment) Kind() order.Kind {
-	switch s.class {
-	case classReturned:
-		return order.Returned
-	case classRetry:
-		return order.Retrying
-	default:
-		return order.Fresh
+	g := p.describeRules()
+	if p.m.peers.knowsOwnJobs(p.key) {
+		g.Horizon, _ = p.findHorizon()
+		g.GrantHorizon = min(g.Horizon, p.findGrantHorizon())
 	}
-}
-
-// hasAttempted reports whether the jobs of a segment may have been with a member.
-func (s *segment) hasAttempted() bool { return s.Kind() != order.Fresh }
-
-func (s *segment) locate(it *disklist.Item) (topic uint64, ref order.Ref[*segment]) {
-	return dispatch.HashTopic(it.Message.Topic), order.Ref[*segment]{Job: identify(it.Message, &it.Entry.Job), Segment: s, Seq: it.Seq}
-}
-
-// addToIndex records the job that follows s.indexed.
-func (s *segment) addToIndex(it *disklist.Item) {
-	s.indexed = it.Seq
-	if !s.isWithheld(it) {
-		s.p.topics.Add(s.locate(it))
-	}
-}
-
-// removeFromIndex has to be called for each job that leaves a segment.
-func (s *segment) removeFromIndex(it *disklist.Item) {
-	if it.Seq <= s.indexed {
-		s.p.topics.Remove(s.locate(it))
-	}
-}
-
-// resetIndex forgets the waiting jobs, because segments have come or gone, or may no longer be dispatched.
-func (p *partition) resetIndex() {
-	for _, s := range p.segments {
-		s.indexed = 0
-	}
-	p.topics.RemoveAll()
-}
-
-// isBeingIndexed reports whether scanSegment is going to add attempted jobs of the segment to the index.
-func (s *segment) isBeingIndexed() bool {
-	if !s.hasAttempted() || s.isHeld || s.indexed == s.Last() || s.p.isLookAheadFull() {
-		return false
-	}
-	if head := s.findHead(); head != nil {
-		return s.p.isByTopic(&head.Entry.Job)
-	}
-	return s.HasUnread()
+	return g
 }
 
 // chooseByTopic returns the member for a job that is in no segment, or nil.
 func (p *partition) chooseByTopic(it *disklist.Item) *dispatch.Worker {
-	if p.measure((*segment).isRetrying).count > 0 {
-		return nil
-	}
-	return p.topics.Choose(p.describeGroup(), dispatch.HashTopic(it.Message.Topic), identify(it.Message, &it.Entry.Job))
+	g := p.describeGroup()
+	return p.topics.Choose(&g, dispatch.HashTopic(it.Message.Topic), it.Entry.Job.Since)
 }
 
-// advanceByTopic is the rest of advanceSegment for this policy.
-func (p *partition) advanceByTopic(tx *txn.Tx, s *segment, mayDispatch bool) bool {
-	defer p.closeGaps(tx, s)
-	return p.scanSegment(tx, s, mayDispatch) && mayDispatch
-}
-
-// scanSegment indexes the jobs of a segment, and reports whether it has reached the end. It dispatches fresh jobs as it goes, and stops
-// when no member has room. All attempted jobs have to be known before any job is dispatched, because they come first.
-func (p *partition) scanSegment(tx *txn.Tx, s *segment, mayDispatch bool) bool {
-	for pages := 0; s.hasAttempted() || mayDispatch && p.pool.HasRoom(); {
-		if p.isLookAheadFull() {
-			return false
+// advanceTopics indexes jobs, and dispatches them as it goes.
+func (p *partition) advanceTopics(tx *txn.Tx) {
+	p.m.peers.followLinks(tx)
+	for pages := 0; p.dispatchIndexed(tx); {
+		s := p.chooseSegmentToIndex()
+		if s == nil {
+			break
 		}
-		page := s.FrontAfter(s.indexed)
-		if len(page) > 0 { // one at a time, so that a lone member gets its jobs in order
-			page = page[:1]
-		} else {
-			pages++
-			if pages > maxPages {
-				p.continueLater(tx)
-				return false
-			}
-			if s.isNeededSoon() && s.IsBelowItsPart() && s.readJobs(tx, disklist.PageSize) {
-				continue
-			}
-			if s.IsFetching() {
-				return false
-			}
-			var err error
-			page, err = s.Peek(s.indexed, disklist.PageSize)
-			if len(page) == 0 {
-				s.logRead(err)
-				return err == nil && s.finishScan()
-			}
+		if front := s.FrontAfter(s.indexed); len(front) > 0 {
+			s.addToIndex(front[0])
+			continue
 		}
-		for _, it := range page {
-			s.addToIndex(it)
+		if pages == maxPages {
+			p.continueLater(tx)
+			break
 		}
-		if !s.hasAttempted() {
-			mayDispatch = p.dispatchIndexed(tx)
+		pages++
+		if hasAdvanced := s.indexPage(tx); !hasAdvanced {
+			break
 		}
 	}
-	return false
-}
-
-func (s *segment) finishScan() bool {
-	if !s.IsReadable() {
-		return false
+	for _, s := range p.segments {
+		if s.isWaiting() && s.indexed > 0 && !s.isUncertain() {
+			p.closeGaps(tx, s)
+		}
 	}
-	s.indexed = s.Last()
-	return true
-}
-
-func (p *partition) isLookAheadFull() bool {
-	if p.topics.Len() == 0 {
-		return false
-	}
-	limit := p.m.cfg.Settings.GroupSettings().LookAhead
-	return limit > 0 && p.topics.Len() >= limit
+	p.sendGrantNotes(tx)
+	p.sendClaimNotes(tx)
+	p.chargeIndex(p.topics.Bytes())
 }
 
 // dispatchIndexed dispatches the jobs in the index while their members have room. It returns false if work is left for a later
 // transaction.
 func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
 	for range maxMoves {
-		if !p.reviewTopics(tx) {
-			return false
+		g := p.describeGroup()
+		if isReviewed := p.topics.Review(&g, maxPages*maxMoves); !isReviewed {
+			break
 		}
 		if !p.topics.HasTurns() {
 			return true
 		}
-		turn, ok := p.topics.TakeTurn(p.describeGroup())
+		turn, ok := p.topics.TakeTurn(&g)
 		if ok && !p.dispatchTurn(tx, turn) {
 			return false
 		}
@@ -164,28 +104,12 @@ func (p *partition) dispatchIndexed(tx *txn.Tx) bool {
 	return false
 }
 
-// reviewTopics looks at the topics that have changed, and reports whether it has finished. It waits while attempted jobs are being
-// indexed, because the index would take the missing ones for finished.
-func (p *partition) reviewTopics(tx *txn.Tx) bool {
-	p.sendTopicNotes(tx) // those for this node change claims
-	if !p.topics.HasChanges() {
-		return true
-	}
-	if slices.ContainsFunc(p.segments, (*segment).isBeingIndexed) {
-		return false
-	}
-	p.topics.Review(p.describeGroup(), maxPages*maxMoves)
-	p.sendTopicNotes(tx)
-	if p.topics.HasChanges() {
-		p.continueLater(tx)
-		return false
-	}
-	return true
-}
-
 // dispatchTurn returns false if the job cannot be read yet.
 func (p *partition) dispatchTurn(tx *txn.Tx, t order.Turn[*segment]) bool {
 	s := t.Ref.Segment
+	if len(s.FrontAfter(t.Ref.Seq-1)) == 0 { // the next turns probably need the same page
+		s.readIfNeededSoon(tx)
+	}
 	it, err := s.Find(t.Ref.Seq)
 	if it == nil {
 		s.logRead(err)
@@ -215,6 +139,15 @@ func (p *partition) closeGaps(tx *txn.Tx, s *segment) {
 		if it == nil || s.isWithheld(it) {
 			return
 		}
-		p.addStored(tx, classReturned, &s.take(tx, it).Stored)
+		p.addInherited(tx, s, &s.take(tx, it).Stored)
 	}
+}
+
+// addInherited stores a job from an adopted segment. It precedes the waiting jobs, unless its age gives it a place.
+func (p *partition) addInherited(tx *txn.Tx, from *segment, job *msgstore.Stored) {
+	c := classReturned
+	if from.class == classNew && p.isByTopic(&job.Entry.Job) {
+		c = classNew
+	}
+	p.addStored(tx, c, job)
 }

@@ -31,7 +31,7 @@ func forEachPlace(t *testing.T, test func(c *testCluster, a, home *node, p profi
 			withNode(t, func(c *testCluster, a *node) { test(c, a, a, p) })
 		})
 		t.Run(fmt.Sprintf("remote, durable=%t", p.isDurable), func(t *testing.T) {
-			withPair(t, func(c *testCluster, a, b *node) { test(c, a, b, p) })
+			withEachProtocol(t, func(c *testCluster, a, b *node) { test(c, a, b, p) })
 		})
 	}
 }
@@ -77,27 +77,33 @@ func TestTopicWaitsForARetry(t *testing.T) {
 // Each node fills the member's window, so some jobs wait unsent for longer than stallTime. The policy is that of the declaration, and
 // not that in the jobs.
 func TestSlowMemberKeepsTheJobsOfItsTopics(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
+	withEachProtocol(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 2})
 		light, _, heavy := rankMembers("t")
+		topics := numbered("u", 20)
+		other := topics[slices.IndexFunc(topics, func(topic string) bool {
+			_, _, member := rankMembers(topic)
+			return member == heavy
+		})]
 		a.join(light, clean1)
 		w := b.join(heavy, clean1)
 		a.publish("t:0")
 		w.complete("t:0")
 		resume := c.delayLink(a, b)
 		a.publish("t:1", "t:2", "t:3")
-		b.publish("t:b")
+		b.publish(other + ":b")
 		resume()
 		w.read()
 		awaitTicks(3)
 		expectEqual(c.t, "returned jobs", b.returned.Value(), 0)
-		w.complete("t:b", "t:1", "t:2", "t:3")
+		w.answerAll(w.acknowledge)
+		c.expect(figures{completed: 5})
 	})
 }
 
 func TestJobOnItsWayDoesNotOvertakeOneThatHasReturned(t *testing.T) {
 	for _, p := range []profile{clean1, durable1} {
-		withPair(t, func(c *testCluster, a, b *node) {
+		withEachProtocol(t, func(c *testCluster, a, b *node) {
 			c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 			w := b.join("w", p)
 			a.publish("t:1")
@@ -134,8 +140,8 @@ func TestLaterJobsWaitForOneThatTheirMemberCannotTake(t *testing.T) {
 	})
 }
 
-func TestClaimFollowsAJobOverThreeNodes(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
+func TestTopicWaitsForAJobOverThreeNodes(t *testing.T) {
+	withEachProtocol(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 		light, medium, heavy := rankMembers("t")
 		first := b.join(light, clean1)
@@ -151,7 +157,7 @@ func TestClaimFollowsAJobOverThreeNodes(t *testing.T) {
 	})
 }
 
-func TestClaimOutlastsASlowLink(t *testing.T) {
+func TestTopicWaitsForASlowLink(t *testing.T) {
 	withNode(t, func(c *testCluster, a *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 		light, _, heavy := rankMembers("t")
@@ -167,9 +173,9 @@ func TestClaimOutlastsASlowLink(t *testing.T) {
 	})
 }
 
-func TestClaimEndsWithoutAReport(t *testing.T) {
+func TestTopicContinuesWithoutAnAnswer(t *testing.T) {
 	for name, lose := range map[string]func(b *node, w *client){
-		"the report is lost": func(b *node, w *client) {
+		"the answer is lost": func(b *node, w *client) {
 			b.set(func(c *conditions) { c.losesNotes = true })
 			w.complete("t:1")
 			b.set(func(c *conditions) { c.losesNotes = false })
@@ -177,7 +183,7 @@ func TestClaimEndsWithoutAReport(t *testing.T) {
 		"the node is down": func(b *node, _ *client) { b.crash() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withPair(t, func(c *testCluster, a, b *node) {
+			withEachProtocol(t, func(c *testCluster, a, b *node) {
 				c.declare(groupinfo.Declaration{Policy: byTopic})
 				light, _, heavy := rankMembers("t")
 				first := b.join(light, durable2)
@@ -193,7 +199,7 @@ func TestClaimEndsWithoutAReport(t *testing.T) {
 
 // A new declaration makes the node index its jobs again, which takes several transactions.
 func TestReturnedJobIsNotReportedAsFinishedWhileTheIndexIsRebuilt(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
+	withEachProtocol(t, func(c *testCluster, a, b *node) {
 		d := groupinfo.Declaration{Policy: byTopic, Window: 500, RetriesRejected: true, RetryDelay: time.Minute}
 		c.declare(d)
 		w := b.join("w", durable1)

@@ -38,6 +38,8 @@ type testCluster struct {
 	owners  map[string]message.NodeID // of the sessions
 	links   map[[2]message.NodeID]*link
 	stamp   uint64
+	// isUnfinalized keeps the protocol of release 0.6.
+	isUnfinalized bool
 }
 
 // conditions are the answers that a node gets from its surroundings.
@@ -48,6 +50,8 @@ type conditions struct {
 	isCutOff, losesNotes                    bool
 	losesOffers, losesAnswers               bool
 	mayLackMembers, hasStaleView, isRemoved bool
+	// isAwaited: the other nodes do not give it up while it is cut off.
+	isAwaited bool
 }
 
 type node struct {
@@ -88,6 +92,7 @@ func (c *testCluster) addNode() *node {
 	n.store, n.replica = storetest.Open(c.t)
 	n.start()
 	c.change(func() { c.nodes = append(c.nodes, n) })
+	n.set(func(*conditions) {})
 	return n
 }
 
@@ -268,13 +273,31 @@ func (s surroundings) own() conditions {
 func (s surroundings) GroupSettings() Settings        { return s.own().Settings }
 func (s surroundings) QueueOptions() queue.Options    { return s.own().queues }
 func (s surroundings) IsOnlineOnly(topic string) bool { return topic == s.own().onlineOnlyTopic }
-func (s surroundings) Supports(feature.Feature) bool  { return true }
 func (s surroundings) KnowsAllMembers() bool          { return !s.own().mayLackMembers }
 func (s surroundings) HasCurrentView() bool           { return !s.own().hasStaleView }
 func (surroundings) ClusterID() message.ClusterID     { return 1 }
 func (surroundings) CountDispatch(message.NodeID)     {}
 
 func (surroundings) IsLastNode() bool { return false }
+
+func (s surroundings) Supports(f feature.Feature) bool {
+	return f != feature.TopicGrants || locked(s.c, func() bool { return !s.c.isUnfinalized })
+}
+
+func (s surroundings) ListPeers() (list []Peer) {
+	for _, id := range s.ListNodes() {
+		switch {
+		case id == s.n.id:
+		case s.CanDispatchTo(id):
+			list = append(list, Peer{Node: id, State: Linked})
+		case locked(s.c, func() bool { return s.c.nodes[id-1].conditions.isAwaited }):
+			list = append(list, Peer{Node: id, State: Awaited, Name: id.String()})
+		default:
+			list = append(list, Peer{Node: id, State: GivenUp, Name: id.String()})
+		}
+	}
+	return list
+}
 
 func (s surroundings) ListNodes() (ids []message.NodeID) {
 	for _, n := range locked(s.c, func() []*node { return s.c.nodes }) {

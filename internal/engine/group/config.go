@@ -72,12 +72,20 @@ type Failover interface {
 	ListNodes() []message.NodeID
 	// IsLastNode reports whether this node has no majority, and no longer waits for the other one of two.
 	IsLastNode() bool
+	// ListPeers returns the other nodes that may have jobs.
+	ListPeers() []Peer
+	// AcceptsOffers is false while the store of this node may be outdated.
+	AcceptsOffers() bool
+	// AwaitsQueue reports whether the queue of a session is still to be fetched from a node or its replica.
+	AwaitsQueue(id message.SessionID, from message.NodeID) bool
 }
 
 // StandIns offer the outboxes of nodes that are down. Implemented by standin.Service.
 type StandIns interface {
 	// Settle is outbox.Manager.Settle for those outboxes. It must not block.
 	Settle(node message.NodeID, id ticket.ID)
+	// FindInheritedJobs is the method of outbox.Manager for those outboxes. It is called outside of a transaction.
+	FindInheritedJobs(givenUp []message.NodeID, found func(Key))
 }
 
 // SetFailover has to precede Run. Without it, the Manager looks for the former member of a job on this node only.
@@ -96,3 +104,8 @@ func (standalone) Supports(feature.Feature) bool    { return true }
 func (standalone) ListNodes() []message.NodeID      { return nil }
 func (standalone) Settle(message.NodeID, ticket.ID) {}
 func (standalone) IsLastNode() bool                 { return false }
+func (standalone) ListPeers() []Peer                { return nil }
+func (standalone) AcceptsOffers() bool              { return true }
+
+func (standalone) AwaitsQueue(message.SessionID, message.NodeID) bool { return false }
+func (standalone) FindInheritedJobs([]message.NodeID, func(Key))      {}

@@ -3,12 +3,15 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/latch"
 	"github.com/mqadmin/mqadmin/internal/base/wake"
@@ -101,6 +104,8 @@ type Manager struct {
 	mail       map[message.NodeID]*notes
 	hold       hold
 	memory     *disklist.Memory
+	indexShare *budget.Pool
+	peers      *peers
 	readBytes  int // see mayRead
 	isRunning  bool
 	isDraining bool // see DrainMembers
@@ -108,6 +113,7 @@ type Manager struct {
 	// The work for the end of the transaction.
 	duePartitions       []*partition
 	dueAccounts         []*account
+	leftJobs            []leftJob
 	isDeferred, hasMail bool
 }
 
@@ -127,7 +133,8 @@ func New(cfg Config) (*Manager, error) {
 		memory: disklist.NewSegmentMemory(cfg.Txns, cfg.Budget), failover: standalone{}, standIns: standalone{}, former: newFormerMembers(),
 	}
 	m.registerMetrics(cfg.Metrics)
-	m.wheel = newWheel(m)
+	m.wheel, m.peers = newWheel(m), newPeers(m)
+	m.indexShare = &cmp.Or(cfg.Budget, budget.New(budget.Unlimited)).TopicIndexes
 	if err := m.restore(); err != nil {
 		return nil, fmt.Errorf("could not read the messages of shared subscriptions: %w", err)
 	}
@@ -155,6 +162,7 @@ func (m *Manager) Wake() { latch.Signal(m.woken) }
 // OnLink reports that Cluster.CanDispatchTo may have another result. It does not block.
 func (m *Manager) OnLink() {
 	m.linkEdition.Add(1)
+	latch.Signal(m.peers.woken)
 	m.Wake()
 }
 
@@ -170,6 +178,9 @@ func (m *Manager) Run(ctx context.Context) {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = true })
 	defer m.cfg.Txns.Do(func(*txn.Tx) { m.isRunning = false })
 	m.cfg.Txns.Do(m.former.save) // restore may have merged some
+	var following sync.WaitGroup
+	defer following.Wait()
+	following.Go(func() { m.peers.run(ctx) })
 	for tick := time.After(0); ctx.Err() == nil; {
 		select {
 		case <-m.woken:
@@ -214,7 +225,11 @@ func (m *Manager) deferWork(tx *txn.Tx) {
 // FinishTx issues credit, dispatches jobs and sends the notes. It implements txn.Finisher. No queue is locked at this point, so only
 // this step may call the queues.
 func (m *Manager) FinishTx(tx *txn.Tx) {
-	for a, p := 0, 0; a < len(m.dueAccounts) || p < len(m.duePartitions); {
+	for a, p := 0, 0; a < len(m.dueAccounts) || p < len(m.duePartitions) || len(m.leftJobs) > 0; {
+		if len(m.leftJobs) > 0 {
+			m.forgetLeftJobs(tx)
+			continue
+		}
 		if a < len(m.dueAccounts) {
 			m.issueCredit(tx, m.dueAccounts[a])
 			a++

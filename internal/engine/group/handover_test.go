@@ -26,10 +26,10 @@ func (w *client) move(to *node, p profile) *client {
 	return moved
 }
 
-func TestClaimFollowsASession(t *testing.T) {
+func TestTopicWaitsForASession(t *testing.T) {
 	for _, route := range []string{"ab", "ba", "bc", "aba", "bab", "bcab"} {
 		t.Run(route, func(t *testing.T) {
-			withPair(t, func(c *testCluster, a, _ *node) {
+			withEachProtocol(t, func(c *testCluster, a, _ *node) {
 				c.addNode()
 				c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
 				light, _, heavy := rankMembers("t")
@@ -53,7 +53,7 @@ func TestClaimFollowsASession(t *testing.T) {
 }
 
 func TestJobOnItsWayDoesNotFollowASession(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
+	withEachProtocol(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5})
 		light, _, heavy := rankMembers("t")
 		w := b.join(light, durable2)
@@ -92,7 +92,7 @@ func TestTopicContinuesAfterAHandover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withPair(t, func(c *testCluster, a, b *node) {
+			withEachProtocol(t, func(c *testCluster, a, b *node) {
 				c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
 				light, _, heavy := rankMembers("t")
 				w := a.join(light, durable2)
@@ -110,7 +110,7 @@ func TestTopicContinuesAfterAHandover(t *testing.T) {
 
 // Under a new ticket, it could arrive twice.
 func TestJobInDoubtFollowsASession(t *testing.T) {
-	withPair(t, func(c *testCluster, a, b *node) {
+	withEachProtocol(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic})
 		w := b.join("w", durable2)
 		resume := c.delayLink(a, b)

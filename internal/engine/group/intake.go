@@ -63,8 +63,8 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 			return nil
 		}
 		a := m.findAccount(tx, member, keyOf(job))
-		arrival := m.describeArrival(from, a, &d)
-		arrival.record(tx, a)
+		arrival := m.describeArrival(tx, from, a, &d)
+		arrival.record(a)
 		m.recoverJob(tx, job, false)
 	}
 	m.settle(tx, e.Job.DispatchID, true)

@@ -120,7 +120,7 @@ func isFresh(job *msgstore.Job) bool {
 func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.SessionID, d *queue.Delivery) error {
 	a := m.findAccount(tx, id, Key{Mountpoint: id.Mountpoint, Name: d.Group, Filter: d.Filter})
 	dispatched := dispatch.Job{Dispatcher: dispatcher, Since: tx.Time(), Bytes: d.Message.Size(), LeavesRoom: d.Job.LeavesRoom}
-	arrival := m.describeArrival(dispatcher, a, d)
+	arrival := m.describeArrival(tx, dispatcher, a, d)
 	dispatched.Topic, d.MustReturn = arrival.topic, arrival.wouldOvertake()
 	isOverloaded := a.builtIn.isOverloaded(a.Bytes())
 	a.builtIn.recordSize(dispatched.Bytes)
@@ -145,7 +145,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 		err = m.enqueueAndCount(tx, a, d)
 	}
 	if err == nil {
-		arrival.record(tx, a)
+		arrival.record(a)
 	} else if isNew {
 		m.closeJob(tx, a, d.Job.DispatchID)
 		a.isRefusing = !errors.Is(err, queue.ErrRepeated)
@@ -157,7 +157,7 @@ func (m *Manager) EnqueueJob(tx *txn.Tx, dispatcher message.NodeID, id message.S
 func (m *Manager) closeJob(tx *txn.Tx, a *account, id ticket.ID) (dispatch.Job, bool) {
 	dispatched, ok := a.Close(id)
 	if dispatched.Topic != 0 {
-		m.findPartition(a.key).recordDeparture(tx, dispatched.Topic, id)
+		m.findPartition(a.key).recordLeft(tx, dispatched.Topic, id)
 	}
 	return dispatched, ok
 }
@@ -276,7 +276,8 @@ func (m *Manager) reviewAccount(tx *txn.Tx, a *account) (isUnused bool) {
 		patience += 2 * a.JobTime()
 	}
 	for id, dispatched := range a.Jobs() {
-		if c.Waiting+c.InFlight == 0 { // the job has moved with its session, or was finished on another node
+		mayBeHidden := dispatched.Topic != 0 && c.Hidden > 0 && len(m.peers.givenUp) == 0
+		if c.Waiting+c.InFlight == 0 && !mayBeHidden { // the job has moved with its session, or was finished on another node
 			m.closeJob(tx, a, id)
 			m.settle(tx, id, true)
 		}

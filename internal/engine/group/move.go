@@ -57,7 +57,7 @@ func (m *Manager) moveJobs(ctx context.Context, isSelected func(*segment) bool, 
 func (m *Manager) EmptyReplica(ctx context.Context, node message.NodeID, store uint64) error {
 	m.visit(func(p *partition, tx *txn.Tx) { p.inheritCounters(tx, node, store) })
 	return m.moveJobs(ctx, func(s *segment) bool { return !s.isOwn() && s.taken.node == node }, func(tx *txn.Tx, s *segment, it *disklist.Item) {
-		s.p.addStored(tx, classReturned, &it.Stored)
+		s.p.addInherited(tx, s, &it.Stored)
 	}, func(ctx context.Context) error { return cmp.Or(m.cfg.Txns.Flush(ctx), m.cfg.Txns.Admit()) })
 }
 

@@ -14,6 +14,9 @@ import (
 type notes struct {
 	hints   []byte
 	settled []ticket.ID
+	// hasStatus says that hints has a noteStatus. group is that of the last noteGroup, or nil.
+	hasStatus bool
+	group     *partition
 }
 
 // The kinds of note.
@@ -22,9 +25,14 @@ const (
 	noteCredit              // member, run, room, spare, last dispatch id
 	noteSettled             // ticket
 	// These may be sent only when all nodes are upgraded.
-	noteSlowCredit // as noteCredit, and then slow and trial
-	noteTopicQuestion
-	noteTopicReport
+	noteSlowCredit    // as noteCredit, and then slow and trial
+	noteClaimQuestion // see release06.go
+	noteClaimReport
+	// These need feature.TopicGrants.
+	noteStatus  // epoch, steady clock, ticket clock, covered nodes
+	noteGroup   // the group of the following requests and grants
+	noteRequest // topic, request, limit, since, member, node, heard
+	noteGrant   // topic, request, limit
 )
 
 // maxNoteBytes is the size at which notes are sent without waiting for the end of the transaction.
@@ -133,10 +141,18 @@ func (m *Manager) sendNotes(tx *txn.Tx, node message.NodeID, n *notes) {
 	for _, id := range settled {
 		b = id.AppendBinary(fields.AppendNumbers(b, noteSettled))
 	}
-	onLost := func() { m.cfg.Txns.Do(func(*txn.Tx) { n.settled = append(n.settled, settled...) }) }
-	n.hints = nil
+	hasStatus := n.hasStatus
+	onLost := func() {
+		m.cfg.Txns.Do(func(*txn.Tx) {
+			n.settled = append(n.settled, settled...)
+			m.peers.hasLostNotes = m.peers.hasLostNotes || hasStatus
+		})
+	}
+	n.hints, n.hasStatus, n.group = nil, false, nil
 	if len(b) > 0 && m.cfg.Cluster.SendNotes(node, b, tx.LateWaker(), onLost) {
 		n.settled = nil
+	} else if hasStatus {
+		m.peers.hasLostNotes = true
 	}
 }
 
@@ -145,6 +161,7 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 	tx := m.cfg.Txns.Begin(w)
 	defer tx.Commit()
 	r := fields.Reader{Rest: b}
+	var group Key
 	for len(r.Rest) > 0 {
 		switch kind := r.Number(); kind {
 		case noteQuestion:
@@ -154,8 +171,14 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 			k, id := readMember(&r)
 			run, credit := readCredit(&r, kind)
 			m.recordCredit(tx, from, k, id.ClientID, run, credit)
-		case noteTopicQuestion, noteTopicReport:
-			m.receiveTopicNote(tx, from, kind, &r)
+		case noteClaimQuestion, noteClaimReport:
+			m.receiveClaimNote(tx, from, kind, &r)
+		case noteStatus:
+			m.peers.receiveStatus(tx, from, &r)
+		case noteGroup:
+			group, _ = readMember(&r)
+		case noteRequest, noteGrant:
+			m.receiveGrantNote(tx, from, group, kind, &r)
 		case noteSettled:
 			m.recordSettled(tx, from, ticket.ReadID(&r))
 		default:

@@ -31,12 +31,16 @@ type partition struct {
 	endedAt time.Time
 	// displaced is the room that the oldest jobs have to make for newer ones; see makeRoom.
 	displaced amount
-	topics    order.Index[*segment]
 	surplus   surplus
-	// lastSince is the Job.Since of the latest job with the policy by_topic.
-	lastSince ticket.Time
-	wakeUp    txn.Alarm // see wakeAt
-	recheck   txn.Alarm // see startTimer
+	topics    order.Index[*segment]
+	// indexBytes is the part of Manager.indexShare that topics uses.
+	indexBytes int
+	// isOrdered is explained at useOrder, and awaitsQueues at peers.awaitsQueues.
+	isOrdered, awaitsQueues bool
+	// lastSince is the latest known Job.Since with the policy by_topic, and requestedSince the latest for which another node has asked.
+	lastSince, requestedSince ticket.Time
+	wakeUp                    txn.Alarm // see wakeAt
+	recheck                   txn.Alarm // see startTimer
 	// downgraded counts the jobs that this process has sent at QoS 0.
 	downgraded uint64
 	// These keep the log short; see logWarnings.
@@ -175,6 +179,9 @@ func (p *partition) setDeclaration(d *groupinfo.Declaration) {
 	if d != p.declared { // the policy or the retries may have changed
 		p.declared = d
 		p.resetIndex()
+		if p.isByTopic(&msgstore.Job{}) {
+			p.useOrder()
+		}
 	}
 }
 
@@ -213,7 +220,7 @@ func (p *partition) tick(tx *txn.Tx) {
 	p.updateMembers(tx, p.m.cfg.Cluster.FindRoster(p.key))
 	p.logWarnings(tx)
 	p.segments = slices.DeleteFunc(p.segments, func(s *segment) bool { return s.dropIfUnused(tx) })
-	if p.forgetIfEnded(tx) && len(p.segments) == 0 {
+	if p.forgetIfEnded(tx) && len(p.segments) == 0 && p.topics.IsEmpty() {
 		delete(p.m.partitions, p.key)
 		p.m.recent = nil
 		return
@@ -226,7 +233,8 @@ func (p *partition) tick(tx *txn.Tx) {
 			p.m.askForRoom(tx, p.key, w)
 		}
 	}
-	p.checkClaims(tx)
+	p.checkClaims()
+	p.topics.Trim()
 	p.unloadIdleSegments()
 	p.save(tx)
 	p.schedule(tx)
@@ -235,6 +243,9 @@ func (p *partition) tick(tx *txn.Tx) {
 // logWarnings logs what has happened since the last tick and needs an operator.
 func (p *partition) logWarnings(tx *txn.Tx) {
 	p.logUnconfirmed(tx.Now())
+	if p.isOrdered && p.measure((*segment).isWaiting).count > 0 {
+		p.m.peers.logWait(tx)
+	}
 	hasNoRoom := p.hasNoRoomForDead()
 	if hasNoRoom && !p.hasLoggedNoRoom {
 		p.m.cfg.Logger.Warn("the dead letters of a group have reached max_dead_letters or max_dead_letter_bytes; "+

@@ -46,7 +46,8 @@ func (p *partition) advanceSegment(tx *txn.Tx, s *segment, mayDispatch bool) boo
 		}
 	}
 	if state == passByTopic {
-		return p.advanceByTopic(tx, s, mayDispatch)
+		p.useOrder()
+		return mayDispatch
 	}
 	return state == passAtEnd && mayDispatch
 }
@@ -116,7 +117,7 @@ func (v *pass) readMore(tx *txn.Tx) passState {
 	return passBlocked
 }
 
-// mayLeave reports whether the first job may be dropped or dispatched now. With by_topic, scanSegment reads the jobs to dispatch.
+// mayLeave reports whether the first job may be dropped or dispatched now. With by_topic, advanceTopics reads the jobs to dispatch.
 func (v *pass) mayLeave(tx *txn.Tx, head *disklist.Item) bool {
 	p := v.p
 	_, isDropped := p.findDropReason(tx, head, v.hasEnded)

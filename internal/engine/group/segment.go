@@ -31,12 +31,17 @@ type segment struct {
 	gone ticket.Spans
 	// swept is the sequence number up to which those jobs have been removed.
 	swept uint64
+	// isSweeping: the last call of sweepGone has left some.
+	isSweeping bool
 	// taken is set if the segment is in the replica of another node.
 	taken *takenJobs
 	// mayBeSplitBrain: that node may be dispatching the same jobs.
 	mayBeSplitBrain bool
-	// indexed is the sequence number up to which its jobs are in the topic index.
-	indexed uint64
+	// indexed is the sequence number up to which its jobs are in the topic index, and indexedSince the time of the youngest of them.
+	indexed      uint64
+	indexedSince ticket.Time
+	// lastSince is the time of the last job that this process has appended.
+	lastSince ticket.Time
 	// For classRetry: the run in its name, and the time at which its last job is due.
 	run     ticket.Run
 	lastDue ticket.Time
@@ -86,7 +91,7 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 	*e = msgstore.Entry{Group: e.Group, Filter: e.Filter, Job: e.Job, To: msgstore.Address{Cluster: cluster}}
 	e.Job.DispatchID = ticket.ID{}
 	s := p.chooseSegment(tx, c, &e.Job)
-	s.isIdle = false
+	s.isIdle, s.lastSince = false, e.Job.Since
 	if it.IsStored && s.CountStored() < s.Len() {
 		s.SecureAll(tx)
 	}
@@ -101,6 +106,7 @@ func (p *partition) add(tx *txn.Tx, c class, it *disklist.Item) {
 		}
 	}
 	if s.hasAttempted() && s.indexed == it.Seq-1 && p.isByTopic(&e.Job) { // later jobs of the topic have to wait from now on
+		p.useOrder()
 		s.addToIndex(it)
 	}
 	p.schedule(tx)
@@ -114,6 +120,8 @@ func (p *partition) chooseSegment(tx *txn.Tx, c class, j *msgstore.Job) *segment
 		return p.openRetrySegment(tx, j.Due, p.m.cfg.Txns.Run())
 	case j.Due != 0:
 		c, j.Due = classReturned, 0
+	case c == classNew && p.isByTopic(j):
+		return p.openSortedSegment(tx, j.Since)
 	}
 	return p.openSegment(tx, c, p.isExpendable(j))
 }
@@ -137,6 +145,10 @@ func (p *partition) openSegment(tx *txn.Tx, c class, isExpendable bool) *segment
 			return s
 		}
 	}
+	return p.addOpenSegment(tx, c, isExpendable)
+}
+
+func (p *partition) addOpenSegment(tx *txn.Tx, c class, isExpendable bool) *segment {
 	id := tx.NewID()
 	name := nameSegment(p.key, c, id)
 	if isExpendable {
@@ -168,7 +180,8 @@ func (s *segment) remove(tx *txn.Tx, it *disklist.Item) {
 }
 
 // sweepGone removes some of the jobs that were dispatched from a replica, and reports whether none is left. No job may be taken before.
-func (s *segment) sweepGone(tx *txn.Tx) bool {
+func (s *segment) sweepGone(tx *txn.Tx) (isDone bool) {
+	defer func() { s.isSweeping = !isDone }()
 	for pages := 0; s.swept < uint64(s.gone.Latest()); pages++ {
 		peek := s.PeekEntries
 		if s.swept < s.indexed { // the index needs the topics

@@ -68,6 +68,7 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 			return
 		}
 		m.dropReplica(tx, node)
+		m.peers.recordAdoption(tx, node)
 		for k, c := range counters {
 			m.findPartition(k).adopted[node] = c
 		}
@@ -111,6 +112,7 @@ func (m *Manager) DropReplica(node message.NodeID) {
 }
 
 func (m *Manager) dropReplica(tx *txn.Tx, node message.NodeID) {
+	m.peers.endAdoption(tx, node)
 	for _, p := range m.partitions {
 		isAdopted := func(s *segment) bool { return !s.isOwn() && s.taken.node == node }
 		for _, s := range p.segments {
@@ -203,8 +205,9 @@ type hold struct {
 
 // Hold stops dispatching the jobs that are stored now, because another node may have dispatched them from the replica.
 func (m *Manager) Hold() {
-	m.cfg.Txns.Do(func(*txn.Tx) {
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.hold = hold{edition: m.hold.edition + 1}
+		m.peers.beginEpoch(tx)
 		for s := range m.ownSegments {
 			if s.CountStored() > 0 {
 				s.isHeld, s.isOpen = true, false
@@ -286,14 +289,15 @@ func (m *Manager) Release(edition uint64) {
 		for s := range m.ownSegments {
 			if s.isHeld && edition == m.hold.edition {
 				s.isHeld = false
-				s.p.resetIndex() // its jobs precede those that have overtaken it
+				s.p.resetIndex()
 			}
 			s.p.schedule(tx)
 		}
 	})
 }
 
-// BypassHeld lets new jobs overtake the held ones, because the holder of the replica does not answer.
+// BypassHeld lets new jobs overtake the held ones, because the holder of the replica does not answer. Jobs with the policy by_topic
+// keep waiting.
 func (m *Manager) BypassHeld() {
 	m.cfg.Txns.Do(func(*txn.Tx) { m.hold.isLong = true })
 	m.Wake()

@@ -260,7 +260,10 @@ func (b *box) remove(tx *txn.Tx, it *disklist.Item) {
 		b.m.deletions++
 	}
 	b.list.Delete(tx, it)
-	delete(b.jobs, it.Entry.Ticket.ID)
+	if b.hasJob(it) {
+		delete(b.jobs, it.Entry.Ticket.ID)
+		b.m.groups.OnJobLeft(tx, &it.Stored, b.offeredTo, true)
+	}
 	tx.Answer(it.TakeDone())
 }
 
@@ -304,6 +307,9 @@ func (b *box) onAnswer(tx *txn.Tx, it *disklist.Item, a Answer) {
 	case isDispatched:
 		b.dispatched[id] = dispatchedJob{it, true}
 		b.list.Release(it) // the window of its member limits it from now on
+		if b.hasJob(it) {
+			b.m.groups.OnJobLeft(tx, &it.Stored, b.offeredTo, false)
+		}
 		tx.Reply(it.TakeDone())
 	case !isSettled:
 		tx.Reply(it.TakeDone()) // regardless of what other outboxes write in this transaction
@@ -334,6 +340,9 @@ func (b *box) recallDispatched() {
 			delete(b.dispatched, id)
 			b.doubtSeq = max(b.doubtSeq, l.item.Seq)
 			list = append(list, l.item)
+			if b.hasJob(l.item) {
+				b.m.groups.OnJobUnderway(&l.item.Stored, b.node)
+			}
 		}
 	}
 	if len(list) > 0 {

@@ -56,6 +56,10 @@ type Groups interface {
 	OnUndelivered(tx *txn.Tx, from Target, job *msgstore.Stored, mayHaveArrived bool)
 	// IsMisdirected reports whether a job should return to its group instead of following its member to a node.
 	IsMisdirected(job *msgstore.Stored, to message.NodeID) bool
+	// OnJobUnderway is called for a job that enters an outbox, and for an accepted one that has to be offered again.
+	OnJobUnderway(job *msgstore.Stored, to message.NodeID)
+	// OnJobLeft is called when a node has accepted a job that stays in the outbox, and with isRemoved when any job is removed.
+	OnJobLeft(tx *txn.Tx, job *msgstore.Stored, to message.NodeID, isRemoved bool)
 }
 
 // Failover reads the replicas of other nodes. It is called inside a transaction.

@@ -77,6 +77,7 @@ func (b *box) isHeld(it *disklist.Item) bool {
 
 func (b *box) holdBack(tx *txn.Tx, it *disklist.Item) {
 	b.skip(tx, it)
+	b.recordJob(it)
 	b.list.Release(it)
 	b.hold.jobs = append(b.hold.jobs, it)
 }

@@ -1,6 +1,9 @@
 package outbox
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -62,12 +65,35 @@ func (m *Manager) CountJobs(_ *txn.Tx, isMember func(message.SessionID) bool, co
 	}
 }
 
-// IsUnderway reports whether an outbox has a job that its receiver has not accepted yet.
-func (m *Manager) IsUnderway(_ *txn.Tx, t Target, id ticket.ID) bool {
-	b := m.boxes[t]
-	if b == nil {
+func (b *box) hasJob(it *disklist.Item) bool {
+	_, ok := b.jobs[it.Entry.Ticket.ID]
+	return ok
+}
+
+// FindInheritedJobs calls found for each job of another process that is still to reach its receiver, or to return to its group. It omits
+// the jobs that wait for the return of a node.
+func (m *Manager) FindInheritedJobs(givenUp []message.NodeID, found func(groupinfo.Key)) {
+	txn.Visit(m.cfg.Txns, maps.Keys(m.busy), func(b *box, _ *txn.Tx) {
+		if b.hasUnknownJobs && b.target.Kind != ToCleanSessions {
+			b.findStoredJobs()
+		}
+		if len(b.jobs) == 0 || b.isStranded(givenUp) {
+			return
+		}
+		for id, j := range b.jobs {
+			if id.Run != m.cfg.Txns.Run() && !b.dispatched[id].isAnswered {
+				found(j.group)
+			}
+		}
+	})
+}
+
+// isStranded reports whether neither a takeover nor the end of a hold would let the outbox continue.
+func (b *box) isStranded(givenUp []message.NodeID) bool {
+	if b.locate() || len(b.hold.jobs) > 0 || b.isHeadObsolete() {
 		return false
 	}
-	_, ok := b.jobs[id]
-	return ok && !b.dispatched[id].isAnswered
+	head, _ := b.list.Head() // isHeadObsolete has logged an error
+	isForPartition := b.target.Kind == ToGroups && head != nil && (head.Entry.To.ClientID == "" || head.Entry.To.IsSearch())
+	return isForPartition || b.node == 0 || slices.Contains(givenUp, b.node)
 }

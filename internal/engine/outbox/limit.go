@@ -118,7 +118,9 @@ func (b *box) addBytes(n int64) {
 // countNew counts a new entry, and has it sent. The mean size is stored, because the store counts a shared message once for each outbox.
 func (b *box) countNew(tx *txn.Tx, it *disklist.Item, sharers int) {
 	b.isIdle = false
-	b.recordJob(it)
+	if b.recordJob(it) {
+		b.m.groups.OnJobUnderway(&it.Stored, b.node)
+	}
 	b.addBytes(int64(it.Message.Size()/sharers + entryBytes))
 	if b.list.HasUnread() {
 		tx.LazyBatch().PutNote(b.list.Name, 0, fields.AppendNumbers(nil, uint64(b.bytes)/uint64(b.list.Len())))

@@ -67,6 +67,9 @@ func (r *rig) restart() {
 func (r *rig) Locate(Target) (message.NodeID, bool) { return r.owner, !r.isDown }
 func (r *rig) DropsWhenSpoolIsFull() bool           { return r.drops }
 
+func (*rig) OnJobUnderway(*msgstore.Stored, message.NodeID)            {}
+func (*rig) OnJobLeft(*txn.Tx, *msgstore.Stored, message.NodeID, bool) {}
+
 func (*rig) IsMisdirected(*msgstore.Stored, message.NodeID) bool { return false }
 
 func (r *rig) OnUndelivered(_ *txn.Tx, _ Target, job *msgstore.Stored, mayHaveArrived bool) {

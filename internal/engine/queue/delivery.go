@@ -33,6 +33,8 @@ type Delivery struct {
 	IsReceived bool
 	// MustReturn: the job would overtake an older one of its topic, so the queue records the ticket and returns the job to its group.
 	MustReturn bool
+	// IsOfferInDoubt: an earlier offer of the entry may have arrived, so its sender could not take it back.
+	IsOfferInDoubt bool
 	// Clean marks a clean session. No other node has its queue, so a message for a session
 	// that has ended counts as lost.
 	Clean bool

@@ -113,5 +113,6 @@ func entryOf(s Stored) *entry {
 func DeliveryOf(m *message.Message, e *msgstore.Entry) Delivery {
 	return Delivery{
 		Message: m, QoS: e.QoS, Retain: e.Retain, SubscriptionIDs: e.SubscriptionIDs, Group: e.Group, Filter: e.Filter, Job: e.Job, Stamp: e.To.Stamp(),
+		IsOfferInDoubt: e.InDoubt,
 	}
 }

@@ -21,7 +21,7 @@ type Groups interface {
 	FinishJob(tx *txn.Tx, member message.SessionID, job *Stored, end JobEnd)
 	// EndMember is called in the transaction that deletes the queue of a durable member, with the tickets that it has seen.
 	EndMember(tx *txn.Tx, member message.SessionID, seen ticket.Set)
-	// OnJobMerged is called for each job of a Page with a Source that is in the queue after the merge. Like the next two methods, it
+	// OnJobMerged is called for each job of a Page that is in the queue after the merge. Like the next two methods, it
 	// must not call the queues.
 	OnJobMerged(tx *txn.Tx, member message.SessionID, job *Stored, source message.NodeID, token uint64)
 	// OnJobOutdated is called for a job that a merge removes, because it has left the member's queue on another node.
@@ -77,6 +77,8 @@ type Capacity struct {
 	MaxBytes int64
 	// Waiting and InFlight count all messages of the session.
 	Waiting, InFlight int
+	// Hidden counts those that they leave out: blocked messages, and jobs whose end is not reported yet.
+	Hidden int
 	// IsPublishing: see Attachment.SetPublishing.
 	IsPublishing bool
 }
@@ -97,6 +99,9 @@ func (c *Capacity) addQueue(q *Queue, group, filter string) {
 	defer q.mu.Unlock()
 	n := q.readLengths()
 	c.Waiting, c.InFlight = c.Waiting+n.waiting, c.InFlight+n.inflight
+	if q.contents != nil {
+		c.Hidden += q.backlog.blocked.len() + len(q.jobs.finished)
+	}
 	if q.isReceiving() && !q.att.defersJobs && !q.att.isDrained && !q.backlog.blocked.isGroupForbidden(group, filter) {
 		c.Limit, c.MaxBytes = c.Limit+cmp.Or(q.inflight.maxMessages, idsPerHalf)-q.inflight.retiredHere, q.inflight.maxBytes
 		c.Waiting += len(q.inflight.turns.parked) - q.backlog.blocked.len()
@@ -238,6 +243,40 @@ func (q *Queue) readJobs(isWanted func(groupKey) bool) ([]Stored, error) {
 	return q.readMessages(seqs)
 }
 
+// VisitStoredJobs calls visit for the stored jobs in all queues, in one transaction for each queue. visit must not call the queues.
+func (m *Manager) VisitStoredJobs(isWanted func(groupinfo.Key) bool, visit func(*txn.Tx, message.SessionID, *Stored)) (failure error) {
+	for _, q := range m.everyQueue() {
+		if !q.stored || !q.mayHaveJobs() {
+			continue
+		}
+		q.commit(func(tx *txn.Tx) {
+			if q.closed {
+				return
+			}
+			id := q.sessionID()
+			list, err := q.readJobs(func(g groupKey) bool {
+				return isWanted(groupinfo.Key{Mountpoint: id.Mountpoint, Name: g.group, Filter: g.filter})
+			})
+			if !msgstore.IsDamaged(err) { // those jobs will never be sent
+				failure = cmp.Or(failure, err)
+			}
+			for i := range list {
+				visit(tx, id, &list[i])
+			}
+		})
+	}
+	return failure
+}
+
+func (q *Queue) mayHaveJobs() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.contents == nil {
+		return q.packed.mayHaveJobs
+	}
+	return !q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0
+}
+
 // indexJobs finds the jobs that a previous process has stored. q.mu is held.
 func (q *Queue) indexJobs() error {
 	if !q.jobs.isUnread {
@@ -289,13 +328,7 @@ func (m *Manager) HasSeen(id message.SessionID, entry ticket.ID) bool {
 
 // offerJobsBack returns the jobs that the client cannot receive, now or as soon as another member is online.
 func (q *Queue) offerJobsBack() {
-	q.mu.Lock()
-	mayHaveJobs := q.packed.mayHaveJobs
-	if q.contents != nil {
-		mayHaveJobs = !q.stored || q.jobs.isUnread || len(q.jobs.stored) > 0
-	}
-	q.mu.Unlock()
-	if mayHaveJobs && q.m.groups != nil {
+	if q.mayHaveJobs() && q.m.groups != nil {
 		q.returnJobs(false)
 	}
 }

@@ -138,7 +138,7 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 	case groups == nil:
 	case isJob(ours) && !isJob(winner):
 		groups.OnJobOutdated(g.tx, g.q.sessionID(), new(*ours))
-	case isJob(theirs) && isJob(winner) && g.page.Source != 0:
+	case isJob(theirs) && isJob(winner):
 		groups.OnJobMerged(g.tx, g.q.sessionID(), new(*winner), g.page.Source, g.page.Token)
 	}
 }

@@ -27,7 +27,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelSinks
 	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
 		return LevelV06
-	case feature.UnconfirmedOverflow, feature.CarriedCounts:
+	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07
 	}
 	return Level

@@ -64,15 +64,13 @@ func (l *attemptedJobs[S]) remove(ref Ref[S]) bool {
 	return at >= 0
 }
 
-// freshJobs has the fresh jobs of a topic, in the order in which they were added. Each of its lists has jobs of one segment, sorted by
-// their sequence numbers. No list is empty.
+// freshJobs has the fresh jobs of a topic. Each of its lists has jobs of one segment, sorted by their sequence numbers. No list is empty.
 type freshJobs[S Segment] []jobList[S]
 
 func (f *freshJobs[S]) add(ref Ref[S]) {
-	if len(*f) > 0 {
-		last := &(*f)[len(*f)-1]
-		if last.refs[0].Segment == ref.Segment && last.refs[len(last.refs)-1].Seq < ref.Seq {
-			last.refs = append(last.refs, ref)
+	for i := range *f {
+		if l := &(*f)[i]; l.refs[0].Segment == ref.Segment && l.refs[len(l.refs)-1].Seq < ref.Seq {
+			l.refs = append(l.refs, ref)
 			return
 		}
 	}

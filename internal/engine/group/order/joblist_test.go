@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 	"github.com/mqadmin/mqadmin/internal/test/suite"
 )
@@ -33,7 +32,7 @@ func TestJobsKeepTheirOrderWhenOthersAreRemoved(t *testing.T) {
 		for _, ref := range refs {
 			want = append(want, ref.Since)
 		}
-		expectTurns(t, x, Group{Pool: newPool(dispatch.Member{})}, want...)
+		expectTurns(t, x, newGroup(), want...)
 		if x.Len() != 0 || x.flows != nil {
 			t.Errorf("seed %d: %d jobs and %d topics are left", seed, x.Len(), len(x.flows))
 		}

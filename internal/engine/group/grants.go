@@ -1,0 +1,134 @@
+package group
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/fields"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/group/order"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// This file carries the requests and grants of package order. A status precedes them in each frame.
+
+// status is what another node has last said about itself.
+type status struct {
+	epoch ticket.ID
+	// clock is the time of its latest ticket.
+	clock   ticket.Time
+	covered []message.NodeID
+}
+
+func (ps *peers) appendStatus(tx *txn.Tx, n *notes) {
+	covered := ps.listCoveredHere()
+	n.hasStatus, n.hints = true, ps.epoch.AppendBinary(fields.AppendNumbers(n.hints, noteStatus))
+	n.hints = fields.AppendNumbers(n.hints, uint64(tx.Time()), uint64(tx.NewID().Time), uint64(len(covered)))
+	for _, node := range covered {
+		n.hints = fields.AppendNumbers(n.hints, uint64(node))
+	}
+}
+
+func (ps *peers) receiveStatus(tx *txn.Tx, from message.NodeID, r *fields.Reader) {
+	epoch, steadyTime := ticket.ReadID(r), ticket.Time(r.Number())
+	s := status{epoch: epoch, clock: ticket.Time(r.Number())}
+	for n := r.Count(); n > 0 && r.Err == nil; n-- {
+		s.covered = append(s.covered, message.NodeID(r.Number()))
+	}
+	if r.Err != nil {
+		return
+	}
+	tx.Issuer().Observe(s.clock) // a member's queue is sorted by the tickets of all dispatchers
+	ps.clock.observe(tx.Time(), steadyTime)
+	if known := ps.statuses[from]; known != nil && known.epoch == s.epoch {
+		known.clock = s.clock
+		return
+	}
+	ps.statuses[from] = new(s)
+	ps.start()
+	ps.readList(tx)
+	ps.conclude(tx)
+	if len(s.covered) > 0 { // the queues of its members are about to move
+		latch.Signal(ps.woken)
+	}
+}
+
+func (p *partition) sendGrantNotes(tx *txn.Tx) {
+	ps := p.m.peers
+	for note := range p.topics.TakeNotes {
+		if !slices.Contains(ps.asked, note.Peer) { // its link will begin a new epoch
+			continue
+		}
+		n := p.m.notesFor(tx, note.Peer)
+		if n.group != p {
+			ps.appendStatus(tx, n)
+			n.group, n.hints = p, appendMember(n.hints, noteGroup, p.key, "")
+		}
+		if note.IsAnswer {
+			n.hints = fields.AppendNumbers(n.hints, noteGrant, note.Topic, note.Request, uint64(note.Limit))
+			continue
+		}
+		if s := ps.statuses[note.Peer]; s != nil {
+			note.Heard = s.clock
+		}
+		n.hints = fields.AppendNumbers(n.hints, noteRequest, note.Topic, note.Request, uint64(note.Limit),
+			uint64(note.Since), note.To.Member, uint64(note.To.Node), uint64(note.Heard))
+	}
+}
+
+func (m *Manager) receiveGrantNote(tx *txn.Tx, from message.NodeID, k Key, kind uint64, r *fields.Reader) {
+	n := order.Note{Peer: from, IsAnswer: kind == noteGrant, Topic: r.Number(), Request: r.Number(), Limit: ticket.Time(r.Number())}
+	if !n.IsAnswer {
+		n.Since = ticket.Time(r.Number())
+		n.To = order.Receiver{Member: r.Number(), Node: message.NodeID(r.Number())}
+		n.Heard = ticket.Time(r.Number())
+	}
+	if r.Err != nil {
+		return
+	}
+	p := m.findOrdered(tx, k)
+	p.lastSince, p.requestedSince = max(p.lastSince, n.Limit), max(p.requestedSince, n.Since)
+	p.topics.Receive(n)
+}
+
+// sharedClock gives jobs their times. Steady clocks may differ by more than a client needs to change nodes, so each node follows the
+// one that is ahead. It is then behind by at most the delay of a frame, and the client's new registration takes longer than that.
+type sharedClock struct {
+	lead, leadAt ticket.Time
+	sentAt       time.Time
+}
+
+const (
+	// maxLead excludes a clock that is about to be set back.
+	maxLead = ticket.Time(time.Second / time.Microsecond)
+	// leadDecay lets the lead fall by 100 µs per second, which covers the drift of two clocks.
+	leadDecay = 10_000
+)
+
+func (c *sharedClock) read(now ticket.Time) ticket.Time {
+	decay := (max(now, c.leadAt) - c.leadAt) / leadDecay
+	return now + c.lead - min(c.lead, decay)
+}
+
+func (c *sharedClock) observe(now, theirs ticket.Time) {
+	if theirs > c.read(now) && theirs-now <= maxLead {
+		c.lead, c.leadAt = theirs-now, now
+	}
+}
+
+// issueSince returns the Job.Since for a new job with the policy by_topic. It rises even if the clock is coarse or is set back.
+func (p *partition) issueSince(tx *txn.Tx) ticket.Time {
+	ps := p.m.peers
+	p.useOrder()
+	ps.followLinks(tx)
+	if tx.Now().Sub(ps.clock.sentAt) >= tickInterval { // a group without workers sends no requests
+		ps.clock.sentAt = tx.Now()
+		for _, node := range ps.asked {
+			ps.appendStatus(tx, p.m.notesFor(tx, node))
+		}
+	}
+	p.lastSince = max(ps.clock.read(tx.Time()), p.lastSince+1)
+	return p.lastSince
+}

@@ -1,0 +1,151 @@
+package order
+
+import (
+	"slices"
+
+	"github.com/mqadmin/mqadmin/internal/engine/group/dispatch"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// grant is the permission of the other nodes to dispatch the jobs of a topic to one member. The zero value permits nothing.
+type grant struct {
+	request uint64
+	worker  *dispatch.Worker
+	// since is the job for which it was requested, and limit the last one that it covers.
+	since, limit ticket.Time
+	// awaited are the nodes that have not answered. The slice may be shared.
+	awaited []message.NodeID
+}
+
+// Note is a request for a grant, or its answer. The notes between two nodes keep their order. After the loss of one, both nodes have
+// to call ForgetGrants.
+type Note struct {
+	// Peer is the receiver of an outgoing note, and the sender of an incoming one.
+	Peer           message.NodeID
+	IsAnswer       bool
+	Topic, Request uint64
+	// Limit is the last job that is requested or granted. An answer with 0 makes the node ask again.
+	Limit ticket.Time
+
+	// Only a request has these. Since is its first job.
+	Since ticket.Time
+	To    Receiver
+	// Heard is a time on the clock of the asked node that precedes the request; see departures. The caller of TakeNotes sets it.
+	Heard ticket.Time
+}
+
+// obtainGrant reports whether the other nodes have granted a job. If not, it asks them, unless it has done so already.
+func (x *Index[S]) obtainGrant(g *Group, f *flow[S], since ticket.Time, w *dispatch.Worker) bool {
+	switch {
+	case len(g.Peers) == 0:
+		return true
+	case f.grant.worker != w:
+	case len(f.grant.awaited) > 0:
+		return false
+	case since <= f.grant.limit:
+		return true
+	}
+	x.lastRequest++
+	f.grant = grant{request: x.lastRequest, worker: w, since: since, limit: g.Latest, awaited: g.Peers}
+	for _, peer := range g.Peers {
+		x.notes.Push(Note{Peer: peer, Topic: f.topic, Request: x.lastRequest, Since: since, Limit: g.Latest, To: ReceiverOf(w)})
+	}
+	return false
+}
+
+// ForgetGrants has all grants requested again. It has to follow each change of Group.IsStopped, Peers or GivenUp.
+func (x *Index[S]) ForgetGrants() {
+	for _, f := range x.flows {
+		f.grant = grant{}
+	}
+	x.Reassign()
+}
+
+// NumberRequestsFrom keeps a late answer for another Index from matching a request of this one.
+func (x *Index[S]) NumberRequestsFrom(first uint64) { x.lastRequest = first }
+
+// TakeNotes yields the notes that have to be sent.
+func (x *Index[S]) TakeNotes(yield func(Note) bool) {
+	for x.notes.Len() > 0 {
+		if !yield(x.notes.PopFront()) {
+			return
+		}
+	}
+}
+
+// Receive handles a note.
+func (x *Index[S]) Receive(n Note) {
+	f := x.openFlow(n.Topic)
+	x.markChanged(f)
+	at := slices.Index(f.grant.awaited, n.Peer)
+	if n.IsAnswer {
+		if at >= 0 && n.Request == f.grant.request {
+			f.grant.awaited = slices.Concat(f.grant.awaited[:at], f.grant.awaited[at+1:])
+			f.grant.limit = min(f.grant.limit, n.Limit)
+		}
+		return
+	}
+	if at < 0 { // the job may have returned from its member since that node answered
+		f.grant.limit = min(f.grant.limit, n.Since)
+	}
+	f.requests = append(slices.DeleteFunc(f.requests, func(former Note) bool { return former.Peer == n.Peer }), n)
+}
+
+// answerRequests grants the jobs that no longer have to wait for one on this node.
+func (x *Index[S]) answerRequests(g *Group, f *flow[S]) {
+	if len(f.requests) == 0 {
+		return
+	}
+	horizon, beyond, earliest := g.Horizon, &x.beyondHorizon, &f.horizonAt
+	if f.findFirst().Since == NoLimit {
+		horizon, beyond, earliest = g.GrantHorizon, &x.beyondGrantHorizon, &f.grantHorizonAt
+	}
+	f.requests = slices.DeleteFunc(f.requests, func(n Note) bool {
+		if n.Since > horizon {
+			beyond.pushOnce(f, n.Since, earliest)
+			return false
+		}
+		limit := min(horizon, n.Limit, f.findLimit(g, n.Since, n.To, granting))
+		if n.Since > limit {
+			return false
+		}
+		if x.departures.findLatest(f.topic) > n.Heard {
+			limit = 0
+		}
+		x.notes.Push(Note{Peer: n.Peer, IsAnswer: true, Topic: f.topic, Request: n.Request, Limit: limit})
+		return true
+	})
+}
+
+// departures has the times at which jobs have last gone to other nodes. Nodes answer at different moments, so a job could hide by
+// moving to one that has answered from one that has not. The second one therefore has the request repeated.
+type departures struct {
+	byTopic map[uint64]ticket.Time
+	// latest is the time of the last one, and forgotten that of the last one that byTopic lacks.
+	latest, forgotten ticket.Time
+}
+
+func (d *departures) findLatest(topic uint64) ticket.Time { return max(d.forgotten, d.byTopic[topic]) }
+
+// RecordDeparture records that a job has reached a receiver on another node. now is later than any Note.Heard so far.
+func (x *Index[S]) RecordDeparture(g *Group, topic uint64, since ticket.Time, to Receiver, now ticket.Time) {
+	if f := x.flows[topic]; f != nil && f.grant.worker != nil {
+		if mayFollow := !g.HasRetries && ReceiverOf(f.grant.worker) == to; !mayFollow {
+			f.grant.limit = min(f.grant.limit, since)
+		}
+	}
+	if d := &x.departures; len(g.Peers) > 1 { // otherwise the job has gone to the only node that asks
+		if d.byTopic == nil {
+			d.byTopic = map[uint64]ticket.Time{}
+		}
+		d.byTopic[topic], d.latest = now, now
+	}
+}
+
+// Trim frees the memory for past departures and notes. Open requests may have to be repeated once.
+func (x *Index[S]) Trim() {
+	x.departures.byTopic, x.departures.forgotten = nil, x.departures.latest
+	x.notes.Trim()
+	x.changed.Trim()
+}

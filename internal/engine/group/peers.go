@@ -1,0 +1,317 @@
+package group
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/base/backoff"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
+	"github.com/mqadmin/mqadmin/internal/base/feature"
+	"github.com/mqadmin/mqadmin/internal/base/latch"
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+	"github.com/mqadmin/mqadmin/internal/observe/disorder"
+)
+
+// With by_topic, every node that may have jobs has to grant a dispatch. The holder of a replica covers a node that is down: once it has
+// taken over, its own grants include that node's jobs.
+
+// Peer is another node that may have jobs.
+type Peer struct {
+	Node  message.NodeID
+	State PeerState
+	// Name and MayBeServing describe a node without a link.
+	Name         string
+	MayBeServing bool
+}
+
+// PeerState says whether jobs wait for a Peer.
+type PeerState byte
+
+// The states.
+const (
+	// Linked nodes are asked.
+	Linked PeerState = iota
+	// Awaited nodes stop all jobs until a holder covers them.
+	Awaited
+	// GivenUp nodes stop nothing, so their jobs may arrive late.
+	GivenUp
+)
+
+// peers is the part of the order that all partitions of a node share. Guarded by the transaction lock.
+type peers struct {
+	m     *Manager
+	woken chan struct{}
+	// isUsed: see partition.useOrder. hasGrants: the cluster is finalized.
+	isUsed, hasGrants bool
+	list              []Peer
+	linkEdition       uint64
+	statuses          map[message.NodeID]*status
+
+	// epoch changes whenever the requests and grants of this node may no longer be valid.
+	epoch        ticket.ID
+	hasLostNotes bool
+	clock        sharedClock
+
+	// adopted has the time of AdoptReplica for each node.
+	adopted map[message.NodeID]ticket.Time
+	own     inventory
+	// isInventoryDue: a link or a replica has changed since own was taken.
+	isInventoryDue bool
+
+	// conclude derives these. awaited is the name of an Awaited node that is not covered, or "".
+	asked, givenUp, covered []message.NodeID
+	awaited                 string
+	// warnAt is the time for a warning about that node, or zero.
+	warnAt time.Time
+	// uncounted has the nodes without whose jobs the next dispatch goes ahead, and counted those for which one has done so.
+	uncounted []Peer
+	counted   map[message.NodeID]bool
+}
+
+// inventory describes the jobs that other processes have left on this node.
+type inventory struct {
+	// takenAt is 0 until the topic indexes have those in the queues.
+	takenAt ticket.Time
+	// inOutboxes has the groups with such jobs in an outbox. They leave soon, so the whole group waits for them.
+	inOutboxes map[Key]bool
+}
+
+func newPeers(m *Manager) *peers {
+	return &peers{
+		m: m, woken: make(chan struct{}, 1), isInventoryDue: true,
+		statuses: map[message.NodeID]*status{}, adopted: map[message.NodeID]ticket.Time{}, counted: map[message.NodeID]bool{},
+	}
+}
+
+func (ps *peers) start() {
+	if !ps.isUsed {
+		ps.isUsed, ps.hasGrants = true, ps.m.supports(feature.TopicGrants)
+		latch.Signal(ps.woken)
+	}
+}
+
+func (ps *peers) knowsOwnJobs(k Key) bool { return ps.own.takenAt != 0 && !ps.own.inOutboxes[k] }
+
+// firstPeerPoll is the time after a change at which a node looks for its consequences. It then slows down to tickInterval.
+const firstPeerPoll = 10 * time.Millisecond
+
+func (ps *peers) run(ctx context.Context) {
+	for pause := time.Duration(0); ctx.Err() == nil; {
+		var poll <-chan time.Time
+		if isUsed := ps.update(); isUsed {
+			pause = backoff.Next(pause, firstPeerPoll, tickInterval)
+			poll = cadence.After(ctx, pause)
+		}
+		select {
+		case <-ps.woken:
+			pause = 0
+		case <-poll:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (ps *peers) update() (isUsed bool) {
+	var takeInventory func()
+	ps.m.cfg.Txns.Do(func(tx *txn.Tx) {
+		isUsed = ps.isUsed
+		if !isUsed {
+			return
+		}
+		ps.readList(tx)
+		ps.releaseFetched(tx)
+		isDue := ps.isInventoryDue || ps.own.takenAt == 0 || len(ps.own.inOutboxes) > 0
+		if isDue && ps.m.failover.AcceptsOffers() {
+			ps.isInventoryDue = false
+			now, isFirst, givenUp := tx.NewID().Time, ps.own.takenAt == 0, ps.givenUp
+			takeInventory = func() { ps.takeInventory(now, isFirst, givenUp) }
+		}
+	})
+	if takeInventory != nil {
+		takeInventory()
+	}
+	return isUsed
+}
+
+// takeInventory runs outside of a transaction.
+func (ps *peers) takeInventory(now ticket.Time, isFirst bool, givenUp []message.NodeID) {
+	m := ps.m
+	if isFirst {
+		if err := m.cfg.Queues.VisitStoredJobs(m.mayBeByTopic, m.recordStoredJob); err != nil {
+			m.cfg.Logger.Warn("could not read the jobs of durable workers; groups with the policy by_topic wait for the next attempt", "error", err)
+			return
+		}
+	}
+	found := inventory{takenAt: now, inOutboxes: map[Key]bool{}}
+	add := func(k Key) { found.inOutboxes[k] = true }
+	m.standIns.FindInheritedJobs(givenUp, add)
+	m.cfg.Outboxes.FindInheritedJobs(givenUp, add)
+	m.cfg.Txns.Do(func(tx *txn.Tx) {
+		before, coveredBefore := ps.own, ps.listCoveredHere()
+		ps.own = found
+		if isFirst || !maps.Equal(before.inOutboxes, found.inOutboxes) || !slices.Equal(coveredBefore, ps.listCoveredHere()) {
+			ps.beginEpoch(tx)
+		}
+	})
+}
+
+// followLinks precedes each decision, because a node may accept jobs as soon as it has a link.
+func (ps *peers) followLinks(tx *txn.Tx) {
+	if ps.linkEdition != ps.m.linkEdition.Load() || ps.epoch.Time == 0 {
+		ps.readList(tx)
+	}
+}
+
+func (ps *peers) readList(tx *txn.Tx) {
+	edition, list := ps.m.linkEdition.Load(), ps.m.failover.ListPeers()
+	hasGrants := ps.m.supports(feature.TopicGrants)
+	if hasGrants && !ps.hasGrants {
+		ps.m.dropAllClaims()
+	}
+	hasChanged := edition != ps.linkEdition || hasGrants != ps.hasGrants || !slices.Equal(list, ps.list)
+	if hasChanged || ps.hasLostNotes || ps.epoch.Time == 0 {
+		ps.linkEdition, ps.list, ps.hasGrants = edition, list, hasGrants
+		ps.isInventoryDue = ps.isInventoryDue || hasChanged
+		ps.beginEpoch(tx)
+	}
+}
+
+func (ps *peers) recordAdoption(tx *txn.Tx, node message.NodeID) {
+	ps.adopted[node], ps.isInventoryDue = tx.NewID().Time, true
+	latch.Signal(ps.woken)
+}
+
+func (ps *peers) endAdoption(tx *txn.Tx, node message.NodeID) {
+	if _, ok := ps.adopted[node]; ok {
+		delete(ps.adopted, node)
+		ps.beginEpoch(tx)
+	}
+}
+
+// listCoveredHere returns the nodes that this one covers.
+func (ps *peers) listCoveredHere() (nodes []message.NodeID) {
+	for _, p := range ps.list {
+		if at, ok := ps.adopted[p.Node]; ok && at < ps.own.takenAt && p.State != Linked {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
+}
+
+// beginEpoch makes this node and all others request their grants again.
+func (ps *peers) beginEpoch(tx *txn.Tx) {
+	if !ps.isUsed {
+		return
+	}
+	ps.epoch, ps.hasLostNotes = tx.NewID(), false
+	ps.conclude(tx)
+	for _, node := range ps.asked {
+		ps.appendStatus(tx, ps.m.notesFor(tx, node))
+	}
+}
+
+// conclude decides for which nodes the partitions wait, and has them forget their grants.
+func (ps *peers) conclude(tx *txn.Tx) {
+	covered, awaitedBefore := ps.listCoveredHere(), ps.awaited
+	for _, p := range ps.list {
+		if s := ps.statuses[p.Node]; s != nil && p.State == Linked {
+			covered = append(covered, s.covered...)
+		}
+	}
+	ps.asked, ps.givenUp, ps.covered = nil, nil, nil
+	ps.awaited, ps.uncounted = "", nil
+	for _, p := range ps.list {
+		if ps.hasGrants {
+			ps.classify(p, slices.Contains(covered, p.Node))
+		} else if p.State != Linked { // as in release 0.6
+			ps.givenUp = append(ps.givenUp, p.Node)
+		}
+	}
+	if ps.awaited != awaitedBefore {
+		ps.warnAt = tx.Now().Add(quietWait)
+	}
+	for _, p := range ps.m.partitions {
+		if p.isOrdered {
+			p.awaitsQueues = ps.awaitsQueues(p.key)
+			p.topics.ForgetGrants()
+			p.schedule(tx)
+		}
+	}
+}
+
+func (ps *peers) classify(p Peer, isCovered bool) {
+	switch {
+	case p.State == Linked:
+		ps.asked = append(ps.asked, p.Node)
+		delete(ps.counted, p.Node)
+		return
+	case p.State == GivenUp:
+		ps.givenUp = append(ps.givenUp, p.Node)
+	case isCovered:
+		ps.covered = append(ps.covered, p.Node)
+	default:
+		ps.awaited = p.Name
+	}
+	if mayMissJobs := !isCovered || p.MayBeServing; mayMissJobs && !ps.counted[p.Node] {
+		ps.uncounted = append(ps.uncounted, p)
+	}
+}
+
+// awaitsQueues reports whether a member's queue is still in the replica of a covered node. No topic index has the jobs in such a queue.
+func (ps *peers) awaitsQueues(k Key) bool {
+	if len(ps.covered) == 0 {
+		return false
+	}
+	r := ps.m.cfg.Cluster.FindRoster(k)
+	if r == nil {
+		return false
+	}
+	for _, member := range r.Members() {
+		id := message.SessionID{Mountpoint: k.Mountpoint, ClientID: member.ClientID}
+		if member.IsDurable && slices.ContainsFunc(ps.covered, func(node message.NodeID) bool { return ps.m.failover.AwaitsQueue(id, node) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// releaseFetched lets the partitions continue whose members have their queues again.
+func (ps *peers) releaseFetched(tx *txn.Tx) {
+	for _, p := range ps.m.partitions {
+		if p.awaitsQueues && !ps.awaitsQueues(p.key) {
+			p.awaitsQueues = false
+			p.topics.ForgetGrants()
+			p.schedule(tx)
+		}
+	}
+}
+
+// countYields is called for each dispatch. It counts each absence of a node once.
+func (ps *peers) countYields() {
+	for _, p := range ps.uncounted {
+		why := disorder.NodeMissing
+		if p.MayBeServing {
+			why = disorder.SplitBrain
+		}
+		ps.counted[p.Node] = true
+		ps.m.yields.Count(why)
+		ps.m.cfg.Logger.Warn("groups with the policy by_topic continue without a node; its jobs may arrive after newer ones",
+			"node", p.Name, "reason", string(why))
+	}
+	ps.uncounted = nil
+}
+
+// quietWait is longer than a usual takeover.
+const quietWait = 15 * time.Second
+
+func (ps *peers) logWait(tx *txn.Tx) {
+	if ps.awaited != "" && !ps.warnAt.IsZero() && tx.Now().After(ps.warnAt) {
+		ps.warnAt = time.Time{}
+		ps.m.cfg.Logger.Warn("groups with the policy by_topic wait for an unreachable node, which may have older jobs; "+
+			"start or reconnect it, or wait for message_store.reassign_after", "node", ps.awaited)
+	}
+}
