@@ -38,6 +38,7 @@ func (k *checker) checkProgress(d delivery) {
 // findDue returns the first time at which a subscriber has been connected, idle and reachable for a while since a
 // message was acknowledged, or record.Never.
 func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) record.Time {
+	granting := k.listGrantingNodes(d)
 	for _, c := range s.Connections {
 		ready, limit := max(d.Acknowledged+d.Delay, c.Accepted), min(c.To, k.End)
 		if !s.Durable || s.Expiry > 0 {
@@ -46,12 +47,29 @@ func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) 
 		for start := ready; start+wait < limit; start += transit {
 			end := k.addWork(s, start, wait)
 			isBlocked := func(n string) bool { return k.areApart(n, c.Node, start, end) || k.isSuspended(n, start, end) }
-			if end < limit && !k.areApart(c.Node, clients, start, end) && !slices.ContainsFunc(k.listCarriers(d, s, end), isBlocked) {
+			isConnected := end < limit && !k.areApart(c.Node, clients, start, end)
+			if isConnected && !slices.ContainsFunc(append(k.listCarriers(d, s, end), granting...), isBlocked) {
 				return end
 			}
 		}
 	}
 	return record.Never
+}
+
+// listGrantingNodes returns the nodes that have had publishers, if the message is a job with by_topic. Any of them may have an older job
+// of the topic, so each is on the path of this one.
+func (k *checker) listGrantingNodes(d delivery) (nodes []string) {
+	if !d.to.isGroup() || !k.ordersTopics(d.to) {
+		return nil
+	}
+	for _, p := range k.Publishers {
+		for _, c := range p.Connections {
+			if !slices.Contains(nodes, c.Node) {
+				nodes = append(nodes, c.Node)
+			}
+		}
+	}
+	return nodes
 }
 
 // addWork returns the time at which a subscriber has been idle for wait since start. Each message occupies it for its
