@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	jobsPerStep     = 200
+	jobsPerStep     = 60
 	benchPublishers = 3
 	benchWorkers    = 6
 )

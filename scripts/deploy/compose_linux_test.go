@@ -118,16 +118,29 @@ func (p *project) runCompose(args ...string) {
 	p.runProgram(slices.Concat(p.program, []string{"--project-name", p.prefix, "--file", file}, args)...)
 }
 
-// awaitHealth waits until each node has all members, and a current second copy.
-func (p *project) awaitHealth() {
+// awaitCopies waits until each node has all members, and a current second copy.
+func (p *project) awaitCopies() {
 	p.t.Helper()
 	for _, n := range p.nodes {
 		p.awaitMembers(n.container, len(p.nodes))
 		p.awaitSafeStop(n)
 	}
+}
+
+// awaitHealth also waits until doctor finds nothing critical.
+func (p *project) awaitHealth() {
+	p.t.Helper()
+	p.awaitCopies()
 	p.await(func() error {
-		_, err := p.tryProgram("docker", "exec", p.nodes[0].container, "mqadmin", "doctor")
-		return err
+		// Warnings can be about the machine, or about the workers that a fault has interrupted.
+		const warning = 1
+		r := clustertest.Run(p.ctx, "docker", "exec", p.nodes[0].container, "mqadmin", "doctor", "--nagios")
+		if r.Code == warning && strings.Contains(r.Stdout, "WARNING") {
+			p.t.Log(r.Stdout)
+		} else if r.Code != 0 {
+			return fmt.Errorf("doctor: %s%s", r.Stdout, r.Stderr)
+		}
+		return nil
 	})
 }
 

@@ -75,8 +75,8 @@ func (s *sandbox) removeAll() {
 	filter := "--filter=name=" + s.prefix
 	for name := range strings.FieldsSeq(docker("ps", "--all", "--format={{.Names}}", filter).Stdout) {
 		if s.t.Failed() {
-			r := docker("logs", "--tail=60", name)
-			s.t.Logf("%s printed last:\n%s%s", name, r.Stdout, r.Stderr)
+			r := docker("logs", name)
+			s.t.Logf("%s printed:\n%s%s", name, r.Stdout, r.Stderr)
 		}
 		docker("rm", "--force", "--volumes", name)
 	}
@@ -120,9 +120,12 @@ func (s *sandbox) inspect(container, template string) string {
 	return s.runDocker("container", "inspect", "--format="+template, container)
 }
 
+// await checks seldom, because each docker exec costs more than the load of the test.
 func (s *sandbox) await(check func() error) {
 	s.t.Helper()
-	if err := poll.Within(2*poll.Patience, check); err != nil {
+	ctx, cancel := context.WithTimeout(s.ctx, 3*poll.Patience)
+	defer cancel()
+	if err := poll.AwaitEvery(ctx, 2*time.Second, check); err != nil {
 		s.t.Fatal(err)
 	}
 }

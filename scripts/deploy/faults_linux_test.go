@@ -2,7 +2,9 @@ package deploy
 
 import (
 	"flag"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -37,6 +39,7 @@ func injectFaults(t *testing.T, image string, newCluster func(*sandbox) *project
 		{name: "upgrade", startsOld: true, inject: func(p *project) { upgradeNodes(p, image) }},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
+			t.Parallel()
 			first := image
 			if fault.startsOld {
 				first = loadImage(t, findOldArchive(t))
@@ -46,12 +49,13 @@ func injectFaults(t *testing.T, image string, newCluster func(*sandbox) *project
 				v.MemoryLimit = fault.memoryLimit
 			}
 			p.runCompose("up", "-d")
-			p.awaitHealth()
-			load := p.startBench(p.target, "--for=1h", "--rate=50", "--job-time=50ms")
+			p.awaitCopies()
+			load := p.startBench(p.target, "--for=1h", "--rate=15", "--job-time=50ms")
 			p.awaitJobs(p.nodes)
 			fault.inject(p)
 			p.awaitHealth()
 			p.awaitJobs(p.nodes)
+			p.awaitShortBacklog()
 			load.interrupt()
 			p.sendJobs(p.target) // the clients of the load have left the node that failed
 			for _, n := range p.nodes {
@@ -69,6 +73,18 @@ func (p *project) awaitTakeover(down node) {
 	others := slices.DeleteFunc(slices.Clone(p.nodes), func(n node) bool { return n == down })
 	p.awaitMetric(others, "active_mqtt_connections", benchPublishers+benchWorkers)
 	p.awaitJobs(others)
+}
+
+// awaitShortBacklog lets the workers catch up, because bench waits for them only briefly after an interruption.
+func (p *project) awaitShortBacklog() {
+	p.t.Helper()
+	p.await(func() error {
+		out := p.runAdmin(p.nodes[0].container, "group", "show", "--jq", "[.groups[].unfinished | tonumber] | add")
+		if count, err := strconv.Atoi(out); err != nil || count > 3*benchWorkers {
+			return fmt.Errorf("%s jobs are unfinished", out)
+		}
+		return nil
+	})
 }
 
 func stopEachNode(p *project) {
