@@ -18,13 +18,16 @@ const (
 	writesPerVote = 3
 	// voteMargin is the time for an election as a multiple of the slowest vote, which may not have ended yet.
 	voteMargin = 3
+	// maxExtension, in leader timeouts, keeps a disk that has hung once from delaying the next attempts for as long.
+	maxExtension = 10
 )
 
 // ballot has the durations of the votes since this node last had a leader.
 type ballot struct {
-	mu      sync.Mutex
-	open    []*openVote
-	slowest time.Duration
+	mu   sync.Mutex
+	open []*openVote
+	// own is the slowest vote of this node, and others that of any other voter.
+	own, others time.Duration
 }
 
 // openVote is a request for a vote that has no answer yet.
@@ -40,47 +43,47 @@ func (b *ballot) measure(voter message.NodeID, ask func() error) error {
 	b.open = append(b.open, v)
 	b.mu.Unlock()
 	err := ask()
-	if err == nil {
-		b.record(time.Since(v.since))
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if err == nil {
+		b.others = max(b.others, time.Since(v.since))
+	}
 	b.open = slices.DeleteFunc(b.open, func(o *openVote) bool { return o == v })
 	return err
 }
 
-func (b *ballot) record(vote time.Duration) {
+func (b *ballot) recordOwn(vote time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.slowest = max(b.slowest, vote)
+	b.own = max(b.own, vote)
 }
 
 func (b *ballot) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.slowest = 0
+	b.own, b.others = 0, 0
 }
 
-// findSlowest includes the open votes of connected voters, and reports whether there is one.
-func (b *ballot) findSlowest(links *linkTable) (slowest time.Duration, isOpen bool) {
+// isOpen reports whether a voter has yet to answer.
+func (b *ballot) isOpen(voter message.NodeID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	slowest = b.slowest
-	for _, v := range b.open {
-		if links.get(v.voter) == connected {
-			slowest, isOpen = max(slowest, time.Since(v.since)), true
-		}
-	}
-	return slowest, isOpen
+	return slices.ContainsFunc(b.open, func(v *openVote) bool { return v.voter == voter })
 }
 
-// chooseElectionTime returns a multiple of the leader timeout, so that Raft is seldom reconfigured. Its upper limit keeps a disk that has
-// hung once from delaying the next attempts.
-func (n *node) chooseElectionTime() time.Duration {
-	const maxTimeouts = 10
-	limit := n.store.cfg.LeaderTimeout
-	slowest, _ := n.ballot.findSlowest(&n.store.links)
-	return limit * min(1+voteMargin*slowest/limit, maxTimeouts)
+// chooseTimeouts is for a node without a leader. One whose own votes are slow lets the others stand first.
+func (b *ballot) chooseTimeouts(usual time.Duration, links *linkTable) timeouts {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	slowest := max(b.own, b.others)
+	for _, v := range b.open {
+		if links.get(v.voter) == connected {
+			slowest = max(slowest, time.Since(v.since))
+		}
+	}
+	// With whole multiples, fast votes change nothing.
+	extend := func(by time.Duration) time.Duration { return min(usual+by.Truncate(usual), maxExtension*usual) }
+	return timeouts{follower: extend(b.own), candidate: extend(voteMargin * slowest)}
 }
 
 // RequestVote implements raft.Transport.
@@ -104,6 +107,6 @@ type timedVotes struct {
 func (v timedVotes) SetUint64(key []byte, value uint64) error {
 	began := time.Now()
 	err := v.StableStore.SetUint64(key, value)
-	v.ballot.record(writesPerVote * time.Since(began))
+	v.ballot.recordOwn(writesPerVote * time.Since(began))
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -52,7 +51,7 @@ type node struct {
 	// bootstrapped: the directory was empty, so this start began a cluster of one.
 	bootstrapped bool
 	// timeout is how long Raft waits for a leader. It belongs to the run loop.
-	timeout time.Duration
+	timeout timeouts
 	ballot  ballot
 	// inventory is the content of inventoryFile. It belongs to the run loop.
 	inventory      inventory
@@ -72,7 +71,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(s.payloads), timeout: s.cfg.LeaderTimeout, log: l}
+	n := &node{store: s, id: raft.ServerID(s.cfg.NodeID.String()), state: state.New(s.payloads), timeout: waitFor(s.cfg.LeaderTimeout), log: l}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.close())
@@ -114,7 +113,7 @@ func (s *Store) startNode(dir string, bootstrap bool) (_ *node, err error) {
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, s.wakeForLeader))
 	n.log.SetMembers(len(n.servers()))
 	if n.isSoleVoter() {
-		n.trans.elect(n.id)
+		n.trans.elect(n.id, nil)
 	}
 	return n, nil
 }

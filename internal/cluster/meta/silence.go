@@ -63,7 +63,7 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 	limit, leader, voters := s.cfg.LeaderTimeout, s.node.leader(), s.node.voters()
 	electable := s.checkElectable(voters, now)
 	s.noteTerm(s.node.raft.CurrentTerm())
-	timeout, contactAt := limit, now
+	timeout, contactAt := waitFor(limit), now
 	if leader != s.self() {
 		contactAt = s.node.raft.LastContact()
 	}
@@ -72,11 +72,11 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		rank := time.Duration(s.electionRank(voters, leader))
 		switch {
 		case !electable:
-			timeout = apartTimeout
+			timeout = waitFor(apartTimeout)
 		case leader != 0 && silent < limit+rank*electionTurn:
-			timeout = backstop * limit
+			timeout = waitFor(backstop * limit)
 		case leader == 0:
-			timeout = s.node.chooseElectionTime()
+			timeout = s.node.ballot.chooseTimeouts(limit, &s.links)
 		}
 		// The last heartbeats that the voters got from an ended leader differ by up to one heartbeat.
 		heartbeat := limit / 5
@@ -91,7 +91,7 @@ func (s *Store) watchLeader(now time.Time) message.NodeID {
 		s.node.ballot.forget()
 	}
 	if err := s.node.setTimeout(timeout); err != nil {
-		s.log.Warn("could not change the Raft timeout", "timeout", timeout, "error", err)
+		s.log.Warn("could not change the Raft timeout", "timeout", timeout.follower, "error", err)
 	}
 	if s.isSurvivor(voters) {
 		return 0
@@ -122,5 +122,6 @@ func (s *Store) replaceEndedLeader(now time.Time) {
 		return
 	}
 	s.election.candidateAt = now
-	s.wg.Go(func() { n.trans.elect(n.id) }) // not on the run loop, because Raft may wait for the disk
+	// Raft may be waiting for the disk. If it stood after that, it would undo a vote that it has just given.
+	s.wg.Go(func() { n.trans.elect(n.id, time.After(electionTurn)) })
 }

@@ -41,14 +41,19 @@ func (s *Store) raftConfig(hl hclog.Logger) *raft.Config {
 	return c
 }
 
+// timeouts say how long Raft waits for a leader, and for the result of an election.
+type timeouts struct{ follower, candidate time.Duration }
+
+func waitFor(d time.Duration) timeouts { return timeouts{d, d} }
+
 // setTimeout changes how long Raft waits for a leader. A shorter timeout takes effect at once: if
 // the leader has been silent for longer, the follower asks for pre-votes.
-func (n *node) setTimeout(t time.Duration) error {
+func (n *node) setTimeout(t timeouts) error {
 	if n.timeout == t {
 		return nil
 	}
 	c := n.raft.ReloadableConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout = t, t
+	c.HeartbeatTimeout, c.ElectionTimeout = t.follower, t.candidate
 	if err := n.raft.ReloadConfig(c); err != nil {
 		return err
 	}

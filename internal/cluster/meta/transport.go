@@ -191,14 +191,15 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 }
 
 // elect makes the Raft instance stand for election at once. An only voter need not wait for another
-// leader.
-func (t *transport) elect(id raft.ServerID) {
+// leader. It does nothing if Raft is busy until giveUp, which may be nil.
+func (t *transport) elect(id raft.ServerID, giveUp <-chan time.Time) {
 	rpc := raft.RPC{
 		Command:  &raft.TimeoutNowRequest{RPCHeader: t.newHeader(id)},
 		RespChan: make(chan raft.RPCResponse, 1),
 	}
 	select {
 	case t.rpcs <- rpc:
+	case <-giveUp:
 	case <-t.stopping:
 	}
 }

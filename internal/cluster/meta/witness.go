@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -97,25 +98,28 @@ func (n *node) listDataSuccessors() []follower {
 // would then need a second election to pass the leadership on.
 func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.RequestPreVoteRequest)
-	if !ok || !n.canWinVoteOf(req) {
+	if !ok {
+		return false
+	}
+	asker, err := message.ParseNodeID(string(req.ID))
+	if err != nil || !n.canWinVoteOf(asker, req) {
 		return false
 	}
 	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: n.trans.newHeader(n.id), Term: n.raft.CurrentTerm()}, nil)
-	if _, isOpen := n.ballot.findSlowest(&n.store.links); !isOpen {
-		n.trans.elect(n.id)
+	if !n.ballot.isOpen(asker) {
+		n.trans.elect(n.id, time.After(electionTurn))
 	}
 	return true
 }
 
 // canWinVoteOf reports whether this node and a witness that asks for a pre-vote are a majority without a leader, and this node has
 // all entries of the witness.
-func (n *node) canWinVoteOf(req *raft.RequestPreVoteRequest) bool {
+func (n *node) canWinVoteOf(asker message.NodeID, req *raft.RequestPreVoteRequest) bool {
 	s := n.store
 	if s.cfg.IsWitness || n.raft.State() != raft.Candidate || len(n.voters()) > 3 || n.log.Err() != nil {
 		return false
 	}
-	asker, err := message.ParseNodeID(string(req.ID))
-	if err != nil || !s.IsWitness(asker) || s.links.get(asker) != connected {
+	if !s.IsWitness(asker) || s.links.get(asker) != connected {
 		return false
 	}
 	var entry raft.Log
