@@ -39,6 +39,7 @@ func newLinkWriter(c *conn, encode encodeFunc) *linkWriter {
 // exchangeFrames writes frames, and reads with read, until one of both fails. It closes the
 // connection.
 func (w *linkWriter) exchangeFrames(read func() error) error {
+	w.isPingDue.Store(true) // the other end has been waiting for a round trip already
 	w.Wake()
 	go w.ping()
 	err := read()

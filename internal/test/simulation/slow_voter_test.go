@@ -55,3 +55,21 @@ func TestVoterWithASlowDiskElectsALeader(t *testing.T) {
 		})
 	}
 }
+
+func TestDistantWitnessKeepsItsLinksAfterAStart(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		c.witness.Kill()
+		c.Net.MoveAway(c.witness.Name, 950*time.Millisecond)
+		c.must(c.witness.Start())
+		time.Sleep(10 * time.Second)
+		for range 20 {
+			for _, n := range []*simulation.Node{c.first, c.second} {
+				if !n.Parts().Port.IsUp(c.witness.Parts().Node) {
+					c.T.Fatalf("%s has no link to the witness\n%s", n.Name, c.History.About(40))
+				}
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
