@@ -52,6 +52,7 @@ func (in *arrival) enqueue(tx *txn.Tx) (*entry, error) {
 		d.Ticket = tx.Issue(q.sessionID())
 	}
 	e.entryOrigin, e.seq = q.originFor(d), q.ledger.add(d.Ticket)
+	q.doubtIfReoffered(e)
 	in.placeEntry(e)
 	q.addStored(e)
 	if in.refusesForDisk() {

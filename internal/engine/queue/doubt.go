@@ -40,6 +40,18 @@ func (v move) mayBeDelivered(e *entry) bool {
 // isIncomplete reports whether a former owner may have messages, or may have delivered some.
 func (v move) isIncomplete() bool { return v.missing != 0 || v.doubtsRestored }
 
+// doubtIfReoffered treats an entry like a restored one if an earlier registration may have had it. The holder of the second copy
+// offers such entries if the last write of the previous process has reached only the copy. q.mu is held.
+func (q *Queue) doubtIfReoffered(e *entry) {
+	if !q.move.doubtsRestored || e.stamp >= q.move.stamp {
+		return
+	}
+	q.move.restoredEnd = max(q.move.restoredEnd, e.seq+1)
+	if h := q.backlog.blocked; h != nil {
+		h.move.restoredEnd = q.move.restoredEnd
+	}
+}
+
 // hasLatestState reports whether the queue has the latest state of its entries, or knows which ones are in doubt. q.mu is held.
 func (q *Queue) hasLatestState() bool {
 	return q.m.failover.HasLatestState(q.sessionID(), q.move.isIncomplete())

@@ -259,3 +259,37 @@ func TestNewHolderDoesNotReleaseHeldJobs(t *testing.T) {
 		q.expectFigures(groupFigures{completed: 1})
 	})
 }
+
+// The holder delivers a message that only the copy has, and later offers it to the node, which has started alone.
+func TestMessageThatOnlyTheCopyHadArrivesOnce(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		home, holder := c.Nodes[0], c.Nodes[1]
+		subscriber, publisher := connect(c, "subscriber", 5, true, home), connect(c, "publisher", 5, true, home)
+		subscribe(c, subscriber, "news", 2)
+		awaitCopies(c)
+		resumeAt := func(n *simulation.Node) {
+			time.Sleep(5 * time.Second)
+			c.Await("the subscriber is back", func() error { _, err := subscriber.Connect(n); return err })
+			time.Sleep(5 * time.Second)
+		}
+		time.Sleep(2 * time.Second)
+
+		before := home.Backup()
+		release := home.HangDisk("messages")
+		publisher.Publish("news", "in the copy", 2, false)
+		time.Sleep(50 * time.Millisecond)
+		time.AfterFunc(time.Millisecond, release)
+		home.Kill()
+		home.Restore(before)
+		resumeAt(holder)
+		holder.Kill()
+
+		startNode(c, home)
+		resumeAt(home)
+		startNode(c, holder)
+		c.AwaitSettled()
+		time.Sleep(10 * time.Second)
+		expect(c, subscriber, "in the copy")
+	})
+}
