@@ -68,6 +68,7 @@ type leadership struct {
 	// caughtUpIndex is the index that this node had applied at the last updateMembers. A member
 	// that has reached it may become a voter.
 	caughtUpIndex uint64
+	timeline      timeline
 	// formerContacts is when each voter last had contact with the former leader.
 	formerContacts map[message.NodeID]time.Time
 
@@ -175,6 +176,7 @@ func (l *leadership) updateMembers() {
 	}
 	l.mu.Lock()
 	l.caughtUpIndex = l.store.indexes.raftApplied.load()
+	l.timeline.record(l.store.indexes.applied.load(), time.Now())
 	l.mu.Unlock()
 }
 
