@@ -143,7 +143,7 @@ func (s *Service) prepareCut(ctx context.Context, c *cut, partial bool) (mayRetr
 			behind = append(behind, m.Name)
 		}
 	}
-	c.withoutQuorum = len(behind) > 0
+	c.withoutQuorum = len(behind) > 0 || len(c.nodes) == 0 && !s.isCurrent() // a witness may reach no data node
 	switch {
 	case partial:
 		s.prepareCopies(ctx, c, members)

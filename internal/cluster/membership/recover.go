@@ -83,6 +83,9 @@ func (r *Recovery) findLost(ctx context.Context, name string, reported []*cluste
 		return nil, nil, notNeeded("a majority of the members is reachable and can agree on the removal, so there is no need to force it; "+
 			"run: mqadmin cluster leave node=%s -k", target.Name)
 	}
+	if err := checkDataNodeSurvives(members, func(id message.NodeID) bool { return up[id] }); err != nil {
+		return nil, nil, err
+	}
 	for _, m := range members {
 		if up[m.ID] {
 			remaining = append(remaining, m)

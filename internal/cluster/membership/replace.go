@@ -136,6 +136,9 @@ func (r *Replacer) dialNewNode(ctx context.Context, rep replacement) (*grpc.Clie
 // planReplacement describes the second copy of a member in result, and returns the risks that its removal must accept.
 func (r *Replacer) planReplacement(ctx context.Context, former *state.Member, result *pb.ReplaceResult) (risks []pb.Risk, err error) {
 	if !r.node.ReachesMajority() {
+		if err := checkDataNodeSurvives(r.node.Meta.Members(), r.node.IsRunning); err != nil {
+			return nil, err
+		}
 		// A forced recovery would also give up the other members that are down, although their disks may be intact.
 		others := slices.DeleteFunc(slices.Clone(r.node.Meta.Members()), func(m *state.Member) bool { return m.ID == former.ID || r.node.IsRunning(m.ID) })
 		if len(others) > 0 {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
+	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -53,4 +55,19 @@ func checkRemainingDataNodes(n *local.Node, node message.NodeID) error {
 	}
 	return apierror.New(pb.ErrorReason_ERROR_REASON_LAST_NODE,
 		n.NameOf(node)+" is the only data node, and a witness cannot take its sessions; join another data node first, or remove the witness instead")
+}
+
+// LoneWitnessAdvice tells the operator of a witness what to do when it reaches no data node.
+const LoneWitnessAdvice = "If a data node still has its disk, start it or repair its network. If all their disks are lost, " +
+	`save the witness's metadata with "mqadmin backup witness.backup --partial". Then start all nodes, including the witness, with empty ` +
+	`data directories, form the cluster, and run "mqadmin restore" with your latest full backup. If you have none, restore witness.backup.`
+
+// checkDataNodeSurvives refuses to recover a cluster from witnesses alone. It would open with empty queues, and its sessions
+// would prevent the restore of a backup.
+func checkDataNodeSurvives(members []*state.Member, isUp func(message.NodeID) bool) error {
+	dataNodes := slices.DeleteFunc(slices.Clone(members), func(m *state.Member) bool { return m.Witness })
+	if len(dataNodes) == 0 || slices.ContainsFunc(dataNodes, func(m *state.Member) bool { return isUp(m.ID) }) {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_NO_QUORUM, "a witness has no queued messages, so it cannot recover the cluster alone. "+LoneWitnessAdvice)
 }

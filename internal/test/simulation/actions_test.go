@@ -72,6 +72,9 @@ func (w *workload) chooseNodes(s *step, rng *rand.Rand) []*simulation.Node {
 	case actionJoin:
 		return []*simulation.Node{w.c.Nodes[len(all)]}
 	case actionRecover, actionRecoverEmpty:
+		if last := len(all) - 1; len(all)/2 == 1 && all[0].IsWitness { // a witness refuses to recover the cluster alone
+			all[0], all[last] = all[last], all[0]
+		}
 		return all[len(all)/2:]
 	case actionWipeAll, actionNewAddresses:
 		return all
@@ -252,6 +255,9 @@ func (w *workload) rejoin(n *simulation.Node, members []*simulation.Node) {
 		case len(listed) > 0 && listed[0].ID != p.Node:
 			return errors.Join(errors.New("a former member has its name"), via.Remove(n.FullName()))
 		case len(listed) > 0 && hasQuorum(n) && len(listedAs(via, n)) > 0:
+			if p.Members.Status.IsCordoned() { // it had cluster.seeds when it learned of its removal
+				return p.Members.Status.Uncordon()
+			}
 			return nil
 		default:
 			return n.Join(via)
