@@ -67,6 +67,7 @@ func (as activityService) ShowActivity(ctx context.Context, req *pb.ShowActivity
 			})
 		},
 	}.ask(ctx, target{all: true})
+	answers = omitFailedWitnesses(as.s, answers)
 	wg.Wait()
 	if err := cmp.Or(err, groupsErr); err != nil {
 		return nil, err

@@ -20,6 +20,9 @@ type bridgeService struct {
 }
 
 func (v bridgeService) ShowBridges(context.Context, *pb.ShowBridgesRequest) (*pb.ShowBridgesResponse, error) {
+	if v.s.cfg.IsWitness {
+		return &pb.ShowBridgesResponse{Witness: new(true)}, nil
+	}
 	return &pb.ShowBridgesResponse{Bridges: v.s.cfg.Bridges.List()}, nil
 }
 

@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,30 +36,30 @@ func (c clusterService) ShowCluster(ctx context.Context, _ *pb.ShowClusterReques
 	return resp, nil
 }
 
-// figuresTimeout limits the time for a member's own figures: a list of members must be quick, also
-// while one of them hangs. It is at most half of the caller's timeout.
-const figuresTimeout = time.Second
-
 // askFigures adds the figures that only the members themselves have. A member without an answer is
 // not running, although its link may still be up.
 func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResponse) {
-	patience := figuresTimeout
+	patience := readiness.AnswerTime
 	if end, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(end)/2)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	began := time.Now()
+	limited, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	ask := c.s.newStatusQuestion()
 	var wg sync.WaitGroup
 	spools := make([]map[string]int64, len(resp.GetMembers())) // of each member, by the name of the receiver
 	links := make([]map[string]bool, len(resp.GetMembers()))   // likewise
+	var lags map[string]*durationpb.Duration
 	for i, m := range resp.GetMembers() {
 		self := m.GetNode() == resp.GetNode()
 		if !self && (!m.GetRunning() || m.GetDiverged() || c.s.cfg.Peers == nil) {
 			continue
 		}
 		wg.Go(func() {
-			a := ask.askOne(ctx, m.GetNode(), self)
+			asking, stop := c.whileLinked(limited, m)
+			defer stop()
+			a := ask.askOne(asking, m.GetNode(), self)
 			if a.Err != nil {
 				if m.Running = self; !self {
 					m.Since = nil // the link is up since then; the time at which the member stopped to answer is unknown
@@ -68,6 +70,11 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			m.Sessions, m.Queued = new(a.Value.GetNumOnline()+a.Value.GetNumOffline()), new(a.Value.GetNumQueued())
 			m.Applied, m.Cordoned, m.Ready = new(a.Value.GetApplied()), a.Value.GetCordoned(), new(a.Value.GetReady())
 			m.NotReadyReasons, m.Autonomy, m.CopyMissing = a.Value.GetNotReadyReasons(), a.Value.GetAutonomy(), a.Value.GetCopyMissing()
+			c.noteSlowWitness(ctx, resp, m, time.Since(began))
+			m.Memory = a.Value.GetMemory()
+			if m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER {
+				lags = a.Value.GetFollowerLags()
+			}
 			if a.Value.GetStartedAt() != nil { // the member's own start time is more accurate
 				m.Since = a.Value.GetStartedAt()
 			}
@@ -79,6 +86,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 		newest = max(newest, m.GetApplied())
 	}
 	for i, m := range resp.GetMembers() {
+		m.LagTime = lags[m.GetNodeId()]
 		if !m.GetWitness() {
 			m.UnreachableWitnesses = listUnreachableWitnesses(resp, links[i])
 		}
@@ -89,6 +97,41 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 			m.Lag = new(newest - m.GetApplied())
 		}
 	}
+}
+
+// noteSlowWitness records that the answer of a member has shown a witness to be too far away. That is the member itself, or this
+// node if the member is the leader. The first call may have had to connect, so a second one has to confirm it.
+func (c clusterService) noteSlowWitness(ctx context.Context, view *pb.ShowClusterResponse, asked *pb.Member, took time.Duration) {
+	witness := asked.GetNode()
+	if c.s.cfg.IsWitness && asked.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER {
+		witness = view.GetNode()
+	}
+	i := slices.IndexFunc(view.GetMembers(), func(m *pb.Member) bool { return m.GetNode() == witness && m.GetWitness() })
+	limit := c.s.cfg.LeaderTimeout * 2 / 3 // the rest is for the pause between two heartbeats
+	if i < 0 || took <= limit || asked.GetWitness() == c.s.cfg.IsWitness {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if _, err := c.s.readStatus(ctx, asked.GetNode()); err != nil {
+		view.Members[i].SlowRoundTrip = durationpb.New(took)
+	}
+}
+
+// whileLinked returns a context that ends when the link to a member is down. A member that hangs loses its link within a
+// second, while a distant one keeps it.
+func (c clusterService) whileLinked(ctx context.Context, member *pb.Member) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	name := member.GetNode()
+	isLinked := func(m *pb.Member) bool { return m.GetNode() == name && m.GetRunning() }
+	go func() {
+		for cadence.Pause(ctx, readiness.PollInterval) {
+			if !slices.ContainsFunc(c.s.cfg.Cluster.Show().GetMembers(), isLinked) {
+				cancel()
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 // listUnreachableWitnesses returns the running witnesses whose link a member has reported as down.
@@ -124,7 +167,7 @@ func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.Serv
 		warnings := result.GetEffect().GetWarnings()
 		if !req.GetDryRun() {
 			result.Members = c.memberNames()
-			warnings = append(warnings, c.warnOfNetsplitSettings(stream.Context())...)
+			warnings = append(warnings, c.warnAfterJoin(stream.Context())...)
 		}
 		result.Effect = newEffect(req, counts{"nodes_added": 1})
 		result.Effect.Warnings = warnings
@@ -138,8 +181,8 @@ func (c clusterService) JoinCluster(req *pb.JoinClusterRequest, stream grpc.Serv
 // settingsTimeout is how long a node that has joined may take to apply the settings that are stored in the cluster.
 const settingsTimeout = time.Second
 
-// warnOfNetsplitSettings returns a warning if the netsplit settings do not suit the cluster that this node has joined.
-func (c clusterService) warnOfNetsplitSettings(ctx context.Context) []string {
+// warnAfterJoin returns the weaknesses of the cluster that this node has joined, and a warning if the netsplit settings do not suit it.
+func (c clusterService) warnAfterJoin(ctx context.Context) (warnings []string) {
 	var view *pb.ShowClusterResponse
 	for began := time.Now(); ; {
 		view = c.s.cfg.Cluster.Show()
@@ -150,11 +193,15 @@ func (c clusterService) warnOfNetsplitSettings(ctx context.Context) []string {
 			break
 		}
 	}
-	a := readiness.AdviseNetsplit(view)
-	if a == nil {
-		return nil
+	for _, w := range readiness.FindWeaknesses(view) {
+		if w.Weight == readiness.Risk { // the links and the lag of a new member still change
+			warnings = append(warnings, strings.TrimSpace(w.Text+". "+w.Help+" "+w.Command))
+		}
 	}
-	return []string{a.Text + ". " + a.Help + " " + a.Command}
+	if a := readiness.AdviseNetsplit(view); a != nil {
+		warnings = append(warnings, a.Text+". "+a.Help+" "+a.Command)
+	}
+	return warnings
 }
 
 func (c clusterService) memberNames() []string {

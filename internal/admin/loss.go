@@ -80,6 +80,7 @@ func (v lossService) ShowLosses(ctx context.Context, req *pb.ShowLossesRequest) 
 	if err != nil {
 		return nil, err
 	}
+	answers = omitFailedWitnesses(v.s, answers) // a running witness is asked, because it may have recorded a lost disk
 	sum.response.Failures = fanout.ListFailures(answers)
 	for _, a := range answers {
 		sum.add(a)

@@ -30,6 +30,13 @@ type target struct {
 // allDataNodes is the target of a question about clients or messages, which has a complete answer while a witness is down.
 func allDataNodes() target { return target{all: true, skipsWitnesses: true} }
 
+// omitFailedWitnesses removes the errors of other nodes that are witnesses. A sum over clients or messages is complete without them.
+func omitFailedWitnesses[T any](s *Server, answers []fanout.Answer[T]) []fanout.Answer[T] {
+	return slices.DeleteFunc(answers, func(a fanout.Answer[T]) bool {
+		return a.Err != nil && a.Node != s.cfg.Name && !slices.Contains(s.cfg.Peers.DataNames(), a.Node)
+	})
+}
+
 // isUnreachable reports whether a member could not be asked.
 func isUnreachable(err error) bool {
 	c := status.Code(err)

@@ -67,6 +67,7 @@ func (m metricsService) SumMetrics(ctx context.Context, req *pb.SumMetricsReques
 	if err != nil {
 		return nil, err
 	}
+	answers = omitFailedWitnesses(m.s, answers)
 	parts := make([]metricsum.Part, len(answers))
 	for i, a := range answers {
 		if parts[i] = (metricsum.Part{Node: a.Node, Metrics: a.Value.GetMetrics()}); a.Err != nil {

@@ -63,7 +63,7 @@ func (r readinessService) ReserveStop(ctx context.Context, req *pb.ReserveStopRe
 		return nil, err
 	}
 	return &pb.ReserveStopResponse{
-		SafeToStop: check.GetSafeToStop(), Problem: check.GetProblem(), Node: check.GetNode(),
+		SafeToStop: check.GetSafeToStop(), Problem: check.GetProblem(), Node: check.GetNode(), Warnings: check.GetWarnings(),
 		Effect: newEffect(req, counts{"stops_reserved": oneIf(check.GetSafeToStop())}),
 	}, nil
 }

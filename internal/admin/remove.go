@@ -56,6 +56,9 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 			continue
 		}
 		plan.Members = append(plan.Members, member.GetNode())
+		if member.GetWitness() {
+			plan.RemainingWitnesses = append(plan.RemainingWitnesses, member.GetNode())
+		}
 	}
 	switch {
 	case !plan.GetChanged():
@@ -80,7 +83,8 @@ func (m maintenanceService) planRemoval(ctx context.Context, req *pb.RemoveNodeR
 	return plan, nil
 }
 
-// prepareRemoval makes a running node record that it must not serve clients after its next start.
+// prepareRemoval makes a running node record that it must not serve clients after its next start. A node that is down
+// learns of its removal when it starts.
 func (m maintenanceService) prepareRemoval(ctx context.Context, req *pb.RemoveNodeRequest, plan *pb.RemoveResult) error {
 	if !plan.GetRunning() {
 		if req.GetAcceptLoss() || plan.GetWitness() {

@@ -30,6 +30,10 @@ import (
 
 // Config has the settings and collaborators of a Server.
 type Config struct {
+	// IsWitness is set if this node has no clients, bridges or sinks.
+	IsWitness bool
+	// LeaderTimeout is how long a leader continues without answers from a majority.
+	LeaderTimeout time.Duration
 	// Name is this node's.
 	Name     string
 	Cluster  Cluster

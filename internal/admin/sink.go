@@ -147,6 +147,9 @@ func (v sinkService) TestSink(ctx context.Context, req *pb.TestSinkRequest) (*pb
 		return nil, err
 	}
 	testHere := func(ctx context.Context) (*pb.TestSinkResponse, error) {
+		if v.s.cfg.IsWitness { // it runs no sinks, so it need not reach their targets
+			return &pb.TestSinkResponse{}, nil
+		}
 		ctx, cancel := leaveTimeToAnswer(ctx) // a target that hangs fails its test, and not the call
 		defer cancel()
 		r := v.s.cfg.Sinks.Test(ctx, d, sample)

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 )
 
@@ -22,6 +23,7 @@ func (n nodeService) StopNode(ctx context.Context, req *pb.StopNodeRequest) (*pb
 		return nil, status.Error(codes.Unimplemented, "this node cannot be stopped through the admin API")
 	}
 	resp := &pb.StopNodeResponse{Node: n.s.cfg.Name, Sessions: n.s.cfg.Node.Status().GetNumOnline()}
+	resp.Warnings = readiness.WarnOfStop(n.s.cfg.Cluster.Show())
 	if req.GetDryRun() {
 		return resp, nil
 	}

@@ -117,6 +117,13 @@ func listAlertCases(t *testing.T) []alertCase {
 		{name: "witness down", alerts: "BrokerWithoutMajority NoNodeAcceptsClients NodeNotReady WitnessUnreachable", cause: func(l *alertLab) {
 			l.stopPeer(l.addPeer("cluster.role = witness"))
 		}},
+		{name: "witness without a pair", alerts: "NextFailureMayStopCluster", cause: func(l *alertLab) {
+			l.addPeer("cluster.role = witness")
+			poll.Until(l.t, "the weakness", func() bool {
+				l.survival.Refresh(l.t.Context())
+				return metric(l.Broker, "cluster_weakness") > 0
+			})
+		}},
 		{name: "spool", alerts: "BrokerWithoutMajority MessagesWaitForNode", continues: true, settings: []string{
 			"allow_publish_during_netsplit = on", "allow_register_during_netsplit = on", "message_store.copies = 1",
 		}, cause: func(l *alertLab) {

@@ -25,7 +25,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 	settings := adapter.Settings{Live: b.live, Meta: b.meta, Log: b.log.Logger, ApplyShared: b.settingsSync.applySettings}
 	provisioner := b.users.newService()
 	return admin.Config{
-		Name: b.name, Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
+		Name: b.name, IsWitness: b.cfg.IsWitness(), Node: b.node(), Peers: b.peers(), PeerProcesses: peerProcesses{b},
 		Cluster: b.members.Directory, Joiner: b.members.Joiner, Leaver: b.members.Leaver, Recovery: b.members.Recovery, Owners: b.cluster,
 		Sessions: finder, LocalSessions: b.sessions, Queues: b.queues, Routes: finder,
 		QueueImports: b.router, Finalizer: b.members.Finalizer,
@@ -55,6 +55,7 @@ func (b *Broker) adminConfig(identify func(context.Context) (admin.Identity, boo
 		Diagnosis:    adapter.Diagnosis{Started: b.started, OpenFiles: b.sys.OpenFiles, Settings: b.live, Meta: b.meta, Log: b.log},
 		Identify:     identify, Logger: b.log.With("part", "audit"), Registry: b.metrics,
 		PeerTimeout:   func() time.Duration { return b.live.Config().Duration("cluster_ready_rpc_timeout") },
+		LeaderTimeout: b.cfg.Duration("metadata.leader_timeout"),
 		MaxTopicDepth: func() int { return b.settings.load().TopicMaxDepth },
 		Keys:          b.keys, Audit: b.auditLog(), AuditReads: b.cfg.Flag("log.audit.reads"),
 		MaxCalls:         b.cfg.Int("admin.max_concurrent_calls"),
@@ -87,7 +88,7 @@ func (b *Broker) node() adapter.Node {
 		Meta: b.meta, Router: b.router, Autonomy: b.describeAutonomy, SpooledBytes: b.outboxes.Size,
 		End: func() { b.stop.Do(func() { close(b.stopped) }) }, NameAwaitedHolder: func() string { return b.cluster.Failover.NameAwaitedHolder() },
 
-		Budget: b.budget, Clock: b.clock,
+		Budget: b.budget, SizeWitness: b.sizeWitness, Clock: b.clock,
 	}
 }
 

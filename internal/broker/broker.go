@@ -123,6 +123,7 @@ type Broker struct {
 	cluster   *cluster.Cluster
 	members   *membership.Membership
 	reserver  *readiness.Reserver
+	survival  *readiness.Monitor
 	backups   *backup.Service
 	replica   *replica.Primary
 	holder    *replica.Holder
@@ -222,6 +223,7 @@ func openBroker(o Options) (_ *Broker, err error) {
 	}
 	b.readinessChecks().RegisterMetrics(b.metrics)
 	b.measureWitnesses()
+	b.survival = b.newWeaknessMonitor()
 	return b, nil
 }
 

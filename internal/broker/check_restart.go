@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,16 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
+	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/peer"
 	"github.com/mqadmin/mqadmin/internal/config"
 	"github.com/mqadmin/mqadmin/internal/engine/listener"
 	"github.com/mqadmin/mqadmin/internal/storage/atomicfile"
 )
-
-// trialTimeout limits the trial handshakes of checkRestart.
-const trialTimeout = 3 * time.Second
 
 // checkRestart returns why this node could not start again with its present files, or could not rejoin its cluster.
 func (b *Broker) checkRestart(ctx context.Context) (problems []string) {
@@ -102,17 +100,21 @@ func (b *Broker) checkNextPort(ctx context.Context, next *config.Config, others 
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
-	defer cancel()
-	for _, m := range others {
+	// The port gives a trial as much time as any handshake, which takes several round trips to a distant member.
+	errs := make([]error, len(others))
+	var trials sync.WaitGroup
+	for i, m := range others {
 		if !b.port.IsUp(m.ID) {
 			continue
 		}
-		if err := b.port.TryCertificates(ctx, m.ID, certs); err != nil {
-			return fmt.Errorf("a new connection to %s fails: %w", m.Name, err)
-		}
+		trials.Go(func() {
+			if err := b.port.TryCertificates(ctx, m.ID, certs); err != nil {
+				errs[i] = fmt.Errorf("a new connection to %s fails: %w", m.Name, err)
+			}
+		})
 	}
-	return nil
+	trials.Wait()
+	return cmp.Or(errs...)
 }
 
 // readPeerTLS reads and checks the certificates of the cluster port. It returns nil if the port has none.

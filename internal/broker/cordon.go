@@ -43,10 +43,23 @@ func (c cordon) readCause() (string, error) {
 	return causeMaintenance, nil
 }
 
-// wasRemoved reports whether "cluster remove" has cordoned the node of a data directory. If the file is unreadable, restore ends the start.
+// wasRemoved reports whether a removal has cordoned the node of a data directory. If the file is unreadable, restore ends the start.
 func wasRemoved(disk vfs.FS, data string) bool {
 	cause, _ := atomicfile.Read(disk, filepath.Join(data, cordonFile))
 	return strings.TrimSpace(string(cause)) == causeRemoval
+}
+
+// recordRemoval keeps cluster.seeds from undoing a removal that took place while this node was down or unreachable. It does not
+// apply to a node that has left by itself, or whose first join has failed.
+func (c cordon) recordRemoval() error {
+	if status := c.b.members.Status; len(seeds(c.b.cfg)) == 0 || status.HasAskedToLeave() || status.IsSeeking() {
+		return nil
+	}
+	if err := atomicfile.Replace(c.b.sys.Disk.FS(), c.path(), []byte(causeRemoval+"\n")); err != nil {
+		return fmt.Errorf("could not record that this node was removed from its cluster: %w", err)
+	}
+	c.b.log.Warn("this node was removed while it was unreachable, so it ignores cluster.seeds; to bring it back, start it and run mqadmin cluster join")
+	return nil
 }
 
 // restore applies a stored cordon at the start, before any listener is opened.

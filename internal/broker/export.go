@@ -44,11 +44,15 @@ func newHistory(r *metrics.Registry) *metrics.History {
 	isRefusal := func(labels []metrics.Label) bool {
 		return !slices.ContainsFunc(labels, func(l metrics.Label) bool { return l.Value == "success" })
 	}
+	isUnavailable := func(labels []metrics.Label) bool {
+		return slices.ContainsFunc(labels, func(l metrics.Label) bool { return l.Value == "server_unavailable" })
+	}
 	return metrics.NewHistory(r, historySamples,
 		metrics.Figure{Name: "mqtt_publish_received"}, metrics.Figure{Name: "mqtt_publish_sent"},
 		metrics.Figure{Name: "mqtt_connect_received"}, metrics.Figure{Name: "mqtt_connack_refused", Metric: "mqtt_connack_sent", Counts: isRefusal},
 		metrics.Figure{Name: "queue_message_drop"}, metrics.Figure{Name: "queue_message_expired"}, metrics.Figure{Name: "queue_message_unhandled"},
-		metrics.Figure{Name: "queue_message_waiting"}, metrics.Figure{Name: "total_active_connections"})
+		metrics.Figure{Name: "queue_message_waiting"}, metrics.Figure{Name: "total_active_connections"},
+		metrics.Figure{Name: "mqtt_connack_unavailable", Metric: "mqtt_connack_sent", Counts: isUnavailable})
 }
 
 // keepHistory takes samples until ctx ends.

@@ -18,6 +18,10 @@ func (b *Broker) readinessChecks() readiness.Checks {
 }
 
 func (b *Broker) clientChecks() readiness.Checks {
+	memoryHelp := "Disconnect stalled clients, or raise memory_budget and restart this node."
+	if b.cfg.IsWitness() {
+		memoryHelp = "Raise memory_budget and restart this witness."
+	}
 	return readiness.Checks{
 		{
 			Code: "seeking", Text: "Cluster is not found yet", Help: "Check that the other nodes are running and reachable.",
@@ -44,7 +48,7 @@ func (b *Broker) clientChecks() readiness.Checks {
 			Fails: func() bool { return b.hasStoppedListener() && !b.members.Status.IsCordoned() },
 		},
 		{
-			Code: "memory_exhausted", Text: "The memory budget is used up", Help: "Disconnect stalled clients, or raise memory_budget and restart this node.",
+			Code: "memory_exhausted", Text: "The memory budget is used up", Help: memoryHelp,
 			Fails: func() bool { return b.budget.Pressure() == budget.Exhausted },
 		},
 		{

@@ -88,6 +88,7 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 	}
 	running, beginStop := context.WithCancel(serve)
 	group.Go(func() error { b.reserver.Run(running); return nil })
+	group.Go(func() error { b.survival.Run(running); return nil })
 	var err error
 	select {
 	case <-ctx.Done():
@@ -114,6 +115,9 @@ func (b *Broker) Run(ctx context.Context, serving func(string)) error {
 		err = e
 	}
 	if b.hasLeft() {
+		if err := (cordon{b}).recordRemoval(); err != nil {
+			return err
+		}
 		b.close()
 		return b.setMetadataAside()
 	}

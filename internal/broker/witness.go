@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
+	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/plural"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/meta"
@@ -71,6 +75,29 @@ func (b *Broker) measureWitnesses() {
 			}
 		}
 		return n
+	})
+}
+
+// sizeWitness returns the budget that a witness needs for the metadata that this node would accept. It is at most this node's own.
+func (b *Broker) sizeWitness() int64 {
+	c, own := b.live.Config(), b.budget.Bytes()
+	sessions, retained := readShare(c, "max_session_memory", b.budget.SessionBytes()), readShare(c, "max_retained_memory", b.budget.RetainedBytes())
+	if min(sessions, retained) == 0 || max(sessions, retained) >= own { // 0 is no limit
+		return own
+	}
+	return min(budget.SizeFor(sessions+retained), own)
+}
+
+// newWeaknessMonitor lets the leader judge the cluster, unless that is a single node or a plain pair.
+func (b *Broker) newWeaknessMonitor() *readiness.Monitor {
+	fetch := func(ctx context.Context) (*pb.ShowClusterResponse, error) {
+		conn := b.ConnectAdmin(admin.Identity{Name: admin.Doctor, Role: pb.Role_ROLE_VIEWER}) // the audit log omits its calls
+		return pb.NewClusterServiceClient(conn).ShowCluster(ctx, &pb.ShowClusterRequest{})
+	}
+	return readiness.NewMonitor(b.metrics, fetch, func() bool {
+		st := b.meta.Status()
+		needsMajority := len(st.Voters) > 2 || b.meta.HasWitness()
+		return needsMajority && st.Leads && st.Quorum
 	})
 }
 

@@ -63,7 +63,9 @@ func (*ShowBridgesRequest) Descriptor() ([]byte, []int) {
 type ShowBridgesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ordered by name.
-	Bridges       []*Bridge `protobuf:"bytes,1,rep,name=bridges,proto3" json:"bridges,omitempty"`
+	Bridges []*Bridge `protobuf:"bytes,1,rep,name=bridges,proto3" json:"bridges,omitempty"`
+	// The field is present and true if the node is a witness, which runs no bridges.
+	Witness       *bool `protobuf:"varint,2,opt,name=witness,proto3,oneof" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,6 +105,13 @@ func (x *ShowBridgesResponse) GetBridges() []*Bridge {
 		return x.Bridges
 	}
 	return nil
+}
+
+func (x *ShowBridgesResponse) GetWitness() bool {
+	if x != nil && x.Witness != nil {
+		return *x.Witness
+	}
+	return false
 }
 
 // Bridge is a connection to a remote broker.
@@ -578,9 +587,12 @@ const file_mqadmin_v1_bridge_proto_rawDesc = "" +
 	"\n" +
 	"\x17mqadmin/v1/bridge.proto\x12\n" +
 	"mqadmin.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"\x14\n" +
-	"\x12ShowBridgesRequest\"C\n" +
+	"\x12ShowBridgesRequest\"n\n" +
 	"\x13ShowBridgesResponse\x12,\n" +
-	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\"\xbf\x03\n" +
+	"\abridges\x18\x01 \x03(\v2\x12.mqadmin.v1.BridgeR\abridges\x12\x1d\n" +
+	"\awitness\x18\x02 \x01(\bH\x00R\awitness\x88\x01\x01B\n" +
+	"\n" +
+	"\b_witness\"\xbf\x03\n" +
 	"\x06Bridge\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x14\n" +
@@ -674,6 +686,7 @@ func file_mqadmin_v1_bridge_proto_init() {
 	}
 	file_mqadmin_v1_effect_proto_init()
 	file_mqadmin_v1_options_proto_init()
+	file_mqadmin_v1_bridge_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

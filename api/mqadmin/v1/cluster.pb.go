@@ -842,7 +842,7 @@ type Member struct {
 	// Name, such as VerneMQ@192.168.100.123.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Whether this member is running. A member counts as running if it is connected to the node that
-	// handles the call and responds within one second.
+	// handles the call and responds within three seconds.
 	Running bool `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	// Raft role of the node.
 	Role MemberRole `protobuf:"varint,3,opt,name=role,proto3,enum=mqadmin.v1.MemberRole" json:"role,omitempty"`
@@ -906,8 +906,16 @@ type Member struct {
 	Zone string `protobuf:"bytes,25,opt,name=zone,proto3" json:"zone,omitempty"`
 	// Names of the running witnesses to which this data node has no link.
 	UnreachableWitnesses []string `protobuf:"bytes,26,rep,name=unreachable_witnesses,json=unreachableWitnesses,proto3" json:"unreachable_witnesses,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// Age of the oldest metadata change that the node has not applied. The field is absent for the
+	// leader, and if the leader has not reported it.
+	LagTime *durationpb.Duration `protobuf:"bytes,27,opt,name=lag_time,json=lagTime,proto3" json:"lag_time,omitempty"`
+	// Time of a call between this witness and a data node. The field is present only if two calls in
+	// a row took longer than two thirds of metadata.leader_timeout.
+	SlowRoundTrip *durationpb.Duration `protobuf:"bytes,29,opt,name=slow_round_trip,json=slowRoundTrip,proto3" json:"slow_round_trip,omitempty"`
+	// The node's memory budget and its use. The field is absent if the node has not reported them.
+	Memory        *NodeMemory `protobuf:"bytes,28,opt,name=memory,proto3" json:"memory,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -1118,6 +1126,27 @@ func (x *Member) GetZone() string {
 func (x *Member) GetUnreachableWitnesses() []string {
 	if x != nil {
 		return x.UnreachableWitnesses
+	}
+	return nil
+}
+
+func (x *Member) GetLagTime() *durationpb.Duration {
+	if x != nil {
+		return x.LagTime
+	}
+	return nil
+}
+
+func (x *Member) GetSlowRoundTrip() *durationpb.Duration {
+	if x != nil {
+		return x.SlowRoundTrip
+	}
+	return nil
+}
+
+func (x *Member) GetMemory() *NodeMemory {
+	if x != nil {
+		return x.Memory
 	}
 	return nil
 }
@@ -2067,7 +2096,7 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12%\n" +
-	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xf7\a\n" +
+	"\x0ediscovery_node\x18\x04 \x01(\tR\rdiscoveryNode\"\xa0\t\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12*\n" +
@@ -2098,7 +2127,10 @@ const file_mqadmin_v1_cluster_proto_rawDesc = "" +
 	"\x0ecopy_usable_at\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\fcopyUsableAt\x12\x18\n" +
 	"\awitness\x18\x18 \x01(\bR\awitness\x12\x12\n" +
 	"\x04zone\x18\x19 \x01(\tR\x04zone\x123\n" +
-	"\x15unreachable_witnesses\x18\x1a \x03(\tR\x14unreachableWitnessesB\n" +
+	"\x15unreachable_witnesses\x18\x1a \x03(\tR\x14unreachableWitnesses\x124\n" +
+	"\blag_time\x18\x1b \x01(\v2\x19.google.protobuf.DurationR\alagTime\x12A\n" +
+	"\x0fslow_round_trip\x18\x1d \x01(\v2\x19.google.protobuf.DurationR\rslowRoundTrip\x12.\n" +
+	"\x06memory\x18\x1c \x01(\v2\x16.mqadmin.v1.NodeMemoryR\x06memoryB\n" +
 	"\n" +
 	"\b_appliedB\x06\n" +
 	"\x04_lagB\v\n" +
@@ -2269,6 +2301,7 @@ var file_mqadmin_v1_cluster_proto_goTypes = []any{
 	(*NotReadyReason)(nil),          // 28: mqadmin.v1.NotReadyReason
 	(*Autonomy)(nil),                // 29: mqadmin.v1.Autonomy
 	(*durationpb.Duration)(nil),     // 30: google.protobuf.Duration
+	(*NodeMemory)(nil),              // 31: mqadmin.v1.NodeMemory
 }
 var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	26, // 0: mqadmin.v1.FinalizeUpgradeResponse.effect:type_name -> mqadmin.v1.Effect
@@ -2282,36 +2315,39 @@ var file_mqadmin_v1_cluster_proto_depIdxs = []int32{
 	29, // 8: mqadmin.v1.Member.autonomy:type_name -> mqadmin.v1.Autonomy
 	14, // 9: mqadmin.v1.Member.link_problem:type_name -> mqadmin.v1.LinkProblem
 	27, // 10: mqadmin.v1.Member.copy_usable_at:type_name -> google.protobuf.Timestamp
-	2,  // 11: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
-	17, // 12: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
-	18, // 13: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
-	4,  // 14: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
-	26, // 15: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
-	30, // 16: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
-	30, // 17: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
-	5,  // 18: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
-	21, // 19: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
-	22, // 20: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
-	6,  // 21: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
-	7,  // 22: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
-	26, // 23: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
-	25, // 24: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
-	27, // 25: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
-	10, // 26: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
-	15, // 27: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
-	19, // 28: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
-	23, // 29: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
-	8,  // 30: mqadmin.v1.ClusterService.FinalizeUpgrade:input_type -> mqadmin.v1.FinalizeUpgradeRequest
-	11, // 31: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
-	16, // 32: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
-	20, // 33: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
-	24, // 34: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
-	9,  // 35: mqadmin.v1.ClusterService.FinalizeUpgrade:output_type -> mqadmin.v1.FinalizeUpgradeResponse
-	31, // [31:36] is the sub-list for method output_type
-	26, // [26:31] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 11: mqadmin.v1.Member.lag_time:type_name -> google.protobuf.Duration
+	30, // 12: mqadmin.v1.Member.slow_round_trip:type_name -> google.protobuf.Duration
+	31, // 13: mqadmin.v1.Member.memory:type_name -> mqadmin.v1.NodeMemory
+	2,  // 14: mqadmin.v1.LinkProblem.kind:type_name -> mqadmin.v1.LinkProblemKind
+	17, // 15: mqadmin.v1.JoinClusterResponse.progress:type_name -> mqadmin.v1.JoinProgress
+	18, // 16: mqadmin.v1.JoinClusterResponse.result:type_name -> mqadmin.v1.JoinResult
+	4,  // 17: mqadmin.v1.JoinProgress.phase:type_name -> mqadmin.v1.JoinPhase
+	26, // 18: mqadmin.v1.JoinResult.effect:type_name -> mqadmin.v1.Effect
+	30, // 19: mqadmin.v1.LeaveClusterRequest.summary_interval:type_name -> google.protobuf.Duration
+	30, // 20: mqadmin.v1.LeaveClusterRequest.timeout:type_name -> google.protobuf.Duration
+	5,  // 21: mqadmin.v1.LeaveClusterRequest.accept_risks:type_name -> mqadmin.v1.Risk
+	21, // 22: mqadmin.v1.LeaveClusterResponse.progress:type_name -> mqadmin.v1.LeaveProgress
+	22, // 23: mqadmin.v1.LeaveClusterResponse.result:type_name -> mqadmin.v1.LeaveResult
+	6,  // 24: mqadmin.v1.LeaveProgress.phase:type_name -> mqadmin.v1.LeavePhase
+	7,  // 25: mqadmin.v1.LeaveResult.outcome:type_name -> mqadmin.v1.LeaveOutcome
+	26, // 26: mqadmin.v1.LeaveResult.effect:type_name -> mqadmin.v1.Effect
+	25, // 27: mqadmin.v1.PlanRecoveryResponse.lost:type_name -> mqadmin.v1.LostMember
+	27, // 28: mqadmin.v1.LostMember.last_contact:type_name -> google.protobuf.Timestamp
+	10, // 29: mqadmin.v1.ClusterService.ShowCluster:input_type -> mqadmin.v1.ShowClusterRequest
+	15, // 30: mqadmin.v1.ClusterService.JoinCluster:input_type -> mqadmin.v1.JoinClusterRequest
+	19, // 31: mqadmin.v1.ClusterService.LeaveCluster:input_type -> mqadmin.v1.LeaveClusterRequest
+	23, // 32: mqadmin.v1.ClusterService.PlanRecovery:input_type -> mqadmin.v1.PlanRecoveryRequest
+	8,  // 33: mqadmin.v1.ClusterService.FinalizeUpgrade:input_type -> mqadmin.v1.FinalizeUpgradeRequest
+	11, // 34: mqadmin.v1.ClusterService.ShowCluster:output_type -> mqadmin.v1.ShowClusterResponse
+	16, // 35: mqadmin.v1.ClusterService.JoinCluster:output_type -> mqadmin.v1.JoinClusterResponse
+	20, // 36: mqadmin.v1.ClusterService.LeaveCluster:output_type -> mqadmin.v1.LeaveClusterResponse
+	24, // 37: mqadmin.v1.ClusterService.PlanRecovery:output_type -> mqadmin.v1.PlanRecoveryResponse
+	9,  // 38: mqadmin.v1.ClusterService.FinalizeUpgrade:output_type -> mqadmin.v1.FinalizeUpgradeResponse
+	34, // [34:39] is the sub-list for method output_type
+	29, // [29:34] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_cluster_proto_init() }

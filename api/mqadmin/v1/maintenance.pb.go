@@ -859,9 +859,11 @@ type RemoveResult struct {
 	// The call was a dry run.
 	DryRun bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Whether the node is a witness, which has no sessions and no messages.
-	Witness       bool `protobuf:"varint,9,opt,name=witness,proto3" json:"witness,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Witness bool `protobuf:"varint,9,opt,name=witness,proto3" json:"witness,omitempty"`
+	// Names of the witnesses among the remaining nodes.
+	RemainingWitnesses []string `protobuf:"bytes,10,rep,name=remaining_witnesses,json=remainingWitnesses,proto3" json:"remaining_witnesses,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *RemoveResult) Reset() {
@@ -955,6 +957,13 @@ func (x *RemoveResult) GetWitness() bool {
 		return x.Witness
 	}
 	return false
+}
+
+func (x *RemoveResult) GetRemainingWitnesses() []string {
+	if x != nil {
+		return x.RemainingWitnesses
+	}
+	return nil
 }
 
 // ReplaceNodeRequest names the node that has a new disk.
@@ -1776,7 +1785,7 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x12RemoveNodeResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.mqadmin.v1.LeaveProgressH\x00R\bprogress\x122\n" +
 	"\x06result\x18\x02 \x01(\v2\x18.mqadmin.v1.RemoveResultH\x00R\x06resultB\a\n" +
-	"\x05event\"\xaa\x02\n" +
+	"\x05event\"\xdb\x02\n" +
 	"\fRemoveResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\x12\x18\n" +
@@ -1786,7 +1795,9 @@ const file_mqadmin_v1_maintenance_proto_rawDesc = "" +
 	"\x0fqueued_messages\x18\x06 \x01(\x04H\x00R\x0equeuedMessages\x88\x01\x01\x12\x18\n" +
 	"\amembers\x18\a \x03(\tR\amembers\x12\x17\n" +
 	"\adry_run\x18\b \x01(\bR\x06dryRun\x12\x18\n" +
-	"\awitness\x18\t \x01(\bR\awitnessB\x12\n" +
+	"\awitness\x18\t \x01(\bR\awitness\x12/\n" +
+	"\x13remaining_witnesses\x18\n" +
+	" \x03(\tR\x12remainingWitnessesB\x12\n" +
 	"\x10_queued_messages\"A\n" +
 	"\x12ReplaceNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x17\n" +

@@ -144,7 +144,9 @@ type StopNodeResponse struct {
 	// Name of the node.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Number of sessions that are connected to the node.
-	Sessions      int64 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	Sessions int64 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// Warnings that the other nodes cannot serve clients without this one.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +193,13 @@ func (x *StopNodeResponse) GetSessions() int64 {
 		return x.Sessions
 	}
 	return 0
+}
+
+func (x *StopNodeResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // GetNodeStatusRequest has no arguments.
@@ -325,7 +334,10 @@ type GetNodeStatusResponse struct {
 	// intended effect. The list is empty unless the request asks for it.
 	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
 	// The limits that are reached or nearly reached. The list is empty unless the request asks for it.
-	FullLimits    []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
+	FullLimits []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
+	// For the id of each other member, the age of the oldest metadata change that it has not applied.
+	// The map is empty unless this node is the leader.
+	FollowerLags  map[string]*durationpb.Duration `protobuf:"bytes,51,rep,name=follower_lags,json=followerLags,proto3" json:"follower_lags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -559,6 +571,13 @@ func (x *GetNodeStatusResponse) GetRuleWarnings() []string {
 func (x *GetNodeStatusResponse) GetFullLimits() []*FullLimit {
 	if x != nil {
 		return x.FullLimits
+	}
+	return nil
+}
+
+func (x *GetNodeStatusResponse) GetFollowerLags() map[string]*durationpb.Duration {
+	if x != nil {
+		return x.FollowerLags
 	}
 	return nil
 }
@@ -800,7 +819,10 @@ type NodeMemory struct {
 	// Retained messages, without the payloads that are kept on disk.
 	Retained int64 `protobuf:"varint,11,opt,name=retained,proto3" json:"retained,omitempty"`
 	// The durable sessions of the whole cluster, including their entries in the routing tables.
-	Sessions      int64 `protobuf:"varint,12,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	Sessions int64 `protobuf:"varint,12,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// The budget that a witness needs for all the sessions and retained messages that this node would
+	// accept. It is not a part of the used memory.
+	WitnessBudget int64 `protobuf:"varint,13,opt,name=witness_budget,json=witnessBudget,proto3" json:"witness_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -915,6 +937,13 @@ func (x *NodeMemory) GetRetained() int64 {
 func (x *NodeMemory) GetSessions() int64 {
 	if x != nil {
 		return x.Sessions
+	}
+	return 0
+}
+
+func (x *NodeMemory) GetWitnessBudget() int64 {
+	if x != nil {
+		return x.WitnessBudget
 	}
 	return 0
 }
@@ -1145,17 +1174,17 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x15mqadmin/v1/node.proto\x12\n" +
 	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18mqadmin/v1/options.proto\"0\n" +
 	"\x0fStopNodeRequest\x12\x1d\n" +
-	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"B\n" +
+	"\adry_run\x18\x01 \x01(\bB\x04\xe0\xc1\x18\x01R\x06dryRun\"^\n" +
 	"\x10StopNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
-	"\bsessions\x18\x02 \x01(\x03R\bsessions\"\x89\x01\n" +
+	"\bsessions\x18\x02 \x01(\x03R\bsessions\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x89\x01\n" +
 	"\x14GetNodeStatusRequest\x12+\n" +
 	"\x11own_subscriptions\x18\x01 \x01(\bR\x10ownSubscriptions\x12#\n" +
 	"\rrule_warnings\x18\n" +
 	" \x01(\bR\fruleWarnings\x12\x1f\n" +
 	"\vfull_limits\x18\v \x01(\bR\n" +
-	"fullLimits\"\x9e\n" +
-	"\n" +
+	"fullLimits\"\xd4\v\n" +
 	"\x15GetNodeStatusResponse\x12\x1d\n" +
 	"\n" +
 	"num_online\x18\x01 \x01(\x03R\tnumOnline\x12\x1f\n" +
@@ -1192,13 +1221,17 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\rwork_held_for\x18! \x01(\tR\vworkHeldFor\x12#\n" +
 	"\rrule_warnings\x18( \x03(\tR\fruleWarnings\x126\n" +
 	"\vfull_limits\x182 \x03(\v2\x15.mqadmin.v1.FullLimitR\n" +
-	"fullLimits\x1a:\n" +
+	"fullLimits\x12X\n" +
+	"\rfollower_lags\x183 \x03(\v23.mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntryR\ffollowerLags\x1a:\n" +
 	"\fMembersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1a?\n" +
 	"\x11SpooledBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xeb\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aZ\n" +
+	"\x11FollowerLagsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\"\xeb\x02\n" +
 	"\tFullLimit\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1a.mqadmin.v1.FullLimit.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1223,7 +1256,7 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
 	"\x04help\x18\x03 \x01(\tR\x04help\"(\n" +
 	"\bAutonomy\x12\x1c\n" +
-	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xac\x02\n" +
+	"\tobstacles\x18\x01 \x03(\tR\tobstacles\"\xd3\x02\n" +
 	"\n" +
 	"NodeMemory\x12\x16\n" +
 	"\x06budget\x18\x01 \x01(\x03R\x06budget\x12\x12\n" +
@@ -1238,7 +1271,8 @@ const file_mqadmin_v1_node_proto_rawDesc = "" +
 	"\x05spool\x18\n" +
 	" \x01(\x03R\x05spool\x12\x1a\n" +
 	"\bretained\x18\v \x01(\x03R\bretained\x12\x1a\n" +
-	"\bsessions\x18\f \x01(\x03R\bsessions\"\xaf\x01\n" +
+	"\bsessions\x18\f \x01(\x03R\bsessions\x12%\n" +
+	"\x0ewitness_budget\x18\r \x01(\x03R\rwitnessBudget\"\xaf\x01\n" +
 	"\fNodeListener\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x18\n" +
@@ -1275,7 +1309,7 @@ func file_mqadmin_v1_node_proto_rawDescGZIP() []byte {
 }
 
 var file_mqadmin_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_mqadmin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_mqadmin_v1_node_proto_goTypes = []any{
 	(FullLimit_Kind)(0),           // 0: mqadmin.v1.FullLimit.Kind
 	(*StopNodeRequest)(nil),       // 1: mqadmin.v1.StopNodeRequest
@@ -1291,11 +1325,12 @@ var file_mqadmin_v1_node_proto_goTypes = []any{
 	(*PingNodeResponse)(nil),      // 11: mqadmin.v1.PingNodeResponse
 	nil,                           // 12: mqadmin.v1.GetNodeStatusResponse.MembersEntry
 	nil,                           // 13: mqadmin.v1.GetNodeStatusResponse.SpooledBytesEntry
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
+	nil,                           // 14: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
 }
 var file_mqadmin_v1_node_proto_depIdxs = []int32{
-	14, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
+	15, // 0: mqadmin.v1.GetNodeStatusResponse.started_at:type_name -> google.protobuf.Timestamp
 	12, // 1: mqadmin.v1.GetNodeStatusResponse.members:type_name -> mqadmin.v1.GetNodeStatusResponse.MembersEntry
 	8,  // 2: mqadmin.v1.GetNodeStatusResponse.memory:type_name -> mqadmin.v1.NodeMemory
 	9,  // 3: mqadmin.v1.GetNodeStatusResponse.listeners:type_name -> mqadmin.v1.NodeListener
@@ -1303,21 +1338,23 @@ var file_mqadmin_v1_node_proto_depIdxs = []int32{
 	6,  // 5: mqadmin.v1.GetNodeStatusResponse.not_ready_reasons:type_name -> mqadmin.v1.NotReadyReason
 	7,  // 6: mqadmin.v1.GetNodeStatusResponse.autonomy:type_name -> mqadmin.v1.Autonomy
 	5,  // 7: mqadmin.v1.GetNodeStatusResponse.full_limits:type_name -> mqadmin.v1.FullLimit
-	0,  // 8: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
-	14, // 9: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
-	15, // 10: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
-	15, // 11: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
-	3,  // 12: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
-	1,  // 13: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
-	10, // 14: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
-	4,  // 15: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
-	2,  // 16: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
-	11, // 17: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 8: mqadmin.v1.GetNodeStatusResponse.follower_lags:type_name -> mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry
+	0,  // 9: mqadmin.v1.FullLimit.kind:type_name -> mqadmin.v1.FullLimit.Kind
+	15, // 10: mqadmin.v1.PingNodeResponse.time:type_name -> google.protobuf.Timestamp
+	16, // 11: mqadmin.v1.PingNodeResponse.clock_step:type_name -> google.protobuf.Duration
+	16, // 12: mqadmin.v1.PingNodeResponse.clock_step_age:type_name -> google.protobuf.Duration
+	16, // 13: mqadmin.v1.GetNodeStatusResponse.FollowerLagsEntry.value:type_name -> google.protobuf.Duration
+	3,  // 14: mqadmin.v1.NodeService.GetNodeStatus:input_type -> mqadmin.v1.GetNodeStatusRequest
+	1,  // 15: mqadmin.v1.NodeService.StopNode:input_type -> mqadmin.v1.StopNodeRequest
+	10, // 16: mqadmin.v1.NodeService.PingNode:input_type -> mqadmin.v1.PingNodeRequest
+	4,  // 17: mqadmin.v1.NodeService.GetNodeStatus:output_type -> mqadmin.v1.GetNodeStatusResponse
+	2,  // 18: mqadmin.v1.NodeService.StopNode:output_type -> mqadmin.v1.StopNodeResponse
+	11, // 19: mqadmin.v1.NodeService.PingNode:output_type -> mqadmin.v1.PingNodeResponse
+	17, // [17:20] is the sub-list for method output_type
+	14, // [14:17] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_mqadmin_v1_node_proto_init() }
@@ -1332,7 +1369,7 @@ func file_mqadmin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_mqadmin_v1_node_proto_rawDesc), len(file_mqadmin_v1_node_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

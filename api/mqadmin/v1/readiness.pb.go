@@ -25,7 +25,8 @@ const (
 // WaitForClusterRequest describes the cluster to wait for.
 type WaitForClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Minimum number of nodes. The default is 1.
+	// Minimum number of nodes. The default is 1. If it is 2 or more and the data nodes alone reach it,
+	// the call does not wait for a witness that is down.
 	Members uint32 `protobuf:"varint,1,opt,name=members,proto3" json:"members,omitempty"`
 	// How long to wait, at most 60 seconds. By default, the call checks the cluster once and does not
 	// wait. If the call's deadline comes before max_wait has passed, the node stops waiting shortly
@@ -89,7 +90,9 @@ type WaitForClusterResponse struct {
 	// Number of nodes in the cluster.
 	Members uint32 `protobuf:"varint,3,opt,name=members,proto3" json:"members,omitempty"`
 	// Name of the node that handled the call.
-	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// Reasons why the cluster may not survive the next failure, although `healthy` is true.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -152,6 +155,13 @@ func (x *WaitForClusterResponse) GetNode() string {
 	return ""
 }
 
+func (x *WaitForClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // CheckSafeToStopRequest has the options of the check.
 type CheckSafeToStopRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -209,7 +219,9 @@ type CheckSafeToStopResponse struct {
 	// empty.
 	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Name of the node that was checked.
-	Node          string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	// Weaknesses of the cluster that do not make this stop unsafe.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +275,13 @@ func (x *CheckSafeToStopResponse) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *CheckSafeToStopResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // ReserveStopRequest has the options of a reservation.
@@ -340,7 +359,9 @@ type ReserveStopResponse struct {
 	// Name of the node that was checked.
 	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
 	// What the call changed. It counts stops_reserved.
-	Effect        *Effect `protobuf:"bytes,4,opt,name=effect,proto3" json:"effect,omitempty"`
+	Effect *Effect `protobuf:"bytes,4,opt,name=effect,proto3" json:"effect,omitempty"`
+	// Weaknesses of the cluster that do not make this stop unsafe.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -403,6 +424,13 @@ func (x *ReserveStopResponse) GetEffect() *Effect {
 	return nil
 }
 
+func (x *ReserveStopResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_mqadmin_v1_readiness_proto protoreflect.FileDescriptor
 
 const file_mqadmin_v1_readiness_proto_rawDesc = "" +
@@ -411,30 +439,33 @@ const file_mqadmin_v1_readiness_proto_rawDesc = "" +
 	"mqadmin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x17mqadmin/v1/effect.proto\x1a\x18mqadmin/v1/options.proto\"g\n" +
 	"\x15WaitForClusterRequest\x12\x18\n" +
 	"\amembers\x18\x01 \x01(\rR\amembers\x124\n" +
-	"\bmax_wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"z\n" +
+	"\bmax_wait\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"\x96\x01\n" +
 	"\x16WaitForClusterResponse\x12\x18\n" +
 	"\ahealthy\x18\x01 \x01(\bR\ahealthy\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x18\n" +
 	"\amembers\x18\x03 \x01(\rR\amembers\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"N\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"N\n" +
 	"\x16CheckSafeToStopRequest\x124\n" +
-	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"i\n" +
+	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\"\x85\x01\n" +
 	"\x17CheckSafeToStopResponse\x12 \n" +
 	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
 	"safeToStop\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node\"\x9d\x01\n" +
+	"\x04node\x18\x03 \x01(\tR\x04node\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x9d\x01\n" +
 	"\x12ReserveStopRequest\x124\n" +
 	"\bmax_wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\amaxWait\x128\n" +
 	"\n" +
 	"time_limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\ttimeLimit\x12\x17\n" +
-	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\x91\x01\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xad\x01\n" +
 	"\x13ReserveStopResponse\x12 \n" +
 	"\fsafe_to_stop\x18\x01 \x01(\bR\n" +
 	"safeToStop\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12*\n" +
-	"\x06effect\x18\x04 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect2\xf3\x02\n" +
+	"\x06effect\x18\x04 \x01(\v2\x12.mqadmin.v1.EffectR\x06effect\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings2\xf3\x02\n" +
 	"\x10ReadinessService\x12r\n" +
 	"\x0eWaitForCluster\x12!.mqadmin.v1.WaitForClusterRequest\x1a\".mqadmin.v1.WaitForClusterResponse\"\x19\xc8\xc1\x18\x01\xd2\xc1\x18\x11GET /cluster/wait\x12z\n" +
 	"\x0fCheckSafeToStop\x12\".mqadmin.v1.CheckSafeToStopRequest\x1a#.mqadmin.v1.CheckSafeToStopResponse\"\x1e\xc8\xc1\x18\x01\xd2\xc1\x18\x16GET /node/safe-to-stop\x12o\n" +

@@ -48,8 +48,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} cannot reach the witness, so the failure of another node can stop the service"
-          remedy: "Run mqadmin cluster show, and start the witness or repair its network"
-          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#failures
+          remedy: "Run mqadmin cluster show, and start the witness or repair its network. If that takes long, remove it to return to a plain pair"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#when-the-witness-is-down
+      - alert: NextFailureMayStopCluster
+        expr: vernemq_cluster_weakness{reason!="witness_unreachable"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster of {{ $labels.node }} may not survive the next failure: {{ $labels.reason }}"
+          description: >-
+            {{ range query (printf "vernemq_cluster_voter_lag_seconds{node=%q} > 0" $labels.node) }}A voter is {{ .Value }} s behind the leader.{{ end }}
+          remedy: "mqadmin doctor"
+          runbook_url: https://github.com/mqadmin/mqadmin/blob/main/docs/guides/witness.md#check-the-protection
       - alert: BrokerCannotWrite
         expr: vernemq_message_store_unavailable == 1
         labels: {severity: critical}

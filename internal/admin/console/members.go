@@ -33,13 +33,16 @@ func clusterProblems(view *pb.ShowClusterResponse) []problem {
 		}
 		out = append(out, parted)
 	}
+	if isWitnessAlone(view) {
+		out = append(out, loneWitnessProblem(view))
+	}
 	if !view.GetHasQuorum() {
 		out = append(out, quorumProblem(view))
 	}
 	if a := readiness.AdviseNetsplit(view); a != nil {
 		out = append(out, problem{kind: a.Kind, Manual: remedy.TwoNodes, severity: upcoming, Text: a.Text, Help: a.Help, Command: a.Command})
 	}
-	out = append(out, witnessProblems(view)...)
+	out = append(out, weaknessProblems(view)...)
 	for _, m := range view.GetMembers() {
 		switch {
 		case !m.GetRunning():
@@ -82,6 +85,10 @@ func quorumProblem(view *pb.ShowClusterResponse) problem {
 
 func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	if p, ok := findLinkProblem(m); ok {
+		if p.kind == finding.NewDisk && isWitnessAlone(view) {
+			p.Help = "If its disk is only not mounted, stop its broker and mount the disk. It can be replaced only while another data node is running."
+			p.Manual, p.Command = remedy.OnlyWitnessLeft, ""
+		}
 		return p
 	}
 	p := problem{
@@ -93,6 +100,11 @@ func downProblem(view *pb.ShowClusterResponse, m *pb.Member) problem {
 	}
 	switch {
 	case hasRunningMajority(view) && !view.GetHasQuorum(): // no removal works during an election
+	case isWitnessAlone(view): // loneWitnessProblem has the advice
+	case m == readiness.FindWitnessOfPair(view):
+		p.Help += " Until then, even a planned stop of a data node ends the service. If that takes long, return to a plain pair now, " +
+			"and join the witness again later:"
+		p.Manual, p.Command = remedy.WitnessDown, "mqadmin cluster remove node="+shellWord(m.GetNode())
 	case hasRunningMajority(view):
 		p.Help += " If the node is permanently lost, remove it from the cluster:"
 		p.Command = "mqadmin cluster remove node=" + shellWord(m.GetNode())

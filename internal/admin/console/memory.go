@@ -16,7 +16,7 @@ const (
 )
 
 // findMemoryProblems reports a node that is close to its memory budget.
-func (s state) findMemoryProblems(node string) []problem {
+func (s state) findMemoryProblems(node string, isWitness bool) []problem {
 	p := problem{kind: finding.MemoryShort, Manual: remedy.Memory}
 	switch budget.Pressure(s.gauges[memoryPressureMetric]) {
 	case budget.High:
@@ -30,6 +30,9 @@ func (s state) findMemoryProblems(node string) []problem {
 	}
 	p.Text = fmt.Sprintf("%s is short of memory: it uses %s of %s", node, size(s.gauges[memoryUsedMetric]), size(s.gauges[memoryBudgetMetric]))
 	p.Help += " Disconnect stalled clients, or raise memory_budget and restart that node. To see what uses the memory:"
+	if isWitness {
+		p.Help = "A witness stores all sessions and retained messages. Raise its memory_budget and restart it. To see what uses the memory:"
+	}
 	p.Command = "mqadmin node status --node " + shellWord(node)
 	return []problem{p}
 }

@@ -28,7 +28,7 @@ type node struct {
 
 // facts are the description that a node returns.
 type facts struct {
-	Memory, DiskFree, DiskSize, Stored int64
+	UsedMemory, DiskFree, DiskSize, Stored int64
 	// CPU is a percentage of the processors that the broker may use.
 	CPU int64
 	// Spooled are bytes on its disk for members that cannot be reached.
@@ -96,7 +96,7 @@ func (f *facts) take(list []*pb.Metric) {
 	for _, m := range list {
 		switch m.GetName() {
 		case "vm_memory_total":
-			f.Memory = m.GetValue()
+			f.UsedMemory = m.GetValue()
 		case "system_utilization":
 			f.CPU = m.GetValue()
 		case "disk_free_bytes":

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -144,6 +145,32 @@ type state struct {
 }
 
 func (s *Console) stateOf(ctx context.Context, r *request, name string) (st state, err error) {
+	// The calls run at the same time, so that a distant node costs one round trip.
+	var asking errgroup.Group
+	var bridges *pb.ShowBridgesResponse
+	var certificates []certificate
+	asking.Go(func() (err error) {
+		st, err = r.readMetricState(ctx)
+		return err
+	})
+	asking.Go(func() (err error) {
+		bridges, err = pb.NewBridgeServiceClient(r.conn).ShowBridges(ctx, &pb.ShowBridgesRequest{})
+		if status.Code(err) == codes.Unimplemented {
+			return nil
+		}
+		return err
+	})
+	asking.Go(func() (err error) {
+		certificates, err = s.certificatesOf(ctx, r, name)
+		return err
+	})
+	err = asking.Wait()
+	st.bridges, st.Certificates = bridges.GetBridges(), certificates
+	return st, err
+}
+
+// readMetricState returns the part of a node's state that follows from its metrics.
+func (r *request) readMetricState(ctx context.Context) (st state, err error) {
 	names := append(factMetrics(), copyMissingMetric, memoryPressureMetric, memoryUsedMetric, memoryBudgetMetric)
 	for _, a := range alarms() {
 		names = append(names, a.metric)
@@ -158,15 +185,7 @@ func (s *Console) stateOf(ctx context.Context, r *request, name string) (st stat
 		st.gauges[m.GetName()] += m.GetValue()
 	}
 	if st.gauges[copyMissingMetric] > 0 {
-		if st.refusesMessages, err = r.refusesWithoutCopy(ctx); err != nil {
-			return st, err
-		}
+		st.refusesMessages, err = r.refusesWithoutCopy(ctx)
 	}
-	bridges, err := pb.NewBridgeServiceClient(r.conn).ShowBridges(ctx, &pb.ShowBridgesRequest{})
-	if err != nil && status.Code(err) != codes.Unimplemented {
-		return st, err
-	}
-	st.bridges = bridges.GetBridges()
-	st.Certificates, err = s.certificatesOf(ctx, r, name)
 	return st, err
 }

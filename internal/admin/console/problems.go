@@ -118,6 +118,7 @@ func problemsOf(view *pb.ShowClusterResponse, nodes []answer[state], queues []lo
 			continue
 		}
 		out = append(out, n.Value.problems(n.Node)...)
+		out = append(out, n.Value.findMemoryProblems(n.Node, isWitness(view, n.Node))...)
 	}
 	out = append(out, certificateProblems(nodes)...)
 	for _, q := range queues {
@@ -158,6 +159,9 @@ const (
 // recentPeriod is how long a refused connection or a dropped message stays a problem.
 const recentPeriod = 10 * time.Minute
 
+// unavailableMetric is the part of refusedMetric with the reason "server unavailable".
+const unavailableMetric = "mqtt_connack_unavailable"
+
 // manyRefusals is the number of refused connections within recentPeriod that is a problem. A person who mistypes a password stays
 // below it. A device that keeps trying reaches it, even with the pause of two minutes that Paho grows to.
 const manyRefusals = 4
@@ -181,7 +185,6 @@ func (s state) problems(node string) []problem {
 			Command: "mqadmin set message_store.without_copy=continue --node " + shellWord(node), // --all would need a quorum
 		})
 	}
-	out = append(out, s.findMemoryProblems(node)...)
 	if s.DiskSize > 0 && s.DiskFree*100 < s.DiskSize*littleDisk {
 		rank := upcoming
 		if s.DiskFree*100 < s.DiskSize*veryLittleDisk {
@@ -205,10 +208,14 @@ func (s state) problems(node string) []problem {
 		})
 	}
 	if n := countRecent(s.history, refusedMetric, recentPeriod); n >= manyRefusals {
+		advice := "Correct the clients or their accounts, or raise the limit that refuses them."
+		if n-countRecent(s.history, unavailableMetric, recentPeriod) < manyRefusals {
+			advice = "The node answered that it was unavailable. If an outage was the cause and is over, no action is needed."
+		}
 		out = append(out, problem{
 			kind: finding.ConnectionsRefused, Manual: remedy.Refusals,
 			severity: minor, amount: n, Text: node + " refused " + countOf(n, "connection") + " in the last ten minutes",
-			Help:    "Correct the clients or their accounts, or raise the limit that refuses them. To see the reason for each refusal, run:",
+			Help:    advice + " To see the reason for each refusal, run:",
 			Command: "mqadmin events type=client_refused --since 10m", Link: Path + "events?kind=refused", Label: "Refused clients",
 		})
 	}

@@ -7,48 +7,41 @@ import (
 	"github.com/mqadmin/mqadmin/internal/admin/finding"
 	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/admin/remedy"
+	"github.com/mqadmin/mqadmin/internal/cluster/membership"
 )
 
-// witnessProblems returns the reasons why one failure would stop a cluster although it has a witness.
-func witnessProblems(view *pb.ShowClusterResponse) (out []problem) {
-	dataNodes := readiness.ListDataNodes(view)
-	for _, m := range view.GetMembers() {
-		switch neighbours := listInZone(dataNodes, m.GetZone()); {
-		case len(m.GetUnreachableWitnesses()) > 0:
-			out = append(out, problem{
-				kind: finding.WitnessUnreachable, Manual: remedy.Witness, severity: upcoming, Text: readiness.DescribeWitnessLinks(m),
-				Help: "It may lose its majority if another node fails. Check the network between the two nodes.",
-			})
-		case !m.GetWitness():
-		case len(dataNodes) == 0:
-			out = append(out, problem{
-				kind: finding.WitnessWithoutPair, Manual: remedy.Witness, severity: outage, Text: "The witness " + m.GetNode() + " has no data nodes",
-				Help: "No node accepts clients. Join the witness to the data nodes with mqadmin cluster join.",
-			})
-		case len(dataNodes) == 1 && view.GetHasQuorum():
-			out = append(out, problem{
-				kind: finding.WitnessWithoutPair, Manual: remedy.Witness, severity: upcoming, Text: "The witness " + m.GetNode() + " has only one data node",
-				Help:    "The failure of either node stops the service. Join a second data node, or remove the witness:",
-				Command: "mqadmin cluster remove node=" + shellWord(m.GetNode()),
-			})
-		case len(dataNodes) == 2 && len(neighbours) == 1:
-			out = append(out, problem{
-				kind: finding.WitnessSharesZone, Manual: remedy.Witness, severity: upcoming,
-				Text: "The witness " + m.GetNode() + " shares the zone " + name(m.GetZone()) + " with " + neighbours[0],
-				Help: "If that zone fails, the other data node has no majority. Move the witness to a third zone, and correct its cluster.zone.",
-			})
+// weaknessProblems returns the reasons why the next failure may stop the cluster.
+func weaknessProblems(view *pb.ShowClusterResponse) (out []problem) {
+	for _, w := range readiness.FindWeaknesses(view) {
+		p := problem{kind: w.Kind, Manual: remedy.Witness, severity: upcoming, Text: w.Text, Help: w.Help, Command: w.Command}
+		if w.Weight == readiness.Remark {
+			p.severity = noted
 		}
+		out = append(out, p)
 	}
 	return out
 }
 
-func listInZone(members []*pb.Member, zone string) (names []string) {
-	for _, m := range members {
-		if zone != "" && m.GetZone() == zone {
-			names = append(names, m.GetNode())
+// isWitnessAlone reports whether a witness reaches no data node. No removal, replacement or recovery works then.
+func isWitnessAlone(view *pb.ShowClusterResponse) bool {
+	return readiness.HasWitness(view) && !slices.ContainsFunc(readiness.ListDataNodes(view), (*pb.Member).GetRunning)
+}
+
+func loneWitnessProblem(view *pb.ShowClusterResponse) problem {
+	if len(readiness.ListDataNodes(view)) == 0 {
+		return problem{
+			kind: finding.WitnessWithoutPair, Manual: remedy.Witness, severity: outage, Text: "The witness " + view.GetNode() + " has no data nodes",
+			Help: "No node accepts clients. Join the witness to the data nodes with mqadmin cluster join.",
 		}
 	}
-	return names
+	return problem{
+		kind: finding.OnlyWitnessLeft, Manual: remedy.OnlyWitnessLeft, severity: outage,
+		Text: "The witness " + view.GetNode() + " reaches no node that has the queued messages", Help: membership.LoneWitnessAdvice,
+	}
+}
+
+func isWitness(view *pb.ShowClusterResponse, node string) bool {
+	return slices.ContainsFunc(view.GetMembers(), func(m *pb.Member) bool { return m.GetNode() == node && m.GetWitness() })
 }
 
 // countDownDataNodes returns the number of nodes whose sessions a list lacks.

@@ -32,6 +32,15 @@ const (
 	WitnessUnreachable Kind = "witness_unreachable"
 	WitnessSharesZone  Kind = "witness_shares_zone"
 	WitnessWithoutPair Kind = "witness_without_pair"
+	WitnessMemorySmall Kind = "witness_memory_small"
+	OnlyWitnessLeft    Kind = "only_witness_left"
+)
+
+// Findings about votes that would not help after a failure.
+const (
+	VoterLagging Kind = "voter_lagging"
+	VoterDistant Kind = "voter_distant"
+	VotersEven   Kind = "voters_even"
 )
 
 // Findings about members that are running, and whose link is down.

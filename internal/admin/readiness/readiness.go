@@ -16,8 +16,10 @@ import (
 const (
 	// PollInterval is the time between two checks of the cluster.
 	PollInterval = 200 * time.Millisecond
+	// AnswerTime is how long a member whose link is up may take to report its state. It gets at most half of the caller's time.
+	AnswerTime = 3 * time.Second
 	// lastCheckTime is reserved before the deadline of a call. With less time, slow nodes would appear to be down.
-	lastCheckTime = 2 * time.Second
+	lastCheckTime = 2 * AnswerTime
 )
 
 // Fetch returns the current state of the cluster.
@@ -29,12 +31,24 @@ func WaitForCluster(ctx context.Context, fetch Fetch, req *pb.WaitForClusterRequ
 		if n := len(view.GetMembers()); int64(n) < int64(req.GetMembers()) {
 			return fmt.Sprintf("the cluster has only %d of %d nodes", n, req.GetMembers())
 		}
-		return FindProblems(view)
+		// A script that was written for the data nodes keeps working while a witness is down.
+		countsDataNodes := req.GetMembers() > 1 && int64(req.GetMembers()) <= int64(len(ListDataNodes(view)))
+		return findProblemsExcept(view, func(m *pb.Member) bool { return countsDataNodes && isDownWitness(m) })
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &pb.WaitForClusterResponse{Healthy: problem == "", Problem: problem, Members: uint32(len(view.GetMembers())), Node: view.GetNode()}, nil
+	resp := &pb.WaitForClusterResponse{Healthy: problem == "", Problem: problem, Members: uint32(len(view.GetMembers())), Node: view.GetNode()}
+	if !resp.GetHealthy() {
+		return resp, nil
+	}
+	resp.Warnings = ListWarnings(view)
+	for _, m := range view.GetMembers() {
+		if isDownWitness(m) {
+			resp.Warnings = append(resp.Warnings, "the witness "+m.GetNode()+" is down")
+		}
+	}
+	return resp, nil
 }
 
 // poll fetches the state of the cluster until check finds no problem or maxWait has passed, and returns the last outcome.
@@ -70,21 +84,21 @@ const maxVoters = 5
 
 // FindProblems returns why the cluster is not healthy, or "".
 func FindProblems(resp *pb.ShowClusterResponse) string {
+	return findProblemsExcept(resp, func(*pb.Member) bool { return false })
+}
+
+func findProblemsExcept(resp *pb.ShowClusterResponse, isExcused func(*pb.Member) bool) string {
 	if slices.ContainsFunc(resp.GetParted(), func(p *pb.PartedNode) bool { return p.GetNode() == resp.GetNode() }) {
 		return "a forced recovery removed " + resp.GetNode()
 	}
 	if !resp.GetHasQuorum() {
 		return resp.GetNode() + " cannot reach a majority of the nodes"
 	}
-	voters := 0
-	for _, m := range resp.GetMembers() {
-		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
-			voters++
-		}
-	}
+	voters := len(listVoters(resp))
 	var away []string
 	for _, m := range resp.GetMembers() {
 		switch {
+		case isExcused(m):
 		case !m.GetRunning():
 			away = append(away, m.GetNode()+" is down")
 		case m.Ready != nil && !m.GetReady():
@@ -96,7 +110,7 @@ func FindProblems(resp *pb.ShowClusterResponse) string {
 		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_NON_VOTER && voters < maxVoters:
 			away = append(away, m.GetNode()+" is not a voter yet")
 		case len(m.GetUnreachableWitnesses()) > 0:
-			away = append(away, DescribeWitnessLinks(m))
+			away = append(away, describeWitnessLinks(m))
 		}
 	}
 	return strings.Join(away, ", ")

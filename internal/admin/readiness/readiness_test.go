@@ -21,7 +21,7 @@ func TestWaitForCluster(t *testing.T) {
 		"no wait":        {0, time.Minute, 0, tooSmall},
 		"too short":      {5 * time.Second, time.Minute, 5 * time.Second, tooSmall},
 		"long enough":    {time.Minute, time.Minute, 10 * time.Second, ""},
-		"early deadline": {time.Minute, 7 * time.Second, 5 * time.Second, tooSmall},
+		"early deadline": {time.Minute, 14 * time.Second, 8 * time.Second, tooSmall},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), tc.deadline)

@@ -3,10 +3,12 @@ package readiness
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/admin/finding"
 )
 
 // catchUpTime is how long CheckSafeToStop gives the other nodes to apply the changes that exist when it starts.
@@ -14,11 +16,23 @@ const catchUpTime = time.Second
 
 // CheckSafeToStop implements the call of that name.
 func CheckSafeToStop(ctx context.Context, fetch Fetch, req *pb.CheckSafeToStopRequest) (*pb.CheckSafeToStopResponse, error) {
-	view, problem, err := poll(ctx, fetch, max(req.GetMaxWait().AsDuration(), catchUpTime), new(stopCheck).findProblems)
+	check, began := new(stopCheck), time.Now()
+	view, err := fetch(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &pb.CheckSafeToStopResponse{SafeToStop: problem == "", Problem: problem, Node: view.GetNode()}, nil
+	problem := check.findProblems(view)
+	if problem != "" { // catchUpTime begins only now, because a distant node may take longer than that to answer
+		view, problem, err = poll(ctx, fetch, max(req.GetMaxWait().AsDuration()-time.Since(began), catchUpTime), check.findProblems)
+		if err != nil {
+			return nil, err
+		}
+	}
+	resp := &pb.CheckSafeToStopResponse{SafeToStop: problem == "", Problem: problem, Node: view.GetNode()}
+	if resp.GetSafeToStop() {
+		resp.Warnings = ListWarnings(view)
+	}
+	return resp, nil
 }
 
 // stopCheck judges successive states of the cluster. On a busy cluster some node is always a few changes behind,
@@ -30,12 +44,8 @@ type stopCheck struct {
 // findProblems returns why the node that sent resp must not stop, or "".
 func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 	var highest uint64
-	voters, remaining := 0, 0
 	for _, m := range resp.GetMembers() {
 		highest = max(highest, m.GetApplied())
-		if m.GetRole() != pb.MemberRole_MEMBER_ROLE_NON_VOTER {
-			voters++
-		}
 	}
 	required := highest
 	if c.previous > 0 {
@@ -43,38 +53,73 @@ func (c *stopCheck) findProblems(resp *pb.ShowClusterResponse) string {
 	}
 	c.previous = highest
 
-	var down, behind []string
+	problems, weak := findUselessVotes(resp)
 	for _, m := range resp.GetMembers() {
-		switch {
-		case m.GetNode() == resp.GetNode():
-		case !m.GetRunning() || m.GetDiverged():
-			down = append(down, m.GetNode())
-		default:
-			if m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER || m.GetRole() == pb.MemberRole_MEMBER_ROLE_VOTER {
-				remaining++
-			}
-			if why := describeCatchUp(m, required, voters); why != "" {
-				behind = append(behind, m.GetNode()+" "+why)
-			}
+		if m.GetNode() == resp.GetNode() || isDown(m) || slices.Contains(weak, m.GetNode()) {
+			continue
+		}
+		if why := describeCatchUp(m, required, len(listVoters(resp))); why != "" {
+			problems = append(problems, m.GetNode()+" "+why)
 		}
 	}
-	switch holder := resp.GetStopReservedBy(); {
+	remaining, _ := countRemainingVotes(resp)
+	switch holder, minority := resp.GetStopReservedBy(), describeMinority(resp); {
 	case holder != "" && holder != resp.GetNode():
 		return holder + " has reserved the stop, and is not back with a current copy yet"
 	case !resp.GetHasQuorum():
 		return "the node cannot reach a majority of the cluster"
 	case len(resp.GetMembers()) == 2 && remaining == 1 && !HasWitness(resp):
-		behind = append(findPairProblems(resp), behind...)
-	case remaining <= voters/2:
-		problem := fmt.Sprintf("only %d of %d voters would be running, which is not a majority", remaining, voters)
-		if down != nil {
-			problem += " (unavailable: " + strings.Join(down, ", ") + ")"
-		}
-		return problem
+		problems = append(findPairProblems(resp), problems...)
+	case minority != "":
+		return minority
 	case HasWitness(resp):
-		behind = append(findWitnessProblems(resp), behind...)
+		problems = append(findWitnessProblems(resp), problems...)
 	}
-	return strings.Join(append(behind, findCopyProblems(resp)...), ", ")
+	return strings.Join(append(problems, findCopyProblems(resp)...), ", ") + offerPlainPair(resp, weak)
+}
+
+// countRemainingVotes returns the running voters and the unavailable members, both without the node that sent view.
+func countRemainingVotes(view *pb.ShowClusterResponse) (remaining int, down []string) {
+	for _, m := range view.GetMembers() {
+		switch {
+		case m.GetNode() == view.GetNode():
+		case isDown(m):
+			down = append(down, m.GetNode())
+		case m.GetRole() == pb.MemberRole_MEMBER_ROLE_LEADER || m.GetRole() == pb.MemberRole_MEMBER_ROLE_VOTER:
+			remaining++
+		}
+	}
+	return remaining, down
+}
+
+// describeMinority returns "" if a majority is running without the node that sent view.
+func describeMinority(view *pb.ShowClusterResponse) string {
+	remaining, down := countRemainingVotes(view)
+	voters := len(listVoters(view))
+	if remaining > voters/2 {
+		return ""
+	}
+	problem := fmt.Sprintf("only %d of %d voters would be running, which is not a majority", remaining, voters)
+	if down != nil {
+		problem += " (unavailable: " + strings.Join(down, ", ") + ")"
+	}
+	return problem + offerPlainPair(view, down)
+}
+
+// findUselessVotes returns the weaknesses that prevent the stop of the node that sent view, and the members that have them.
+// It returns none if the other voters are a majority without these.
+func findUselessVotes(view *pb.ShowClusterResponse) (problems, nodes []string) {
+	isWitness := !slices.ContainsFunc(ListDataNodes(view), func(m *pb.Member) bool { return m.GetNode() == view.GetNode() })
+	for _, w := range FindWeaknesses(view) {
+		endsWithStop := w.Node == view.GetNode() || isWitness && w.Kind == finding.WitnessUnreachable
+		if w.Weight == UselessVote && !endsWithStop {
+			problems, nodes = append(problems, w.Text), append(nodes, w.Node)
+		}
+	}
+	if remaining, _ := countRemainingVotes(view); remaining-len(nodes) > len(listVoters(view))/2 {
+		return nil, nil
+	}
+	return problems, nodes
 }
 
 // findPairProblems returns why the other node of a cluster of two could not take over from the node that sent resp.

@@ -22,12 +22,8 @@ func AcceptsClients(m *pb.Member) bool {
 	return m.GetRunning() && m.GetReady() && !m.GetCordoned() && !m.GetWitness()
 }
 
-// DescribeWitnessLinks names the running witnesses that a member cannot reach, or returns "". Clients notice nothing of such a cut until
-// another node fails.
-func DescribeWitnessLinks(m *pb.Member) string {
-	if len(m.GetUnreachableWitnesses()) == 0 {
-		return ""
-	}
+// describeWitnessLinks names the running witnesses that a member cannot reach.
+func describeWitnessLinks(m *pb.Member) string {
 	return m.GetNode() + " cannot reach the witness " + strings.Join(m.GetUnreachableWitnesses(), ", ")
 }
 
@@ -43,16 +39,42 @@ func findWitnessProblems(view *pb.ShowClusterResponse) (problems []string) {
 	if !slices.ContainsFunc(others, AcceptsClients) {
 		problems = append(problems, "no other data node accepts clients")
 	}
-	for _, m := range others {
-		if text := DescribeWitnessLinks(m); text != "" {
-			problems = append(problems, text)
-		}
-		if len(others) == 1 && slices.Contains(m.GetAutonomy().GetObstacles(), RefusesWithoutCopy) {
-			problems = append(problems, m.GetNode()+" would refuse messages, because a witness holds no second copy ("+RefusesWithoutCopy+")")
-		}
+	if len(others) == 1 && slices.Contains(others[0].GetAutonomy().GetObstacles(), RefusesWithoutCopy) {
+		problems = append(problems, others[0].GetNode()+" would refuse messages, because a witness holds no second copy ("+RefusesWithoutCopy+")")
 	}
 	return problems
 }
 
 // RefusesWithoutCopy is the obstacle to serving alone that a witness does not remove.
 const RefusesWithoutCopy = "message_store.without_copy = refuse"
+
+func isDown(m *pb.Member) bool { return !m.GetRunning() || m.GetDiverged() }
+
+func isDownWitness(m *pb.Member) bool { return m.GetWitness() && !m.GetRunning() }
+
+// FindWitnessOfPair returns the witness if the other members are two running data nodes, or nil. These can still remove it.
+func FindWitnessOfPair(view *pb.ShowClusterResponse) *pb.Member {
+	members, dataNodes := view.GetMembers(), ListDataNodes(view)
+	if len(members) != 3 || len(dataNodes) != 2 || !view.GetHasQuorum() || slices.ContainsFunc(dataNodes, isDown) {
+		return nil
+	}
+	return members[slices.IndexFunc(members, (*pb.Member).GetWitness)]
+}
+
+// offerPlainPair returns the end of a refusal if the witness of a pair is among the nodes that prevent a stop, or "".
+func offerPlainPair(view *pb.ShowClusterResponse, obstacles []string) string {
+	witness := FindWitnessOfPair(view)
+	if witness == nil || !slices.Contains(obstacles, witness.GetNode()) {
+		return ""
+	}
+	return "; before you stop a node, repair the witness, or return to a plain pair and join the witness again later: " + formatRemoval(witness)
+}
+
+// WarnOfStop returns a warning if the stop of the node that sent view ends the service of a cluster with a witness. Its operator
+// may still rely on the netsplit settings. The view needs no figures of other members.
+func WarnOfStop(view *pb.ShowClusterResponse) []string {
+	if problem := describeMinority(view); problem != "" && HasWitness(view) && view.GetHasQuorum() && len(view.GetMembers()) > 1 {
+		return []string{"no node serves clients after this stop: " + problem}
+	}
+	return nil
+}

@@ -160,3 +160,6 @@ func (w *watcher) setPressure(next Pressure) {
 		log.Error("the memory budget is used up; the node refuses new sessions, and large or retained messages")
 	}
 }
+
+// SizeFor returns the budget in which a use of this many bytes just reaches the pressure High.
+func SizeFor(used int64) int64 { return used * 100 / highPercent }

@@ -43,6 +43,8 @@ type Node struct {
 	NameAwaitedHolder func() string
 	// SpooledBytes returns how much waits on this node's disk for another one.
 	SpooledBytes func(message.NodeID) int64
+	// SizeWitness returns NodeMemory.witness_budget.
+	SizeWitness func() int64
 	// End ends the process.
 	End   func()
 	Clock *steady.Clock
@@ -65,7 +67,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 		MatchesLocal: v["router_matches_local"], MatchesRemote: v["router_matches_remote"],
 		Applied: n.Meta.Applied(), Cordoned: n.Members.Status.IsCordoned(), Members: map[string]bool{}, SpooledBytes: map[string]int64{},
 	}
-	st.Memory = n.describeMemory(v)
+	st.Memory, st.FollowerLags = n.describeMemory(v), n.describeLags()
 	for _, m := range n.Meta.Members() {
 		if bytes := n.SpooledBytes(m.ID); bytes > 0 {
 			st.SpooledBytes[m.Name] = bytes
@@ -82,6 +84,14 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 	return st
 }
 
+func (n Node) describeLags() map[string]*durationpb.Duration {
+	lags := map[string]*durationpb.Duration{}
+	for id, lag := range n.Meta.MeasureLags() {
+		lags[id.String()] = durationpb.New(lag)
+	}
+	return lags
+}
+
 // describeMemory divides the used memory into its parts. v has the metrics.
 func (n Node) describeMemory(v map[string]int64) *pb.NodeMemory {
 	m := &pb.NodeMemory{
@@ -89,6 +99,7 @@ func (n Node) describeMemory(v map[string]int64) *pb.NodeMemory {
 		Links: v["cluster_link_buffered_bytes"], Store: v["message_store_cache_bytes"] + v["message_store_pending_bytes"], Routes: v["router_memory"],
 		Groups: n.Budget.Segments.Used() + n.Budget.TopicIndexes.Used(), Spool: n.Budget.Outboxes.Used(),
 		Retained: v["memory_retained_bytes"], Sessions: v["memory_sessions_bytes"],
+		WitnessBudget: n.SizeWitness(),
 	}
 	metadata := m.GetRetained() + max(m.GetRoutes(), m.GetSessions()) // the last two overlap
 	m.Other = max(m.GetUsed()-m.GetQueues()-m.GetGroups()-m.GetSpool()-m.GetIncoming()-m.GetLinks()-m.GetStore()-metadata, 0)

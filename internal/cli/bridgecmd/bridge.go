@@ -68,6 +68,9 @@ func show(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return err
 	}
+	if resp.GetWitness() {
+		f.Note("this node is a witness, which runs no bridges; to list those of the data nodes, add --all-nodes")
+	}
 	t := f.Table("name", "endpoint", "state", "since", "node", "buffer size", "buffer max", "buffer dropped msgs", "last error", "error at",
 		"dropped by reason", "missing subscriptions")
 	for _, b := range resp.GetBridges() {

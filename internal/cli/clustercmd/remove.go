@@ -84,6 +84,9 @@ func describeRemoval(r *pb.RemoveResult, member *pb.Member) string {
 	switch {
 	case !r.GetChanged():
 		return fmt.Sprintf("Nothing changed: %s is not in the cluster, whose nodes are %s", r.GetNode(), strings.Join(r.GetMembers(), ", "))
+	case r.GetWitness() && len(r.GetRemainingWitnesses()) > 0:
+		return command.Tense(r.GetDryRun(), "Removed", "Would remove") + " the witness " + r.GetNode() +
+			". The cluster still has a witness: " + strings.Join(r.GetRemainingWitnesses(), ", ")
 	case r.GetWitness():
 		return command.Tense(r.GetDryRun(), "Removed", "Would remove") + " the witness " + r.GetNode() +
 			". Without a witness, the allow_*_during_netsplit settings apply again"

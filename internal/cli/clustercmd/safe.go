@@ -28,7 +28,8 @@ func NewSafeToStop(f *command.Factory) *cobra.Command {
 			"A node is safe to stop if a majority of the voting nodes would still be running, and no other\n" +
 			"running node is catching up. A node counts as \"catching up\" until it is ready for clients, can vote,\n" +
 			"and has applied the latest metadata changes. A node also counts as \"catching up\" while other nodes\n" +
-			"still have messages on disk that are waiting to be sent to it.\n\n" +
+			"still have messages on disk that are waiting to be sent to it. A voter does not count toward\n" +
+			"the majority if \"doctor\" reports that it lags or answers too slowly.\n\n" +
 			"In a cluster of two, the other node must be able to serve clients alone instead: it has all four\n" +
 			"allow_*_during_netsplit settings on, has no other setting that makes it refuse clients without this\n" +
 			"node, and is not cordoned. It is never safe to stop the only node of a cluster.\n\n" +
@@ -74,6 +75,7 @@ type stopAnswer interface {
 	GetSafeToStop() bool
 	GetNode() string
 	GetProblem() string
+	GetWarnings() []string
 }
 
 // stopQuestion asks the node once.
@@ -87,6 +89,7 @@ func checkSafeToStop(ctx context.Context, f *command.Factory, isWaiting bool, as
 	case !resp.GetSafeToStop():
 		return command.CheckFailed(fmt.Sprintf("it is not safe to stop %s: %s", resp.GetNode(), resp.GetProblem()))
 	}
+	f.NoteWarnings(resp.GetWarnings())
 	return f.Done("It is safe to stop " + resp.GetNode())
 }
 

@@ -38,7 +38,8 @@ func newShow(f *command.Factory) *cobra.Command {
 			"  Witness   whether the node only votes (--wide, or if the cluster has a witness)\n" +
 			"  Zone      the node's cluster.zone (--wide, or if any node has one)\n\n" +
 			"The command prints a warning for each second copy that is not current. For a node that is down, it\n" +
-			"reports why the link is down, and whether the node's queues are available from the copy.\n\n" +
+			"reports why the link is down, and whether the node's queues are available from the copy. It also\n" +
+			"warns if the cluster may not survive the next failure, and names a node that has reserved a stop.\n\n" +
 			"The cluster is healthy if all of these conditions are met:\n\n" +
 			"  - A majority of the nodes is reachable.\n" +
 			"  - Every node is running and accepts clients, and no node is in the state diverged.\n" +
@@ -94,12 +95,13 @@ func show(ctx context.Context, f *command.Factory, o showOptions) error {
 		for _, reason := range m.GetNotReadyReasons() {
 			f.Note("warning: %s is not ready: %s", m.GetNode(), reason.GetText())
 		}
-		if line := readiness.DescribeWitnessLinks(m); line != "" {
-			f.Note("warning: %s", line)
-		}
 		if line := copyLine(m); line != "" {
 			f.Note("%s", line)
 		}
+	}
+	f.NoteWarnings(readiness.ListWarnings(resp))
+	if holder := resp.GetStopReservedBy(); holder != "" {
+		f.Note("%s has reserved the stop; no other node is safe to stop until it has restarted or the reservation has expired", holder)
 	}
 	if resp.GetFinalizePending() {
 		f.Note("the cluster keeps the formats of the previous release; when all nodes are upgraded and you do not want to go back, " +

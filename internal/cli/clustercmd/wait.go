@@ -26,7 +26,8 @@ func newWait(f *command.Factory) *cobra.Command {
 		Short: "Wait until the cluster is healthy and has enough nodes",
 		Long: "Waits until the cluster has at least --members nodes and is healthy. See \"cluster show --help\" for\n" +
 			"the definition of a healthy cluster. If the broker is not running yet, the command waits for it to\n" +
-			"start.\n\n" +
+			"start. If --members is 2 or more and the data nodes alone reach that number, a witness that is down\n" +
+			"causes only a warning.\n\n" +
 			"The time limit is one minute, unless you set --timeout. When the time limit is reached, the command\n" +
 			"reports which condition is not met and exits with code 8. If the broker is still unreachable at the\n" +
 			"time limit, the exit code is 5.",
@@ -61,6 +62,7 @@ func wait(ctx context.Context, f *command.Factory, size uint32) error {
 	case !resp.GetHealthy():
 		return command.CheckFailed(resp.GetProblem())
 	}
+	f.NoteWarnings(resp.GetWarnings())
 	return f.Done("The cluster is healthy and has " + plural.Count(resp.GetMembers(), "node"))
 }
 

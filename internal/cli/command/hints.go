@@ -20,7 +20,7 @@ var hints = map[string]string{
 	"ALREADY_MEMBER":    `there is nothing to do; to list the nodes, run: {mqadmin} cluster show`,
 	"HAS_MEMBERS":       `first remove this node from its current cluster: {mqadmin} cluster leave node=<this node> -k`,
 	"COOKIE_MISMATCH":   `set the same distributed_cookie in the files of all nodes, then run on a node that you changed: {mqadmin} cookie rotate`,
-	"VERSION_MISMATCH":  `nodes may be at most one release apart; to see their versions, run: {mqadmin} cluster show --wide`,
+	"VERSION_MISMATCH":  `to see the versions of the nodes, run: {mqadmin} cluster show --wide`,
 	"NAME_TAKEN":        `if these are two different nodes, change the nodename setting of one of them`,
 	"RISK_NOT_ACCEPTED": `to accept the risk, run: {command}`,
 	"LAST_NODE":         `add another node to the cluster first, or stop this node with: broker stop`,

@@ -47,12 +47,20 @@ func stop(ctx context.Context, f *command.Factory) error {
 	if err != nil {
 		return reportIfStopped(ctx, f, client, err)
 	}
+	if f.AsksFirst() {
+		preview, _ := client.StopNode(ctx, &pb.StopNodeRequest{DryRun: true}) // the real call reports an error
+		f.NoteWarnings(preview.GetWarnings())
+		f.DropResponse()
+	}
 	if err := f.Confirm(fmt.Sprintf("%s will disconnect %d clients and stop. Continue?", st.GetNode(), st.GetNumOnline())); err != nil {
 		return err
 	}
 	resp, err := client.StopNode(ctx, &pb.StopNodeRequest{})
 	if err != nil {
 		return err
+	}
+	if !f.AsksFirst() {
+		f.NoteWarnings(resp.GetWarnings())
 	}
 	return f.Changed("Done", command.Counts{"nodes_stopped": 1, "connections_closed": uint64(resp.GetSessions())})
 }

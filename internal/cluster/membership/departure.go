@@ -142,6 +142,7 @@ func (d *departure) removeSelf(ctx context.Context, timeout time.Duration) error
 		resume()
 		return local.ErrNoLeader
 	}
+	d.status.hasAskedToLeave.Store(true)
 	err = changeMembers(waiting, d.node, func() error { return d.node.Meta.RemoveMember(ctx, d.node.Self) })
 	if err != nil {
 		resume()

@@ -16,9 +16,10 @@ type Status struct {
 	cfg  *Config
 	node *local.Node
 
-	change     sync.Mutex // held from beginChange to endChange
-	isSeeking  atomic.Bool
-	isCordoned atomic.Bool
+	change          sync.Mutex // held from beginChange to endChange
+	isSeeking       atomic.Bool
+	isCordoned      atomic.Bool
+	hasAskedToLeave atomic.Bool
 }
 
 // IsSeeking reports whether the search for a cluster has not ended. That is also true during the join that will end it.
@@ -26,6 +27,9 @@ func (s *Status) IsSeeking() bool { return s.isSeeking.Load() }
 
 // IsCordoned reports whether the listeners are suspended.
 func (s *Status) IsCordoned() bool { return s.isCordoned.Load() }
+
+// HasAskedToLeave reports whether this process has proposed its own removal. That may take effect even after an error.
+func (s *Status) HasAskedToLeave() bool { return s.hasAskedToLeave.Load() }
 
 // beginChange fails while a join, a leave, a removal or a recovery is running on this node. Otherwise the caller has to
 // call endChange.

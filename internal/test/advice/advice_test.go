@@ -42,6 +42,7 @@ func listRows() []row {
 		listConsumerRows(),
 		listNetsplitRows(),
 		listWitnessRows(),
+		listWeaknessRows(),
 		listGroupRows(),
 		listSinkRows(),
 		listNoteRows(),
