@@ -13,13 +13,10 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-var strictSeeds = flag.Uint64("strict-seeds", 0, "number of strict workloads to run")
+var strictSeeds = flag.Uint64("strict-seeds", 16, "number of strict workloads to run")
 
 // TestStrictWorkload runs one event at a time, which excuses no loss, repeat, disorder or wrong count.
 func TestStrictWorkload(t *testing.T) {
-	if *strictSeeds == 0 {
-		t.Skip("the broker does not pass it yet; run it with make soak STEPS=strict")
-	}
 	runWorkloads(t, "strict", *strictSeeds)
 }
 
