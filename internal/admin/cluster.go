@@ -86,7 +86,7 @@ func (c clusterService) askFigures(ctx context.Context, resp *pb.ShowClusterResp
 		newest = max(newest, m.GetApplied())
 	}
 	for i, m := range resp.GetMembers() {
-		m.LagTime = lags[m.GetNodeId()]
+		m.LagTime = lags[m.GetNode()]
 		if !m.GetWitness() {
 			m.UnreachableWitnesses = listUnreachableWitnesses(resp, links[i])
 		}

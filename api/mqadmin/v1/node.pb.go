@@ -335,7 +335,7 @@ type GetNodeStatusResponse struct {
 	RuleWarnings []string `protobuf:"bytes,40,rep,name=rule_warnings,json=ruleWarnings,proto3" json:"rule_warnings,omitempty"`
 	// The limits that are reached or nearly reached. The list is empty unless the request asks for it.
 	FullLimits []*FullLimit `protobuf:"bytes,50,rep,name=full_limits,json=fullLimits,proto3" json:"full_limits,omitempty"`
-	// For the id of each other member, the age of the oldest metadata change that it has not applied.
+	// For the name of each other member, the age of the oldest metadata change that it has not applied.
 	// The map is empty unless this node is the leader.
 	FollowerLags  map[string]*durationpb.Duration `protobuf:"bytes,51,rep,name=follower_lags,json=followerLags,proto3" json:"follower_lags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields

@@ -87,7 +87,7 @@ func (n Node) Status() *pb.GetNodeStatusResponse {
 func (n Node) describeLags() map[string]*durationpb.Duration {
 	lags := map[string]*durationpb.Duration{}
 	for id, lag := range n.Meta.MeasureLags() {
-		lags[id.String()] = durationpb.New(lag)
+		lags[n.Meta.NameOf(id)] = durationpb.New(lag)
 	}
 	return lags
 }
