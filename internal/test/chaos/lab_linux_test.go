@@ -51,9 +51,10 @@ func runInLab(t *testing.T, more ...string) {
 	})
 	cmd := isolate(exec.CommandContext(t.Context(), os.Args[0], append(args, more...)...))
 	cmd.Env = append(os.Environ(), envLab+"=1")
-	out, err := cmd.CombinedOutput()
-	t.Logf("in its own namespaces:\n%s", out)
-	if err != nil {
+	t.Log("in its own namespaces:")
+	out := t.Output()
+	cmd.Stdout, cmd.Stderr = out, out
+	if err := cmd.Run(); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -84,7 +84,7 @@ func TestUpgradeFromARefusedReleaseWithALostMember(t *testing.T) {
 // A pair that runs the former release with the formats of the one before changes its level in the middle of the rolling upgrade.
 func TestUpgradeOfAClusterThatWasNeverFinalized(t *testing.T) {
 	old, former := findRelease(t, refusedRelease, *refusedBin), findFormerRelease(t)
-	ctx, r := t.Context(), formMixedRing(t, chooseSeed(t), old, old)
+	ctx, r := t.Context(), plainPair.form(t, chooseSeed(t), old)
 	for _, n := range r.nodes {
 		r.install(ctx, n, former)
 	}

@@ -38,8 +38,8 @@ var quantities = [quantityCount]struct {
 	diskCost int64
 }{
 	transactions:    {"transactions", 25, 200, 0},
-	writtenKB:       {"KB written", 25, 10, 50},
-	sentKB:          {"KB sent", 25, 10, 50},
+	writtenKB:       {"KB written", 25, 10, 100},
+	sentKB:          {"KB sent", 25, 10, 100},
 	allocations:     {"allocations", 25, 2000, 15_000},
 	heapKB:          {"KB of heap", 25, 400, 0},
 	cpuMilliseconds: {"ms of CPU", 50, 20, 15},
