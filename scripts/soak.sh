@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.." || exit
 # A tenth of the time is left for compiling the last test, and for the seeds that are still running.
 go=${GO:-go} budget=$(($1 * 54)) position=bin/soak-position failed=()
 shift
-fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers kubernetes backup viewers phases joins replicas topics delayed rates steady)
+fixed=(growth quotas damage queues hostile raftlog packets bridges migrate jobs packages systemd windows containers docker arm64 kubernetes backup viewers phases joins replicas topics delayed rates steady)
 seed=${FIRST_SEED:-$((RANDOM * 32768 + 1))}
 
 run_tests() { $go test -count=1 -v -vet=off -parallel 1 -timeout 60m "$@"; }
@@ -42,6 +42,8 @@ run_step() {
 	packages) run_tests ./scripts/packages -life ;;
 	systemd) run_tests ./scripts/packages -run SystemDebian -qemu ;;
 	containers) (cd scripts/image && run_tests . -run ClusterOfContainers -starts 10) ;;
+	docker) run_tests ./scripts/deploy -run DockerFaults -docker-faults ;;
+	arm64) run_tests ./internal/test/mainjob -run ARM64 -arm64 ;;
 	kubernetes) run_tests ./scripts/deploy -kubernetes ;;
 	windows) run_tests ./internal/test/chaos -run TestWindows -windows ;;
 	backup) run_tests ./internal/test/chaos -run BackupMemory -backup-mib 5120 ;;

@@ -12,9 +12,11 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(clustertest.Main(m)) }
 
-// TestPairDoesEachJobOnce sends QoS 2 jobs to a shared group while an operator restarts both nodes and disconnects the clients.
-func TestPairDoesEachJobOnce(t *testing.T) {
-	ctx, pair := t.Context(), []*clustertest.Node{startNode(t, "n1"), startNode(t, "n2")}
+func TestPairDoesEachJobOnce(t *testing.T) { runMainJob(t, clustertest.Bin()) }
+
+// runMainJob sends QoS 2 jobs to a shared group while an operator restarts both nodes and disconnects the clients.
+func runMainJob(t *testing.T, bin string) {
+	ctx, pair := t.Context(), []*clustertest.Node{startNode(t, bin, "n1"), startNode(t, bin, "n2")}
 	check(t, pair[1].Join(ctx, pair[0]))
 	run(t, pair[0], "cluster", "wait", "--members", "2")
 
@@ -69,10 +71,10 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func startNode(t *testing.T, name string) *clustertest.Node {
+func startNode(t *testing.T, bin, name string) *clustertest.Node {
 	t.Helper()
 	n, err := clustertest.New(clustertest.Config{
-		Bin: clustertest.Bin(), Dir: t.TempDir(), Name: name + "@127.0.0.1", Settings: clustertest.PairSettings(),
+		Bin: bin, Dir: t.TempDir(), Name: name + "@127.0.0.1", Settings: clustertest.PairSettings(),
 	})
 	check(t, err)
 	t.Cleanup(func() {
