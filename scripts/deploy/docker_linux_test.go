@@ -17,6 +17,9 @@ import (
 // ownResolver keeps the engine from asking the machine's DNS server for the name of a container that is down.
 const ownResolver = "127.0.0.1"
 
+// volumeNames is a template for docker inspect.
+const volumeNames = `{{range .Mounts}}{{if eq .Type "volume"}}{{.Name}} {{end}}{{end}}`
+
 // TestSystemDocker runs the image under a real engine. TestSystemDockerFaults has the slow cases.
 func TestSystemDocker(t *testing.T) {
 	needEngine(t)
@@ -72,13 +75,18 @@ func (s *sandbox) removeAll() {
 		}
 		return r
 	}
+	var mounted []string // rm --volumes would spare the anonymous ones that Compose has passed on to a new container
 	filter := "--filter=name=" + s.prefix
 	for name := range strings.FieldsSeq(docker("ps", "--all", "--format={{.Names}}", filter).Stdout) {
 		if s.t.Failed() {
 			r := docker("logs", name)
 			s.t.Logf("%s printed:\n%s%s", name, r.Stdout, r.Stderr)
 		}
-		docker("rm", "--force", "--volumes", name)
+		mounted = append(mounted, strings.Fields(docker("container", "inspect", "--format="+volumeNames, name).Stdout)...)
+		docker("rm", "--force", name)
+	}
+	if len(mounted) > 0 {
+		docker(append([]string{"volume", "rm", "--force"}, mounted...)...)
 	}
 	for _, kind := range []string{"network", "volume"} {
 		if names := strings.Fields(docker(kind, "ls", "--quiet", filter).Stdout); len(names) > 0 {

@@ -148,7 +148,7 @@ func (p *project) removeAnonymousVolumesAfter(removeContainers func()) {
 }
 
 func (p *project) listVolumes(n node) []string {
-	return strings.Fields(p.inspect(n.container, "{{range .Mounts}}{{.Name}} {{end}}"))
+	return strings.Fields(p.inspect(n.container, volumeNames))
 }
 
 func (p *project) isNamedVolume(name string) bool { return strings.HasPrefix(name, p.prefix) }
