@@ -2,7 +2,10 @@ package msgstore
 
 import (
 	"bytes"
+	"slices"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
@@ -104,5 +107,30 @@ func TestReadNeighborsReturnsOnlyWantedMessages(t *testing.T) {
 		if id.Sequence%2 != 0 || m != s.FindLoaded(id) || !bytes.Equal(m.Payload, msg(id.Sequence, 1000).Payload) {
 			t.Errorf("message %v is not wanted, not shared or wrong", id)
 		}
+	}
+}
+
+func TestBacklogDoesNotFillTheCache(t *testing.T) {
+	const size, page = 4000, 256
+	const count = 2 * smallCache / size
+	c := testConfig(vfs.NewMem())
+	c.CacheBytes = 8 * smallCache
+	s := open(t, c)
+	defer closeStore(t, s)
+	fill(t, s, 0, count, size)
+	pauseStore(t, s).Close()
+	if err := s.in.db.FlushAndWait(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var list []message.Reference
+	for seq := range uint64(count) {
+		list = append(list, message.Reference{ID: msg(seq, 0).ID, Size: size})
+	}
+	found := map[message.ID]*message.Message{}
+	for part := range slices.Chunk(list, page) {
+		s.ReadNeighbors(part, found)
+	}
+	if cached := s.cache.Size(); len(found) != count || cached > smallCache*7/4 {
+		t.Errorf("after %d of %d messages, the cache has %d KiB", len(found), count, cached>>10)
 	}
 }

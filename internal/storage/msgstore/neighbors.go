@@ -46,6 +46,7 @@ func areNeighbors(a, b message.ID) bool {
 
 // scanMessages reads sorted messages of one origin. It gives up when it has to pass a large message of another queue.
 func (s *Store) scanMessages(db writebuf.Reader, ids []message.ID, found map[message.ID]*message.Message) error {
+	defer s.shrinkCache(s.cache.Size())
 	lower, upper := appendMessageKey(nil, ids[0]), append(appendMessageKey(nil, ids[len(ids)-1]), 0)
 	return each(db, lower, upper, func(key, v []byte) (bool, error) {
 		for ids[0].Sequence < keySeq(key) {
