@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"github.com/mqadmin/mqadmin/internal/engine/txn"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
@@ -110,7 +111,11 @@ func (q *Queue) setMissing(until uint64, isCurrent func() bool) {
 			q.reviewDoubts()
 		}
 	}
+	hasReturned := q.returnOvertaking()
 	q.mu.Unlock()
+	if hasReturned {
+		q.commit(func(*txn.Tx) {})
+	}
 	q.wakeConsumer()
 	q.offerJobsBack()
 }

@@ -40,10 +40,11 @@ type Groups interface {
 
 // jobs tracks the messages that shared groups have dispatched to a queue. Guarded by Queue.mu.
 type jobs struct {
-	stored   map[uint64]storedJob // by sequence number
-	isUnread bool                 // a previous process may have stored further ones
-	isListed bool                 // in Manager.workers
-	finished []finishedJob        // for the next transaction
+	stored     map[uint64]storedJob // by sequence number
+	isUnread   bool                 // a previous process may have stored further ones
+	isListed   bool                 // in Manager.workers
+	overtaking map[ticket.ID]bool   // see overtaking.go
+	finished   []finishedJob        // for the next transaction
 }
 
 type groupKey struct{ group, filter string }
@@ -157,6 +158,9 @@ func (in *arrival) acceptJob() bool {
 	isInDoubt := d.Stamp < q.move.missing && e.qos > 0
 	if event == fate.None || canWaitOnDisk || isInDoubt {
 		q.listAsWorker()
+		if d.MustReturn {
+			q.jobs.markOvertaking(d.Job.DispatchID)
+		}
 		if event != fate.None {
 			q.m.jobHolders.Store(q, nil) // the job keeps its place unless another member is online
 		}

@@ -134,6 +134,7 @@ func (g *merger) mergePair(pair ticket.Pair, ourList, theirList []Stored) {
 // reportJob tells the groups the result for a job. A version is zero if its store lacks the entry.
 func (g *merger) reportJob(ours, theirs, winner *Stored) {
 	isJob := func(s *Stored) bool { return s.Entry.Job.Since != 0 }
+	delete(g.q.jobs.overtaking, theirs.Entry.Job.DispatchID) // it has reached the former owner in its order
 	switch groups := g.q.m.groups; {
 	case groups == nil:
 	case isJob(ours) && !isJob(winner):

@@ -1,0 +1,36 @@
+package queue
+
+import (
+	"github.com/mqadmin/mqadmin/internal/engine/group/fate"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
+)
+
+// A job with Delivery.MustReturn cannot return while it is in doubt, because a former owner may have it too. It returns when the doubt
+// ends, before the client can get it.
+
+func (j *jobs) markOvertaking(dispatchID ticket.ID) {
+	if j.overtaking == nil {
+		j.overtaking = map[ticket.ID]bool{}
+	}
+	j.overtaking[dispatchID] = true
+}
+
+// returnOvertaking reports whether a transaction has to follow. q.mu is held.
+func (q *Queue) returnOvertaking() (hasReturned bool) {
+	marked := q.jobs.overtaking
+	if !q.move.isIncomplete() {
+		q.jobs.overtaking = nil
+	}
+	if len(marked) == 0 || q.closed || q.isBeingDrained() || !q.hasLatestState() {
+		return false
+	}
+	q.m.logCommit(q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
+		isFree := e.state < entrySent && !e.isBound() && !q.move.isInDoubt(e)
+		if !isFree || !marked[e.job.DispatchID] {
+			return fate.None
+		}
+		hasReturned = true
+		return fate.Unavailable
+	}))
+	return hasReturned
+}
