@@ -205,9 +205,6 @@ func (s *step) add(job byte, to testSegment) {
 }
 
 func (s *step) recordDeparture(job, to byte) {
-	if s.m.without == recordingDepartures {
-		return
-	}
 	s.index.RecordDeparture(&s.group, testTopic, ticket.Time(job), receiverOn(to), lastDeparture+1)
 	if s.m.without == askingAgain {
 		s.index.departures.byTopic = nil

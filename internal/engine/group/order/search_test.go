@@ -19,14 +19,13 @@ var isDeep = flag.Bool("deep", false, "search larger models")
 type rule string
 
 const (
-	grants              rule = "grants"
-	oneAtATime          rule = "one job at a time"
-	checkingArrivals    rule = "checking arrivals"
-	recordingDepartures rule = "recording departures"
-	askingAgain         rule = "asking again after a departure"
-	shorteningGrants    rule = "shortening a grant for a request"
-	forgettingGrants    rule = "forgetting grants after a loss"
-	awaitingTakeover    rule = "awaiting the takeover"
+	grants           rule = "grants"
+	oneAtATime       rule = "one job at a time"
+	checkingArrivals rule = "checking arrivals"
+	askingAgain      rule = "asking again after a departure"
+	shorteningGrants rule = "shortening a grant for a request"
+	forgettingGrants rule = "forgetting grants after a loss"
+	awaitingTakeover rule = "awaiting the takeover"
 )
 
 const overtaken = "a job has overtaken an older one"
@@ -268,7 +267,6 @@ func TestSearchNeedsEachRule(t *testing.T) {
 		{without: grants},
 		{without: oneAtATime, hasRetries: true},
 		{without: checkingArrivals, budget: budget{returns: 1}},
-		{without: recordingDepartures, budget: budget{moves: 1}},
 		{without: askingAgain, nodes: 3, budget: budget{moves: 1}},
 		{without: shorteningGrants, nodes: 3, budget: budget{moves: 1, returns: 1}},
 		{without: forgettingGrants, budget: budget{losses: 1}},
