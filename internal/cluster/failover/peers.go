@@ -40,7 +40,8 @@ func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 	r, hasRecord := f.cfg.Meta.Replica(m.ID)
 	p := group.Peer{Node: m.ID, Name: m.Name, State: group.Awaited, MayBeServing: r.MayGoAlone && !f.cfg.Port.StateOf(m.ID).HasEnded()}
 	role := f.findRole()
-	expectsTakeover := f.HasReplica(m.ID) && (role == phase.Survivor || !m.Up && (role == phase.Leader || role == phase.Follower))
+	isDownForMajority := !m.Up && (role == phase.Leader || role == phase.Follower)
+	expectsTakeover := f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
 	_, hadLink := f.contacts.linked.Load(m.ID)
 	var isGivenUp bool
 	switch {

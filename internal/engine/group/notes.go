@@ -148,7 +148,8 @@ func (m *Manager) sendNotes(tx *txn.Tx, node message.NodeID, n *notes) {
 			m.peers.hasLostNotes = m.peers.hasLostNotes || hasStatus
 		})
 	}
-	n.hints, n.hasStatus, n.group = nil, false, nil
+	n.hints = nil
+	n.hasStatus, n.group = false, nil
 	if len(b) > 0 && m.cfg.Cluster.SendNotes(node, b, tx.LateWaker(), onLost) {
 		n.settled = nil
 	} else if hasStatus {

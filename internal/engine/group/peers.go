@@ -174,7 +174,8 @@ func (ps *peers) readList(tx *txn.Tx) {
 	}
 	hasChanged := edition != ps.linkEdition || hasGrants != ps.hasGrants || !slices.Equal(list, ps.list)
 	if hasChanged || ps.hasLostNotes || ps.epoch.Time == 0 {
-		ps.linkEdition, ps.list, ps.hasGrants = edition, list, hasGrants
+		ps.linkEdition, ps.list = edition, list
+		ps.hasGrants = hasGrants
 		ps.isInventoryDue = ps.isInventoryDue || hasChanged
 		ps.beginEpoch(tx)
 	}
@@ -222,7 +223,8 @@ func (ps *peers) conclude(tx *txn.Tx) {
 			covered = append(covered, s.covered...)
 		}
 	}
-	ps.asked, ps.givenUp, ps.covered = nil, nil, nil
+	ps.asked = nil
+	ps.givenUp, ps.covered = nil, nil
 	ps.awaited, ps.uncounted = "", nil
 	for _, p := range ps.list {
 		if ps.hasGrants {

@@ -65,7 +65,8 @@ func (s *segment) isUncertain() bool { return s.isHeld || s.isSweeping }
 // have been with a member.
 func (s *segment) findHorizon() ticket.Time {
 	isEmpty := len(s.Front()) == 0 && !s.HasUnread()
-	if !s.hasJobs() || isEmpty || s.indexed == s.Last() && !s.isUncertain() {
+	isIndexed := s.indexed == s.Last() && !s.isUncertain()
+	if !s.hasJobs() || isEmpty || isIndexed {
 		return order.NoLimit
 	}
 	horizon := max(s.indexedSince, 1)

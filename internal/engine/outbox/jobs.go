@@ -94,6 +94,7 @@ func (b *box) isStranded(givenUp []message.NodeID) bool {
 		return false
 	}
 	head, _ := b.list.Head() // isHeadObsolete has logged an error
-	isForPartition := b.target.Kind == ToGroups && head != nil && (head.Entry.To.ClientID == "" || head.Entry.To.IsSearch())
+	hasNoMember := head != nil && (head.Entry.To.ClientID == "" || head.Entry.To.IsSearch())
+	isForPartition := b.target.Kind == ToGroups && hasNoMember
 	return isForPartition || b.node == 0 || slices.Contains(givenUp, b.node)
 }

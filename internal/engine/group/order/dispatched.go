@@ -94,9 +94,9 @@ func (x *Index[S]) WouldOvertake(g *Group, topic uint64, since ticket.Time, to R
 
 func (x *Index[S]) findDispatched(topic uint64, id ticket.ID) (f *flow[S], at int) {
 	f = x.flows[topic]
-	for at = 0; f != nil && at < len(f.dispatched); at++ {
-		if f.dispatched[at].ID == id {
-			return f, at
+	for i := 0; f != nil && i < len(f.dispatched); i++ {
+		if f.dispatched[i].ID == id {
+			return f, i
 		}
 	}
 	return nil, 0
