@@ -70,8 +70,10 @@ func (t *transfer) judgeSource(s *state.Session, node message.NodeID, issued tic
 	at := t.readings[node]
 	before := at.patience
 	if issued > at.reached {
-		isReadingReplica := canReadReplica && before == sourceAwaited && t.answeredAt[node].IsZero()
-		at.updatePatience(isExpected || isReadingReplica)
+		isReadingReplica := before == sourceAwaited && t.answeredAt[node].IsZero()
+		willBeTakenOver := replica.IsExact() && !t.lacksReplica[node] // its holder refuses until it has lost the source too
+		expectsReplica := canReadReplica && (isReadingReplica || willBeTakenOver)
+		at.updatePatience(isExpected || expectsReplica)
 		t.readings[node] = at
 	}
 	t.r.mu.Unlock()
@@ -138,4 +140,15 @@ func (t *transfer) isHolding() bool {
 		since := t.readings[node].idleSince
 		return !since.IsZero() && time.Since(since) < MaxStall
 	})
+}
+
+// countWithheld counts once that this node serves new messages after its start, while stored ones wait for its missing holder.
+func (r *Receiver) countWithheld(q *queue.Queue) {
+	if !r.cfg.Failover.MayHaveSources() {
+		return
+	}
+	if info := q.Info(); info.Pending+info.Inflight > 0 {
+		own, _ := r.cfg.Metadata.Replica(r.cfg.Self)
+		r.withheldOnce.Do(func() { r.cfg.Failover.CountYield(own.Holder) })
+	}
 }

@@ -39,6 +39,7 @@ func (r *Receiver) Open(ctx context.Context, o queue.OpenRequest, reg state.Regi
 			err = r.fetchForClient(ctx, &result, reg)
 		}
 		awaitOutboxes()
+		r.countWithheld(result.Queue)
 	}
 	if err == nil && reg.ResetPending && !result.ReportAsNew {
 		result.ReportAsNew, err = true, r.repeatReset(ctx, result.Queue, reg)

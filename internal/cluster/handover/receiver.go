@@ -26,8 +26,9 @@ type Receiver struct {
 	flushed       map[message.NodeID]bool // see flushOutboxes; replaced as a whole
 	servers       map[message.NodeID]*server
 
-	watchOnce sync.Once     // see watchReplicas
-	fetched   message.Table // the large messages that transfers have fetched
+	watchOnce    sync.Once     // see watchReplicas
+	withheldOnce sync.Once     // see countWithheld
+	fetched      message.Table // the large messages that transfers have fetched
 
 	moved, failures, forgotten, copied, uncertain *metrics.Counter
 }

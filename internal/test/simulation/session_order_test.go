@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -141,5 +142,26 @@ func TestMoveEndsWithASlowVoter(t *testing.T) {
 		mustResume(c.Cluster, sub, c.first)
 		expectSequence(c.Cluster, sub, "old", "new")
 		expectYields(c.Cluster, c.first, 0)
+	})
+}
+
+// The leader declares the source down, but its holder hands the replica over only when the source has withdrawn.
+func TestNewMessagesWaitForAHolderThatStillReachesTheSource(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"netsplit_disconnect_after": "10s"}}, func(c *simulation.Cluster) {
+		awaitCopies(c)
+		owner := c.Leader()
+		source := c.Nodes[slices.IndexFunc(c.Nodes, func(n *simulation.Node) bool {
+			r, _ := owner.Parts().Meta.Replica(n.Parts().Node)
+			return n != owner && r.Holder != owner.Parts().Node
+		})]
+		sub, pub := leaveSession(c, "sub", source), connect(c, "pub", 5, false, owner)
+		publish(c, pub, "t", "old", 2, false)
+		c.Split([]*simulation.Node{owner}, []*simulation.Node{source})
+		time.Sleep(2 * time.Second)
+		mustResume(c, sub, owner)
+		publish(c, pub, "t", "new", 2, false)
+		expectSequence(c, sub, "old", "new")
+		expectYields(c, owner, 0)
 	})
 }
