@@ -55,7 +55,8 @@ func (f *flusher) run() {
 			f.failingSince = time.Now()
 		}
 		result := f.flush(ctx, isWanted)
-		if result == pending && isWanted && (wasSkipped || time.Since(f.failingSince) >= handover.MaxStall) {
+		isStalled := wasSkipped || time.Since(f.failingSince) >= handover.MaxStall
+		if result == pending && isWanted && isStalled {
 			result = skipped
 		}
 		if result == skipped && !wasSkipped {

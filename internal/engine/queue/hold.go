@@ -61,7 +61,8 @@ func (m *Manager) Wake(id message.SessionID) {
 // mayLackOlder reports whether any message may have to wait. q.mu is held.
 func (q *Queue) mayLackOlder() bool {
 	up := q.m.cfg.Upstream
-	return q.stored && up != nil && !q.opts.LIFO && (q.move.hasSources || up.HasGaps())
+	isOrdered := q.stored && up != nil && !q.opts.LIFO
+	return isOrdered && (q.move.hasSources || up.HasGaps())
 }
 
 // mayOvertake is false for a job, which its group orders. q.mu is held, and mayLackOlder is true.
@@ -117,5 +118,6 @@ func (q *Queue) isHalfFull() bool {
 	hasUnstored := memory.Len() > 0 && memory.Back().seq == 0 // the limits of the memory drop only QoS 0
 	hasMany := o.MaxOnline >= 0 && memory.Len() >= o.MaxOnline/2
 	isLarge := o.MaxOnlineBytes > 0 && int64(memory.bytes) >= o.MaxOnlineBytes/2
-	return hasUnstored && (hasMany || isLarge || q.isOverBudget())
+	isShort := hasMany || isLarge || q.isOverBudget()
+	return hasUnstored && isShort
 }
