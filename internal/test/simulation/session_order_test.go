@@ -150,11 +150,21 @@ func TestNewMessagesWaitForAHolderThatStillReachesTheSource(t *testing.T) {
 	t.Parallel()
 	bubble(t, simulation.Options{Seed: 1, Nodes: 3, Settings: map[string]string{"netsplit_disconnect_after": "10s"}}, func(c *simulation.Cluster) {
 		awaitCopies(c)
+		first := c.Leader() // it holds both other replicas, so another node has to lead
+		first.Stop()
+		time.Sleep(3 * time.Second)
+		mustStart(c, first)
+		c.AwaitSettled()
+		awaitCopies(c)
 		owner := c.Leader()
-		source := c.Nodes[slices.IndexFunc(c.Nodes, func(n *simulation.Node) bool {
+		i := slices.IndexFunc(c.Nodes, func(n *simulation.Node) bool {
 			r, _ := owner.Parts().Meta.Replica(n.Parts().Node)
 			return n != owner && r.Holder != owner.Parts().Node
-		})]
+		})
+		if i < 0 {
+			c.T.Fatal("the leader holds the replicas of both other nodes")
+		}
+		source := c.Nodes[i]
 		sub, pub := leaveSession(c, "sub", source), connect(c, "pub", 5, false, owner)
 		publish(c, pub, "t", "old", 2, false)
 		c.Split([]*simulation.Node{owner}, []*simulation.Node{source})
