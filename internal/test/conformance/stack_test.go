@@ -309,4 +309,7 @@ type noReplica struct{}
 func (noReplica) ExpectsInbound() bool                    { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
+func (noReplica) FindTaker() message.NodeID               { return 0 }
+func (noReplica) FindExposed() msgstore.Position          { return 0 }
+func (noReplica) EndExposure(context.Context) error       { return nil }
 func (noReplica) Release(context.Context) (func(), error) { return func() {}, nil }
