@@ -66,7 +66,8 @@ func (f *Failover) askHolder(s snapshot) {
 // isWorthAsking reports whether collectReport may succeed now.
 func (f *Failover) isWorthAsking() bool {
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)
-	return f.canCollect() && (r.MayGoAlone || f.findAwaited(r, f.cfg.Port.IsUp) == 0 || !f.needsHolder(r))
+	lacksReporter := !r.MayGoAlone && f.findAwaited(r, f.cfg.Port.IsUp) != 0 && f.needsHolder(r)
+	return f.canCollect() && !lacksReporter
 }
 
 // findAwaited returns a member that may have handed out stored work and is not present, or 0. A new holder cannot speak for the former one.
