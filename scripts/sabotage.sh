@@ -2,6 +2,7 @@
 # Checks that the simulation notices a broker that is broken on purpose: sabotage.sh [NAME...]
 # Each patch is compiled in with -overlay, so the source tree does not change. Its line "Expect:" names the findings that count,
 # and its line "Workload:" the test, if that is not TestPairWorkload. Seeds run in small batches, until one catches the patch.
+# If that test is scripted, a line "Failure:" replaces "Expect:", and matches its error message.
 # The histories of failed seeds are kept if HISTORY names a directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -23,6 +24,8 @@ for name; do
 	$go test -c -vet=off -ldflags=-s -overlay "$work/overlay.json" -o "$work/simulation.test" ./internal/test/simulation
 	workload=$(sed -n 's/^Workload: //p' "$file")
 	expected="seed [0-9]+: (.*, )?($(sed -n 's/^Expect: //p' "$file")) ×.*" verdict=
+	failure=$(sed -n 's/^Failure: //p' "$file")
+	expected=${failure:-$expected}
 	for ((first = 1; first <= seeds && ${#verdict} == 0; first += batch)); do
 		"$work/simulation.test" -test.run "^${workload:-TestPairWorkload}\$" -first-seed $first -seeds $batch -basic-seeds $batch -pair-seeds $batch -restart-seeds $batch -clock-seeds $batch \
 			-product-seeds $batch -strict-seeds $batch -history "${HISTORY:-$work}/$name" >"$work/log" 2>&1 || true
