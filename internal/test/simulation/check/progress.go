@@ -28,7 +28,7 @@ func (k *checker) checkProgress(d delivery) {
 		arrived = min(arrived, d.withheld[0].At)
 	}
 	for _, s := range d.to {
-		if due := k.findDue(d, s, Patience); due < arrived && !k.belongsToOther(d, s, due) {
+		if due := k.findDue(d, s, Patience+takeoverCommits*k.SlowCommit); due < arrived && !k.belongsToOther(d, s, due) {
 			f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
 			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
 		}
