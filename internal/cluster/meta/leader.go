@@ -34,6 +34,8 @@ const (
 // memberProgress is the state of one member as the leader sees it: its lease, and how much of the
 // log it has applied.
 type memberProgress struct {
+	// followedAt is the last report that has deserved a lease. The leader grants none while its majority is distant.
+	followedAt   time.Time
 	validUntil   time.Time // end of the lease
 	reportedAt   time.Time // time of the last report, or when the leader first listed the member
 	advancedAt   time.Time // time of the last report with progress, or with nothing left to apply
@@ -215,7 +217,7 @@ func (l *leadership) demoteSilentVoter(servers []server) (demoted bool) {
 func (l *leadership) isCaughtUp(pr *memberProgress, now time.Time) bool {
 	// In a busy cluster a distant witness is always some entries behind. Its request shows that it has caught up with this leader once.
 	isNear := pr != nil && (pr.applied >= l.caughtUpIndex || pr.isWitness)
-	return isNear && pr.requested && pr.validUntil.After(now)
+	return isNear && pr.requested && now.Sub(pr.followedAt) < memberLease
 }
 
 // updateServer corrects the address of one member, and promotes it if it may and has caught up. It removes a
@@ -286,10 +288,14 @@ func (l *leadership) onReport(id message.NodeID, r *metapb.FromMember) bool {
 	mayHold := pr.applied >= visible || hasValidLease || pr.isWitness
 	holds := pr.requested && mayHold
 	pr.reported = true
+	isFollowing := holds && now.Sub(pr.advancedAt) < stuckAfter
+	if isFollowing {
+		pr.followedAt = now
+	}
 	switch {
 	case !holds:
 		pr.validUntil = now
-	case granting && now.Sub(pr.advancedAt) < stuckAfter:
+	case granting && isFollowing:
 		pr.validUntil = now.Add(memberLease)
 	default: // the present lease is not extended
 		holds = false

@@ -73,3 +73,21 @@ func TestDistantWitnessKeepsItsLinksAfterAStart(t *testing.T) {
 		}
 	})
 }
+
+// Until then, the leader's majority is the witness, which answers too late for any lease.
+func TestReplacedNodeBecomesAVoterBesideADistantWitness(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		c.Net.MoveAway(c.witness.Name, 600*time.Millisecond)
+		c.second.Kill()
+		time.Sleep(10 * time.Second)
+		c.must(c.first.Remove(c.second.FullName()))
+		c.second.Wipe()
+		c.must(c.second.Start())
+		c.must(c.second.Join(c.first))
+		time.Sleep(10 * time.Second)
+		if voters := c.first.Parts().Meta.Status().Voters; len(voters) != 3 {
+			c.T.Errorf("the voters are %v", voters)
+		}
+	})
+}
