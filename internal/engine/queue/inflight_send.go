@@ -164,7 +164,7 @@ func (w *inflight) resendOlder(than monotonic.Instant) {
 }
 
 // listResent returns the entries whose packets are sent again, in order. The client takes a repeated QoS 1 message for a new one, so
-// that waits until all later messages of its topic are repeated behind it, unless the client has skipped it.
+// that waits until all later QoS 1 messages of its topic are repeated behind it, unless the client has skipped it.
 func (w *inflight) listResent(isDue func(*entry) bool) (list []*entry) {
 	hasNewer := map[string]bool{}
 	for _, e := range slices.Backward(w.entries()) {
@@ -175,7 +175,7 @@ func (w *inflight) listResent(isDue func(*entry) bool) (list []*entry) {
 		if isDue(e) && !isOutdated {
 			list = append(list, e)
 		}
-		if !isDue(e) || e.qos == 2 {
+		if e.qos == 1 && !isDue(e) {
 			hasNewer[e.msg.Topic] = true
 		}
 	}

@@ -23,7 +23,7 @@ func TestResendDoesNotEndWithAnOldValue(t *testing.T) {
 	}{
 		"the newer value is not due":       {[]sent{old, old, {topic: "t", qos: 1}}, nil},
 		"the newer value is due too":       {[]sent{old, old}, []uint16{1, 2}},
-		"the newer value has QoS 2":        {[]sent{old, {topic: "t", qos: 2, isDue: true}}, []uint16{2}},
+		"the newer value has QoS 2":        {[]sent{old, {topic: "t", qos: 2, isDue: true}}, []uint16{1, 2}},
 		"another topic is newer":           {[]sent{old, {topic: "u", qos: 1}}, []uint16{1}},
 		"the client has skipped a message": {[]sent{old, {topic: "t", qos: 1, isAcked: true}, {topic: "t", qos: 1}}, []uint16{1}},
 	} {
