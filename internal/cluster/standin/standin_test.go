@@ -77,6 +77,7 @@ func newHolder(t *testing.T, qosOfJobs ...byte) *holder {
 func (h *holder) openOutboxes(store *msgstore.Store, txns *txn.Manager) *outbox.Manager {
 	outboxes, err := outbox.New(outbox.Config{Txns: txns, Store: store, Network: emptyCluster{}, Metrics: metrics.New()})
 	h.must(err)
+	outboxes.SetGroups(new(standIn)) // which follows no job
 	return outboxes
 }
 
