@@ -33,10 +33,10 @@ const maxOrphansAtOnce = 256
 func (p *Publisher) PublishOrphans() {
 	ctx := p.node.Context()
 	var known map[uint64]*orphan // by token
-	var foundAt map[uint64]time.Time
+	var found map[uint64]sighting
 	for cadence.Sleep(ctx, checkInterval) {
 		copies := p.node.Meta.OrphanedWills()
-		foundAt = recordFound(foundAt, copies)
+		found = recordFound(found, copies, p.isStillWaiting)
 		if len(copies) == 0 || !p.inheritsOrphans() {
 			known = nil
 			continue
@@ -48,17 +48,36 @@ func (p *Publisher) PublishOrphans() {
 				return
 			}
 		}
-		known = p.publishDue(copies, known, foundAt)
+		known = p.publishDue(copies, known, found)
 	}
 }
 
-// recordFound returns when this node first saw each orphan. All members do that, so that a new leader does not begin a delay again.
-func recordFound(before map[uint64]time.Time, copies []*state.Will) map[uint64]time.Time {
-	foundAt := make(map[uint64]time.Time, len(copies))
+// sighting says when this node first saw that a will was orphaned.
+type sighting struct {
+	session message.SessionID
+	at      time.Time
+}
+
+// recordFound returns the sightings by token. All members record them, so that a new leader does not begin a delay again. Neither does
+// the end of a netsplit, at which a will can briefly belong to its failed node again.
+func recordFound(before map[uint64]sighting, copies []*state.Will, isWaiting func(message.SessionID, uint64) bool) map[uint64]sighting {
+	found := make(map[uint64]sighting, len(copies))
 	for _, w := range copies {
-		foundAt[w.GetToken()] = cmp.Or(before[w.GetToken()], time.Now())
+		id := message.SessionID{Mountpoint: w.GetMountpoint(), ClientID: w.GetClient()}
+		found[w.GetToken()] = cmp.Or(before[w.GetToken()], sighting{id, time.Now()})
 	}
-	return foundAt
+	for token, s := range before {
+		if _, isOrphan := found[token]; !isOrphan && isWaiting(s.session, token) {
+			found[token] = s
+		}
+	}
+	return found
+}
+
+// isStillWaiting reports whether a session is offline, and has the will with a token.
+func (p *Publisher) isStillWaiting(id message.SessionID, token uint64) bool {
+	s, ok := p.node.Meta.Session(id)
+	return ok && !s.IsConnected() && p.findCopy(id, &queue.Will{Token: token}) != nil
 }
 
 func (p *Publisher) inheritsOrphans() bool {
@@ -70,7 +89,7 @@ func (p *Publisher) inheritsOrphans() bool {
 }
 
 // publishDue is one round of PublishOrphans. It returns the orphans that the next round knows.
-func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, foundAt map[uint64]time.Time) map[uint64]*orphan {
+func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, found map[uint64]sighting) map[uint64]*orphan {
 	var g errgroup.Group
 	g.SetLimit(maxOrphansAtOnce)
 	next := make(map[uint64]*orphan, len(copies))
@@ -86,7 +105,7 @@ func (p *Publisher) publishDue(copies []*state.Will, known map[uint64]*orphan, f
 				continue
 			}
 			w.Token, w.Stamp = stored.GetToken(), stored.GetConnection()
-			o = &orphan{will: w, foundAt: foundAt[w.Token]}
+			o = &orphan{will: w, foundAt: found[w.Token].at}
 		}
 		next[stored.GetToken()] = o
 		if p.isDue(id, o) && !p.isHandingOver(message.NodeID(stored.GetNode()), id) {
