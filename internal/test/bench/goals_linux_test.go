@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -119,6 +120,9 @@ func TestSystemReplicatedNATS(t *testing.T) {
 	var err error
 	if l.NATS, err = exec.LookPath("nats-server"); err != nil {
 		t.Skip(err)
+	}
+	if version, _ := exec.CommandContext(t.Context(), l.NATS, "--version").Output(); regexp.MustCompile(`v2\.\d\.`).Match(version) {
+		t.Skipf("%s cannot sync each message; that needs 2.10", strings.TrimSpace(string(version)))
 	}
 	expectTexts(t, runReplicated(t, l, "replicated nats-sync"), "| nats-server 2.")
 }
