@@ -209,14 +209,19 @@ func (w *workshop) checkJobs() {
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
 		w.t.Fatal(err)
 	}
+	acked, done := w.listEvents("acked"), w.listEvents("done")
 	dead := map[string]int{}
 	for _, d := range letters.GetDeadLetters() {
 		job := string(d.GetPayload())
+		if d.GetReason() == "unconfirmed" && len(done[job]) == 1 { // the poison has ended its worker's connection before the PUBCOMP
+			dead[job]++
+			delete(done, job)
+			continue
+		}
 		if dead[job]++; job == "poison" && d.GetAttempts() != 3 || job != "poison" && d.GetMember() != "hung" {
 			w.t.Errorf("unexpected dead letter: %v", d)
 		}
 	}
-	acked, done := w.listEvents("acked"), w.listEvents("done")
 	for job := range acked {
 		if len(done[job])+dead[job] != 1 {
 			w.t.Errorf("%s was done %d times, and has %d dead letters", job, len(done[job]), dead[job])
