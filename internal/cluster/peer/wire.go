@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/fields"
@@ -146,14 +147,19 @@ func (f *frameReader) readFrame(size int) (b []byte, err error) {
 	return b, err
 }
 
-// Read reads from the connection and fails after maxSilence without data.
+// Read reads from the connection and fails after maxSilence without data. It waits in two halves, so that a pause of this
+// process or its machine, however long, uses up only one of them.
 func (f *frameReader) Read(b []byte) (int, error) {
 	now := time.Now()
-	f.conn.SetReadDeadline(now.Add(f.maxSilence))
+	f.conn.SetReadDeadline(now.Add(f.maxSilence / 2))
 	if f.lastReceived != nil {
 		f.lastReceived.Store(monotonic.Of(now))
 	}
 	n, err := f.conn.Read(b)
+	if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
+		f.conn.SetReadDeadline(time.Now().Add(f.maxSilence / 2))
+		n, err = f.conn.Read(b)
+	}
 	f.received.Add(n)
 	return n, err
 }

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -224,4 +226,33 @@ func TestEveryKindOfFrame(t *testing.T) {
 	} {
 		sameFrame(t, f, appendFrame(nil, 1, f))
 	}
+}
+
+// pausedConn belongs to a process that does not run for a while during its first read.
+type pausedConn struct {
+	net.Conn
+	pause time.Duration
+}
+
+func (c *pausedConn) Read(b []byte) (int, error) {
+	time.Sleep(c.pause)
+	c.pause = 0
+	return c.Conn.Read(b)
+}
+
+func TestOwnPauseIsNotSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pause = 3 * keepAlive
+		near, far := net.Pipe()
+		defer near.Close()
+		time.AfterFunc(pause+pingInterval, func() { _, _ = far.Write(appendNumbers(nil, typePing, 0)) })
+		frames := newFrameReader(&pausedConn{near, pause}, 100, keepAlive, &metrics.Counter{})
+		if _, _, err := frames.next(); err != nil {
+			t.Fatalf("the first ping after the pause: %v", err)
+		}
+		began := time.Now()
+		if _, _, err := frames.next(); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != keepAlive {
+			t.Errorf("got %v after %v of silence, want a timeout after %v", err, time.Since(began), keepAlive)
+		}
+	})
 }
