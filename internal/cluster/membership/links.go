@@ -42,13 +42,13 @@ func (l *Links) Refresh() {
 	if len(members) > 1 { // also if another node has joined this one
 		l.newDisk.endConflict()
 	}
-	l.node.Port.SetMembers(out)
 	id := l.node.Port.Identity() // may have a later generation than the metadata, see applyStanding
 	isOutdated := id.Cluster != cluster || id.Generation.Number < gen.Number
 	if cluster != 0 && isOutdated && !l.node.Meta.Stage().IsCopying() {
 		id.Cluster, id.Generation = cluster, gen
 		l.node.Port.SetIdentity(id)
 	}
+	l.node.Port.SetMembers(out) // afterwards, because the members would refuse the outdated identity
 }
 
 // Record stores a change of a link.
