@@ -4,7 +4,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
-	"github.com/mqadmin/mqadmin/internal/cluster/handover"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
@@ -12,8 +11,8 @@ import (
 
 // HasReplica reports whether the messages of a node can be fetched from a replica whose holder is running.
 func (f *Failover) HasReplica(node message.NodeID) bool {
-	r, ok := handover.FindReplica(f.cfg.Meta, node)
-	return ok && f.cfg.IsRunning(r.Holder)
+	_, ok := f.FindHolder(node)
+	return ok
 }
 
 // isBeingEmptied reports whether a node was removed, and no member has inherited the records in its replica yet.

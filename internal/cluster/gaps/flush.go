@@ -144,12 +144,8 @@ func (f *flusher) callFlush(ctx context.Context, server message.NodeID, req *clu
 	if server == f.cfg.Self {
 		resp, err = f.ServeFlush(ctx, server, req)
 	} else {
-		ctx, stop := context.WithCancel(ctx)
+		ctx, stop := f.cfg.Port.WhileUp(ctx, server)
 		defer stop()
-		go func() {
-			defer stop()
-			f.cfg.Port.Changes().Await(ctx, func() bool { return !f.cfg.Port.IsUp(server) })
-		}()
 		req.Applied = f.cfg.Meta.Applied()
 		resp, err = clusterpb.NewTransferServiceClient(f.cfg.ConnTo(server)).FlushOutboxes(ctx, req)
 	}
