@@ -68,6 +68,7 @@ func (b *Broker) openClusterPort() error {
 		},
 		IsDeclaredDown: func(node message.NodeID) bool { return b.meta.IsDeclaredDown(node) },
 		OnEnded:        func(node message.NodeID) { b.meta.OnMemberEnded(node) },
+		OnUnheard:      func(node message.NodeID) { b.cluster.OnUnheard(node) },
 		ReadMessage: func(id message.ID) *message.Message {
 			m, _ := b.store.ReadMessage(id) // after an error, the other node sends the payload again
 			return m

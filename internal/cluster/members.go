@@ -25,6 +25,9 @@ func (c *Cluster) OnLink(node message.NodeID, up bool) {
 	c.Membership.Links.Report(node, up)
 }
 
+// OnUnheard is peer.Config.OnUnheard. The outboxes of that node cannot reach this one, although the opposite link may work.
+func (c *Cluster) OnUnheard(node message.NodeID) { c.gaps.OnLink(node) }
+
 // CompareClocks compares the steady clock with those of the other members. It may be called before Run has begun.
 func (c *Cluster) CompareClocks(ctx context.Context) {
 	c.Membership.Links.Refresh()

@@ -61,6 +61,9 @@ func (p *Port) serveLink(c *conn) {
 		c.below.Start(&in.round, &w.Writer)
 		in.sender.writer.Store(w)
 		err = w.exchangeFrames(in.readFrames)
+		if p.cfg.OnUnheard != nil {
+			p.callbacks.Add(func() { p.cfg.OnUnheard(c.peer.Node) })
+		}
 	}
 	p.log.Debug("link from a node ended", slog.Any("node", c.peer), slog.Any("error", err))
 }

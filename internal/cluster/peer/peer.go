@@ -55,6 +55,8 @@ type Config struct {
 	OnLink func(node message.NodeID, up bool)
 	// OnEnded is called from the same goroutine when a node that had a link begins to refuse connections. It may be nil.
 	OnEnded func(node message.NodeID)
+	// OnUnheard is called from the same goroutine when the link from a node to this one has ended. It may be nil.
+	OnUnheard func(node message.NodeID)
 	// IsDeclaredDown returns that field of liveness.Signs. Nil stands for false.
 	IsDeclaredDown func(node message.NodeID) bool
 	// ReadMessage returns a message that this node has stored, or nil. It may be nil.

@@ -40,7 +40,7 @@ type Port struct {
 	isWithdrawn  atomic.Bool // see SetWithdrawn
 	sendsNothing atomic.Bool // see StopSending
 
-	callbacks     serial.Tasks // calls of Config.OnLink and OnEnded, which may be slow
+	callbacks     serial.Tasks // calls of Config.OnLink, OnEnded and OnUnheard, which may be slow
 	changes       latch.Changes
 	receiver      Receiver
 	payloads      knownPayloads

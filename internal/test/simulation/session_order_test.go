@@ -175,3 +175,24 @@ func TestNewMessagesWaitForAHolderThatStillReachesTheSource(t *testing.T) {
 		expectYields(c, owner, 0)
 	})
 }
+
+// The subscriber's node keeps its link to the leader. But it gets neither the first value nor the news that the device has moved.
+func TestOrderHoldsWhenOnlyTheLinkFromTheLeaderIsCut(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		awaitCopies(c)
+		leader := c.Leader()
+		holder, owner := holderOf(c, leader)
+		sub, device := connect(c, "sub", 5, true, owner), connect(c, "device", 5, false, leader)
+		subscribe(c, sub, "t", 1)
+		time.Sleep(time.Second)
+		c.Net.AddFirewall(leader.Name, owner.Name, simulation.Drop)
+		publish(c, device, "t", "on", 1, false)
+		time.Sleep(time.Second)
+		device.Disconnect()
+		publish(c, connect(c, "device", 5, false, holder), "t", "off", 1, false)
+		time.Sleep(time.Second)
+		c.Heal()
+		expectSequence(c, sub, "on", "off")
+	})
+}
