@@ -144,6 +144,7 @@ func (b *Broker) openMetadata() error {
 			b.port.SetIdentity(id)
 		},
 		Transport: transport,
+		Interrupt: b.port.InterruptRaft,
 		Clock:     b.clock,
 		Offset:    b.sys.Offset,
 		Dial:      b.dialForMetadata,

@@ -68,6 +68,8 @@ type Config struct {
 	OnIncarnation func(uint32)
 	// Transport carries Raft's messages. The caller closes it after the Store.
 	Transport raft.Transport
+	// Interrupt fails the Transport's requests to silent members, for which a stopping Raft would wait. It may be nil.
+	Interrupt func()
 	// Dial returns a connection to the gRPC service of another member. The caller keeps the connection
 	// open; the store does not close it.
 	Dial func(ctx context.Context, node message.NodeID) (grpc.ClientConnInterface, error)

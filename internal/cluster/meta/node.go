@@ -187,7 +187,11 @@ func (n *node) close() error {
 	}
 	n.log.Stop() // or the last write of Raft would wait for a failed disk
 	if n.raft != nil {
-		errs = append(errs, n.raft.Shutdown().Error())
+		stopped := n.raft.Shutdown()
+		if interrupt := n.store.cfg.Interrupt; interrupt != nil {
+			interrupt()
+		}
+		errs = append(errs, stopped.Error())
 	}
 	if n.trans != nil {
 		n.trans.SetHeartbeatHandler(nil) // the caller's transport stays open

@@ -39,6 +39,8 @@ type Port struct {
 	isIsolated   atomic.Bool // see SetIsolated
 	isWithdrawn  atomic.Bool // see SetWithdrawn
 	sendsNothing atomic.Bool // see StopSending
+	// raftInterrupted ends the dials of Raft.
+	raftInterrupted latch.Changes
 
 	callbacks     serial.Tasks // calls of Config.OnLink, OnEnded and OnUnheard, which may be slow
 	changes       latch.Changes

@@ -114,12 +114,26 @@ func (p *Port) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 
 // Dial connects to another node's Raft.
 func (l *streamListener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	ctx := l.p.ctx
+	ctx, cancel := context.WithCancel(l.p.ctx)
+	defer cancel()
 	if timeout > 0 {
-		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	addr, node := l.p.resolveTarget(string(target))
+	interrupted := l.p.raftInterrupted.Next()
+	go func() {
+		select {
+		case <-interrupted:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	return asNet(l.p.dialNode(ctx, KindRaft, addr, node, false))
+}
+
+// InterruptRaft fails the requests of Raft that are still connecting, and those to nodes without a link.
+func (p *Port) InterruptRaft() {
+	p.raftInterrupted.Wake()
+	p.closeConns(func(c *conn) bool { return c.kind == KindRaft && c.isDialled && !p.IsUp(c.peer.Node) })
 }

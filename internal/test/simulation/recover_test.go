@@ -412,3 +412,30 @@ func recoverDuringAJoin(c *simulation.Cluster) bool {
 	c.Await("the recovered cluster", members(relay, 2))
 	return true
 }
+
+// A recovery stops Raft, which waits for its open requests.
+func TestRecoveryDoesNotWaitForASilentNode(t *testing.T) {
+	t.Parallel()
+	for survivor := range 2 {
+		t.Run(fmt.Sprint(survivor), func(t *testing.T) {
+			bubble(t, pairWith(), func(c *simulation.Cluster) {
+				n, gone := c.Nodes[survivor], c.Nodes[1-survivor]
+				awaitCopies(c)
+				gone.PowerOff()
+				time.Sleep(4 * time.Second)
+				recovered := make(chan error, 1)
+				go func() { recovered <- goOn(n, gone) }()
+				for ; len(recovered) == 0; time.Sleep(100 * time.Millisecond) {
+					began := time.Now()
+					connect(c, "device", 5, true, n).Disconnect()
+					if took := time.Since(began); took > time.Second {
+						c.T.Errorf("a client has waited for %v", took)
+					}
+				}
+				if err := <-recovered; err != nil {
+					c.T.Error(err)
+				}
+			})
+		})
+	}
+}
