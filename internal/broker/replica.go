@@ -57,14 +57,17 @@ func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreErr
 
 func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 
-func (h replicaHost) RescueTail(node message.NodeID, dir string, after msgstore.Position) ([]byte, error) {
+func (h replicaHost) RescueTail(node message.NodeID, dir string, after msgstore.Position) (replica.Rescued, error) {
 	return h.b.standIns.RescueTail(node, dir, after)
 }
 
 func (h replicaHost) ConfirmRescue() error { return h.b.standIns.ConfirmRescue() }
 
-func (h replicaHost) MergeInbound(inbound []byte) error {
-	return standin.MergeInbound(h.b.queues, inbound)
+func (h replicaHost) MergeRescued(r replica.Rescued) error {
+	if err := standin.MergeInbound(h.b.queues, r.Inbound); err != nil {
+		return err
+	}
+	return h.b.groups.MergeRescuedCounts(r.Counts)
 }
 
 func (b *Broker) replicaSettings() replica.Settings {

@@ -673,8 +673,10 @@ type HoldResponse struct {
 	Fence    *Fence `protobuf:"bytes,3,opt,name=fence,proto3" json:"fence,omitempty"`
 	// The inbound packet identifiers that belong to a tail which the caller's store lacks, as package standin encodes them.
 	RescuedInbound []byte `protobuf:"bytes,5,opt,name=rescued_inbound,json=rescuedInbound,proto3" json:"rescued_inbound,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The counts of the jobs in that tail, as package group encodes them.
+	RescuedCounts []byte `protobuf:"bytes,6,opt,name=rescued_counts,json=rescuedCounts,proto3" json:"rescued_counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldResponse) Reset() {
@@ -731,6 +733,13 @@ func (x *HoldResponse) GetFence() *Fence {
 func (x *HoldResponse) GetRescuedInbound() []byte {
 	if x != nil {
 		return x.RescuedInbound
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetRescuedCounts() []byte {
+	if x != nil {
+		return x.RescuedCounts
 	}
 	return nil
 }
@@ -932,12 +941,13 @@ const file_replica_proto_rawDesc = "" +
 	"checkedLog\x12\x1c\n" +
 	"\n" +
 	"in_step_at\x18\x0e \x01(\x04R\binStepAtJ\x04\b\n" +
-	"\x10\v\"\xa7\x01\n" +
+	"\x10\v\"\xce\x01\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
 	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12'\n" +
-	"\x0frescued_inbound\x18\x05 \x01(\fR\x0erescuedInboundJ\x04\b\x04\x10\x05\"F\n" +
+	"\x0frescued_inbound\x18\x05 \x01(\fR\x0erescuedInbound\x12%\n" +
+	"\x0erescued_counts\x18\x06 \x01(\fR\rrescuedCountsJ\x04\b\x04\x10\x05\"F\n" +
 	"\x13FetchReplicaRequest\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +

@@ -27,7 +27,7 @@ type held struct {
 	control  *semaphore.Weighted
 	follower atomic.Pointer[follower]
 	thawed   latch.Broadcast // see Frozen.Ended; control guards it
-	rescued  rescuedInbound  // control guards it
+	rescued  rescuedTail     // control guards it
 	// isRescuing: the replica may still have the only durable version of a rescued tail. control guards it.
 	isRescuing bool
 	// isRemoved: the replica was deleted, and no log has begun since.
@@ -46,19 +46,19 @@ type held struct {
 	replica  *msgstore.Replica // nil while it is not open
 }
 
-// rescuedInbound has the result of Host.RescueTail, and the position after which the tail began.
-type rescuedInbound struct {
+// rescuedTail has the result of Host.RescueTail, and the position after which the tail began.
+type rescuedTail struct {
 	after   msgstore.Position
-	encoded []byte
+	records Rescued
 }
 
-// findFor returns the identifiers for a store that was opened at a position, if it is certain to lack them. Another store may have
-// released them, and would take a new message for a repetition.
-func (r rescuedInbound) findFor(first msgstore.Position) []byte {
+// findFor returns the records for a store that was opened at a position, if it is certain to lack them. Another store may have
+// released the identifiers, and would take a new message for a repetition.
+func (r rescuedTail) findFor(first msgstore.Position) Rescued {
 	if first != r.after {
-		return nil
+		return Rescued{}
 	}
-	return r.encoded
+	return r.records
 }
 
 // lock takes a semaphore that is held while the disk works, and returns the function that releases it.

@@ -186,7 +186,7 @@ func (h *held) rescueTail(store uint64, after msgstore.Position) error {
 	dir, err := h.checkpointStore(store, "tail")
 	if err == nil {
 		h.rescued.after, h.isRescuing = after, true
-		h.rescued.encoded, err = h.cfg.Host.RescueTail(h.node, dir, after)
+		h.rescued.records, err = h.cfg.Host.RescueTail(h.node, dir, after)
 		err = errors.Join(err, h.cfg.FS.RemoveAll(dir))
 	}
 	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {

@@ -206,11 +206,12 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		answer.Takeover = h.offerTail(msgstore.Position(req.GetInStepAt()))
 	}
 	if answer.Takeover.Log == 0 {
-		h.rescued = rescuedInbound{}
+		h.rescued = rescuedTail{}
 	}
+	rescued := h.rescued.findFor(msgstore.Position(req.GetFirstPosition()))
 	return &clusterpb.HoldResponse{
 		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
-		RescuedInbound: h.rescued.findFor(msgstore.Position(req.GetFirstPosition())),
+		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts,
 	}, nil
 }
 

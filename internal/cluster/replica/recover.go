@@ -61,7 +61,7 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
 	p.reportTakeover(takeoverFromPB(resp.GetFence()))
 	if err == nil {
-		err = p.cfg.Host.MergeInbound(resp.GetRescuedInbound())
+		err = p.cfg.Host.MergeRescued(Rescued{Inbound: resp.GetRescuedInbound(), Counts: resp.GetRescuedCounts()})
 	}
 	if first := req.GetFirstPosition(); err == nil {
 		lacksTail := first != 0 && first < resp.GetFence().GetPosition()

@@ -64,13 +64,18 @@ type Host interface {
 	// OnDiverged is called when the store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged(holder string)
 	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
-	// It returns the packet identifiers under which they were published. It must not wait for a batch, because two starting nodes
-	// may each be waiting for the comparison by the other.
-	RescueTail(node message.NodeID, dir string, after msgstore.Position) (inbound []byte, err error)
+	// It must not wait for a batch, because two starting nodes may each be waiting for the comparison by the other.
+	RescueTail(node message.NodeID, dir string, after msgstore.Position) (Rescued, error)
 	// ConfirmRescue waits until those messages are durable.
 	ConfirmRescue() error
-	// MergeInbound takes those identifiers on the node whose store lacks them. It must not wait for a batch.
-	MergeInbound(inbound []byte) error
+	// MergeRescued takes the result of RescueTail on the node whose store lacks the tail. It must not wait for a batch.
+	MergeRescued(Rescued) error
+}
+
+// Rescued has the records that belong to the messages of a tail, but to the store that lacks them. The Host encodes them.
+type Rescued struct {
+	// Inbound has the packet identifiers under which they were published, and Counts the counters of their groups.
+	Inbound, Counts []byte
 }
 
 // Config holds the settings and dependencies of a Primary and a Holder.

@@ -39,7 +39,7 @@ func encodeInbound(store *msgstore.Store, tails map[message.SessionID][]msgstore
 	return encoded, nil
 }
 
-// MergeInbound adds the result of RescueTail to the queues of the node whose tail it was.
+// MergeInbound adds the identifiers from RescueTail to the queues of the node whose tail it was.
 func MergeInbound(queues *queue.Manager, encoded []byte) (failure error) {
 	for r := (fields.Reader{Rest: encoded}); len(r.Rest) > 0; {
 		id := message.SessionID{Mountpoint: r.Text(), ClientID: r.Text()}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/engine/outbox"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
@@ -17,10 +18,10 @@ import (
 )
 
 // RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
-func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Position) (inbound []byte, failure error) {
+func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Position) (_ replica.Rescued, failure error) {
 	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
 	if err != nil {
-		return nil, err
+		return replica.Rescued{}, err
 	}
 	tails := map[message.SessionID][]msgstore.Stored{}
 	err = store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
@@ -28,8 +29,9 @@ func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Pos
 		return failure == nil
 	})
 	inbound, inboundErr := encodeInbound(store, tails)
-	if err := errors.Join(err, failure, inboundErr, store.Close()); err != nil {
-		return nil, err
+	counts, countsErr := group.EncodeRescuedCounts(node, store, slices.Concat(slices.Collect(maps.Values(tails))...))
+	if err := errors.Join(err, failure, inboundErr, countsErr, store.Close()); err != nil {
+		return replica.Rescued{}, err
 	}
 	s.cfg.Txns.Do(func(tx *txn.Tx) {
 		for name, tail := range tails {
@@ -38,7 +40,7 @@ func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Pos
 			}
 		}
 	})
-	return inbound, nil
+	return replica.Rescued{Inbound: inbound, Counts: counts}, nil
 }
 
 // ConfirmRescue is replica.Host.ConfirmRescue.

@@ -78,6 +78,7 @@ func (m *Manager) restoreNote(name message.SessionID, r *fields.Reader) {
 		p := m.findPartition(k)
 		p.isStored = true
 		p.counters, p.inherited = readCounters(r), readTallies(r)
+		p.acceptedAtStart = p.counters.Accepted
 	} else if name.ClientID == nameFormer {
 		m.former.add(readFormerMember(r))
 	} else if name.ClientID == nameIntake {

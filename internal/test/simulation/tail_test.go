@@ -271,6 +271,7 @@ func TestSplitBrainKeepsTheMessagesThatOnlyTheCopyHas(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			expect(c, cl, "on both disks", "in the copy")
 		}
+		expectCounts(c, 2)
 	})
 }
 
