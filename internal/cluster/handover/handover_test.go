@@ -582,6 +582,26 @@ func TestClientWaitsWhileTheStoreRefusesItsQueue(t *testing.T) {
 	})
 }
 
+func TestClientWaitsForTheStoreButNotForAMissingSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, b, c := w.nodes[1], w.nodes[2], w.nodes[3]
+		a.connect()
+		a.deliver("1")
+		w.setDown(a, true)
+		b.connect()
+		b.deliver("2")
+		c.timeout = time.Hour
+		replica := storetest.Attach(c.store)
+		replica.Refuses.Store(true)
+		time.AfterFunc(time.Second, func() { replica.Refuses.Store(false) })
+		began := time.Now()
+		if got, _, _ := c.connect(); got.PreviousIncomplete || time.Since(began) > 2*time.Second {
+			t.Errorf("the result after %v is %+v", time.Since(began), got)
+		}
+	})
+}
+
 // A dispatcher that got no answer has offered a job to both nodes. The former one has returned it to the group when the session ended.
 func TestEndedSourceAccountsForItsJobs(t *testing.T) {
 	w := newWorld(t)

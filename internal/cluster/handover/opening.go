@@ -58,7 +58,7 @@ func (r *Receiver) fetchForClient(ctx context.Context, result *Result, reg state
 	if err == nil && answers.storeErr != nil { // the transfer continues as soon as the store works again
 		waiting, cancel := context.WithTimeout(ctx, r.cfg.Settings.EnqueueTimeout()-time.Since(began))
 		defer cancel()
-		t.progress.Await(waiting, func() bool { return len(t.listMissing()) == 0 })
+		t.progress.Await(waiting, func() bool { return t.stored.IsClosed() || len(t.listMissing()) == 0 })
 		t.updateMissing() // the transfer may still be waiting for a source whose replica is merged
 		answers.missing = t.listMissing()
 	}

@@ -36,7 +36,9 @@ type transfer struct {
 	asked chan firstAnswers // receives one value, once every source was asked
 	// settled is closed if the only step left is to remove the last source from the metadata; see markSettled.
 	settled latch.Latch
-	// progress is woken when listMissing may have another result.
+	// stored is closed after the first attempt that did not fail at this node's store, or at the end of the transfer.
+	stored latch.Latch
+	// progress is woken then, and when listMissing may have another result.
 	progress latch.Changes
 
 	// The fields below are guarded by Receiver.mu.
@@ -135,6 +137,7 @@ func (r *Receiver) Start(id message.SessionID, epoch message.Epoch) *transfer {
 // end removes the transfer, unless another one has replaced it.
 func (t *transfer) end() {
 	t.stop()
+	t.markStored()
 	t.r.mu.Lock()
 	defer t.r.mu.Unlock()
 	if t.r.transfers[t.id] == t {
@@ -279,4 +282,12 @@ func (t *transfer) reportAsked(a firstAnswers) {
 	case t.asked <- a:
 	default:
 	}
+	if a.storeErr == nil {
+		t.markStored()
+	}
+}
+
+func (t *transfer) markStored() {
+	t.stored.Close()
+	t.progress.Wake()
 }
