@@ -49,7 +49,8 @@ func (p *Port) serveLink(c *conn) {
 	case <-c.ctx.Done():
 		return
 	}
-	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, keepAlive, p.counters.received)}
+	// The hello and the first frame each take a round trip, which can be longer than keepAlive.
+	in := &inboundLink{p: p, conn: c, frames: newFrameReader(c, p.cfg.MaxFrame, p.cfg.HandshakeTimeout, p.counters.received)}
 	in.decoder.payloads = &p.payloads
 	in.frames.lastReceived = &in.lastReceived
 	defer in.finished.Close()
@@ -113,6 +114,7 @@ func (in *inboundLink) readFrames() error {
 		if err != nil {
 			return err
 		}
+		in.frames.maxSilence = keepAlive
 		f := fields.Reader{Rest: b}
 		n := f.Number()
 		if f.Err != nil {

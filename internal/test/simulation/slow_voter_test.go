@@ -60,7 +60,7 @@ func TestDistantWitnessKeepsItsLinksAfterAStart(t *testing.T) {
 	t.Parallel()
 	runWitnessedPair(t, nil, func(c witnessedPair) {
 		c.witness.Kill()
-		c.Net.MoveAway(c.witness.Name, 950*time.Millisecond)
+		c.Net.MoveAway(c.witness.Name, 1100*time.Millisecond)
 		c.must(c.witness.Start())
 		time.Sleep(10 * time.Second)
 		for range 20 {
