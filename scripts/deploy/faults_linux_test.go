@@ -161,6 +161,10 @@ func deleteVolume(p *project) {
 	p.awaitTakeover(n)
 	p.runCompose("up", "-d", n.service)
 	if len(p.nodes) == 2 { // with a majority, the node rejoins by itself
+		p.await(func() error { // Compose returns before the new broker listens
+			_, err := p.tryProgram("docker", "exec", p.nodes[0].container, "mqadmin", "cluster", "replace", "node=VerneMQ@"+n.service, "--dry-run")
+			return err
+		})
 		p.runAdmin(p.nodes[0].container, "cluster", "replace", "node=VerneMQ@"+n.service, "--yes")
 	}
 }
