@@ -47,7 +47,7 @@ func Run(r *record.Run) Result {
 		for _, d := range deliveries {
 			k.checkLoss(d)
 			k.checkDuplicates(d)
-			k.checkProgress(d)
+			k.checkProgress(d, deliveries)
 			k.checkDelay(d)
 		}
 		for _, flow := range k.listFlows(deliveries) {

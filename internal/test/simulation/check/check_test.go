@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -47,6 +48,40 @@ func TestVerdicts(t *testing.T) {
 		c.spoil(s)
 		if got := Run(s.Run); got.Summary() != c.want {
 			t.Errorf("%s: findings %q and excuses %v, want %q", name, got.Summary(), got.Excuses, c.want)
+		}
+	}
+}
+
+// m9 is acknowledged at 100 s and arrives at 121 s.
+func TestJobWaitsForOlderJobsOfItsTopic(t *testing.T) {
+	retryAt := func(seconds ...time.Duration) func(story) {
+		return func(s story) {
+			for i, at := range seconds {
+				s.sub.Receipts[8+i].HasFailed = true
+				s.receive("m8", at*sec)
+			}
+		}
+	}
+	for name, c := range map[string]struct {
+		policy string
+		write  func(story)
+		isLate bool
+	}{
+		"an older job is retried":     {"by_topic", retryAt(106, 112, 118), false},
+		"the retry has ended earlier": {"by_topic", retryAt(106), true},
+		"the retry itself is late":    {"by_topic", retryAt(118), true},
+		"another policy":              {"random", retryAt(106, 112, 118), true},
+		"a node that may have an older job is cut off": {"by_topic", func(s story) {
+			s.disturb("n3", record.Cut).Publishers = append(s.Publishers, &record.Publisher{Client: newClient("other", "n3")})
+		}, false},
+		"an idle node is cut off": {"by_topic", func(s story) { s.disturb("n3", record.Cut) }, true},
+	} {
+		s := newStory().dispatch().lose("m9")
+		s.Groups["g"].Policy = c.policy
+		c.write(s)
+		s.receive("m9", 121*sec)
+		if found := Run(s.Run).Findings; (len(found) > 0) != c.isLate {
+			t.Errorf("%s: the findings are %v", name, found)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func (k *checker) wasHeldForMissingNode(s swap) bool {
 		wasExposed := func(x step) bool { return isMissing(x.node) || k.hasHolder(x.node, x.at, a.From, isMissing) }
 		stored := k.listSteps(s.delivery, a.From)
 		isInDoubt := slices.ContainsFunc(stored, wasExposed) || len(stored) > 0 && len(k.listSteps(s.delivery, a.To, withheld)) > 0
-		hasWaited := s.copies[len(s.copies)-1].At > k.findStart(a)
+		hasWaited := s.copies[len(s.copies)-1].Completed > k.findStart(a) // a client can wait for PUBREL before it uses a message
 		return isInDoubt && hasWaited && k.wasHandledDuring(s.later, a)
 	})
 }

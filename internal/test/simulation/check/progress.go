@@ -19,7 +19,7 @@ type delay struct {
 	due  record.Time
 }
 
-func (k *checker) checkProgress(d delivery) {
+func (k *checker) checkProgress(d delivery, all []delivery) {
 	if len(d.copies) == 0 || d.copies[0].At < d.Acknowledged+Patience || k.detectsSlowly() {
 		return
 	}
@@ -27,20 +27,52 @@ func (k *checker) checkProgress(d delivery) {
 	if len(d.withheld) > 0 {
 		arrived = min(arrived, d.withheld[0].At)
 	}
+	turns := k.listOlderAttempts(d, all)
 	for _, s := range d.to {
-		if due := k.findDue(d, s, Patience+takeoverCommits*k.SlowCommit); due < arrived && !k.belongsToOther(d, s, due) {
+		wait := Patience + takeoverCommits*k.SlowCommit
+		due := k.findDue(d, s, wait)
+		for _, turn := range turns {
+			if turn <= due && due < arrived {
+				due = k.findDueSince(turn, d, s, wait)
+			}
+		}
+		if due < arrived && !k.belongsToOther(d, s, due) {
 			f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
 			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
 		}
 	}
 }
 
+// listOlderAttempts returns the times at which the older jobs of a topic have arrived while a job with by_topic was waiting. Each
+// of them is progress, although the member is idle in between.
+func (k *checker) listOlderAttempts(d delivery, all []delivery) (times []record.Time) {
+	if !d.to.isGroup() || !k.ordersTopics(d.to) {
+		return nil
+	}
+	for _, older := range all {
+		if older.Topic != d.Topic || older.First().At+older.Delay > d.Acknowledged+d.Delay {
+			continue
+		}
+		for _, a := range older.copies {
+			if d.Acknowledged < a.At && a.At < d.copies[0].At {
+				times = append(times, a.At)
+			}
+		}
+	}
+	slices.Sort(times)
+	return times
+}
+
 // findDue returns the first time at which a subscriber has been connected, idle and reachable for a while since a
 // message was acknowledged, or record.Never.
 func (k *checker) findDue(d delivery, s *record.Subscriber, wait time.Duration) record.Time {
+	return k.findDueSince(0, d, s, wait)
+}
+
+func (k *checker) findDueSince(turn record.Time, d delivery, s *record.Subscriber, wait time.Duration) record.Time {
 	granting := k.listGrantingNodes(d)
 	for _, c := range s.Connections {
-		ready, limit := max(d.Acknowledged+d.Delay, c.Accepted), min(c.To, k.End)
+		ready, limit := max(turn, d.Acknowledged+d.Delay, c.Accepted), min(c.To, k.End)
 		if !s.Durable || s.Expiry > 0 {
 			ready = max(ready, c.Subscribed)
 		}
