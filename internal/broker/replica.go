@@ -8,8 +8,6 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
-	"github.com/mqadmin/mqadmin/internal/mqtt/message"
-	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
@@ -57,8 +55,8 @@ func (h replicaHost) OnDiverged(holder string)   { h.b.fail(h.b.divergedStoreErr
 
 func (h replicaHost) OnTakeover(replica.Takeover) { h.b.cluster.Failover.OnTakeover() }
 
-func (h replicaHost) RescueTail(node message.NodeID, dir string, after msgstore.Position) (replica.Rescued, error) {
-	return h.b.standIns.RescueTail(node, dir, after)
+func (h replicaHost) RescueTail(tail replica.LostTail) (replica.Rescued, error) {
+	return h.b.standIns.RescueTail(tail)
 }
 
 func (h replicaHost) ConfirmRescue() error { return h.b.standIns.ConfirmRescue() }

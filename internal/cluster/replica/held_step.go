@@ -131,7 +131,7 @@ func (h *held) perform(action protocol.HolderAction) (protocol.HolderEvent, erro
 	case protocol.StartFollower:
 		return nil, h.checkFollowing(h.startFollower(a.Log, a.Copied))
 	case protocol.RescueTail:
-		return protocol.TailRescued{Request: a.Request}, h.rescueTail(uint64(a.Request.Store), a.After)
+		return protocol.TailRescued{Request: a.Request}, h.rescueTail(a)
 	case protocol.StoreTakeover:
 		return protocol.TakeoverStored{Purpose: a.Purpose}, h.storeTakeover(a.Takeover)
 	case protocol.MirrorTakeover:
@@ -182,11 +182,11 @@ func (h *held) stopFollower() {
 }
 
 // rescueTail succeeds for a replica that cannot be read any more, because only a snapshot helps then.
-func (h *held) rescueTail(store uint64, after msgstore.Position) error {
-	dir, err := h.checkpointStore(store, "tail")
+func (h *held) rescueTail(a protocol.RescueTail) error {
+	dir, err := h.checkpointStore(uint64(a.Request.Store), "tail")
 	if err == nil {
-		h.rescued.after, h.isRescuing = after, true
-		h.rescued.records, err = h.cfg.Host.RescueTail(h.node, dir, after)
+		h.rescued.after, h.isRescuing = a.After, true
+		h.rescued.records, err = h.cfg.Host.RescueTail(LostTail{Node: h.node, After: a.After, Dir: dir, IsCertain: a.After == a.Request.FirstPosition})
 		err = errors.Join(err, h.cfg.FS.RemoveAll(dir))
 	}
 	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {

@@ -63,13 +63,23 @@ type Host interface {
 	OnFetched(isExact bool)
 	// OnDiverged is called when the store and its replica each may have messages that the other lacks. The process has to end.
 	OnDiverged(holder string)
-	// RescueTail stores in this node's own queues the messages that the checkpoint of a replica has received after a position.
+	// RescueTail stores in this node's own queues the messages in the tail of a replica.
 	// It must not wait for a batch, because two starting nodes may each be waiting for the comparison by the other.
-	RescueTail(node message.NodeID, dir string, after msgstore.Position) (Rescued, error)
+	RescueTail(LostTail) (Rescued, error)
 	// ConfirmRescue waits until those messages are durable.
 	ConfirmRescue() error
 	// MergeRescued takes the result of RescueTail on the node whose store lacks the tail. It must not wait for a batch.
 	MergeRescued(Rescued) error
+}
+
+// LostTail is the part of a node's replica that follows a position, and that the node's store may lack.
+type LostTail struct {
+	Node  message.NodeID
+	After msgstore.Position
+	// Dir has a checkpoint of the replica.
+	Dir string
+	// IsCertain: the store was opened at that position. Otherwise it may have the tail, and later writes of the same process.
+	IsCertain bool
 }
 
 // Rescued has the records that belong to the messages of a tail, but to the store that lacks them. The Host encodes them.

@@ -148,7 +148,7 @@ func TestRecordOfAnOutboxLastsUntilItsNodeHasEmptiedIt(t *testing.T) {
 
 func TestOnlyTheTailIsRescued(t *testing.T) {
 	h := newHolder(t, 2, 2, 2)
-	_, err := h.RescueTail(failed, h.takeCheckpoint(), h.positions[0])
+	_, err := h.RescueTail(replica.LostTail{Node: failed, After: h.positions[0], Dir: h.takeCheckpoint()})
 	h.must(err)
 	h.must(h.ConfirmRescue())
 	if n := h.cfg.Outboxes.CountDispatched(); n != 2 {

@@ -18,25 +18,30 @@ import (
 )
 
 // RescueTail is replica.Host.RescueTail. The messages keep their tickets, so a queue that has had one ignores it.
-func (s *Service) RescueTail(node message.NodeID, dir string, after msgstore.Position) (_ replica.Rescued, failure error) {
-	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
+func (s *Service) RescueTail(lost replica.LostTail) (_ replica.Rescued, failure error) {
+	store, err := s.openCheckpoint(lost.Dir, nil, s.cfg.Logger)
 	if err != nil {
 		return replica.Rescued{}, err
 	}
 	tails := map[message.SessionID][]msgstore.Stored{}
 	err = store.Queues(func(name message.SessionID, _ msgstore.QueueInfo) bool {
-		tails[name], failure = readTail(store, name, after)
+		tails[name], failure = readTail(store, name, lost.After)
 		return failure == nil
 	})
 	inbound, inboundErr := encodeInbound(store, tails)
-	counts, countsErr := group.EncodeRescuedCounts(node, store, slices.Concat(slices.Collect(maps.Values(tails))...))
+	counts, countsErr := group.EncodeRescuedCounts(lost.Node, store, slices.Concat(slices.Collect(maps.Values(tails))...))
+	var deleted group.Segments
+	if lost.IsCertain && err == nil { // a gap can also be a job that was in memory, and that a later write has stored
+		deleted, err = group.ReadDeleted(store)
+	}
 	if err := errors.Join(err, failure, inboundErr, countsErr, store.Close()); err != nil {
 		return replica.Rescued{}, err
 	}
 	s.cfg.Txns.Do(func(tx *txn.Tx) {
+		s.cfg.Groups.RescueDeletions(tx, lost.Node, deleted)
 		for name, tail := range tails {
 			for _, entry := range slices.Backward(tail) {
-				s.rescueEntry(tx, node, name, entry)
+				s.rescueEntry(tx, lost.Node, name, entry)
 			}
 		}
 	})

@@ -86,26 +86,6 @@ func (m *Manager) AdoptReplica(node message.NodeID, store disklist.Store, mayBeS
 	return nil
 }
 
-// RescueJob takes a job from a segment in the replica of a node, unless this node has taken it before. The job is recorded like a
-// dispatched one, because that node may have it too.
-func (m *Manager) RescueJob(tx *txn.Tx, node message.NodeID, segment message.SessionID, job *msgstore.Stored) {
-	t := cmp.Or(m.taken[segment], &takenJobs{node: node})
-	if t.seqs.Has(ticket.Time(job.Seq)) {
-		return
-	}
-	p, span := m.findPartition(keyOf(job)), ticket.Span{After: ticket.Time(job.Seq - 1), Until: ticket.Time(job.Seq)}
-	m.taken[segment] = t
-	t.seqs.Add(span)
-	t.save(tx, segment)
-	for _, s := range p.segments {
-		if s.taken == t { // the replica is still adopted
-			s.gone.Add(span)
-			s.swept = 0
-		}
-	}
-	p.addStored(tx, classReturned, job)
-}
-
 // DropReplica ends AdoptReplica.
 func (m *Manager) DropReplica(node message.NodeID) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) { m.dropReplica(tx, node) })

@@ -11,6 +11,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/engine/disklist"
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
+	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
 // askHolder does what a node does after its return.
@@ -219,4 +220,28 @@ func TestTakenJobsAreReportedOnlyWhenTheyAreDurable(t *testing.T) {
 		_, err := b.ReportTaken(ctx, a.id, segments)
 		expectEqual(c.t, "the error", err, context.DeadlineExceeded)
 	})
+}
+
+func TestReadDeletedFindsEachGap(t *testing.T) {
+	const jobs = 3 * countPage
+	for _, gaps := range []ticket.Spans{
+		nil, {{After: 0, Until: 2}}, {{After: 0, Until: jobs}}, {{After: 1, Until: 2}, {After: 2 * countPage, Until: 2*countPage + 1}, {After: jobs - 1, Until: jobs}},
+	} {
+		withPair(t, func(c *testCluster, a, _ *node) {
+			c.declare(groupinfo.Declaration{})
+			a.publish(numbered("t:", jobs)...)
+			segments, _, _ := a.ListSegments()
+			expectEqual(c.t, "segments", len(segments), 1)
+			for name := range segments {
+				a.DeleteTaken(Segments{name: gaps})
+				for a.IsDeletingTaken() {
+					rest()
+				}
+				a.must(a.cfg.Txns.Flush(c.t.Context()))
+				deleted, err := ReadDeleted(a.store)
+				a.must(err)
+				expectEqual(c.t, "deleted jobs", deleted[name], gaps)
+			}
+		})
+	}
 }

@@ -21,6 +21,16 @@ func (n *Node) Restore(b Backup) {
 	n.disk = newDisk(copyFiles(b.mem), n.defects)
 }
 
+// RestoreMessages is Restore for the message store alone.
+func (n *Node) RestoreMessages(b Backup) error {
+	const dir = dataDir + "/messages"
+	if err := n.RemoveData("messages"); err != nil {
+		return err
+	}
+	_, err := vfs.Clone(b.mem, n.disk.mem, dir, dir, vfs.CloneSync)
+	return err
+}
+
 func copyFiles(mem *vfs.MemFS) *vfs.MemFS {
 	syncNames(mem, "/")
 	return mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
