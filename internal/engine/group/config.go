@@ -60,6 +60,8 @@ type Versions interface {
 type Tracer interface {
 	// OnDispatched is called for each job that a partition gives to a member.
 	OnDispatched(to dispatch.Member, job *message.Message)
+	// OnReturned is called for each job that comes back from a member, and waits in the partition of this node.
+	OnReturned(member string, job *message.Message)
 	// OnRefused is called for each QoS 0 message that a member has refused.
 	OnRefused(by dispatch.Member, job *message.Message)
 	// OnReleased is called for each delayed message that leaves its segment, to be routed or for another segment.

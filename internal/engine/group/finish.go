@@ -56,6 +56,9 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(member))
 		j.IsTooLarge = j.IsTooLarge || end.Event == fate.TooLarge
 	}
+	if tracer := p.m.cfg.Tracer; tracer != nil && (f.Action == fate.Return || f.Action == fate.Retry) {
+		tracer.OnReturned(member, job.Message)
+	}
 	switch f.Action {
 	case fate.Complete:
 		p.count(tx).Completed++

@@ -34,7 +34,7 @@ func (c *Cluster) Evidence() record.Evidence {
 	return record.Evidence{
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
-		Releases: slices.Clone(e.Releases), Starts: slices.Clone(e.Starts), CatchUps: slices.Clone(e.CatchUps),
+		Releases: slices.Clone(e.Releases), Returns: slices.Clone(e.Returns), Starts: slices.Clone(e.Starts), CatchUps: slices.Clone(e.CatchUps),
 	}
 }
 
@@ -138,6 +138,17 @@ func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 	e.Dispatches = append(e.Dispatches, record.Dispatch{
 		At: h.Now(), Dispatcher: w.n.Name, Node: e.names[to.Node], Client: nameClient(to.ClientID), Payload: string(Unpad(m.Payload)),
 	})
+}
+
+func (w *witness) OnReturned(member string, m *message.Message) {
+	if w.host.hasLostDisk.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	h.Add(nameClient(member), "returns %s on %s", Unpad(m.Payload), w.n.Name)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Returns = append(e.Returns, record.Entry{At: h.Now(), Node: w.n.Name, Client: nameClient(member), Payload: string(Unpad(m.Payload))})
 }
 
 func (w *witness) OnRefused(by dispatch.Member, m *message.Message) {

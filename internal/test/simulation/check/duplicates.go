@@ -34,6 +34,11 @@ func (k *checker) hasRepeatedStep(d duplicate, match func(first, again step) boo
 		return false
 	}
 	steps := append(k.listSteps(d.delivery, d.second.At), d.first.asStep(), d.second.asStep())
+	for _, r := range k.Returns {
+		if r.Payload == d.Payload && r.At <= d.second.At && d.to.find(r.Client) != nil {
+			steps = append(steps, step{action: returned, at: r.At, node: r.Node, client: r.Client})
+		}
+	}
 	records := slices.Concat(steps, k.listRecords(&d.from.Client, accepted, d.First().At), k.listRecords(&d.first.by.Client, sent, d.first.Completed))
 	return slices.ContainsFunc(records, func(first step) bool {
 		return slices.ContainsFunc(steps, func(again step) bool { return again.repeats(first) && match(first, again) })
@@ -59,6 +64,9 @@ func (s step) repeats(first step) bool {
 	}
 	if s.action == queued {
 		return first.action == sent
+	}
+	if s.action == returned { // the second version exists from then on, however late it is dispatched
+		return s.client == first.client && (first.action == sent || first.action == returned)
 	}
 	return s.action == first.action && s.action != withheld
 }

@@ -19,6 +19,7 @@ const (
 	queued                   // for a subscriber
 	withheld                 // in a queue, until another node has said whether it has delivered the message
 	sent                     // to a subscriber; these steps come from the arrivals, and are not in the index
+	returned                 // from a member to its group; nor are these
 )
 
 // step says that a node has handled a message. client is the subscriber, unless the action is accepted or released.

@@ -105,13 +105,17 @@ func (k *checker) listGrantingNodes(d delivery) (nodes []string) {
 }
 
 // addWork returns the time at which a subscriber has been idle for wait since start. Each message occupies it for its
-// work and for the round trips of the exchange.
+// work and for the round trips of the exchange, which lost segments can make longer.
 func (k *checker) addWork(s *record.Subscriber, start record.Time, wait time.Duration) record.Time {
 	end := start + wait
+	var busyUntil record.Time
 	for _, r := range s.Receipts {
-		if r.At <= end && min(r.Completed, s.Connections[r.Connection].To) >= start {
-			end += s.Work + 6*k.Delay + 4*k.Latency
+		ended := min(r.Completed, s.Connections[r.Connection].To)
+		if r.At <= end && ended >= start {
+			exchange := min(ended-max(r.At, busyUntil), s.Work+transit)
+			end += max(s.Work, exchange) + 6*k.Delay + 4*k.Latency
 		}
+		busyUntil = ended
 	}
 	return end
 }

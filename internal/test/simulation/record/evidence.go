@@ -45,6 +45,7 @@ type Evidence struct {
 	Entries    []Entry
 	Merges     []Merge
 	Dispatches []Dispatch `json:"Loans"` // the name in older histories
+	Returns    []Entry    // of jobs, from a member to a partition
 	Refusals   []Entry    // of QoS 0 messages for a group, which then go to another member
 	Drops      []Drop
 	Placements []Placement
