@@ -111,6 +111,16 @@ var floods = []flood{
 	{"UNSUBSCRIBE with many filters", 5, 2, 16 << 20, true, filters(false)}, // up to 10 MB were measured
 }
 
+// measureHeld returns the heap of a broker that is busy. A collection counts all that is allocated while it runs, so the lowest of
+// several readings is the closest.
+func measureHeld() int64 {
+	heap := measure().heap
+	for range 4 {
+		heap = min(heap, measure().heap)
+	}
+	return heap
+}
+
 // TestFloods: for a client that sends without end and without reading, the broker uses limited
 // memory, stops reading, and serves others.
 func TestFloods(t *testing.T) {
@@ -133,7 +143,7 @@ func TestFloods(t *testing.T) {
 			before := measure()
 			p.window()
 			attack(func() {
-				used := (measure().heap - before.heap) / int64(f.conns)
+				used := (measureHeld() - before.heap) / int64(f.conns)
 				t.Logf("%d KiB for each connection; the probe's p99: %v", used>>10, p.window())
 				most := f.each * clustertest.Slowdown
 				if *soak { // packets have three times the filters, and more is under way
