@@ -199,7 +199,7 @@ func TestSlowReaders(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Errorf("the publisher was not acknowledged: %v", err)
 		}
-		used := measure().heap - before.heap
+		used := measureHeld() - before.heap
 		t.Logf("%d messages in %v; %d KiB in use; the probe's p99: %v", messages, time.Since(begin), used>>10, p.window())
 		// All subscribers share the messages. Each has its own entries, and the data of its writer.
 		if most := int64(3*limit*size + 10*(limit*500+256<<10)); used > most*clustertest.Slowdown {
@@ -255,7 +255,7 @@ func TestRetainedFlood(t *testing.T) {
 		press(c, mqtttest.Encode(c.Version, ps...), 20<<10, stall)
 		return nil
 	}, func() {
-		used := (measure().heap - before.heap) / 8
+		used := (measureHeld() - before.heap) / 8
 		t.Logf("%d KiB for each connection; the probe's p99: %v", used>>10, p.window())
 		if used > clustertest.Slowdown*6<<20 { // max_online_messages and the list of retained messages
 			t.Errorf("%d KiB for each connection", used>>10)
