@@ -72,7 +72,8 @@ func TestJobWaitsForOlderJobsOfItsTopic(t *testing.T) {
 		"the retry itself is late":    {"by_topic", retryAt(118), true},
 		"another policy":              {"random", retryAt(106, 112, 118), true},
 		"a node that may have an older job is cut off": {"by_topic", func(s story) {
-			s.disturb("n3", record.Cut).Publishers = append(s.Publishers, &record.Publisher{Client: newClient("other", "n3")})
+			s.disturb("n3", record.Cut)
+			s.Publishers = append(s.Publishers, &record.Publisher{Client: newClient("other", "n3")})
 		}, false},
 		"an idle node is cut off": {"by_topic", func(s story) { s.disturb("n3", record.Cut) }, true},
 	} {
