@@ -27,7 +27,7 @@ func listWeaknessRows() []row {
 			s.expectJobsDone()
 			s.moveWitness(600 * time.Millisecond)
 			s.run("mqadmin doctor")
-			s.run("mqadmin node safe-to-stop")
+			s.run("mqadmin node safe-to-stop --wait") // a change of the metadata may be on its way to the witness
 			s.moveWitness(1400 * time.Millisecond)
 			s.expectAnswer("mqadmin doctor", "3 of 3 nodes are running")
 			s.expectStopRefused("too slow for metadata.leader_timeout")
@@ -78,7 +78,7 @@ func TestDistantWitnessCountsAsRunning(t *testing.T) {
 				s.workOn(n)
 				s.run("mqadmin cluster show --check")
 				s.run("mqadmin doctor")
-				s.run("mqadmin node safe-to-stop --timeout 30s")
+				s.run("mqadmin node safe-to-stop --wait --timeout 30s")
 			}
 		}
 		s.n2.Stop()
