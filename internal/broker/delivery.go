@@ -85,8 +85,9 @@ func (l lateCluster) HasCurrentView() bool  { return l.b.cluster.Failover.HasCur
 func (l lateCluster) AcceptsOffers() bool   { return l.b.cluster.Failover.AcceptsOffers() }
 func (l lateCluster) KnowsAllMembers() bool { return l.b.cluster.Failover.KnowsAllMembers() }
 
-func (l lateCluster) HasGaps() bool                      { return l.b.cluster.HasGaps() }
-func (l lateCluster) MayOvertake(c queue.Candidate) bool { return l.b.cluster.MayOvertake(c) }
+func (l lateCluster) HasGaps() bool { return l.b.cluster.HasGaps() }
+
+func (l lateCluster) FindAwaited(c queue.Candidate) message.NodeID { return l.b.cluster.FindAwaited(c) }
 
 func (l lateCluster) CanDispatchTo(node message.NodeID) bool {
 	return l.b.cluster.Failover.CanDispatchTo(node)

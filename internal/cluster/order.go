@@ -8,14 +8,18 @@ import (
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/engine/queue"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
 )
 
 // HasGaps implements queue.Upstream.
 func (c *Cluster) HasGaps() bool { return c.gaps.HasGaps() }
 
-// MayOvertake implements queue.Upstream. An older message is either in the queue of a source, or in an outbox.
-func (c *Cluster) MayOvertake(m queue.Candidate) bool {
-	return c.gaps.MayOvertake(m) || m.HasSources && c.receiver.AwaitsSource(m.Session, m.Issued)
+// FindAwaited implements queue.Upstream. An older message is either in the queue of a source, or in an outbox.
+func (c *Cluster) FindAwaited(m queue.Candidate) message.NodeID {
+	if node := c.gaps.FindAwaited(m); node != 0 || !m.HasSources {
+		return node
+	}
+	return c.receiver.FindAwaited(m.Session, m.Issued)
 }
 
 func (s transferService) FlushOutboxes(ctx context.Context, req *clusterpb.FlushOutboxesRequest) (*clusterpb.FlushOutboxesResponse, error) {

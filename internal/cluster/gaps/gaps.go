@@ -122,10 +122,10 @@ func (t *Tracker) urge(node message.NodeID) {
 // HasGaps implements queue.Upstream.
 func (t *Tracker) HasGaps() bool { return t.anyOpen.Load() }
 
-// MayOvertake is queue.Upstream.MayOvertake for the entries in outboxes.
-func (t *Tracker) MayOvertake(c queue.Candidate) (mustWait bool) {
+// FindAwaited is queue.Upstream.FindAwaited for the entries in outboxes.
+func (t *Tracker) FindAwaited(c queue.Candidate) (awaited message.NodeID) {
 	if !t.HasGaps() {
-		return false
+		return 0
 	}
 	connection := t.findConnection(c.Message)
 	t.mu.Lock()
@@ -137,9 +137,9 @@ func (t *Tracker) MayOvertake(c queue.Candidate) (mustWait bool) {
 		if len(u.waiting) == 0 {
 			latch.Signal(u.urged)
 		}
-		u.waiting[c.Session], mustWait = struct{}{}, true
+		u.waiting[c.Session], awaited = struct{}{}, node
 	}
-	return mustWait
+	return awaited
 }
 
 // findConnection returns the number of the connection that has published a message, or a higher one.

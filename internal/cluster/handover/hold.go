@@ -45,17 +45,24 @@ type reading struct {
 	idleSince time.Time
 }
 
-// AwaitsSource reports whether a source that is not skipped may have an entry that is older than a ticket.
-func (r *Receiver) AwaitsSource(id message.SessionID, issued ticket.Time) bool {
+// FindAwaited returns a source that is not skipped and may have an entry that is older than a ticket, or 0.
+func (r *Receiver) FindAwaited(id message.SessionID, issued ticket.Time) message.NodeID {
 	s, ok := r.cfg.Metadata.Session(id)
 	if !ok || len(s.Sources) == 0 || s.Owner != r.cfg.Self || !s.IsConnected() {
-		return false
+		return 0
 	}
 	t := r.findTransfer(s)
 	if t == nil { // a merge of the metadata has added the sources, and their transfer is about to begin
-		return slices.ContainsFunc(listSources(s, r.cfg.Self), r.cfg.Failover.IsExpected)
+		return findNode(listSources(s, r.cfg.Self), r.cfg.Failover.IsExpected)
 	}
-	return slices.ContainsFunc(t.undrained(s), func(node message.NodeID) bool { return t.judgeSource(s, node, issued) })
+	return findNode(t.undrained(s), func(node message.NodeID) bool { return t.judgeSource(s, node, issued) })
+}
+
+func findNode(nodes []message.NodeID, match func(message.NodeID) bool) message.NodeID {
+	if i := slices.IndexFunc(nodes, match); i >= 0 {
+		return nodes[i]
+	}
+	return 0
 }
 
 // judgeSource reports whether a ticket waits for a source, which it skips if need be.

@@ -149,5 +149,6 @@ func (p *partition) addInherited(tx *txn.Tx, from *segment, job *msgstore.Stored
 	if from.class == classNew && p.isByTopic(&job.Entry.Job) {
 		c = classNew
 	}
+	p.traceMove(job)
 	p.addStored(tx, c, job)
 }

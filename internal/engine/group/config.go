@@ -62,10 +62,16 @@ type Tracer interface {
 	OnDispatched(to dispatch.Member, job *message.Message)
 	// OnReturned is called for each job that comes back from a member, and waits in the partition of this node.
 	OnReturned(member string, job *message.Message)
+	// OnEnded is called for each job that leaves a member and counts as completed, dead or dropped.
+	OnEnded(member string, job *message.Message)
 	// OnRefused is called for each QoS 0 message that a member has refused.
 	OnRefused(by dispatch.Member, job *message.Message)
 	// OnReleased is called for each delayed message that leaves its segment, to be routed or for another segment.
 	OnReleased(m *message.Message)
+	// OnHoldChanged is called when the stored jobs begin and cease to wait for the report of the holder.
+	OnHoldChanged(isHeld bool)
+	// OnMoved is called for each waiting job that enters a segment of this node from another segment.
+	OnMoved(group string, job *message.Message)
 }
 
 // Failover knows the nodes that this one can still ask. It is called inside a transaction.

@@ -56,8 +56,8 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 		j.Refusers = append(slices.Clip(j.Refusers), dispatch.Hash(member))
 		j.IsTooLarge = j.IsTooLarge || end.Event == fate.TooLarge
 	}
-	if tracer := p.m.cfg.Tracer; tracer != nil && (f.Action == fate.Return || f.Action == fate.Retry) {
-		tracer.OnReturned(member, job.Message)
+	if tracer := p.m.cfg.Tracer; tracer != nil {
+		traceFate(tracer, f, member, job.Message)
 	}
 	switch f.Action {
 	case fate.Complete:
@@ -73,6 +73,16 @@ func (p *partition) applyFate(tx *txn.Tx, f fate.Fate, member string, job *msgst
 		p.bury(tx, job, msgstore.Death{Reason: f.Reason, Member: member, Code: end.Code, Error: end.Error})
 	case fate.Drop:
 		p.count(tx).Dropped++
+	case fate.Forget:
+	}
+}
+
+func traceFate(tracer Tracer, f fate.Fate, member string, job *message.Message) {
+	switch f.Action {
+	case fate.Return, fate.Retry:
+		tracer.OnReturned(member, job)
+	case fate.Complete, fate.Bury, fate.Drop:
+		tracer.OnEnded(member, job)
 	case fate.Forget:
 	}
 }

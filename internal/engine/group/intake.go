@@ -52,7 +52,9 @@ func (m *Manager) Receive(tx *txn.Tx, from message.NodeID, job *msgstore.Stored)
 	case m.intake.settled.Has(e.Ticket.ID):
 	case e.To.ClientID == "":
 		m.countArrival(job)
-		m.findPartition(keyOf(job)).addStored(tx, classNew, job)
+		p := m.findPartition(keyOf(job))
+		p.traceMove(job)
+		p.addStored(tx, classNew, job)
 	case e.To.Run() != m.cfg.Txns.Run(): // the member has ended with a previous process, or the job is a search
 		m.OnUndelivered(tx, outbox.Target{Kind: outbox.ToGroups, Node: m.cfg.Self}, job, e.InDoubt)
 	default:

@@ -51,6 +51,7 @@ func (p *partition) releaseDue(tx *txn.Tx, s *segment, hasEnded bool) {
 		}
 		job := s.take(tx, it).Stored
 		job.Entry.Job.Due = 0
+		p.traceMove(&job)
 		p.addStored(tx, classReturned, &job)
 	}
 }

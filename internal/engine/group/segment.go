@@ -139,6 +139,12 @@ func (p *partition) addStored(tx *txn.Tx, c class, job *msgstore.Stored) {
 	p.add(tx, c, &disklist.Item{Stored: *job, IsStored: true})
 }
 
+func (p *partition) traceMove(job *msgstore.Stored) {
+	if tracer := p.m.cfg.Tracer; tracer != nil {
+		tracer.OnMoved(p.key.Name, job.Message)
+	}
+}
+
 func (p *partition) openSegment(tx *txn.Tx, c class, isExpendable bool) *segment {
 	for _, s := range p.segments {
 		if s.isOpen && s.class == c && s.isExpendable == isExpendable {

@@ -14,10 +14,10 @@ import (
 
 // Upstream knows which messages can still arrive from other nodes. Its methods are called under the lock of a queue.
 type Upstream interface {
-	// HasGaps is false if MayOvertake is false for all sessions without sources. It is cheap enough for each message.
+	// HasGaps is false if FindAwaited returns 0 for all sessions without sources. It is cheap enough for each message.
 	HasGaps() bool
-	// MayOvertake reports whether a message has to wait. If so, Manager.Wake follows when older messages have arrived.
-	MayOvertake(Candidate) bool
+	// FindAwaited returns a node for which a message has to wait, or 0. Manager.Wake follows when the older messages have arrived.
+	FindAwaited(Candidate) message.NodeID
 }
 
 // Candidate is a stored message that is about to be sent.
@@ -67,9 +67,16 @@ func (q *Queue) mayLackOlder() bool {
 
 // mayOvertake is false for a job, which its group orders. q.mu is held, and mayLackOlder is true.
 func (q *Queue) mayOvertake(e *entry) bool {
-	return e.seq != 0 && !e.isJob() && q.m.cfg.Upstream.MayOvertake(Candidate{
+	if e.seq == 0 || e.isJob() {
+		return false
+	}
+	awaited := q.m.cfg.Upstream.FindAwaited(Candidate{
 		Session: q.sessionID(), Message: e.msg, Issued: e.ticket.Time, Arrived: q.move.arrived, HasSources: q.move.hasSources,
 	})
+	if awaited != 0 && q.m.cfg.Tracer != nil {
+		q.m.cfg.Tracer.OnHeld(q.sessionID(), awaited)
+	}
+	return awaited != 0
 }
 
 // holdIfEarly reports whether the next message must not enter the window yet. q.mu is held.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -35,6 +36,7 @@ func (c *Cluster) Evidence() record.Evidence {
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
 		Releases: slices.Clone(e.Releases), Returns: slices.Clone(e.Returns), Starts: slices.Clone(e.Starts), CatchUps: slices.Clone(e.CatchUps),
+		Ends: slices.Clone(e.Ends), Moves: slices.Clone(e.Moves), Waits: slices.Clone(e.Waits), Setbacks: slices.Clone(e.Setbacks),
 	}
 }
 
@@ -47,7 +49,8 @@ type witness struct {
 	// linkLostAt has a record.Time for each node id.
 	linkLostAt sync.Map
 	// hadCopy: the second copy was current at the last sample.
-	hadCopy bool
+	hadCopy   bool
+	holdsJobs atomic.Bool
 }
 
 // Apply implements meta.Observer.
@@ -127,6 +130,22 @@ func (w *witness) OnMerged(id message.SessionID, m *message.Message, isWaiting b
 	e.Merges = append(e.Merges, record.Merge{Entry: entry, IsWaiting: isWaiting})
 }
 
+func (w *witness) OnHeld(id message.SessionID, awaited message.NodeID) {
+	const maxPause = 500 * time.Millisecond // a queue judges its held message more often
+	e, h := &w.n.c.evidence, w.n.c.History
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	wait := record.Wait{Interval: record.Interval{From: h.Now(), To: h.Now()}, Node: w.n.Name, Client: id.ClientID, Awaited: e.names[awaited]}
+	for i, o := range slices.Backward(e.Waits) {
+		if o.Node == wait.Node && o.Client == wait.Client && o.Awaited == wait.Awaited && o.To >= wait.From-maxPause {
+			e.Waits[i].To = wait.To
+			return
+		}
+	}
+	h.Add(wait.Client, "waits on %s for older messages from %s", wait.Node, wait.Awaited)
+	e.Waits = append(e.Waits, wait)
+}
+
 func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
@@ -141,14 +160,22 @@ func (w *witness) OnDispatched(to dispatch.Member, m *message.Message) {
 }
 
 func (w *witness) OnReturned(member string, m *message.Message) {
+	w.recordFate(&w.n.c.evidence.Returns, "returns", member, m)
+}
+
+func (w *witness) OnEnded(member string, m *message.Message) {
+	w.recordFate(&w.n.c.evidence.Ends, "ends", member, m)
+}
+
+func (w *witness) recordFate(list *[]record.Entry, verb, member string, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
 	}
 	e, h := &w.n.c.evidence, w.n.c.History
-	h.Add(nameClient(member), "returns %s on %s", Unpad(m.Payload), w.n.Name)
+	h.Add(nameClient(member), "%s %s on %s", verb, Unpad(m.Payload), w.n.Name)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.Returns = append(e.Returns, record.Entry{At: h.Now(), Node: w.n.Name, Client: nameClient(member), Payload: string(Unpad(m.Payload))})
+	*list = append(*list, record.Entry{At: h.Now(), Node: w.n.Name, Client: nameClient(member), Payload: string(Unpad(m.Payload))})
 }
 
 func (w *witness) OnRefused(by dispatch.Member, m *message.Message) {
@@ -168,6 +195,19 @@ func (w *witness) OnReleased(m *message.Message) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.Releases = append(e.Releases, record.Entry{At: h.Now(), Node: w.n.Name, Payload: string(Unpad(m.Payload))})
+}
+
+func (w *witness) OnHoldChanged(isHeld bool) { w.holdsJobs.Store(isHeld) }
+
+func (w *witness) OnMoved(group string, m *message.Message) {
+	if w.host.hasLostDisk.Load() {
+		return
+	}
+	e, h := &w.n.c.evidence, w.n.c.History
+	h.Add(w.n.Name, "moves %s", Unpad(m.Payload))
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Moves = append(e.Moves, record.Move{Moment: record.Moment{At: h.Now(), Node: w.n.Name}, Group: group, Payload: string(Unpad(m.Payload))})
 }
 
 // recordLink records the outages that can fall between two samples.
@@ -210,6 +250,7 @@ func (w *witness) attach(ctx context.Context, p broker.Parts) {
 		for cadence.Sleep(ctx, sampleInterval) {
 			w.sampleOutages()
 			w.sampleStart(p)
+			w.sampleClock(p)
 		}
 	})
 }
@@ -237,6 +278,9 @@ func (w *witness) sampleOutages() {
 		w.recordOutage(record.NoCopy, "")
 	}
 	w.recordCopy(p.Replica.IsCurrent())
+	if w.holdsJobs.Load() {
+		w.recordOutage(record.NoReport, "")
+	}
 	if p.Port.IsIsolated() {
 		w.recordOutage(record.Aside, "client")
 	}
@@ -260,6 +304,16 @@ func (w *witness) sampleStart(p broker.Parts) {
 	if r, ok := p.Meta.Replica(p.Node); ok && r.Behind {
 		w.recordOutage(record.NoCopy, "")
 	}
+}
+
+func (w *witness) sampleClock(p broker.Parts) {
+	e, lag := &w.n.c.evidence, time.Since(p.Txns.Clock().Now())
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if by := lag - w.n.clockLag; by > sampleInterval {
+		e.Setbacks = append(e.Setbacks, record.Setback{Moment: record.Moment{At: w.n.c.History.Now(), Node: w.n.Name}, By: by})
+	}
+	w.n.clockLag = lag
 }
 
 // recordOutage extends an outage to the next sample, or begins one at the previous sample.

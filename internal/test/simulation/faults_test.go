@@ -259,8 +259,15 @@ func (w *workload) cutLinks(s step, way cutDirection, nodes []*simulation.Node, 
 	detail = fmt.Sprintf("%s %s %v", detail, way, hosts)
 	defer w.timeline.beginCut(s.kind, detail, nodes, hosts)()
 	w.timeline.amend(s.kind, nodes[0], func(f *record.Fault) {
-		if isFirewall && verdict == simulation.Reject && f.Detail == detail {
-			f.Effects = []record.Effect{record.Cut, record.Rejected}
+		if !isFirewall || f.Detail != detail {
+			return
+		}
+		f.Effects = []record.Effect{record.Cut}
+		if verdict == simulation.Reject {
+			f.Effects = append(f.Effects, record.Rejected)
+		}
+		if way != bothWays {
+			f.Effects = append(f.Effects, record.OneWay)
 		}
 	})
 	var restores []func()

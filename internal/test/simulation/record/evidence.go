@@ -10,6 +10,7 @@ const (
 	Down         Effect = "down"          // the nodes end without handing their work over
 	Cut          Effect = "cut"           // data between the nodes and their peers is blocked, delayed or torn
 	Rejected     Effect = "rejected"      // during a cut, new connections are refused
+	OneWay       Effect = "one way"       // during a cut, the connections that one side opens still work
 	BadDisk      Effect = "bad disk"      // reads or writes may fail
 	ClockStep    Effect = "clock step"    // the wall clock jumps
 	Removed      Effect = "removed"       // the nodes cease to be members without handing their sessions over
@@ -46,11 +47,15 @@ type Evidence struct {
 	Merges     []Merge
 	Dispatches []Dispatch `json:"Loans"` // the name in older histories
 	Returns    []Entry    // of jobs, from a member to a partition
-	Refusals   []Entry    // of QoS 0 messages for a group, which then go to another member
+	Ends       []Entry    // of jobs that a member had, with their counts
+	Moves      []Move
+	Refusals   []Entry // of QoS 0 messages for a group, which then go to another member
 	Drops      []Drop
 	Placements []Placement
 	Outages    []Outage
 	Holdings   []Holding
+	Waits      []Wait
+	Setbacks   []Setback
 	// Starts are the times at which processes began to talk to other nodes, which is before the end of their faults.
 	Starts []Moment
 	// CatchUps are the times at which the second copy of a serving node became current.
@@ -73,6 +78,24 @@ type Entry struct {
 type Merge struct {
 	Entry
 	IsWaiting bool
+}
+
+// Move says that a waiting job has entered a segment on Node from another one, as it does when its retry is due.
+type Move struct {
+	Moment
+	Group, Payload string
+}
+
+// Wait is a time in which the queue of a client on Node held its messages, because Awaited may have had older ones.
+type Wait struct {
+	Interval
+	Node, Client, Awaited string
+}
+
+// Setback says that the steady clock of a node has lost some time, which it does if a wrong clock hides the length of an outage.
+type Setback struct {
+	Moment
+	By Time
 }
 
 // Group has the declaration of a shared group, and its figures at the end, summed over all nodes.
@@ -117,6 +140,7 @@ const (
 	NoLease  Lack = "no lease"        // so the leader does not wait for it
 	NoCopy   Lack = "no current copy" // of its message store
 	Aside    Lack = "stepped aside"   // from Peer, which is a node or the clients
+	NoReport Lack = "no report"       // of its holder, so it holds its stored jobs
 	NoDisk   Lack = "disk errors"     // an operation has failed, or the message store has not recovered from that
 )
 
