@@ -34,8 +34,8 @@ func (k *checker) hasRepeatedStep(d duplicate, match func(first, again step) boo
 		return false
 	}
 	steps := append(k.listSteps(d.delivery, d.second.At), d.first.asStep(), d.second.asStep())
-	for _, r := range k.Returns {
-		if r.Payload == d.Payload && r.At <= d.second.At && d.to.find(r.Client) != nil {
+	for _, r := range listFates(k.Returns, d.delivery) {
+		if r.At <= d.second.At {
 			steps = append(steps, step{action: returned, at: r.At, node: r.Node, client: r.Client})
 		}
 	}
@@ -57,13 +57,13 @@ func (k *checker) listRecords(c *record.Client, a action, since record.Time) (st
 	return slices.CompactFunc(steps, func(a, b step) bool { return a.node == b.node })
 }
 
-// repeats reports whether a step does again what an earlier one has done. Queueing is a repetition only once the message has been sent.
+// repeats reports whether a step does again what an earlier one has done. Queueing is a repetition only once the message has left a queue.
 func (s step) repeats(first step) bool {
 	if s.at <= first.at {
 		return false
 	}
 	if s.action == queued {
-		return first.action == sent
+		return first.action == sent || first.action == returned && s.client == first.client
 	}
 	if s.action == returned { // the second version exists from then on, however late it is dispatched
 		return s.client == first.client && (first.action == sent || first.action == returned)
@@ -78,11 +78,21 @@ func (k *checker) isHidden(first, again step) bool {
 	return isOnOneDisk && k.isOutOfReach(first.node, again.node, again.at, again.at)
 }
 
-// isBeyondCut reports whether a node without a majority has repeated a step while both disks with its record were out of reach.
-func (k *checker) isBeyondCut(first, again step) bool {
+// isBeyondCut reports whether a node without a majority has repeated a step while both disks with its record were out of reach. It cannot
+// ask for the copy either if the cut hides that the publisher has been on that node.
+func (k *checker) isBeyondCut(d duplicate, first, again step) bool {
 	isInReach := func(node string) bool { return !k.isOutOfReach(node, again.node, again.at, again.at) }
-	hasCopyInReach := k.hasHolder(first.node, again.at, again.at, isInReach)
+	isUnknown := first.action == accepted && k.hasMissedStay(&d.from.Client, first.node, again)
+	hasCopyInReach := k.hasHolder(first.node, again.at, again.at, isInReach) && !isUnknown
 	return k.hasOutage(record.NoQuorum, again.node, again.at, again.at) && !isInReach(first.node) && !hasCopyInReach
+}
+
+// hasMissedStay reports whether the node of a step had registered a client without knowing of its stay on another node.
+func (k *checker) hasMissedStay(c *record.Client, node string, s step) bool {
+	return slices.ContainsFunc(k.placements[c.ID], func(p placement) bool {
+		isOwn := p.SeenBy == s.node && p.Owner == s.node && p.Contains(s.at)
+		return isOwn && !slices.Contains(p.Sources, node)
+	})
 }
 
 // wasProgressDestroyed reports whether a node was removed with the only record of a step, which another node has then repeated.
@@ -99,7 +109,8 @@ func (k *checker) wasProgressDestroyed(d duplicate) bool {
 
 // wasHandledOnBothSides reports whether nodes that may work without a majority have both handled the message, without contact.
 func (k *checker) wasHandledOnBothSides(d duplicate) bool {
-	return d.QoS == 2 && k.maySplit() && k.wasTakeoverDue(d) && (k.hasRepeatedStep(d, k.isHidden) || k.hasRepeatedStep(d, k.isBeyondCut))
+	isApart := func(first, again step) bool { return k.isHidden(first, again) || k.isBeyondCut(d, first, again) }
+	return d.QoS == 2 && k.maySplit() && k.wasTakeoverDue(d) && k.hasRepeatedStep(d, isApart)
 }
 
 // wasAcceptedAgain reports whether a node has accepted a resent PUBLISH, although it could not learn the outcome of the earlier

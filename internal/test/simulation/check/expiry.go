@@ -38,10 +38,11 @@ func (k *checker) checkDelay(d delivery) {
 }
 
 // mayHaveExpired reports whether a session had been without a connection for its expiry when the client returned. A node in trouble
-// can lose a connection long before the client notices.
+// can lose a connection long before the client notices, and a node behind a cut knows only of earlier connections.
 func (k *checker) mayHaveExpired(client *record.Client, next record.Connection) bool {
 	return client.Expiry > 0 && !slices.ContainsFunc(client.Connections, func(c record.Connection) bool {
 		isRecent := c.Accepted < next.From && c.To-k.Delay+client.Expiry > next.Accepted
-		return isRecent && c.ClosedByClient && !k.isImpaired(c.Node, c.From, next.Accepted)
+		isKnown := !k.isImpaired(c.Node, c.From, next.Accepted) && !k.isServingApart(next.Node, c.From, next.Accepted)
+		return isRecent && c.ClosedByClient && isKnown
 	})
 }

@@ -52,7 +52,7 @@ func Explain(r *record.Run, result Result) string {
 func formatTrail(events []record.Event, f record.Finding) string {
 	const most, near = 60, 2 * time.Second
 	hasPayload := func(e record.Event) bool {
-		return (slices.Contains(f.Clients, e.Who) || strings.HasPrefix(e.Text, "drops")) &&
+		return (slices.Contains(f.Clients, e.Who) || strings.HasPrefix(e.Text, "drops") || strings.HasPrefix(e.Text, "moves")) &&
 			slices.ContainsFunc(f.Payloads, func(p string) bool { return e.Who == p || strings.Contains(e.Text, p) })
 	}
 	moments := slices.DeleteFunc(slices.Clone(events), func(e record.Event) bool { return !hasPayload(e) })
@@ -76,5 +76,5 @@ func isTraffic(e record.Event) bool {
 	if verb == "got" {
 		return !strings.HasPrefix(rest, "DISCONNECT")
 	}
-	return strings.HasPrefix(verb, "PUB") || verb == "queued" || verb == "dispatched"
+	return strings.HasPrefix(verb, "PUB") || slices.Contains([]string{"queued", "dispatched", "returns", "ends", "asks"}, verb)
 }

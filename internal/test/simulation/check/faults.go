@@ -42,10 +42,10 @@ func (t trouble) separates(a, b string) bool {
 	return a != b && (crosses(a, b) || crosses(b, a))
 }
 
-// blocks reports whether the trouble is certain to separate two nodes. They still talk during an operator's action, and on a network
-// that is slow for all.
+// blocks reports whether the trouble is certain to separate two nodes. They still talk during an operator's action, on a network
+// that is slow for all, and through a firewall that lets one of them connect.
 func (t trouble) blocks(a, b string) bool {
-	isTotal := t.Has(record.Cut) || isCrash(t.Fault)
+	isTotal := t.Has(record.Cut) && !t.Has(record.OneWay) || isCrash(t.Fault)
 	return isTotal && t.hits(a) != t.hits(b) && t.separates(a, b)
 }
 
@@ -55,7 +55,7 @@ func (k *checker) listTroubles() (all []trouble) {
 		repaired := f.To
 		f.To += transit
 		for _, o := range k.Outages {
-			if o.Lack != record.NoLease && o.Overlaps(f.To-transit, f.To) {
+			if o.Lack != record.NoLease && o.Lack != record.NoReport && o.Overlaps(f.To-transit, f.To) {
 				f.To = o.To + transit
 			}
 		}
@@ -98,6 +98,11 @@ func (k *checker) isImpaired(node string, from, to record.Time) bool {
 	return k.hasTrouble(from, to, func(t trouble) bool {
 		return t.touches(node) || k.hasOutage(record.NoQuorum, node, max(from, t.From), min(to, t.To)+transit)
 	})
+}
+
+// isServingApart reports whether a node that accepts clients without a majority has lacked one for a whole interval.
+func (k *checker) isServingApart(node string, from, to record.Time) bool {
+	return k.IsSet("allow_register_during_netsplit", "on") && k.hasOutage(record.NoQuorum, node, from, from+transit) && k.hasOutage(record.NoQuorum, node, to, to)
 }
 
 // areApart reports whether a trouble separated two hosts during an interval.
@@ -184,6 +189,15 @@ func (k *checker) findAloneSince(node string, at record.Time) record.Time {
 		}
 	}
 	return record.Never
+}
+
+// hasCrashedBeforeSync reports whether a node has crashed while its writes since some time were still waiting for a failed holder.
+func (k *checker) hasCrashedBeforeSync(node string, since record.Time) bool {
+	crash := findCrash(k.Run, node, since)
+	return !k.hasOutage(record.NoCopy, node, since, crash) && k.hasTrouble(since, since, func(t trouble) bool {
+		isCutOff := func(holder string) bool { return t.blocks(node, holder) }
+		return t.isInForce(since) && t.isInForce(crash) && k.hasHolder(node, since, since, isCutOff)
+	})
 }
 
 // hasOnlyCopy reports whether the data that a node wrote at one time was on no second disk at a later time. It had not reached

@@ -23,7 +23,8 @@ func (d delivery) isDone() bool {
 func (k *checker) mayHaveLostRequest(d delivery) bool {
 	return slices.ContainsFunc(d.copies, func(a arrival) bool {
 		until := a.Completed + transit
-		return a.QoS == 2 && (a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until))
+		isInterrupted := a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until)
+		return a.QoS == 2 && (isInterrupted || k.hasCrashedBeforeSync(a.Node, a.Completed))
 	})
 }
 

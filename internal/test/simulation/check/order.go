@@ -85,7 +85,7 @@ func (k *checker) haveParted(s swap) bool {
 	if len(stops) == 0 { // a queue that reads from a spool leaves no entry
 		return s.First().Node != s.later.Last().Node
 	}
-	isWithheld := len(k.listSteps(s.delivery, overtaken.At, withheld)) > len(k.listSteps(s.later, overtaken.At, withheld))
+	isWithheld := k.countWithheld(s.delivery, overtaken) > k.countWithheld(s.later, overtaken)
 	if isWithheld || len(own) == 0 || compareSteps(own[0], stops[0]) > 0 {
 		return true
 	}
@@ -98,6 +98,11 @@ func (k *checker) haveParted(s swap) bool {
 		stop.at = max(stop.at, overtaken.by.Connections[overtaken.Connection].Accepted-k.Delay)
 		return stop.node == overtaken.Node && findNodeBefore(own, stop) != stop.node
 	})
+}
+
+// countWithheld returns how often the node of an arrival had withheld a message by then.
+func (k *checker) countWithheld(d delivery, before arrival) int {
+	return len(slices.DeleteFunc(k.listSteps(d, before.At, withheld), func(s step) bool { return s.node != before.Node }))
 }
 
 // wasNeverStored reports whether a crash has interrupted the write of an entry. The publisher then had to send the message again, and the

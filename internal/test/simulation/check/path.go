@@ -15,6 +15,7 @@ type action int
 const (
 	accepted   action = iota // from the publisher
 	released                 // from the delayed messages
+	moved                    // from one segment of a group to another
 	dispatched               // to a member of a group
 	queued                   // for a subscriber
 	withheld                 // in a queue, until another node has said whether it has delivered the message
@@ -22,7 +23,8 @@ const (
 	returned                 // from a member to its group; nor are these
 )
 
-// step says that a node has handled a message. client is the subscriber, unless the action is accepted or released.
+// step says that a node has handled a message. client is the subscriber, or the group of a job that has moved. It is empty
+// if the action is accepted or released.
 type step struct {
 	action       action
 	at           record.Time
@@ -47,6 +49,9 @@ func indexSteps(r *record.Run) map[string][]step {
 	}
 	for _, e := range r.Releases {
 		add(e.Payload, released, e.At, e.Node, "")
+	}
+	for _, m := range r.Moves {
+		add(m.Payload, moved, m.At, m.Node, m.Group)
 	}
 	for _, d := range r.Dispatches {
 		add(d.Payload, dispatched, d.At, d.Dispatcher, d.Client)
@@ -77,7 +82,8 @@ func compareSteps(a, b step) int {
 // listSteps returns the steps of a message towards its audience up to a time. If actions are given, it returns only those.
 func (k *checker) listSteps(d delivery, until record.Time, actions ...action) (steps []step) {
 	for _, s := range k.steps[d.Payload] {
-		isForAudience := s.action < dispatched || d.to.find(s.client) != nil
+		isForGroup := s.action == moved && s.client == d.to[0].Group
+		isForAudience := s.action < moved || isForGroup || d.to.find(s.client) != nil
 		isWanted := len(actions) == 0 || slices.Contains(actions, s.action)
 		if s.at <= until && isForAudience && isWanted {
 			steps = append(steps, s)

@@ -29,7 +29,7 @@ func (k *checker) checkProgress(d delivery, all []delivery) {
 	}
 	turns := k.listOlderAttempts(d, all)
 	for _, s := range d.to {
-		wait := Patience + takeoverCommits*k.SlowCommit
+		wait := Patience + takeoverCommits*k.SlowCommit + k.sumHolds(d, arrived) + k.sumSetbacks(d, arrived)
 		due := k.findDue(d, s, wait)
 		for _, turn := range turns {
 			if turn <= due && due < arrived {
@@ -41,6 +41,33 @@ func (k *checker) checkProgress(d delivery, all []delivery) {
 			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
 		}
 	}
+}
+
+// sumHolds returns the time for which the nodes of a job have held it while their holders were failing. Patience covers only one such
+// pause, and a long backlog can meet several. A hold that exceeds it does not count.
+func (k *checker) sumHolds(d delivery, until record.Time) (sum time.Duration) {
+	for _, o := range k.Outages {
+		isPause := o.Lack == record.NoReport && o.To-o.From < Patience && o.Overlaps(d.Acknowledged, until)
+		if !isPause || !d.to.isGroup() || !slices.Contains(k.listPath(d, o.To), o.Node) {
+			continue
+		}
+		if k.hasHolder(o.Node, o.From, o.To, func(holder string) bool { return k.hasSuffered(record.Down, holder, o.From, o.To) }) {
+			sum += o.To - o.From
+		}
+	}
+	return sum
+}
+
+// sumSetbacks returns the longest time that the steady clock of one node has lost while a delayed message was waiting.
+func (k *checker) sumSetbacks(d delivery, until record.Time) (longest time.Duration) {
+	lost := map[string]time.Duration{}
+	for _, s := range k.Setbacks {
+		if d.Delay > 0 && d.First().At < s.At && s.At < until {
+			lost[s.Node] += s.By
+			longest = max(longest, lost[s.Node])
+		}
+	}
+	return longest
 }
 
 // listOlderAttempts returns the times at which the older jobs of a topic have arrived while a job with by_topic was waiting. Each
@@ -80,12 +107,22 @@ func (k *checker) findDueSince(turn record.Time, d delivery, s *record.Subscribe
 			end := k.addWork(s, start, wait)
 			isBlocked := func(n string) bool { return k.areApart(n, c.Node, start, end) || k.isSuspended(n, start, end) }
 			isConnected := end < limit && !k.areApart(c.Node, clients, start, end)
-			if isConnected && !slices.ContainsFunc(append(k.listCarriers(d, s, end), granting...), isBlocked) {
+			if isConnected && !slices.ContainsFunc(slices.Concat(k.listCarriers(d, s, end), granting, k.listAwaited(d, s, start, end)), isBlocked) {
 				return end
 			}
 		}
 	}
 	return record.Never
+}
+
+// listAwaited returns the nodes for whose older messages the queue of a subscriber has waited during an interval, and their holders.
+func (k *checker) listAwaited(d delivery, s *record.Subscriber, from, to record.Time) (nodes []string) {
+	for _, w := range k.Waits {
+		if w.Client == s.ID && w.Overlaps(from, to) {
+			nodes = append(nodes, w.Awaited)
+		}
+	}
+	return append(nodes, k.listStandIns(d, nodes, to)...)
 }
 
 // listGrantingNodes returns the nodes that have had publishers, if the message is a job with by_topic. Any of them may have an older job
