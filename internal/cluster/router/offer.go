@@ -69,6 +69,9 @@ func (r *Router) findOwnSession(id message.SessionID, to msgstore.Address) *stat
 func (r *Router) receiveEntry(tx *txn.Tx, from message.NodeID, o *outbox.Offer, e *outbox.Offered) error {
 	tx.Issuer().Observe(e.Ticket.Time)
 	if o.Kind == outbox.ToGroups {
+		if !r.cfg.Cluster.AcceptsOffers() { // the sender may still take the job back on the word of the replica
+			return queue.ErrNoSession
+		}
 		return r.groups.Receive(tx, from, &msgstore.Stored{Message: o.Message, Entry: e.Entry})
 	}
 	id := message.SessionID{Mountpoint: o.Message.Mountpoint, ClientID: e.To.ClientID}
