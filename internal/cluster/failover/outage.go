@@ -121,6 +121,12 @@ func (f *Failover) isOverdue(node message.NodeID) bool {
 	return !isReturning && f.hasWaited(node, f.cfg.Settings.ReassignAfter())
 }
 
+// mayBeStarting reports whether a member may only be slower to start than this node, as after a power cut.
+func (f *Failover) mayBeStarting(node message.NodeID) bool {
+	_, hadLink := f.contacts.linked.Load(node)
+	return !hadLink && !f.isOverdue(node)
+}
+
 func (f *Failover) findRole() phase.Role {
 	st, isSurvivor := f.cfg.Meta.Status(), f.IsSurvivor()
 	switch {

@@ -42,15 +42,14 @@ func (f *Failover) describeAbsent(m *state.Member) group.Peer {
 	role := f.findRole()
 	isDownForMajority := !m.Up && (role == phase.Leader || role == phase.Follower)
 	expectsTakeover := f.HasReplica(m.ID) && (role == phase.Survivor || isDownForMajority)
-	_, hadLink := f.contacts.linked.Load(m.ID)
 	var isGivenUp bool
 	switch {
 	case expectsTakeover:
 		isGivenUp = f.isOverdue(m.ID) && f.hasWaited(m.ID, f.cfg.Settings.ReassignAfter()+takeoverPatience)
 	case role == phase.Bystander && hasRecord: // its own role may be about to change
 		isGivenUp = r.MayGoAlone && f.isOverdue(m.ID)
-	default: // after a power cut, the member may only be the slower one to start
-		isGivenUp = !m.Up && hadLink || f.isOverdue(m.ID)
+	default:
+		isGivenUp = !m.Up && !f.mayBeStarting(m.ID) || f.isOverdue(m.ID)
 	}
 	if isGivenUp {
 		p.State = group.GivenUp

@@ -15,7 +15,8 @@ import (
 )
 
 // This node keeps each job that it has dispatched to a clean member, and takes it back if the member's node is down. That node may
-// have finished and counted the job just before. Its replica shows that, so the jobs wait until the holder has been asked.
+// have finished and counted the job just before. Its replica shows that, so the jobs wait until the holder has been asked. Without a
+// replica, they wait for a node that may only be the slower one to start.
 
 // AwaitsSettlements implements outbox.Failover.
 func (f *Failover) AwaitsSettlements(node message.NodeID) bool {
@@ -26,20 +27,33 @@ func (f *Failover) AwaitsSettlements(node message.NodeID) bool {
 	return !isSettled
 }
 
-// settleJobs ends AwaitsSettlements for a member that was declared down. It does not ask for a replica that will not be taken over.
+// settleJobs ends AwaitsSettlements for a member that was declared down, or leaves that to a later round.
 func (o *outage) settleJobs(holder message.NodeID, choice phase.Takeover) {
 	if !o.AwaitsSettlements(o.node) {
 		return
 	}
-	if choice != phase.NoTakeover && o.HasReplica(o.node) && o.cfg.Outboxes.HasDispatched(o.node) {
-		settled, err := o.readSettled(holder)
-		if code := status.Code(err); err != nil && code != codes.NotFound && code != codes.Unimplemented { // release 0.6 lacks the call
-			return // the next round asks again
+	if o.cfg.Outboxes.HasDispatched(o.node) {
+		err := o.deleteSettled(holder, choice)
+		lacksReplica := status.Code(err) == codes.NotFound || status.Code(err) == codes.Unimplemented // release 0.6 lacks the call
+		mayGiveUp := lacksReplica && !o.mayBeStarting(o.node)
+		if err != nil && !mayGiveUp {
+			return
 		}
-		o.cfg.Txns.Do(func(tx *txn.Tx) { o.cfg.Outboxes.SettleAll(tx, o.node, settled) })
 	}
 	o.contacts.settled.Store(o.node, nil)
 	o.cfg.Outboxes.Wake()
+}
+
+// deleteSettled deletes the jobs that the replica shows as settled. It does not ask for a replica that will not be taken over.
+func (o *outage) deleteSettled(holder message.NodeID, choice phase.Takeover) error {
+	if choice == phase.NoTakeover || !o.HasReplica(o.node) {
+		return status.Error(codes.NotFound, "the second copy cannot be used")
+	}
+	settled, err := o.readSettled(holder)
+	if err == nil {
+		o.cfg.Txns.Do(func(tx *txn.Tx) { o.cfg.Outboxes.SettleAll(tx, o.node, settled) })
+	}
+	return err
 }
 
 func (o *outage) readSettled(holder message.NodeID) (ticket.Set, error) {

@@ -294,65 +294,53 @@ func TestMessageThatOnlyTheCopyHadArrivesOnce(t *testing.T) {
 	})
 }
 
-// finishElsewhereAndReturn lets a worker finish its jobs on b after a has failed. Then b fails too, and a is the first to start.
-// Each job must arrive once and count once, although a has outdated versions of them.
-func (q *workQueue) finishElsewhereAndReturn(a, b *simulation.Node, w *simulation.Client, jobs []string) {
-	q.T.Helper()
-	time.Sleep(5 * time.Second)
-	q.join(w, b)
-	time.Sleep(10 * time.Second)
-	b.Kill()
-	q.startAndWait(a)
-	other := q.join(q.newWorker("other", true, 0), a)
-	time.Sleep(5 * time.Second)
-	q.join(w, a)
-	time.Sleep(5 * time.Second)
-	q.startAndWait(b)
-	if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, jobs) {
-		q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
-	}
-	var accepted, ended int // a crash can turn a finished job into an unconfirmed dead letter
-	for _, r := range append(a.Parts().Groups.Reports(), b.Parts().Groups.Reports()...) {
-		accepted, ended = accepted+int(r.Accepted), ended+int(r.Completed+r.Dead)
-	}
-	if accepted != len(jobs) || ended != len(jobs) {
-		q.T.Errorf("%d jobs count as accepted and %d as ended, want %d", accepted, ended, len(jobs))
-	}
-}
-
-// The worker's queue has jobs that are sent, and others that are not.
-func TestOutdatedQueueRepeatsAndCountsNoJob(t *testing.T) {
-	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
-		jobs, w := numbered("job", 40), q.newWorker("w", true, 20*time.Millisecond)
-		q.produce(a, 2, jobs...)
-		q.join(w, a)
-		time.Sleep(300 * time.Millisecond)
-		q.Net.Partition("client", a.Name)
-		time.Sleep(500 * time.Millisecond)
-		a.Kill()
-		q.Net.Heal()
-		q.finishElsewhereAndReturn(a, b, w, jobs)
+// The node starts behind a cut, and reaches only the dispatcher of a job that has ended with its clean member. The dispatcher later
+// reads from the second copy that the job is not settled.
+func TestStartingNodeSettlesNoJob(t *testing.T) {
+	t.Parallel()
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+		q.declare(groupRules{})
+		leader, followers := splitRoles(c)
+		home, dispatcher := followers[0], followers[1]
+		if holder, _ := holderOf(c, home); holder != leader {
+			home, dispatcher = dispatcher, home
+		}
+		q.join(q.newWorker("w", false, -1), home)
+		q.produce(dispatcher, 2, "job")
+		q.expectFigures(groupFigures{inFlight: 1})
+		home.Kill()
+		c.Split([]*simulation.Node{home}, []*simulation.Node{leader})
+		time.AfterFunc(500*time.Millisecond, func() { c.Split([]*simulation.Node{home}, []*simulation.Node{dispatcher}) })
+		q.startAndWait(home)
+		c.Heal()
+		time.Sleep(30 * time.Second)
+		q.expectFigures(groupFigures{dead: 1, letters: 1})
 	})
 }
 
-// The last write of a node hands a waiting job to a worker, but the power fails before the node's own disk has it.
-func TestDispatchThatOnlyTheCopyHasIsNotRepeated(t *testing.T) {
+// Only the disk of the member's node shows that the job is finished, and that node is the last to start.
+func TestDispatcherThatStartsFirstWaitsForTheNodeOfItsSink(t *testing.T) {
 	t.Parallel()
-	for home := range 2 {
-		t.Run(fmt.Sprint("worker on n", home+1), func(t *testing.T) {
-			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
-				q.declare(groupRules{Paused: true})
-				jobs, w := numbered("job", 3), q.join(q.newWorker("w", true, 0), q.Nodes[home])
-				q.produce(a, 2, jobs...)
-				time.Sleep(3 * time.Second)
-				before, release := a.Backup(), a.HangDisk("messages")
-				q.declare(groupRules{})
-				time.Sleep(300 * time.Millisecond)
-				time.AfterFunc(time.Millisecond, release)
-				a.Kill()
-				q.must(a.RestoreMessages(before))
-				q.finishElsewhereAndReturn(a, b, w, jobs)
-			})
-		})
-	}
+	bubble(t, simulation.Options{Seed: 1, Nodes: 3}, func(c *simulation.Cluster) {
+		q := &workQueue{Cluster: c, key: groupinfo.Key{Name: "g", Filter: "jobs"}}
+		q.declare(groupRules{})
+		home := c.Nodes[0]
+		dispatcher, third := holderOf(c, home)
+		q.produce(dispatcher, 2, "job")
+		sink := q.joinBuiltIn(home, 10)
+		jobs := q.expectJobs(sink, 1)
+		dispatcher.Kill()
+		time.Sleep(2 * time.Second)
+		sink.Complete(jobs...)
+		time.Sleep(500 * time.Millisecond)
+		third.Kill()
+		home.Kill()
+
+		startNode(c, third)
+		q.startAndWait(dispatcher)
+		q.expectJobs(q.joinBuiltIn(dispatcher, 10), 0)
+		q.startAndWait(home)
+		q.expectFigures(groupFigures{completed: 1})
+	})
 }

@@ -1,0 +1,103 @@
+package simulation_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation"
+)
+
+// This file has nodes that start alone with a store whose last state differs from what their partner has continued from.
+
+// finishElsewhereAndReturn lets a worker finish its jobs on b after a has failed. Then b fails too, and a is the first to start.
+// It restarts some times before b is back. Each job must arrive once and count once, although a has outdated versions of them.
+func (q *workQueue) finishElsewhereAndReturn(a, b *simulation.Node, w *simulation.Client, jobs []string, restarts int) {
+	q.T.Helper()
+	time.Sleep(5 * time.Second)
+	q.join(w, b)
+	time.Sleep(10 * time.Second)
+	b.Kill()
+	q.startAndWait(a)
+	for range restarts {
+		a.Kill()
+		q.startAndWait(a)
+	}
+	other := q.join(q.newWorker("other", true, 0), a)
+	time.Sleep(5 * time.Second)
+	q.join(w, a)
+	time.Sleep(5 * time.Second)
+	q.startAndWait(b)
+	if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, jobs) {
+		q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
+	}
+	var accepted, ended int // a crash can turn a finished job into an unconfirmed dead letter
+	for _, r := range append(a.Parts().Groups.Reports(), b.Parts().Groups.Reports()...) {
+		accepted, ended = accepted+int(r.Accepted), ended+int(r.Completed+r.Dead)
+	}
+	if accepted != len(jobs) || ended != len(jobs) {
+		q.T.Errorf("%d jobs count as accepted and %d as ended, want %d", accepted, ended, len(jobs))
+	}
+}
+
+// The worker's queue has jobs that are sent, and others that are not.
+func TestOutdatedQueueRepeatsAndCountsNoJob(t *testing.T) {
+	eachPair(t, func(q *workQueue, a, b *simulation.Node) {
+		jobs, w := numbered("job", 40), q.newWorker("w", true, 20*time.Millisecond)
+		q.produce(a, 2, jobs...)
+		q.join(w, a)
+		time.Sleep(300 * time.Millisecond)
+		q.Net.Partition("client", a.Name)
+		time.Sleep(500 * time.Millisecond)
+		a.Kill()
+		q.Net.Heal()
+		q.finishElsewhereAndReturn(a, b, w, jobs, 0)
+	})
+}
+
+// eachLastDispatch runs a test in which crash has the paused group of a hand out its first job, and ends a with that write on one disk.
+func eachLastDispatch(t *testing.T, crash func(q *workQueue, a, b *simulation.Node)) {
+	t.Parallel()
+	for i := range 4 {
+		home, restarts := i%2, i/2
+		t.Run(fmt.Sprintf("worker on n%d,restarts=%d", home+1, restarts), func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{Paused: true})
+				jobs, w := numbered("job", 3), q.join(q.newWorker("w", true, 0), q.Nodes[home])
+				q.produce(a, 2, jobs...)
+				time.Sleep(3 * time.Second)
+				crash(q, a, b)
+				q.finishElsewhereAndReturn(a, b, w, jobs, restarts)
+			})
+		})
+	}
+}
+
+// The power fails before the node's own disk has the write.
+func TestDispatchThatOnlyTheCopyHasIsNotRepeated(t *testing.T) {
+	eachLastDispatch(t, func(q *workQueue, a, _ *simulation.Node) {
+		before, release := a.Backup(), a.HangDisk("messages")
+		q.declare(groupRules{})
+		time.Sleep(300 * time.Millisecond)
+		time.AfterFunc(time.Millisecond, release)
+		a.Kill()
+		q.must(a.RestoreMessages(before))
+	})
+}
+
+// The power fails while the write is on its way to the partner.
+func TestDispatchThatOnlyTheStoreHasIsNotRepeated(t *testing.T) {
+	eachLastDispatch(t, func(q *workQueue, a, b *simulation.Node) {
+		q.Net.SetRoundTrip(100 * time.Millisecond)
+		go q.declare(groupRules{})
+		for a.Parts().Groups.CountWaiting() == 3 {
+			time.Sleep(time.Millisecond)
+		}
+		q.Net.Partition(a.Name, b.Name)
+		time.Sleep(10 * time.Millisecond)
+		a.PowerOff()
+		q.Heal()
+		q.Net.SetRoundTrip(0)
+	})
+}
