@@ -41,7 +41,7 @@ func (b *Broker) openStandIns() {
 	b.standIns = standin.New(standin.Config{
 		Self: b.id.node, FS: b.sys.Disk.FS(), Meta: b.meta, Port: b.port, Holder: b.holder, Network: b.router, Txns: b.txns, Groups: b.groups,
 		Outboxes: b.outboxes, Upgrade: newConverter(b), Budget: b.budget, Clock: b.clock, Losses: b.losses, Logger: b.log.With("part", "replica"),
-		ReassignsOnReconnect: b.reassignsOnReconnect,
+		ReassignsOnReconnect: b.reassignsOnReconnect, StoreID: uint64(b.store.Lineage().Store),
 	})
 }
 

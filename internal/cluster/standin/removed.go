@@ -80,7 +80,8 @@ func (s *Service) giveUpReplica(r state.Replica) error {
 }
 
 // listMemberIDs returns the argument for group.Manager.ReturnCounters.
-func (s *Service) listMemberIDs() (ids []uint64) {
+func (s *Service) listMemberIDs() []uint64 {
+	ids := []uint64{s.cfg.StoreID} // a node that has inherited the counters of this one may be removed before it returns them
 	for _, r := range s.cfg.Meta.Replicas() {
 		if s.cfg.Meta.IsMember(r.Node) && s.cfg.Port.IsUp(r.Node) {
 			ids = append(ids, uint64(r.Node), r.Store)

@@ -41,6 +41,8 @@ type Config struct {
 	Port    *peer.Port
 	Holder  *replica.Holder
 	Network outbox.Network
+	// StoreID identifies this node's own message store, as in state.Replica.
+	StoreID uint64
 	// Upgrade converts a checkpoint of the replica of a node, which an older version may have written.
 	Upgrade func(*msgstore.Store, message.NodeID) error
 	// ReassignsOnReconnect returns message_store.reassign_on_reconnect.
