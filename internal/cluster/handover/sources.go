@@ -70,9 +70,14 @@ func (t *transfer) askWhenSteady(ctx context.Context, s *state.Session, node mes
 
 // updateMissing unblocks the messages in doubt that no awaited source can have delivered.
 func (t *transfer) updateMissing() {
-	if s, ok := t.findKnownSession(); ok {
-		t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
+	s, ok := t.findKnownSession()
+	if !ok {
+		return
 	}
+	if slices.ContainsFunc(t.listUnmerged(s), t.r.isGivenUp) { // it can still join again with its disk
+		t.r.cfg.Queues.RecordSplitBrain(t.id)
+	}
+	t.r.cfg.Queues.SetMissing(t.id, findSourcesUntil(t.listAwaited(s), t.r.cfg.Self), t.r.cfg.isCurrent(s))
 }
 
 // removeOwnStays removes the earlier stays of this node from the sources, because their messages are here.
@@ -96,14 +101,19 @@ func (t *transfer) findKnownSession() (*state.Session, bool) {
 	return s, ok && s.HasEpoch(t.epoch) && !t.r.cfg.Failover.MayHaveSources()
 }
 
+// listUnmerged returns the stays for which neither the node nor its replica has handed over all messages.
+func (t *transfer) listUnmerged(s *state.Session) []state.Source {
+	undrained := t.undrained(s)
+	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool { return src.Copied || !slices.Contains(undrained, src.Node) })
+}
+
 // listAwaited returns the missing stays on members, and on removed nodes with a replica.
 func (t *transfer) listAwaited(s *state.Session) []state.Source {
-	undrained := t.undrained(s)
-	return slices.DeleteFunc(slices.Clone(s.Sources), func(src state.Source) bool {
-		isMissing := !src.Copied && slices.Contains(undrained, src.Node)
-		mayAnswer := t.r.cfg.Metadata.IsMember(src.Node) || t.r.hasReplica(src.Node)
-		return !isMissing || !mayAnswer
-	})
+	return slices.DeleteFunc(t.listUnmerged(s), t.r.isGivenUp)
+}
+
+func (r *Receiver) isGivenUp(src state.Source) bool {
+	return !r.cfg.Metadata.IsMember(src.Node) && !r.hasReplica(src.Node)
 }
 
 // Reasons for which a source is not asked.
