@@ -300,6 +300,87 @@ func (x *ReadSettledResponse) GetTickets() []byte {
 	return nil
 }
 
+type ListFormerMembersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFormerMembersRequest) Reset() {
+	*x = ListFormerMembersRequest{}
+	mi := &file_restart_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFormerMembersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFormerMembersRequest) ProtoMessage() {}
+
+func (x *ListFormerMembersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFormerMembersRequest.ProtoReflect.Descriptor instead.
+func (*ListFormerMembersRequest) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{6}
+}
+
+type ListFormerMembersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each has a session id and the tickets that it has seen, as in the message store.
+	Members       [][]byte `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListFormerMembersResponse) Reset() {
+	*x = ListFormerMembersResponse{}
+	mi := &file_restart_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListFormerMembersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListFormerMembersResponse) ProtoMessage() {}
+
+func (x *ListFormerMembersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_restart_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListFormerMembersResponse.ProtoReflect.Descriptor instead.
+func (*ListFormerMembersResponse) Descriptor() ([]byte, []int) {
+	return file_restart_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListFormerMembersResponse) GetMembers() [][]byte {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
 var File_restart_proto protoreflect.FileDescriptor
 
 const file_restart_proto_rawDesc = "" +
@@ -318,11 +399,15 @@ const file_restart_proto_rawDesc = "" +
 	"\n" +
 	"replica_of\x18\x01 \x01(\x06R\treplicaOf\"/\n" +
 	"\x13ReadSettledResponse\x12\x18\n" +
-	"\atickets\x18\x01 \x01(\fR\atickets2\xbf\x02\n" +
+	"\atickets\x18\x01 \x01(\fR\atickets\"\x1a\n" +
+	"\x18ListFormerMembersRequest\"5\n" +
+	"\x19ListFormerMembersResponse\x12\x18\n" +
+	"\amembers\x18\x01 \x03(\fR\amembers2\xb1\x03\n" +
 	"\x0eRestartService\x12a\n" +
 	"\fAnnounceStop\x12'.mqadmin.cluster.v1.AnnounceStopRequest\x1a(.mqadmin.cluster.v1.AnnounceStopResponse\x12j\n" +
 	"\x0fDescribeJournal\x12*.mqadmin.cluster.v1.DescribeJournalRequest\x1a+.mqadmin.cluster.v1.DescribeJournalResponse\x12^\n" +
-	"\vReadSettled\x12&.mqadmin.cluster.v1.ReadSettledRequest\x1a'.mqadmin.cluster.v1.ReadSettledResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
+	"\vReadSettled\x12&.mqadmin.cluster.v1.ReadSettledRequest\x1a'.mqadmin.cluster.v1.ReadSettledResponse\x12p\n" +
+	"\x11ListFormerMembers\x12,.mqadmin.cluster.v1.ListFormerMembersRequest\x1a-.mqadmin.cluster.v1.ListFormerMembersResponseBAZ?github.com/mqadmin/mqadmin/internal/cluster/clusterpb;clusterpbb\x06proto3"
 
 var (
 	file_restart_proto_rawDescOnce sync.Once
@@ -336,25 +421,29 @@ func file_restart_proto_rawDescGZIP() []byte {
 	return file_restart_proto_rawDescData
 }
 
-var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_restart_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_restart_proto_goTypes = []any{
-	(*AnnounceStopRequest)(nil),     // 0: mqadmin.cluster.v1.AnnounceStopRequest
-	(*AnnounceStopResponse)(nil),    // 1: mqadmin.cluster.v1.AnnounceStopResponse
-	(*DescribeJournalRequest)(nil),  // 2: mqadmin.cluster.v1.DescribeJournalRequest
-	(*DescribeJournalResponse)(nil), // 3: mqadmin.cluster.v1.DescribeJournalResponse
-	(*ReadSettledRequest)(nil),      // 4: mqadmin.cluster.v1.ReadSettledRequest
-	(*ReadSettledResponse)(nil),     // 5: mqadmin.cluster.v1.ReadSettledResponse
+	(*AnnounceStopRequest)(nil),       // 0: mqadmin.cluster.v1.AnnounceStopRequest
+	(*AnnounceStopResponse)(nil),      // 1: mqadmin.cluster.v1.AnnounceStopResponse
+	(*DescribeJournalRequest)(nil),    // 2: mqadmin.cluster.v1.DescribeJournalRequest
+	(*DescribeJournalResponse)(nil),   // 3: mqadmin.cluster.v1.DescribeJournalResponse
+	(*ReadSettledRequest)(nil),        // 4: mqadmin.cluster.v1.ReadSettledRequest
+	(*ReadSettledResponse)(nil),       // 5: mqadmin.cluster.v1.ReadSettledResponse
+	(*ListFormerMembersRequest)(nil),  // 6: mqadmin.cluster.v1.ListFormerMembersRequest
+	(*ListFormerMembersResponse)(nil), // 7: mqadmin.cluster.v1.ListFormerMembersResponse
 }
 var file_restart_proto_depIdxs = []int32{
 	3, // 0: mqadmin.cluster.v1.DescribeJournalRequest.previous:type_name -> mqadmin.cluster.v1.DescribeJournalResponse
 	0, // 1: mqadmin.cluster.v1.RestartService.AnnounceStop:input_type -> mqadmin.cluster.v1.AnnounceStopRequest
 	2, // 2: mqadmin.cluster.v1.RestartService.DescribeJournal:input_type -> mqadmin.cluster.v1.DescribeJournalRequest
 	4, // 3: mqadmin.cluster.v1.RestartService.ReadSettled:input_type -> mqadmin.cluster.v1.ReadSettledRequest
-	1, // 4: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
-	3, // 5: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
-	5, // 6: mqadmin.cluster.v1.RestartService.ReadSettled:output_type -> mqadmin.cluster.v1.ReadSettledResponse
-	4, // [4:7] is the sub-list for method output_type
-	1, // [1:4] is the sub-list for method input_type
+	6, // 4: mqadmin.cluster.v1.RestartService.ListFormerMembers:input_type -> mqadmin.cluster.v1.ListFormerMembersRequest
+	1, // 5: mqadmin.cluster.v1.RestartService.AnnounceStop:output_type -> mqadmin.cluster.v1.AnnounceStopResponse
+	3, // 6: mqadmin.cluster.v1.RestartService.DescribeJournal:output_type -> mqadmin.cluster.v1.DescribeJournalResponse
+	5, // 7: mqadmin.cluster.v1.RestartService.ReadSettled:output_type -> mqadmin.cluster.v1.ReadSettledResponse
+	7, // 8: mqadmin.cluster.v1.RestartService.ListFormerMembers:output_type -> mqadmin.cluster.v1.ListFormerMembersResponse
+	5, // [5:9] is the sub-list for method output_type
+	1, // [1:5] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
 	1, // [1:1] is the sub-list for extension extendee
 	0, // [0:1] is the sub-list for field type_name
@@ -371,7 +460,7 @@ func file_restart_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_restart_proto_rawDesc), len(file_restart_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

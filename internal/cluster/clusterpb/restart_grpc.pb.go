@@ -21,9 +21,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RestartService_AnnounceStop_FullMethodName    = "/mqadmin.cluster.v1.RestartService/AnnounceStop"
-	RestartService_DescribeJournal_FullMethodName = "/mqadmin.cluster.v1.RestartService/DescribeJournal"
-	RestartService_ReadSettled_FullMethodName     = "/mqadmin.cluster.v1.RestartService/ReadSettled"
+	RestartService_AnnounceStop_FullMethodName      = "/mqadmin.cluster.v1.RestartService/AnnounceStop"
+	RestartService_DescribeJournal_FullMethodName   = "/mqadmin.cluster.v1.RestartService/DescribeJournal"
+	RestartService_ReadSettled_FullMethodName       = "/mqadmin.cluster.v1.RestartService/ReadSettled"
+	RestartService_ListFormerMembers_FullMethodName = "/mqadmin.cluster.v1.RestartService/ListFormerMembers"
 )
 
 // RestartServiceClient is the client API for RestartService service.
@@ -36,6 +37,8 @@ type RestartServiceClient interface {
 	DescribeJournal(ctx context.Context, in *DescribeJournalRequest, opts ...grpc.CallOption) (*DescribeJournalResponse, error)
 	// ReadSettled takes over the replica of a node that is down, and returns the jobs with which that node was done. Since release 0.7.
 	ReadSettled(ctx context.Context, in *ReadSettledRequest, opts ...grpc.CallOption) (*ReadSettledResponse, error)
+	// ListFormerMembers returns the members of shared groups whose sessions have ended on the called node. Since release 0.7.
+	ListFormerMembers(ctx context.Context, in *ListFormerMembersRequest, opts ...grpc.CallOption) (*ListFormerMembersResponse, error)
 }
 
 type restartServiceClient struct {
@@ -76,6 +79,16 @@ func (c *restartServiceClient) ReadSettled(ctx context.Context, in *ReadSettledR
 	return out, nil
 }
 
+func (c *restartServiceClient) ListFormerMembers(ctx context.Context, in *ListFormerMembersRequest, opts ...grpc.CallOption) (*ListFormerMembersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListFormerMembersResponse)
+	err := c.cc.Invoke(ctx, RestartService_ListFormerMembers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RestartServiceServer is the server API for RestartService service.
 // All implementations must embed UnimplementedRestartServiceServer
 // for forward compatibility.
@@ -86,6 +99,8 @@ type RestartServiceServer interface {
 	DescribeJournal(context.Context, *DescribeJournalRequest) (*DescribeJournalResponse, error)
 	// ReadSettled takes over the replica of a node that is down, and returns the jobs with which that node was done. Since release 0.7.
 	ReadSettled(context.Context, *ReadSettledRequest) (*ReadSettledResponse, error)
+	// ListFormerMembers returns the members of shared groups whose sessions have ended on the called node. Since release 0.7.
+	ListFormerMembers(context.Context, *ListFormerMembersRequest) (*ListFormerMembersResponse, error)
 	mustEmbedUnimplementedRestartServiceServer()
 }
 
@@ -104,6 +119,9 @@ func (UnimplementedRestartServiceServer) DescribeJournal(context.Context, *Descr
 }
 func (UnimplementedRestartServiceServer) ReadSettled(context.Context, *ReadSettledRequest) (*ReadSettledResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSettled not implemented")
+}
+func (UnimplementedRestartServiceServer) ListFormerMembers(context.Context, *ListFormerMembersRequest) (*ListFormerMembersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListFormerMembers not implemented")
 }
 func (UnimplementedRestartServiceServer) mustEmbedUnimplementedRestartServiceServer() {}
 func (UnimplementedRestartServiceServer) testEmbeddedByValue()                        {}
@@ -180,6 +198,24 @@ func _RestartService_ReadSettled_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RestartService_ListFormerMembers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListFormerMembersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestartServiceServer).ListFormerMembers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RestartService_ListFormerMembers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestartServiceServer).ListFormerMembers(ctx, req.(*ListFormerMembersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RestartService_ServiceDesc is the grpc.ServiceDesc for RestartService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -198,6 +234,10 @@ var RestartService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadSettled",
 			Handler:    _RestartService_ReadSettled_Handler,
+		},
+		{
+			MethodName: "ListFormerMembers",
+			Handler:    _RestartService_ListFormerMembers_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -133,6 +133,8 @@ type Wills interface {
 type Failover interface {
 	// OnJoinBegun stops dispatching the stored jobs until the join has ended, and the members have reported which of them they have dispatched.
 	OnJoinBegun()
+	// DeleteFinishedJobs deletes the jobs from the queues of this node that the members have finished from its replica.
+	DeleteFinishedJobs(ctx context.Context) error
 	// AnnounceClosing tells the members that this node is about to close its connections.
 	AnnounceClosing(ctx context.Context)
 	// PassOnEverything waits until other members have the jobs and the outboxes of this node.

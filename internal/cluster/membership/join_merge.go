@@ -63,6 +63,9 @@ func (j *Joiner) mergeFormerState(ctx context.Context, result *pb.JoinResult) er
 			return err
 		}
 	}
+	if err := j.cfg.Failover.DeleteFinishedJobs(ctx); err != nil {
+		return err
+	}
 	res, err := j.node.Meta.Merge(ctx)
 	if err != nil {
 		return err

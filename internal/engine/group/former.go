@@ -130,6 +130,37 @@ func (m *Manager) FormerTickets(id message.SessionID) (seen ticket.Set) {
 	return seen
 }
 
+// EncodeFormerMembers returns the argument for DeleteFinishedJobs on another node.
+func (m *Manager) EncodeFormerMembers() (notes [][]byte) {
+	m.cfg.Txns.Do(func(*txn.Tx) {
+		for _, f := range m.former.list {
+			notes = append(notes, f.encode())
+		}
+	})
+	return notes
+}
+
+// HasQueuedJobs reports whether the queue of a durable member has a job, or cannot be read.
+func (m *Manager) HasQueuedJobs() (has bool) {
+	err := m.cfg.Queues.VisitStoredJobs(func(Key) bool { return true }, func(*txn.Tx, message.SessionID, *msgstore.Stored) { has = true })
+	return has || err != nil
+}
+
+// DeleteFinishedJobs deletes the jobs that have ended with their members on another node from the queues of this one.
+func (m *Manager) DeleteFinishedJobs(notes [][]byte) error {
+	for _, note := range notes {
+		r := fields.Reader{Rest: note}
+		f := readFormerMember(&r)
+		if r.Err != nil {
+			return r.Err
+		}
+		if err := m.cfg.Queues.ForgetJobs(f.id, f.seen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // searchNodes reports whether a job has reached its former member on this node, or has left for the next node. A job that may repeat does
 // not wait for a node that is down.
 func (m *Manager) searchNodes(tx *txn.Tx, job msgstore.Stored) bool {

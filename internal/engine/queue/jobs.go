@@ -319,6 +319,27 @@ func (end ending) finishJobs() bool {
 	return true
 }
 
+// ForgetJobs deletes the jobs of a durable session for which another node has accounted. A job that the present connection has been
+// sent stays, because its exchange has to end.
+func (m *Manager) ForgetJobs(id message.SessionID, jobs ticket.Set) (err error) {
+	q := m.Get(id)
+	if q == nil || !q.stored {
+		return nil
+	}
+	q.commit(func(*txn.Tx) {
+		if q.closed || q.isBeingDrained() {
+			return
+		}
+		err = q.takeJobs(func(groupKey) bool { return true }, func(e *entry) fate.Event {
+			if q.isWithClient(e) || !jobs.Has(e.ticket.ID) {
+				return fate.None
+			}
+			return fate.Fetched
+		})
+	})
+	return err
+}
+
 // HasSeen reports whether a queue on this node has or had an entry.
 func (m *Manager) HasSeen(id message.SessionID, entry ticket.ID) bool {
 	q := m.Get(id)
@@ -375,10 +396,14 @@ func (q *Queue) returnJobs(isStalled bool) {
 // isBound reports whether the member may have received a job with QoS 2, so that no other member may get it.
 func (e *entry) isBound() bool { return e.job.IsBound || e.qos == 2 && e.state >= entrySent }
 
+// isWithClient reports whether the present connection has been sent a job. q.mu is held.
+func (q *Queue) isWithClient(e *entry) bool {
+	return e.state >= entrySent && q.att != nil && e.sentHere
+}
+
 // decideReturn keeps a job that was sent with QoS 2 [MQTT-4.8.2-4], or on the present connection. q.mu is held.
 func (q *Queue) decideReturn(e *entry, isStalled bool) fate.Event {
-	isWithClient := e.state >= entrySent && q.att != nil && e.sentHere
-	if e.isBound() || isWithClient {
+	if e.isBound() || q.isWithClient(e) {
 		return fate.None
 	}
 	if q.move.isInDoubt(e) {
