@@ -24,3 +24,17 @@ func TestEarlyExpiryHasNoExcuse(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeWithoutAMajorityCanMissTheLastConnection(t *testing.T) {
+	s := newStory()
+	s.expireAfter(5 * sec)
+	s.Settings["allow_register_during_netsplit"] = "on"
+	s.Outages = []record.Outage{{Interval: record.Interval{To: 110 * sec}, Lack: record.NoQuorum, Node: "n1"}}
+	if got := Run(s.Run); len(got.Findings) > 0 {
+		t.Errorf("the findings are %q", got.Summary())
+	}
+	s.Outages[0].From = 50 * sec
+	if got := Run(s.Run).Summary(); got != "session ×1" {
+		t.Errorf("the node knew of the connection, but the findings are %q", got)
+	}
+}

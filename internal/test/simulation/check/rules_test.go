@@ -26,6 +26,24 @@ func listLossExamples() []example {
 			func(s story) { s.sub.Connections[0].To = 102 * sec },
 		},
 		{
+			"lost/retry-request", // n2 has given its copy up, so it could store the request
+			func(s story) {
+				s.failJob().disturb("n1", record.Down).disturb("n2", record.Down)
+				s.Faults[0].Kind, s.Faults[0].From = "kill", 99*sec
+				s.Faults[1].Kind, s.Faults[1].From = "kill", 103*sec
+			},
+			func(s story) { s.lackCopy("n2", 101*sec) },
+		},
+		{
+			"lost/destroyed", // the firewall blocks both directions, so n3 has kept its version
+			func(s story) {
+				s.lose("m9").lackCopy("n2", 0).disturb("n3", record.Cut, record.OneWay).disturb("n2", lostDisk...)
+				s.Faults[0].From, s.Faults[1].From = 99*sec, 105*sec
+				s.pub.Messages[9].Attempts[0].Node = "n3"
+			},
+			func(s story) { s.Faults[0].Effects = []record.Effect{record.Cut} },
+		},
+		{
 			"lost/destroyed", // the message had reached a second disk before the copy fell behind
 			func(s story) { s.lose("m9").lackCopy("n2", 95*sec).disturb("n2", lostDisk...) },
 			func(s story) { s.Outages[0].From, s.Faults[0].From, s.sub.Connections[0].To = 105*sec, 110*sec, 99*sec },
@@ -179,6 +197,33 @@ func listDuplicateExamples() []example {
 			func(s story) { s.Outages = nil },
 		},
 		{
+			"twice/split-brain", // the retry has fallen due on one side only
+			func(s story) {
+				s.redispatchAfterCut().Moves = []record.Move{
+					{Moment: record.Moment{At: 101 * sec, Node: "n1"}, Group: "g", Payload: "m9"},
+					{Moment: record.Moment{At: 105 * sec, Node: "n2"}, Group: "g", Payload: "m9"},
+				}
+			},
+			func(s story) { s.Moves[1].Group = "other" },
+		},
+		{
+			"twice/split-brain", // the job has not left the queue on n1
+			func(s story) {
+				s.redispatchAfterCut().enqueue("m9", "n2", 105*sec).Returns = []record.Entry{{At: 101 * sec, Node: "n1", Client: "sub", Payload: "m9"}}
+			},
+			func(s story) { s.Returns = nil },
+		},
+		{
+			"twice/split-brain", // n1 knows where the publisher has been, and holds the copy of that node
+			func(s story) {
+				s.isolate().resend().Holdings[1].Holder = "n1"
+				m := s.pub.Messages[9]
+				m.Attempts[0].Node, m.Attempts[1].Node, s.Faults[0].Peers = "n2", "n1", []string{"n3"}
+				s.Placements = []record.Placement{{At: 101 * sec, SeenBy: "n1", Client: "pub", Owner: "n1", Sources: []string{"n3"}}}
+			},
+			func(s story) { s.Placements[0].Sources = []string{"n2"} },
+		},
+		{
 			"twice/resent", // the copy knows the first attempt
 			func(s story) { s.resend().lackCopy("n1", 95*sec).disturb("n1", record.Down).Nodes = 3 },
 			func(s story) { s.Outages = nil },
@@ -213,6 +258,14 @@ func listOtherExamples() []example {
 				s.withhold().disturb("n1", record.Cut).Faults[0].Interval = record.Interval{From: 90 * sec, To: 95 * sec}
 			},
 			func(s story) { s.Faults[0].To = 90 * sec },
+		},
+		{
+			"order/unreachable", // both were withheld on the subscriber's node
+			func(s story) {
+				s.withhold().disturb("n1", record.Cut).Faults[0].Interval = record.Interval{From: 90 * sec, To: 95 * sec}
+				s.Merges = append(s.Merges, record.Merge{Entry: record.Entry{At: 100 * sec, Node: "n1", Client: "sub", Payload: "m9"}, IsWaiting: true})
+			},
+			func(s story) { s.Merges[1].Node = "n2" },
 		},
 		{
 			"order/unreachable", // no crash explains why the first entry was not sent
@@ -261,6 +314,16 @@ func listOtherExamples() []example {
 			"counts/unknown-outcome", // only one job was open
 			func(s story) { s.dispatch().disturb("n2", record.Down).Groups["g"].Completed = 11 },
 			func(s story) { s.Groups["g"].Completed = 12 },
+		},
+		{
+			"counts/unknown-outcome", // the holder was running when n2 started again
+			func(s story) {
+				s.dispatch().disturb("n2", record.Down).disturb("n1", record.Down).Groups["g"].Completed = 11
+				s.sub.Durable, s.Faults[1].From = true, 110*sec
+				s.Ends = []record.Entry{{At: 100 * sec, Node: "n2", Client: "sub", Payload: "m9"}, {At: 105 * sec, Node: "n1", Client: "sub", Payload: "m9"}}
+				s.Starts = []record.Moment{{At: 115 * sec, Node: "n2"}}
+			},
+			func(s story) { s.Faults = s.Faults[:1] },
 		},
 		{
 			"will/destroyed",

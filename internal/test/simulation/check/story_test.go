@@ -116,6 +116,18 @@ func (s story) redispatch() story {
 	return s
 }
 
+// redispatchAfterCut cuts the pair for long enough for a takeover. Both nodes dispatch m9 when the cut has ended.
+func (s story) redispatchAfterCut() story {
+	s.dispatch().lose("m9").disturb("n1", record.Cut).Settings["message_store.reassign_after"] = "2s"
+	s.Dispatches, s.Entries, s.pub.Messages[9].Acknowledged = nil, s.Entries[:9], 125*sec
+	for i, node := range []string{"n1", "n2"} {
+		at := 130*sec + time.Duration(i)*sec
+		s.enqueue("m9", "n2", at).receive("m9", at)
+		s.Dispatches = append(s.Dispatches, record.Dispatch{At: at, Dispatcher: node, Node: "n2", Client: "sub", Payload: "m9"})
+	}
+	return s
+}
+
 // delayJob dispatches m9 to a second worker on n3 instead, so that it reaches the idle subscriber only after 21 s.
 func (s story) delayJob() story {
 	s.dispatch().lose("m9").receive("m9", 121*sec)
