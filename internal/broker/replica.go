@@ -8,6 +8,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/reach"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica"
 	"github.com/mqadmin/mqadmin/internal/cluster/standin"
+	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // ErrCopyUsed is the ErrReopen of a node that continues from its second copy, because other nodes have used that copy.
@@ -66,6 +68,19 @@ func (h replicaHost) MergeRescued(r replica.Rescued) error {
 		return err
 	}
 	return h.b.groups.MergeRescuedCounts(r.Counts)
+}
+
+func (h replicaHost) DescribeSegments() ([]byte, error) {
+	held, err := h.b.groups.DescribeHeld()
+	return held.AppendBinary(nil), err
+}
+
+func (h replicaHost) FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error) {
+	return h.b.standIns.FindTakenTwice(node, dir, segments)
+}
+
+func (h replicaHost) DeleteTakenTwice(jobs []byte, added msgstore.Positions) error {
+	return h.b.groups.DeleteTakenTwice(jobs, added)
 }
 
 func (b *Broker) replicaSettings() replica.Settings {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -34,7 +35,7 @@ func (s transferService) checkClaim(ctx context.Context, claim *clusterpb.Claim)
 	if c.Failover.IsStopping() {
 		return nil, status.Errorf(codes.Unavailable, "node %s is stopping", c.cfg.Name)
 	}
-	if err := c.Failover.Await(ctx, phase.Phase.HandsOverQueues); err != nil {
+	if err := cmp.Or(c.Failover.Await(ctx, phase.Phase.HandsOverQueues), c.cfg.Replicas.AwaitChecked(ctx)); err != nil {
 		return nil, local.ToStatus(err)
 	}
 	if c.cfg.Meta.Stage().IsGivenUp() { // only the cluster that was recovered without this node may have the queue

@@ -572,7 +572,13 @@ type HoldRequest struct {
 	CheckedLog uint64 `protobuf:"fixed64,13,opt,name=checked_log,json=checkedLog,proto3" json:"checked_log,omitempty"`
 	// The position of a starting store that has answered no batch without the holder. If the replica is ahead, the holder takes it over,
 	// so that the store fetches the rest. Since release 0.7.
-	InStepAt      uint64 `protobuf:"varint,14,opt,name=in_step_at,json=inStepAt,proto3" json:"in_step_at,omitempty"`
+	InStepAt uint64 `protobuf:"varint,14,opt,name=in_step_at,json=inStepAt,proto3" json:"in_step_at,omitempty"`
+	// The log with which the store was in step before a crash, and its position at the first start afterwards. If the replica is of that
+	// series, this position replaces first_position. Since release 0.7.
+	PartedLog uint64 `protobuf:"fixed64,15,opt,name=parted_log,json=partedLog,proto3" json:"parted_log,omitempty"`
+	PartedAt  uint64 `protobuf:"varint,16,opt,name=parted_at,json=partedAt,proto3" json:"parted_at,omitempty"`
+	// In a comparison with parted_log, the jobs that have left the segments of the store, as package group encodes them.
+	KeptSegments  []byte `protobuf:"bytes,17,opt,name=kept_segments,json=keptSegments,proto3" json:"kept_segments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,6 +669,27 @@ func (x *HoldRequest) GetInStepAt() uint64 {
 	return 0
 }
 
+func (x *HoldRequest) GetPartedLog() uint64 {
+	if x != nil {
+		return x.PartedLog
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetPartedAt() uint64 {
+	if x != nil {
+		return x.PartedAt
+	}
+	return 0
+}
+
+func (x *HoldRequest) GetKeptSegments() []byte {
+	if x != nil {
+		return x.KeptSegments
+	}
+	return nil
+}
+
 type HoldResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If the replica is newer than the request, a position that the caller's store must know to have been copied.
@@ -675,6 +702,8 @@ type HoldResponse struct {
 	RescuedInbound []byte `protobuf:"bytes,5,opt,name=rescued_inbound,json=rescuedInbound,proto3" json:"rescued_inbound,omitempty"`
 	// The counts of the jobs in that tail, as package group encodes them.
 	RescuedCounts []byte `protobuf:"bytes,6,opt,name=rescued_counts,json=rescuedCounts,proto3" json:"rescued_counts,omitempty"`
+	// Those of the jobs in kept_segments that the holder has taken from the replica too, as package group encodes them.
+	TakenTwice    []byte `protobuf:"bytes,7,opt,name=taken_twice,json=takenTwice,proto3" json:"taken_twice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -740,6 +769,13 @@ func (x *HoldResponse) GetRescuedInbound() []byte {
 func (x *HoldResponse) GetRescuedCounts() []byte {
 	if x != nil {
 		return x.RescuedCounts
+	}
+	return nil
+}
+
+func (x *HoldResponse) GetTakenTwice() []byte {
+	if x != nil {
+		return x.TakenTwice
 	}
 	return nil
 }
@@ -929,7 +965,7 @@ const file_replica_proto_rawDesc = "" +
 	"\x04tail\x18\x01 \x01(\fR\x04tail\"\x17\n" +
 	"\x15DescribeHolderRequest\",\n" +
 	"\x16DescribeHolderResponse\x12\x12\n" +
-	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xe8\x01\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\"\xc9\x02\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x06R\x05store\x12\x16\n" +
 	"\x06copied\x18\x02 \x01(\x04R\x06copied\x12\x10\n" +
@@ -940,14 +976,20 @@ const file_replica_proto_rawDesc = "" +
 	"\vchecked_log\x18\r \x01(\x06R\n" +
 	"checkedLog\x12\x1c\n" +
 	"\n" +
-	"in_step_at\x18\x0e \x01(\x04R\binStepAtJ\x04\b\n" +
-	"\x10\v\"\xce\x01\n" +
+	"in_step_at\x18\x0e \x01(\x04R\binStepAt\x12\x1d\n" +
+	"\n" +
+	"parted_log\x18\x0f \x01(\x06R\tpartedLog\x12\x1b\n" +
+	"\tparted_at\x18\x10 \x01(\x04R\bpartedAt\x12#\n" +
+	"\rkept_segments\x18\x11 \x01(\fR\fkeptSegmentsJ\x04\b\n" +
+	"\x10\v\"\xef\x01\n" +
 	"\fHoldResponse\x12\x1a\n" +
 	"\brequired\x18\x01 \x01(\x04R\brequired\x12\x1b\n" +
 	"\tlog_ended\x18\x02 \x01(\bR\blogEnded\x12/\n" +
 	"\x05fence\x18\x03 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\x12'\n" +
 	"\x0frescued_inbound\x18\x05 \x01(\fR\x0erescuedInbound\x12%\n" +
-	"\x0erescued_counts\x18\x06 \x01(\fR\rrescuedCountsJ\x04\b\x04\x10\x05\"F\n" +
+	"\x0erescued_counts\x18\x06 \x01(\fR\rrescuedCounts\x12\x1f\n" +
+	"\vtaken_twice\x18\a \x01(\fR\n" +
+	"takenTwiceJ\x04\b\x04\x10\x05\"F\n" +
 	"\x13FetchReplicaRequest\x12/\n" +
 	"\x05fence\x18\x01 \x01(\v2\x19.mqadmin.cluster.v1.FenceR\x05fence\"@\n" +
 	"\x14FetchReplicaResponse\x12\x12\n" +

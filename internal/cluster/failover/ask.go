@@ -67,7 +67,7 @@ func (f *Failover) askMembers(s snapshot) {
 		verdict = s.Judge(survey)
 		return verdict != phase.NoEvent
 	})
-	if isDecided {
+	if isDecided && f.cfg.Primary.AwaitChecked(s.round) == nil { // a holder that has just returned may know of finished jobs
 		f.answer(s, verdict)
 	}
 }

@@ -35,8 +35,10 @@ import (
 
 // Primary maintains the replica of this node's store. Implemented by replica.Primary.
 type Primary interface {
-	// AwaitChecked returns when the store is not suspected of being older than its replica.
+	// AwaitChecked returns when the store is not suspected of being older than its replica, and no comparison is about to correct it.
 	AwaitChecked(ctx context.Context) error
+	// FindUnconfirmed returns the groups of a previous process that the replica may lack.
+	FindUnconfirmed() msgstore.Positions
 	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.
 	FindExposed() msgstore.Position
 	FindTaker() message.NodeID
@@ -128,7 +130,7 @@ type Failover struct {
 func New(cfg Config) *Failover {
 	_, hasReplica := cfg.Meta.Replica(cfg.Self)
 	isExposed := hasReplica && len(cfg.Meta.Members()) > 1 && cfg.Primary.FindExposed() != 0
-	cfg.Outboxes.HoldJobs()
+	cfg.Outboxes.HoldJobs(cfg.Primary.FindUnconfirmed())
 	f := &Failover{cfg: cfg, tracker: newTracker(cfg.Context(), cfg.Stalls, phase.New(isExposed))}
 	f.downs = cfg.Metrics.Counter("cluster_nodes_down", "Number of times that this node, as the cluster leader, declared another node down.")
 	f.yields = disorder.NewCounters(cfg.Metrics)

@@ -17,9 +17,11 @@ import (
 // Stored work is exposed if the holder may have handed it out, and the store has not applied the holder's report. While the file
 // in-step exists, a process has to assume that of all work. This file keeps the answer for the time after that.
 
-// exposedFile has the position of the last exposed group, or 0, and the holder of that time. Without the file everything is exposed,
+// exposedFile has the position of the last exposed group, or 0, the holder of that time, and the parting. Without the file everything is exposed,
 // so a full disk can always record a takeover by deleting it.
 const exposedFile = "exposed"
+
+const exposedBytes = 32
 
 const everything msgstore.Position = math.MaxUint64
 
@@ -28,6 +30,8 @@ type exposure struct {
 	turn  *semaphore.Weighted // is held while the file changes
 	until atomic.Uint64
 	taker atomic.Uint64 // a message.NodeID
+	// parting is never nil.
+	parting atomic.Pointer[parting]
 	// isStartOpen: the previous process has ended in step, and this one does not know yet whether the holder has taken over.
 	isStartOpen atomic.Bool
 }
@@ -39,10 +43,19 @@ func (p *Primary) loadExposure(o protocol.Opening) {
 	e.turn = semaphore.NewWeighted(1)
 	e.isStartOpen.Store(o.InStepLog != 0 || o.IsSealed)
 	e.until.Store(uint64(everything))
-	if b, err := atomicfile.Read(p.cfg.FS, p.exposedPath()); err == nil && len(b) == 16 {
+	var parted parting
+	if b, err := atomicfile.Read(p.cfg.FS, p.exposedPath()); err == nil && len(b) == exposedBytes {
 		e.until.Store(binary.BigEndian.Uint64(b))
 		e.taker.Store(binary.BigEndian.Uint64(b[8:]))
+		parted = parting{binary.BigEndian.Uint64(b[16:]), msgstore.Position(binary.BigEndian.Uint64(b[24:]))}
 	}
+	switch {
+	case o.InStepLog != 0 && e.until.Load() == 0: // with a report to apply, the last write could have the holder's version of a job
+		parted = parting{o.InStepLog, o.Position}
+	case parted.at < p.cfg.Store.Lineage().Copied || parted.at > o.Position: // the store has been in step since, or was replaced
+		parted = parting{}
+	}
+	e.parting.Store(&parted)
 }
 
 // FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0 if it cannot
@@ -66,6 +79,7 @@ func (p *Primary) EndExposure(ctx context.Context) error {
 	}
 	p.exposure.isStartOpen.Store(false)
 	p.exposure.taker.Store(0)
+	p.exposure.parting.Store(new(parting))
 	return p.writeExposure(0)
 }
 
@@ -85,6 +99,9 @@ func (p *Primary) closeStart() (err error) {
 // exposeTakeover precedes the next log, with which the metadata and the holder forget the takeover.
 func (p *Primary) exposeTakeover(t Takeover) {
 	defer lock(p.exposure.turn)()
+	if p.exposure.isStartOpen.Load() { // the store has not been alone, so it takes the state of the replica
+		p.exposure.parting.Store(new(parting))
+	}
 	if err := p.raiseExposure(t.Position); err != nil {
 		p.cfg.Logger.Warn("could not record that the second copy was used; jobs can repeat if this node restarts without its holder", "error", err)
 	}
@@ -112,8 +129,12 @@ func (p *Primary) writeExposure(until msgstore.Position) error {
 	}
 	err := atomicfile.MkdirAll(p.cfg.FS, p.cfg.Dir, 0o750)
 	if err == nil {
-		content := binary.BigEndian.AppendUint64(nil, uint64(until))
-		err = atomicfile.Replace(p.cfg.FS, p.exposedPath(), binary.BigEndian.AppendUint64(content, p.exposure.taker.Load()))
+		var content []byte
+		parted := p.exposure.parting.Load()
+		for _, n := range []uint64{uint64(until), p.exposure.taker.Load(), parted.log, uint64(parted.at)} {
+			content = binary.BigEndian.AppendUint64(content, n)
+		}
+		err = atomicfile.Replace(p.cfg.FS, p.exposedPath(), content)
 	}
 	if err != nil { // the content is unknown, so the next call has to write
 		until = everything

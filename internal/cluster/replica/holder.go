@@ -194,9 +194,11 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 		return nil, status.Error(codes.Unavailable, "the node has not caught up with the metadata")
 	}
 	defer lock(h.control)()
+	_, progress, _ := h.describe() // the next step reports an error
+	first := findFirstPosition(req, progress.Log)
 	answer, err := h.handle(protocol.HoldRequested{
 		Store: msgstore.StoreID(req.GetStore()), Copied: msgstore.Position(req.GetCopied()), Log: req.GetLog(),
-		After: msgstore.Position(req.GetSeal()), FirstPosition: msgstore.Position(req.GetFirstPosition()), SentLog: req.GetSentLog(),
+		After: msgstore.Position(req.GetSeal()), FirstPosition: first, SentLog: req.GetSentLog(),
 		CheckedLog: req.GetCheckedLog(),
 	})
 	if err != nil {
@@ -208,11 +210,12 @@ func (s service) Hold(ctx context.Context, req *clusterpb.HoldRequest) (*cluster
 	if answer.Takeover.Log == 0 {
 		h.rescued = rescuedTail{}
 	}
-	rescued := h.rescued.findFor(msgstore.Position(req.GetFirstPosition()))
+	rescued := h.rescued.findFor(first)
+	takenTwice, err := h.findTakenTwice(req, answer.Takeover)
 	return &clusterpb.HoldResponse{
 		Required: uint64(answer.Required), LogEnded: answer.HasLogEnded, Fence: takeoverToPB(answer.Takeover),
-		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts,
-	}, nil
+		RescuedInbound: rescued.Inbound, RescuedCounts: rescued.Counts, TakenTwice: takenTwice,
+	}, err
 }
 
 // LeaveLog returns the takeover of the caller's replica. A replica without one is no longer recent.

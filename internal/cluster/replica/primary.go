@@ -38,7 +38,9 @@ type Primary struct {
 	// hasAllInbound: the holder has answered, and has no tail left to rescue. With a failing disk, it rescues a tail only before it
 	// follows the next log.
 	hasAllInbound atomic.Bool
-	holderDisk    atomic.Pointer[holderDisk] // see MeasureHolder
+	// hasAskedHolder: a comparison has ended while the holder had a link.
+	hasAskedHolder atomic.Bool
+	holderDisk     atomic.Pointer[holderDisk] // see MeasureHolder
 	// firstPosition is that of the store when this process began.
 	firstPosition     msgstore.Position
 	pauses, snapshots *metrics.Counter
@@ -148,11 +150,12 @@ func (p *Primary) ExpectsInbound() bool {
 }
 
 // AwaitChecked returns when the store is not suspected of being outdated. An outdated store must not tell another node
-// that a queue is empty, because the replica would then never be asked.
+// that a queue is empty, because the replica would then never be asked. After a start without the holder, it also waits for the
+// comparison that follows the holder's return.
 func (p *Primary) AwaitChecked(ctx context.Context) error {
 	select {
 	case <-p.checked.Done():
-		return nil
+		return p.awaitParting(ctx)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

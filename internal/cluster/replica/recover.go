@@ -47,6 +47,10 @@ func (p *Primary) compareStore(ctx context.Context, holder message.NodeID) proto
 		req.InStepAt = uint64(p.firstPosition)
 	}
 	resp, err := p.callHold(ctx, holder, req)
+	if err == nil || wasUp && port.IsUp(holder) {
+		p.hasAskedHolder.Store(true)
+		p.gate.changed.Wake()
+	}
 	return protocol.Compared{Holder: holder, IsAnswered: err == nil, Required: msgstore.Position(resp.GetRequired())}
 }
 
@@ -58,13 +62,23 @@ func (p *Primary) callHold(ctx context.Context, holder message.NodeID, req *clus
 	}
 	l := p.cfg.Store.Lineage()
 	req.Store, req.Copied = uint64(l.Store), uint64(l.Copied)
-	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
-	p.reportTakeover(takeoverFromPB(resp.GetFence()))
-	if err == nil {
-		err = p.cfg.Host.MergeRescued(Rescued{Inbound: resp.GetRescuedInbound(), Counts: resp.GetRescuedCounts()})
+	if req.GetFirstPosition() != 0 {
+		if err := p.addParting(req); err != nil {
+			return nil, err
+		}
 	}
-	if first := req.GetFirstPosition(); err == nil {
-		lacksTail := first != 0 && first < resp.GetFence().GetPosition()
+	resp, err := clusterpb.NewReplicaServiceClient(conn).Hold(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	t := takeoverFromPB(resp.GetFence())
+	p.reportTakeover(t)
+	first := findFirstPosition(req, t.Log)
+	err = errors.Join(
+		p.cfg.Host.MergeRescued(Rescued{Inbound: resp.GetRescuedInbound(), Counts: resp.GetRescuedCounts()}),
+		p.cfg.Host.DeleteTakenTwice(resp.GetTakenTwice(), findTail(t.Position, first)))
+	if err == nil {
+		lacksTail := first != 0 && first < t.Position
 		p.hasAllInbound.Store(req.GetLog() != 0 || !lacksTail)
 	}
 	return resp, err

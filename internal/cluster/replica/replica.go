@@ -66,10 +66,17 @@ type Host interface {
 	// RescueTail stores in this node's own queues the messages in the tail of a replica.
 	// It must not wait for a batch, because two starting nodes may each be waiting for the comparison by the other.
 	RescueTail(LostTail) (Rescued, error)
-	// ConfirmRescue waits until those messages are durable.
+	// ConfirmRescue waits until those messages, and all else that this node has taken from replicas, are durable.
 	ConfirmRescue() error
 	// MergeRescued takes the result of RescueTail on the node whose store lacks the tail. It must not wait for a batch.
 	MergeRescued(Rescued) error
+	// DescribeSegments returns the argument for FindTakenTwice on the holder.
+	DescribeSegments() ([]byte, error)
+	// FindTakenTwice returns the jobs that this node has taken from the replica of a node, and that have also left the segments of its
+	// store. dir has a checkpoint of the replica.
+	FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error)
+	// DeleteTakenTwice deletes those jobs from the lists to which some groups have added them. It must not wait for a batch.
+	DeleteTakenTwice(jobs []byte, added msgstore.Positions) error
 }
 
 // LostTail is the part of a node's replica that follows a position, and that the node's store may lack.

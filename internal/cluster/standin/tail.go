@@ -48,6 +48,20 @@ func (s *Service) RescueTail(lost replica.LostTail) (_ replica.Rescued, failure 
 	return replica.Rescued{Inbound: inbound, Counts: counts}, nil
 }
 
+// FindTakenTwice is replica.Host.FindTakenTwice.
+func (s *Service) FindTakenTwice(node message.NodeID, dir string, segments []byte) ([]byte, error) {
+	held, err := group.DecodeSegments(segments)
+	if err != nil {
+		return nil, err
+	}
+	store, err := s.openCheckpoint(dir, nil, s.cfg.Logger)
+	if err != nil {
+		return nil, err
+	}
+	jobs, err := s.cfg.Groups.FindTakenTwice(node, store, held)
+	return jobs, errors.Join(err, store.Close())
+}
+
 // ConfirmRescue is replica.Host.ConfirmRescue.
 func (s *Service) ConfirmRescue() error {
 	err := s.cfg.Txns.Flush(s.ctx)

@@ -49,14 +49,14 @@ func ReadDeleted(replica *msgstore.Store) (Segments, error) {
 }
 
 // listDeleted reads a segment up to its last gap, which is usually at its front.
-func listDeleted(replica *msgstore.Store, segment message.SessionID, on msgstore.QueueInfo) (seqs ticket.Spans, _ error) {
+func listDeleted(store disklist.Store, segment message.SessionID, on msgstore.QueueInfo) (seqs ticket.Spans, _ error) {
 	next, unread := uint64(1), uint64(on.Messages)
 	skipTo := func(seq uint64) {
 		seqs.Add(ticket.Span{After: ticket.Time(next - 1), Until: ticket.Time(seq - 1)})
 		next = seq + 1
 	}
 	for next+unread < on.Next {
-		page, err := replica.ListQueue(segment, next, countPage)
+		page, err := store.ListQueue(segment, next, countPage)
 		if err != nil {
 			return nil, err
 		}

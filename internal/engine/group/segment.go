@@ -61,6 +61,8 @@ const (
 	classBlocked  class = '5'
 )
 
+func classOf(segment message.SessionID) class { return class(segment.ClientID[len(prefixSegment)]) }
+
 func (s *segment) isOwn() bool      { return s.taken == nil }
 func (s *segment) isDead() bool     { return s.class == classDead }
 func (s *segment) hasJobs() bool    { return s.class != classDead && !s.isDelayed() }
@@ -72,7 +74,7 @@ func (s *segment) isLimited() bool { return s.isOwn() && s.hasJobs() }
 
 func (p *partition) addSegment(store disklist.Store, name message.SessionID, on msgstore.QueueInfo) *segment {
 	on.Bytes += int64(on.Messages) * disklist.DecodedBytes // so that limits mean the same after a restart
-	s := &segment{List: disklist.New(store, p.m.memory, name, on, p.schedule), p: p, class: class(name.ClientID[len(prefixSegment)])}
+	s := &segment{List: disklist.New(store, p.m.memory, name, on, p.schedule), p: p, class: classOf(name)}
 	s.isExpendable = s.isDead() && strings.Contains(s.id(), expendableMark)
 	if s.isDelayed() {
 		s.bucket, s.run = parseBucket(s.id())

@@ -272,6 +272,12 @@ func (m *Manager) VisitStoredJobs(isWanted func(groupinfo.Key) bool, visit func(
 	return failure
 }
 
+// MayHaveJobs is false if a session is known to have no job.
+func (m *Manager) MayHaveJobs(id message.SessionID) bool {
+	q := m.Get(id)
+	return q != nil && q.mayHaveJobs()
+}
+
 func (q *Queue) mayHaveJobs() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -309,6 +309,7 @@ type noReplica struct{}
 func (noReplica) ExpectsInbound() bool                    { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
+func (noReplica) FindUnconfirmed() msgstore.Positions     { return msgstore.Positions{} }
 func (noReplica) FindTaker() message.NodeID               { return 0 }
 func (noReplica) FindExposed() msgstore.Position          { return 0 }
 func (noReplica) EndExposure(context.Context) error       { return nil }

@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 )
 
 // This file has nodes that start alone with a store whose last state differs from what their partner has continued from.
 
 // finishElsewhereAndReturn lets a worker finish its jobs on b after a has failed. Then b fails too, and a is the first to start.
-// It restarts some times before b is back. Each job must arrive once and count once, although a has outdated versions of them.
+// It restarts some times before b is back. Each job must arrive once, although a has outdated versions of them.
 func (q *workQueue) finishElsewhereAndReturn(a, b *simulation.Node, w *simulation.Client, jobs []string, restarts int) {
 	q.T.Helper()
 	time.Sleep(5 * time.Second)
@@ -32,12 +33,14 @@ func (q *workQueue) finishElsewhereAndReturn(a, b *simulation.Node, w *simulatio
 	if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, jobs) {
 		q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
 	}
-	var accepted, ended int // a crash can turn a finished job into an unconfirmed dead letter
-	for _, r := range append(a.Parts().Groups.Reports(), b.Parts().Groups.Reports()...) {
-		accepted, ended = accepted+int(r.Accepted), ended+int(r.Completed+r.Dead)
-	}
-	if accepted != len(jobs) || ended != len(jobs) {
-		q.T.Errorf("%d jobs count as accepted and %d as ended, want %d", accepted, ended, len(jobs))
+}
+
+// expectEnded checks that all jobs count as accepted and as ended.
+func (q *workQueue) expectEnded(jobs int) {
+	q.T.Helper()
+	f, accepted := q.sumFigures()
+	if ended := f.completed + f.dead; accepted != jobs || ended != jobs { // a crash can turn a finished job into an unconfirmed dead letter
+		q.T.Errorf("%d jobs count as accepted and %d as ended, want %d", accepted, ended, jobs)
 	}
 }
 
@@ -53,6 +56,7 @@ func TestOutdatedQueueRepeatsAndCountsNoJob(t *testing.T) {
 		a.Kill()
 		q.Net.Heal()
 		q.finishElsewhereAndReturn(a, b, w, jobs, 0)
+		q.expectEnded(len(jobs))
 	})
 }
 
@@ -66,9 +70,13 @@ func eachLastDispatch(t *testing.T, crash func(q *workQueue, a, b *simulation.No
 				q.declare(groupRules{Paused: true})
 				jobs, w := numbered("job", 3), q.join(q.newWorker("w", true, 0), q.Nodes[home])
 				q.produce(a, 2, jobs...)
+				mover := connect(q.Cluster, "mover", 5, true, a)
+				subscribe(q.Cluster, mover, "$share/other/jobs", 2)
 				time.Sleep(3 * time.Second)
 				crash(q, a, b)
+				reconnectAll(q.Cluster, b, mover) // b takes over, even if a is only silent
 				q.finishElsewhereAndReturn(a, b, w, jobs, restarts)
+				q.expectEnded(len(jobs))
 			})
 		})
 	}
@@ -89,15 +97,57 @@ func TestDispatchThatOnlyTheCopyHasIsNotRepeated(t *testing.T) {
 // The power fails while the write is on its way to the partner.
 func TestDispatchThatOnlyTheStoreHasIsNotRepeated(t *testing.T) {
 	eachLastDispatch(t, func(q *workQueue, a, b *simulation.Node) {
-		q.Net.SetRoundTrip(100 * time.Millisecond)
 		go q.declare(groupRules{})
-		for a.Parts().Groups.CountWaiting() == 3 {
-			time.Sleep(time.Millisecond)
-		}
-		q.Net.Partition(a.Name, b.Name)
-		time.Sleep(10 * time.Millisecond)
-		a.PowerOff()
-		q.Heal()
-		q.Net.SetRoundTrip(0)
+		q.cutPowerDuringWrite(a, b, func(r groupinfo.Report) bool { return r.InFlight > 0 })
 	})
+}
+
+// The power fails at many moments of a drain, some of which leave half of a group on the disk.
+func TestPowerCutDuringADrainRepeatsNoJob(t *testing.T) {
+	t.Parallel()
+	for i := range 12 {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+				q.declare(groupRules{Policy: "by_topic", Window: 4})
+				jobs, w := numbered("job", 60), q.newWorker("w", true, time.Millisecond)
+				q.produce(a, 2, jobs...)
+				q.Net.SetRoundTrip(10 * time.Millisecond)
+				time.Sleep(2 * time.Second)
+				q.join(w, a)
+				time.Sleep(time.Duration(196+4*i) * time.Millisecond)
+				a.PowerOff()
+				q.finishElsewhereAndReturn(a, b, w, jobs, 0)
+			})
+		})
+	}
+}
+
+// The last write moves a job whose retry is due to the waiting ones.
+func TestRetryThatOnlyTheStoreHasIsNotRepeated(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{RetriesRejected: true, RetryDelay: 5 * time.Second})
+		picky, w := q.newWorker("picky", false, 0), q.join(q.newWorker("w", true, 0), a)
+		w.Disconnect()
+		picky.Rejects = "job"
+		q.join(picky, a)
+		q.produce(a, 2, "job")
+		time.Sleep(time.Second)
+		picky.End()
+		q.cutPowerDuringWrite(a, b, func(r groupinfo.Report) bool { return r.Waiting > 0 })
+		q.finishElsewhereAndReturn(a, b, w, []string{"job"}, 0)
+		q.expectEnded(1)
+	})
+}
+
+// cutPowerDuringWrite ends a after the write with which its report of the group begins to match. That write never reaches b.
+func (q *workQueue) cutPowerDuringWrite(a, b *simulation.Node, matches func(groupinfo.Report) bool) {
+	q.Net.SetRoundTrip(100 * time.Millisecond)
+	for !slices.ContainsFunc(a.Parts().Groups.Reports(), matches) {
+		time.Sleep(time.Millisecond)
+	}
+	q.Net.Partition(a.Name, b.Name)
+	time.Sleep(10 * time.Millisecond)
+	a.PowerOff()
+	q.Heal()
+	q.Net.SetRoundTrip(0)
 }
