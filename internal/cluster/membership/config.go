@@ -149,6 +149,8 @@ type Failover interface {
 
 // Replica maintains the second copy of this node's message store.
 type Replica interface {
+	// MayLackLastWrite reports whether the holder can be reached, and has not answered whether it has a write that the store lacks.
+	MayLackLastWrite() bool
 	// Release gives up the copy before this node leaves. resume undoes that.
 	Release(ctx context.Context) (resume func(), err error)
 }

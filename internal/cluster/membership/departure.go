@@ -6,6 +6,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/cluster/apierror"
 	"github.com/mqadmin/mqadmin/internal/cluster/local"
 )
@@ -58,6 +59,9 @@ func (d *departure) leave(ctx context.Context, req *pb.LeaveClusterRequest, prog
 // emptyAndRemove passes the clients, sessions and messages of this cordoned node to other members, and then removes the node.
 // timeout applies to each wait.
 func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.Duration, progress func(*pb.LeaveProgress)) (err error) {
+	if err := d.awaitLastWrite(ctx, timeout); err != nil {
+		return err
+	}
 	d.cfg.Failover.AnnounceClosing(ctx)
 	if err := d.closeConnections(ctx, interval, timeout, progress); err != nil {
 		return err
@@ -86,6 +90,18 @@ func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.D
 	d.node.Log.Info("left the cluster; stopping")
 	d.cfg.Process.OnLeft()
 	return nil
+}
+
+// awaitLastWrite waits for what only the replica may have from before a crash. The sessions would move without its packet
+// identifiers, and the leave would delete it with the replica.
+func (d *departure) awaitLastWrite(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if cadence.Await(ctx, 100*time.Millisecond, func() bool { return !d.cfg.Replica.MayLackLastWrite() }) {
+		return nil
+	}
+	return apierror.New(pb.ErrorReason_ERROR_REASON_TIMEOUT, fmt.Sprintf("the node with the second copy of the message store of %s "+
+		"has not compared it with the store after %v; run mqadmin doctor, and then repeat the command", d.node.Name, timeout))
 }
 
 // maxDrainTime is how long a leave waits for workers with clean sessions, whose unfinished QoS 2 jobs become dead letters.

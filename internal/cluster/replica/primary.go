@@ -141,8 +141,11 @@ func (p *Primary) isAboutToCompare() bool {
 }
 
 // ExpectsInbound reports whether the holder can be reached, and may have inbound packet identifiers that the store lacks.
-func (p *Primary) ExpectsInbound() bool {
-	if p.hasAllInbound.Load() || !p.state.Load().MayKeepStore() {
+func (p *Primary) ExpectsInbound() bool { return p.state.Load().MayKeepStore() && p.MayLackLastWrite() }
+
+// MayLackLastWrite reports whether the holder can be reached, and has not answered whether it has a write that the store lacks.
+func (p *Primary) MayLackLastWrite() bool {
+	if p.hasAllInbound.Load() {
 		return false
 	}
 	r, ok := p.cfg.Metadata.Replica(p.cfg.Self)

@@ -307,6 +307,7 @@ func (r registrar) OnConnectionEnded(ctx context.Context, e session.ConnectionEn
 type noReplica struct{}
 
 func (noReplica) ExpectsInbound() bool                    { return false }
+func (noReplica) MayLackLastWrite() bool                  { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) FindUnconfirmed() msgstore.Positions     { return msgstore.Positions{} }

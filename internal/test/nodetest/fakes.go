@@ -196,6 +196,7 @@ func (l *late) Quorum(ok bool) {
 type noReplica struct{}
 
 func (noReplica) ExpectsInbound() bool                    { return false }
+func (noReplica) MayLackLastWrite() bool                  { return false }
 func (noReplica) IsRecovering() bool                      { return false }
 func (noReplica) AwaitChecked(context.Context) error      { return nil }
 func (noReplica) FindUnconfirmed() msgstore.Positions     { return msgstore.Positions{} }

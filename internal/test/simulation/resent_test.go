@@ -171,6 +171,25 @@ func TestResentPublishWaitsForALateRescue(t *testing.T) {
 	})
 }
 
+// The holder cannot read the tail when the leave begins.
+func TestLeaveWaitsForALateRescue(t *testing.T) {
+	t.Parallel()
+	o := pairWith()
+	o.LeaveTimeout = time.Minute
+	bubble(t, o, func(c *simulation.Cluster) {
+		pub, worker := startWithoutTail(c)
+		home, holder := c.Nodes[0], c.Nodes[1]
+		holder.FailStore(50, 0)
+		time.AfterFunc(4*time.Second, func() { holder.FailStore(0, 0) })
+		c.Heal()
+		c.Await("the leave", func() error { return home.Leave(home.FullName()) })
+		worker.Drop()
+		reconnectAll(c, holder, pub, worker)
+		publish(c, pub, "jobs", "next", 2, false)
+		expectOnly(c, worker, "once", "next")
+	})
+}
+
 func TestResentPublishIsKnownAfterACrashDuringAStart(t *testing.T) {
 	t.Parallel()
 	bubble(t, pairWith(), func(c *simulation.Cluster) {
