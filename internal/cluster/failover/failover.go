@@ -37,6 +37,8 @@ import (
 type Primary interface {
 	// AwaitChecked returns when the store is not suspected of being older than its replica, and no comparison is about to correct it.
 	AwaitChecked(ctx context.Context) error
+	// MayLackLastWrite reports whether the holder can be reached, and has not answered whether it has a write that the store lacks.
+	MayLackLastWrite() bool
 	// FindUnconfirmed returns the groups of a previous process that the replica may lack.
 	FindUnconfirmed() msgstore.Positions
 	// FindExposed returns the position up to which the holder may have handed out stored work without reporting it, or 0.

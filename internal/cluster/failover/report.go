@@ -15,6 +15,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/cluster/meta/state"
 	"github.com/mqadmin/mqadmin/internal/engine/group"
 	"github.com/mqadmin/mqadmin/internal/mqtt/message"
+	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
 // While this node is down, the holder of its replica dispatches its jobs and records which ones it has taken. This node holds
@@ -101,6 +102,13 @@ func (f *Failover) canCollect() bool {
 	return true
 }
 
+// awaitsLastWrite reports whether the holder's report may be incomplete, because the holder has not read the end of the replica yet. A
+// write that only the replica has may have dispatched a job.
+func (f *Failover) awaitsLastWrite() bool {
+	hasCrashed := f.cfg.Primary.FindUnconfirmed() != msgstore.Positions{}
+	return hasCrashed && f.cfg.Primary.MayLackLastWrite() && time.Now().Before(f.findEndOfWithholding())
+}
+
 // collectReport deletes the jobs that other nodes have taken, and returns the answer to phase.AskHolder.
 func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	segments, edition, isHeld := f.cfg.Groups.ListSegments()
@@ -108,7 +116,7 @@ func (f *Failover) collectReport(ctx context.Context) phase.Event {
 	if !isHeld {
 		return phase.Reported
 	}
-	if !f.canCollect() {
+	if !f.canCollect() || f.awaitsLastWrite() {
 		return phase.ReportMissing
 	}
 	r, _ := f.cfg.Meta.Replica(f.cfg.Self)

@@ -82,15 +82,45 @@ func eachLastDispatch(t *testing.T, crash func(q *workQueue, a, b *simulation.No
 	}
 }
 
-// The power fails before the node's own disk has the write.
+// crashBeforeOwnWrite resumes the group, and ends a before its own disk has the write.
+func crashBeforeOwnWrite(q *workQueue, a, _ *simulation.Node) {
+	before, release := a.Backup(), a.HangDisk("messages")
+	q.declare(groupRules{})
+	time.Sleep(300 * time.Millisecond)
+	time.AfterFunc(time.Millisecond, release)
+	a.Kill()
+	q.must(a.RestoreMessages(before))
+}
+
 func TestDispatchThatOnlyTheCopyHasIsNotRepeated(t *testing.T) {
-	eachLastDispatch(t, func(q *workQueue, a, _ *simulation.Node) {
-		before, release := a.Backup(), a.HangDisk("messages")
-		q.declare(groupRules{})
-		time.Sleep(300 * time.Millisecond)
-		time.AfterFunc(time.Millisecond, release)
-		a.Kill()
-		q.must(a.RestoreMessages(before))
+	eachLastDispatch(t, crashBeforeOwnWrite)
+}
+
+// The holder's report lacks the dispatch until the holder can read the replica.
+func TestHeldJobsWaitForAHolderThatCannotReadTheCopy(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{Paused: true})
+		w := q.join(q.newWorker("w", true, 0), a)
+		q.produce(a, 2, "job")
+		time.Sleep(3 * time.Second)
+		crashBeforeOwnWrite(q, a, b)
+		time.Sleep(5 * time.Second)
+		q.join(w, b)
+		time.Sleep(5 * time.Second)
+
+		q.Split([]*simulation.Node{a}, []*simulation.Node{b})
+		q.startAndWait(a)
+		other := q.join(q.newWorker("other", true, 0), a)
+		b.FailStore(100, 0)
+		q.Heal()
+		time.Sleep(10 * time.Second)
+		b.FailStore(0, 0)
+		awaitCopies(q.Cluster)
+		q.produce(a, 2, "next")
+		time.Sleep(5 * time.Second)
+		if got := slices.Sorted(slices.Values(append(payloads(w), payloads(other)...))); !slices.Equal(got, []string{"job", "next"}) {
+			q.T.Errorf("the workers have got %v\n%s", got, q.History.About(60))
+		}
 	})
 }
 
