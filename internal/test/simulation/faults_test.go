@@ -39,7 +39,7 @@ func (w *workload) disturb() {
 	}
 	wg.Wait()
 	time.Sleep(max(time.Until(begin.Add(busyTime)), time.Second))
-	w.ended.Store(true)
+	w.markEnded()
 }
 
 // target returns the node of a step.
@@ -172,7 +172,7 @@ func (w *workload) restart(n *simulation.Node) {
 // from its disk at its start than at any other time.
 func (w *workload) startOnce(n *simulation.Node) error {
 	rng := rand.New(rand.NewPCG(uint64(w.c.Number(1<<30)), 0))
-	if w.plan.badStarts && !w.ended.Load() && rng.IntN(2) == 0 {
+	if w.plan.badStarts && !w.hasEnded() && rng.IntN(2) == 0 {
 		repair := w.breakDisk(n, rng)
 		w.wg.Go(func() {
 			time.Sleep(2 * time.Second)
@@ -197,7 +197,7 @@ func (w *workload) supervise() {
 	var restarts sync.WaitGroup // one start may wait for another node
 	defer restarts.Wait()
 	for left := 15; left > 0; time.Sleep(time.Second) { // after a long cut, Raft takes up to 10 s to tell a node of its fence
-		if w.ended.Load() {
+		if w.hasEnded() {
 			left--
 		}
 		for _, n := range w.nodes() {

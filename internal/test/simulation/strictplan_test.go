@@ -74,7 +74,7 @@ func newStrictPlan(seed uint64) plan {
 
 // runEvents replaces disturb. The time of a step counts from the moment at which the cluster is whole again.
 func (w *workload) runEvents() {
-	defer w.ended.Store(true)
+	defer w.markEnded()
 	if v := w.plan.slowVoter; v != nil && v.isDistant {
 		w.c.Net.MoveAway(w.c.Nodes[2].Name, v.commit/2) // an entry waits for the round trip of its predecessor, and then for its own
 	} else if v != nil {

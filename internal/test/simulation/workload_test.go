@@ -25,7 +25,7 @@ type workload struct {
 	timeline timeline
 	size     atomic.Int32 // number of nodes in use; the others are spare
 	reserved map[*simulation.Node]chan struct{}
-	ended    atomic.Bool // all faults and actions are over
+	endedAt  atomic.Int64 // the record.Time since which all faults and actions are over, or 0
 	// isRecovering: a forced recovery has reserved all nodes, so supervise restarts none.
 	isRecovering atomic.Bool
 	wg           sync.WaitGroup
@@ -61,7 +61,11 @@ func (w *workload) nodes() []*simulation.Node { return w.c.Nodes[:w.size.Load()]
 
 func (w *workload) anyNode(rng *rand.Rand) *simulation.Node { return pick(rng, w.dataNodes()...) }
 
-func (w *workload) over() bool { return w.ended.Load() || w.hasFailed() }
+func (w *workload) markEnded() { w.endedAt.Store(int64(w.c.History.Now())) }
+
+func (w *workload) hasEnded() bool { return w.endedAt.Load() != 0 }
+
+func (w *workload) over() bool { return w.hasEnded() || w.hasFailed() }
 
 // fail records a failure after which the clients cannot be checked.
 func (w *workload) fail(kind record.Kind, format string, args ...any) {

@@ -72,7 +72,7 @@ const (
 	takeoverCommits = 10
 )
 
-// checkService reports each long time without any acknowledgement. The publishers of a strict run never pause.
+// checkService reports each long time without any acknowledgement. The publishers of a strict run never pause before LoadEnd.
 func (k *checker) checkService() {
 	if !k.IsStrict {
 		return
@@ -87,7 +87,7 @@ func (k *checker) checkService() {
 	}
 	slices.SortStableFunc(all, func(a, b delivery) int { return cmp.Compare(a.Acknowledged, b.Acknowledged) })
 	for i := 1; i < len(all); i++ {
-		from, to := all[i-1].Acknowledged, all[i].Acknowledged
+		from, to := all[i-1].Acknowledged, min(all[i].Acknowledged, cmp.Or(k.LoadEnd, record.Never))
 		for _, f := range k.Faults {
 			if f.Kind == record.PowerCut && f.Overlaps(from, to) {
 				from = f.To

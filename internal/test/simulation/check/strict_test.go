@@ -89,6 +89,8 @@ func TestStrictRunsDemandMore(t *testing.T) {
 		"another member ends the topic":  {func(s story) { s.shareByTopic("by_topic") }, "last-value ×1"},
 		"the group has no order":         {func(s story) { s.shareByTopic("random") }, ""},
 		"publishers wait":                {func(s story) { s.pub.Messages[9].Acknowledged = 110 * sec }, "stalled ×1"},
+		"they wait until they stop":      {func(s story) { s.pub.Messages[9].Acknowledged, s.LoadEnd = 120*sec, 110*sec }, "stalled ×1"},
+		"they have stopped":              {func(s story) { s.pub.Messages[9].Acknowledged, s.LoadEnd = 110*sec, 95*sec }, ""},
 		"they wait for a slow voter":     {func(s story) { s.pub.Messages[9].Acknowledged, s.SlowCommit = 110*sec, sec }, ""},
 		"they wait during the power cut": {func(s story) { s.cutPower(95 * sec).pub.Messages[9].Acknowledged = 125 * sec }, ""},
 	} {

@@ -41,6 +41,8 @@ type Run struct {
 	Delay time.Duration
 	// Latency is the time that distant nodes and slow disks add to a write with its second copy.
 	Latency time.Duration
+	// LoadEnd is the time at which the publishers have stopped, or 0 if it is not known.
+	LoadEnd Time
 	End     Time
 
 	Publishers  []*Publisher
