@@ -64,13 +64,6 @@ func (b *ballot) forget() {
 	b.own, b.others = 0, 0
 }
 
-// isOpen reports whether a voter has yet to answer.
-func (b *ballot) isOpen(voter message.NodeID) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.ContainsFunc(b.open, func(v *openVote) bool { return v.voter == voter })
-}
-
 // chooseTimeouts is for a node without a leader. One whose own votes are slow lets the others stand first.
 func (b *ballot) chooseTimeouts(usual time.Duration, links *linkTable) timeouts {
 	b.mu.Lock()

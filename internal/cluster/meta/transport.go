@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/mqadmin/mqadmin/internal/base/latch"
 )
 
 // preVoter is a transport that supports pre-votes, as both transports of the Raft library do.
@@ -26,6 +28,8 @@ type transport struct {
 	rpcs     chan raft.RPC
 	stopping chan struct{} // closed when Raft is about to be stopped
 	wg       sync.WaitGroup
+	// witnessStood is woken when a witness that would vote for this node asks for a pre-vote.
+	witnessStood latch.Changes
 
 	mu        sync.Mutex // guards the fields below
 	committed uint64     // index

@@ -106,10 +106,29 @@ func (n *node) standInsteadOfWitness(rpc raft.RPC) bool {
 		return false
 	}
 	rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: n.trans.newHeader(n.id), Term: n.raft.CurrentTerm()}, nil)
-	if !n.ballot.isOpen(asker) {
-		n.trans.elect(n.id, time.After(electionTurn))
-	}
+	n.trans.witnessStood.Wake()
 	return true
+}
+
+// RequestPreVote implements raft.WithPreVote. It asks a witness that has refused once more when standInsteadOfWitness shows that
+// it has given its leader up. Raft would only do so after an election timeout.
+func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	stood := t.witnessStood.Next()
+	if err := t.preVoter.RequestPreVote(id, at, req, resp); err != nil || resp.Granted || resp.Term > req.Term {
+		return err
+	}
+	n := t.node.Load()
+	voter, _ := message.ParseNodeID(string(id)) // 0 is no witness
+	if n == nil || !n.store.IsWitness(voter) {
+		return nil
+	}
+	select {
+	case <-stood:
+		return t.preVoter.RequestPreVote(id, at, req, resp)
+	case <-time.After(2 * n.store.cfg.LeaderTimeout): // Raft has asked again by then
+	case <-t.stopping:
+	}
+	return nil
 }
 
 // canWinVoteOf reports whether this node and a witness that asks for a pre-vote are a majority without a leader, and this node has

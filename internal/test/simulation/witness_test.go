@@ -316,6 +316,19 @@ func TestRemovalOfTheHolderEndsTheWaitOfTheLastDataNode(t *testing.T) {
 	})
 }
 
+// The witness gives its leader up last, and refuses the first pre-vote of the survivor. Another election would take seconds.
+func TestSurvivorIsElectedAsSoonAsTheWitnessHasNoLeader(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		c.cut(c.first, c.second, c.witness)
+		c.first.PowerOff()
+		time.Sleep(2500 * time.Millisecond)
+		if c.Leader() != c.second {
+			c.T.Errorf("the survivor does not lead\n%s", c.History.About(40))
+		}
+	})
+}
+
 // A leader to which nobody can connect keeps its votes for a moment. If it used them to go on without its copy, the next majority
 // would have neither its jobs nor its publishers' open exchanges.
 func TestUnreachableLeaderLeavesItsCopyCurrent(t *testing.T) {
