@@ -28,7 +28,7 @@ const (
 	ConditionalImports Feature = "the import of a joining node's objects"
 	ResumedCopies      Feature = "a second copy that stays current while its node starts"
 	BackupsV06         Feature = "backups with quotas, retired groups, or the new options of groups and sinks"
-	MovingClaims       Feature = "the order of topics when a worker changes nodes"
+	MovingPins         Feature = "the order of topics when a worker changes nodes"
 )
 
 // The features of release 0.7.

@@ -180,7 +180,7 @@ func TestIdleMemberPrecedesOneThatMayBeSlow(t *testing.T) {
 func TestMalformedNotesAreRefused(t *testing.T) {
 	withPair(t, func(c *testCluster, a, b *node) {
 		for _, notes := range [][]byte{
-			{99}, {noteSettled}, {noteStatus}, {noteRequest}, appendMember(nil, noteClaimReport, workKey, ""), appendMember(nil, noteCredit, workKey, "w"),
+			{99}, {noteSettled}, {noteStatus}, {noteRequest}, appendMember(nil, notePinReport, workKey, ""), appendMember(nil, noteCredit, workKey, "w"),
 		} {
 			expectEqual(c.t, fmt.Sprintf("the error for %x", notes), a.ReceiveNotes(b.id, notes, wake.Waker{}), fields.ErrMalformed)
 		}

@@ -80,7 +80,7 @@ func (p *partition) advanceTopics(tx *txn.Tx) {
 		}
 	}
 	p.sendGrantNotes(tx)
-	p.sendClaimNotes(tx)
+	p.sendPinNotes(tx)
 	p.chargeIndex(p.topics.Bytes())
 }
 

@@ -104,8 +104,8 @@ func (in *topicArrival) wouldOvertake() bool {
 	switch {
 	case in.p == nil:
 		return false
-	case in.isClaimed():
-		return in.p.topics.Divert(in.describeClaim(), in.To)
+	case in.isPinned():
+		return in.p.topics.Divert(in.describePin(), in.To)
 	case in.isInDoubt: // its grant is from before a failure
 		return true
 	}
@@ -118,7 +118,7 @@ func (in *topicArrival) record(a *account) {
 	if in.p == nil {
 		return
 	}
-	in.recordClaimant()
+	in.recordQuestion()
 	if a.Has(in.ID) { // otherwise it has returned at once
 		in.p.topics.Record(in.topic, in.Dispatched)
 	}
@@ -164,7 +164,7 @@ func (m *Manager) OnJobMerged(tx *txn.Tx, member message.SessionID, job *msgstor
 	p, topic := m.findOrdered(tx, k), dispatch.HashTopic(job.Message.Topic)
 	m.findAccount(tx, member, k).Adopt(j.DispatchID, dispatch.Job{Dispatcher: m.cfg.Self, Since: tx.Time(), Bytes: job.Message.Size(), Topic: topic})
 	d := order.Dispatched{ID: j.DispatchID, Since: j.Since, To: m.describeReceiver(member), Stage: order.Inherited}
-	p.recordSourceAsClaimant(topic, d, source, token)
+	p.recordQuestionOfSource(topic, d, source, token)
 	p.topics.Record(topic, d)
 }
 
@@ -193,7 +193,7 @@ func (m *Manager) OnHandedOver(tx *txn.Tx, member message.SessionID, owner messa
 			p := m.findPartition(k)
 			if d, ok := p.topics.RecordLeft(job.Topic, id); ok {
 				p.recordDeparture(tx, job.Topic, d.Since, order.Receiver{})
-				p.claimHandedOver(job.Topic, d, owner, token)
+				p.pinHandedOver(job.Topic, d, owner, token)
 			}
 			m.closeJob(tx, a, id)
 			m.settle(tx, id, true)

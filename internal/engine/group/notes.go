@@ -25,9 +25,9 @@ const (
 	noteCredit              // member, run, room, spare, last dispatch id
 	noteSettled             // ticket
 	// These may be sent only when all nodes are upgraded.
-	noteSlowCredit    // as noteCredit, and then slow and trial
-	noteClaimQuestion // see release06.go
-	noteClaimReport
+	noteSlowCredit  // as noteCredit, and then slow and trial
+	notePinQuestion // see release06.go
+	notePinReport
 	// These need feature.TopicGrants.
 	noteStatus  // epoch, steady clock, ticket clock, covered nodes
 	noteGroup   // the group of the following requests and grants
@@ -172,8 +172,8 @@ func (m *Manager) ReceiveNotes(from message.NodeID, b []byte, w wake.Waker) erro
 			k, id := readMember(&r)
 			run, credit := readCredit(&r, kind)
 			m.recordCredit(tx, from, k, id.ClientID, run, credit)
-		case noteClaimQuestion, noteClaimReport:
-			m.receiveClaimNote(tx, from, kind, &r)
+		case notePinQuestion, notePinReport:
+			m.receivePinNote(tx, from, kind, &r)
 		case noteStatus:
 			m.peers.receiveStatus(tx, from, &r)
 		case noteGroup:

@@ -234,7 +234,7 @@ func (p *partition) tick(tx *txn.Tx) {
 			p.m.askForRoom(tx, p.key, w)
 		}
 	}
-	p.checkClaims()
+	p.checkPins()
 	p.topics.Trim()
 	p.unloadIdleSegments()
 	p.save(tx)

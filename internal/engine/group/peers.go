@@ -170,7 +170,7 @@ func (ps *peers) readList(tx *txn.Tx) {
 	edition, list := ps.m.linkEdition.Load(), ps.m.failover.ListPeers()
 	hasGrants := ps.m.supports(feature.TopicGrants)
 	if hasGrants && !ps.hasGrants {
-		ps.m.dropAllClaims()
+		ps.m.dropAllPins()
 	}
 	hasChanged := edition != ps.linkEdition || hasGrants != ps.hasGrants || !slices.Equal(list, ps.list)
 	if hasChanged || ps.hasLostNotes || ps.epoch.Time == 0 {

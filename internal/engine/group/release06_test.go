@@ -13,13 +13,13 @@ func withUnfinalizedPair(t *testing.T, test func(c *testCluster, a, b *node)) {
 	})
 }
 
-// withEachProtocol is withPair for the order that claims keep too.
+// withEachProtocol is withPair for the order that pins keep too.
 func withEachProtocol(t *testing.T, test func(c *testCluster, a, b *node)) {
 	t.Run("grants", func(t *testing.T) { withPair(t, test) })
-	t.Run("claims", func(t *testing.T) { withUnfinalizedPair(t, test) })
+	t.Run("pins", func(t *testing.T) { withUnfinalizedPair(t, test) })
 }
 
-func TestGrantsTakeOverFromClaims(t *testing.T) {
+func TestGrantsTakeOverFromPins(t *testing.T) {
 	withUnfinalizedPair(t, func(c *testCluster, a, b *node) {
 		c.declare(groupinfo.Declaration{Policy: byTopic, Window: 5, RetriesRejected: true})
 		w := b.join("w", durable2)

@@ -36,7 +36,7 @@ func (s *segment) addToIndex(it *disklist.Item) {
 	s.indexed, s.indexedSince = it.Seq, max(s.indexedSince, ref.Since)
 	s.p.lastSince = max(s.p.lastSince, ref.Since)
 	if s.hasAttempted() {
-		s.p.dropClaim(topic, ref.Since)
+		s.p.dropPin(topic, ref.Since)
 	}
 	if !s.isWithheld(it) {
 		s.p.topics.Add(topic, ref)

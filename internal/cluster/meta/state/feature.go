@@ -25,7 +25,7 @@ func LevelOfFeature(f feature.Feature) uint32 {
 		return LevelV06
 	case feature.Sinks:
 		return LevelSinks
-	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingClaims:
+	case feature.Quotas, feature.StopReservations, feature.ConditionalImports, feature.RetiredGroups, feature.MovingPins:
 		return LevelV06
 	case feature.UnconfirmedOverflow, feature.CarriedCounts, feature.TopicGrants:
 		return LevelV07

@@ -75,7 +75,7 @@ type Index[S Segment] struct {
 	notes       fifo.Queue[Note]
 	lastRequest uint64
 	departures  departures
-	claims      claims
+	pins        pins
 }
 
 // flow is the state of one topic on this node.
@@ -207,7 +207,7 @@ func (x *Index[S]) Review(g *Group, limit int) bool {
 		f := x.changed.PopFront()
 		f.isChanged = false
 		x.answerRequests(g, f)
-		x.reportToClaimants(g, f.topic)
+		x.answerQuestions(g, f.topic)
 		if first, w := x.prepareNext(g, f); w != nil && !f.isInLine {
 			x.lineUp(f, first.Since, w)
 		}

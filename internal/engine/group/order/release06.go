@@ -7,13 +7,13 @@ import (
 	"github.com/mqadmin/mqadmin/internal/mqtt/ticket"
 )
 
-// Release 0.6 knows no grants. Its nodes keep a claim for each job that they have sent to another node, until that node reports the end
+// Release 0.6 knows no grants. Its nodes keep a pin for each job that they have sent to another node, until that node reports the end
 // of the job. This file does the same until the cluster is finalized. The release after 0.7 can delete it, with ../release06.go.
 //
-// A claim is recorded as a job in a queue of another node.
+// A pin is recorded as a job in a queue of another node.
 
-// ClaimNote is a question about a claim, or a report on one. Any note may be lost.
-type ClaimNote struct {
+// PinNote is a question about a pin, or a report on one. Any note may be lost.
+type PinNote struct {
 	Peer          message.NodeID
 	IsQuestion    bool
 	Topic, Member uint64
@@ -22,13 +22,13 @@ type ClaimNote struct {
 	Time ticket.Time
 }
 
-type claims struct {
-	// claimants has the open questions by their topics. The arrival of a job counts as one.
-	claimants map[uint64][]ClaimNote
-	notes     []ClaimNote
+type pins struct {
+	// questions has the open questions by their topics. The arrival of a job counts as one.
+	questions map[uint64][]PinNote
+	notes     []PinNote
 }
 
-func (d *Dispatched) isClaim(self message.NodeID) bool {
+func (d *Dispatched) isPin(self message.NodeID) bool {
 	return d.To.Node != self && (d.Stage == Queued || d.Stage == Inherited)
 }
 
@@ -42,13 +42,13 @@ func (x *Index[S]) hasJob(topic uint64, since ticket.Time, except Receiver) bool
 	return isWaiting || slices.ContainsFunc(f.dispatched, func(d Dispatched) bool { return d.Since == since && d.Stage != Left && d.To != except })
 }
 
-func (x *Index[S]) reportToClaimants(g *Group, topic uint64) {
-	c := &x.claims
-	if len(c.claimants[topic]) == 0 || g.Horizon == 0 { // they ask again
+func (x *Index[S]) answerQuestions(g *Group, topic uint64) {
+	c := &x.pins
+	if len(c.questions[topic]) == 0 || g.Horizon == 0 { // they ask again
 		return
 	}
 	next := x.flows[topic].listQueued()
-	c.claimants[topic] = slices.DeleteFunc(c.claimants[topic], func(n ClaimNote) bool {
+	c.questions[topic] = slices.DeleteFunc(c.questions[topic], func(n PinNote) bool {
 		if next.take(n.Time) != nil || x.hasJob(topic, n.Time, Receiver{}) {
 			return false
 		}
@@ -56,12 +56,12 @@ func (x *Index[S]) reportToClaimants(g *Group, topic uint64) {
 		c.notes = append(c.notes, n)
 		return true
 	})
-	if len(c.claimants[topic]) == 0 {
-		delete(c.claimants, topic)
+	if len(c.questions[topic]) == 0 {
+		delete(c.questions, topic)
 	}
 }
 
-// queuedJobs saves a search for each claimant, because most jobs are still in the order of their arrival.
+// queuedJobs saves a search for each question, because most jobs are still in the order of their arrival.
 type queuedJobs []Dispatched
 
 func (f *flow[S]) listQueued() queuedJobs {
@@ -83,9 +83,9 @@ func (q *queuedJobs) take(since ticket.Time) *Dispatched {
 }
 
 // Divert is WouldOvertake for the jobs of one dispatcher, to which it reports a positive result. n is the question about the job.
-func (x *Index[S]) Divert(n ClaimNote, to Receiver) bool {
+func (x *Index[S]) Divert(n PinNote, to Receiver) bool {
 	next := x.flows[n.Topic].listQueued()
-	wouldOvertake := slices.ContainsFunc(x.claims.claimants[n.Topic], func(older ClaimNote) bool {
+	wouldOvertake := slices.ContainsFunc(x.pins.questions[n.Topic], func(older PinNote) bool {
 		if older.Peer != n.Peer || older.Time >= n.Time {
 			return false
 		}
@@ -94,71 +94,71 @@ func (x *Index[S]) Divert(n ClaimNote, to Receiver) bool {
 	})
 	if wouldOvertake {
 		n.IsQuestion, n.Time = false, 0
-		x.claims.notes = append(x.claims.notes, n)
+		x.pins.notes = append(x.pins.notes, n)
 	}
 	return wouldOvertake
 }
 
-// ReceiveClaimNote handles a note.
-func (x *Index[S]) ReceiveClaimNote(self message.NodeID, n ClaimNote) {
-	f, c := x.openFlow(n.Topic), &x.claims
+// ReceivePinNote handles a note.
+func (x *Index[S]) ReceivePinNote(self message.NodeID, n PinNote) {
+	f, c := x.openFlow(n.Topic), &x.pins
 	x.markChanged(f)
 	switch {
 	case n.IsQuestion:
-		if c.claimants == nil {
-			c.claimants = map[uint64][]ClaimNote{}
+		if c.questions == nil {
+			c.questions = map[uint64][]PinNote{}
 		}
-		if !slices.Contains(c.claimants[n.Topic], n) {
-			c.claimants[n.Topic] = append(c.claimants[n.Topic], n)
+		if !slices.Contains(c.questions[n.Topic], n) {
+			c.questions[n.Topic] = append(c.questions[n.Topic], n)
 		}
 	case n.Time == 0:
 		for i := range f.dispatched {
-			if d := &f.dispatched[i]; d.isClaim(self) && d.To.Member == n.Member {
+			if d := &f.dispatched[i]; d.isPin(self) && d.To.Member == n.Member {
 				d.Stage = Inherited
 			}
 		}
 	default:
-		x.dropClaims(f, self, func(d Dispatched) bool { return d.ID == n.ID && n.Time > d.Since })
+		x.dropPins(f, self, func(d Dispatched) bool { return d.ID == n.ID && n.Time > d.Since })
 	}
 }
 
-func (x *Index[S]) dropClaims(f *flow[S], self message.NodeID, isDropped func(Dispatched) bool) {
+func (x *Index[S]) dropPins(f *flow[S], self message.NodeID, isDropped func(Dispatched) bool) {
 	before := len(f.dispatched)
-	f.dispatched = slices.DeleteFunc(f.dispatched, func(d Dispatched) bool { return d.isClaim(self) && isDropped(d) })
+	f.dispatched = slices.DeleteFunc(f.dispatched, func(d Dispatched) bool { return d.isPin(self) && isDropped(d) })
 	if len(f.dispatched) < before {
 		x.markChanged(f)
 	}
 }
 
-// DropClaim ends the claim for a job that has come back to this node, so that claims never form a circle.
-func (x *Index[S]) DropClaim(self message.NodeID, topic uint64, since ticket.Time) {
+// DropPin ends the pin for a job that has come back to this node, so that pins never form a circle.
+func (x *Index[S]) DropPin(self message.NodeID, topic uint64, since ticket.Time) {
 	if f := x.flows[topic]; f != nil {
-		x.dropClaims(f, self, func(d Dispatched) bool { return d.Since == since })
+		x.dropPins(f, self, func(d Dispatched) bool { return d.Since == since })
 	}
 }
 
-// CheckClaims drops the claims that point to unreachable nodes, and asks about the others once their jobs have left the outboxes. It
+// CheckPins drops the pins that point to unreachable nodes, and asks about the others once their jobs have left the outboxes. It
 // looks at up to limit topics. Their order is random, so each gets its turn.
-func (x *Index[S]) CheckClaims(self message.NodeID, limit int, isReachable func(message.NodeID) bool) {
+func (x *Index[S]) CheckPins(self message.NodeID, limit int, isReachable func(message.NodeID) bool) {
 	for topic, f := range x.flows {
 		if limit == 0 {
 			return
 		}
 		limit--
-		x.dropClaims(f, self, func(d Dispatched) bool { return !isReachable(d.To.Node) })
+		x.dropPins(f, self, func(d Dispatched) bool { return !isReachable(d.To.Node) })
 		for _, d := range f.dispatched {
-			if d.Stage == Underway && isReachable(d.To.Node) { // a claim follows the entry of its job in the outbox
+			if d.Stage == Underway && isReachable(d.To.Node) { // a pin follows the entry of its job in the outbox
 				break
 			}
-			if d.isClaim(self) {
-				x.claims.notes = append(x.claims.notes, ClaimNote{d.To.Node, true, topic, d.To.Member, d.ID, d.Since})
+			if d.isPin(self) {
+				x.pins.notes = append(x.pins.notes, PinNote{d.To.Node, true, topic, d.To.Member, d.ID, d.Since})
 			}
 		}
 	}
 }
 
-// TakeClaimNotes returns the notes that have to be sent.
-func (x *Index[S]) TakeClaimNotes() (notes []ClaimNote) {
-	notes, x.claims.notes = x.claims.notes, nil
+// TakePinNotes returns the notes that have to be sent.
+func (x *Index[S]) TakePinNotes() (notes []PinNote) {
+	notes, x.pins.notes = x.pins.notes, nil
 	return notes
 }
