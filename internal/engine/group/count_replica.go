@@ -10,7 +10,7 @@ import (
 	"github.com/mqadmin/mqadmin/internal/storage/msgstore"
 )
 
-// countPage is the number of entries that CountInReplica reads at once.
+// countPage is the number of entries that a scan of a list reads at once.
 const countPage = 256
 
 // CountInReplica returns the numbers of jobs and dead letters in the replica of another node that this node has not taken.
@@ -24,7 +24,7 @@ func (m *Manager) CountInReplica(store *msgstore.Store) (jobs, deadLetters int, 
 		if err != nil {
 			return 0, 0, err
 		}
-		if class(name.ClientID[len(prefixSegment)]) == classDead {
+		if classOf(name) == classDead {
 			deadLetters += on.Messages - taken
 		} else {
 			jobs += on.Messages - taken
@@ -41,17 +41,14 @@ func (m *Manager) countTaken(store *msgstore.Store, segment message.SessionID) (
 			seqs = slices.Clone(t.seqs)
 		}
 	})
-	for from := uint64(0); len(seqs) > 0 && from <= uint64(seqs.Latest()); {
-		page, err := store.ListQueue(segment, from, countPage)
-		if len(page) == 0 {
-			return count, err
-		}
-		for _, job := range page {
-			from = job.Seq + 1
-			if seqs.Has(ticket.Time(job.Seq)) {
-				count++
-			}
-		}
+	if len(seqs) == 0 {
+		return 0, nil
 	}
-	return count, nil
+	err = visitEntries(store, segment, uint64(seqs.Latest()), func(job *msgstore.Stored) bool {
+		if seqs.Has(ticket.Time(job.Seq)) {
+			count++
+		}
+		return true
+	})
+	return count, err
 }
