@@ -177,6 +177,19 @@ func (h *held) checkpointStore(store uint64, purpose string) (string, error) {
 	return h.checkpoint(purpose)
 }
 
+// readCheckpoint calls read with a temporary checkpoint of the replica of a store. It succeeds for a replica that is missing or
+// damaged, because only a snapshot helps then.
+func (h *held) readCheckpoint(store uint64, purpose string, read func(dir string) error) error {
+	dir, err := h.checkpointStore(store, purpose)
+	if err == nil {
+		err = errors.Join(read(dir), h.cfg.FS.RemoveAll(dir))
+	}
+	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {
+		return nil
+	}
+	return err
+}
+
 // checkpoint copies the open replica to a new directory. disk is held.
 func (h *held) checkpoint(purpose string) (string, error) {
 	dir := temporaryPath(h.cfg, purpose)

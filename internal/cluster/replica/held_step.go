@@ -181,18 +181,12 @@ func (h *held) stopFollower() {
 	}
 }
 
-// rescueTail succeeds for a replica that cannot be read any more, because only a snapshot helps then.
 func (h *held) rescueTail(a protocol.RescueTail) error {
-	dir, err := h.checkpointStore(uint64(a.Request.Store), "tail")
-	if err == nil {
+	return h.readCheckpoint(uint64(a.Request.Store), "tail", func(dir string) (err error) {
 		h.rescued.after, h.isRescuing = a.After, true
 		h.rescued.records, err = h.cfg.Host.RescueTail(LostTail{Node: h.node, After: a.After, Dir: dir, IsCertain: a.After == a.Request.FirstPosition})
-		err = errors.Join(err, h.cfg.FS.RemoveAll(dir))
-	}
-	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) {
-		return nil
-	}
-	return err
+		return err
+	})
 }
 
 // confirmRescue precedes each change of the replica by another log.

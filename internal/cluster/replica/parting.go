@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 
 	"github.com/mqadmin/mqadmin/internal/cluster/clusterpb"
 	"github.com/mqadmin/mqadmin/internal/cluster/replica/protocol"
@@ -74,14 +73,13 @@ func (h *held) findTakenTwice(req *clusterpb.HoldRequest, t Takeover) ([]byte, e
 		return nil, nil
 	}
 	var jobs []byte
-	dir, err := h.checkpointStore(req.GetStore(), "taken")
-	if err == nil {
-		jobs, err = h.cfg.Host.FindTakenTwice(h.node, dir, req.GetKeptSegments())
-		err = errors.Join(err, h.cfg.FS.RemoveAll(dir))
-	}
-	if errors.Is(err, ErrNoReplica) || msgstore.IsDamaged(err) { // only a snapshot helps then
-		return nil, nil
-	}
+	err := h.readCheckpoint(req.GetStore(), "taken", func(dir string) error {
+		found, err := h.cfg.Host.FindTakenTwice(h.node, dir, req.GetKeptSegments())
+		if err == nil {
+			jobs = found
+		}
+		return err
+	})
 	if err == nil && len(jobs) > 0 {
 		err = h.cfg.Host.ConfirmRescue() // the caller deletes its versions
 	}
