@@ -92,8 +92,8 @@ func (d *departure) emptyAndRemove(ctx context.Context, interval, timeout time.D
 	return nil
 }
 
-// awaitLastWrite waits for what only the replica may have from before a crash. The sessions would move without its packet
-// identifiers, and the leave would delete it with the replica.
+// awaitLastWrite waits until the holder has compared the store with the replica. After a crash, the last write may be only in the replica.
+// The sessions would then move without the packet identifiers of that write, and the leave would delete its messages.
 func (d *departure) awaitLastWrite(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -57,7 +57,8 @@ func (k *checker) listRecords(c *record.Client, a action, since record.Time) (st
 	return slices.CompactFunc(steps, func(a, b step) bool { return a.node == b.node })
 }
 
-// repeats reports whether a step does again what an earlier one has done. Queueing is a repetition only once the message has left a queue.
+// repeats reports whether a step repeats the action of an earlier step. Queueing a message again counts only if the message has been
+// sent, or has returned from that client to its group.
 func (s step) repeats(first step) bool {
 	if s.at <= first.at {
 		return false
