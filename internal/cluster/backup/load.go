@@ -50,6 +50,8 @@ func (n nodeService) Load(stream clusterpb.BackupService_LoadServer) error {
 	if err != nil {
 		return err
 	}
+	// The declarations of groups precede their jobs in the file, so the coordinator has proposed them before it sends the first job.
+	l.awaitDeclarations = sync.OnceValue(func() error { return n.s.cfg.Meta.Sync(ctx) })
 	l.creating.SetLimit(commandsAtOnce)
 	file := backupfile.JoinParts(func() ([]byte, error) {
 		req, err := stream.Recv()
@@ -75,6 +77,9 @@ type loader struct {
 	began   time.Time
 	jobs    *group.Restorer
 	fail    context.CancelCauseFunc // ends the call with an error from another goroutine
+
+	// awaitDeclarations returns when this node knows the restored groups, whose policies decide how their jobs are stored.
+	awaitDeclarations func() error
 
 	creating errgroup.Group
 	mu       sync.Mutex // guards queues while sessions are created
@@ -139,6 +144,9 @@ func (l *loader) addQueued(ctx context.Context, q backupfile.Queued) error {
 	}
 	e := msgstore.Entry{QoS: q.Entry.QoS, Retain: q.Entry.Retain, SubscriptionIDs: q.Entry.SubscriptionIDs, Group: q.Entry.Group, Filter: q.Entry.Filter}
 	if q.WithoutSession {
+		if err := l.awaitDeclarations(); err != nil {
+			return fmt.Errorf("reading the restored groups: %w", err)
+		}
 		e.Job = l.decodeJob(q.Entry.Job)
 	}
 	l.page, l.pageOf = append(l.page, queue.Stored{Message: q.Message, Entry: e}), q.Session

@@ -116,11 +116,19 @@ func (s *Summary) IsLeft(name message.SessionID, job *msgstore.Stored) bool {
 type Restorer struct {
 	m  *Manager
 	id ticket.ID
+	// sorted has the segments for jobs with the policy by_topic. Only transactions use it.
+	sorted map[Key][]*sortedSegment
+}
+
+// sortedSegment names a segment, and has the Job.Since of its last job.
+type sortedSegment struct {
+	name      message.SessionID
+	lastSince ticket.Time
 }
 
 // BeginRestore deletes the jobs that are left from an earlier restore of the same file, or with anyFile from all earlier restores.
 func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (*Restorer, error) {
-	r := &Restorer{m: m}
+	r := &Restorer{m: m, sorted: map[Key][]*sortedSegment{}}
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		r.id = ticket.ID{Run: ticket.Run(file << 4), Time: tx.NewID().Time}
 	})
@@ -133,7 +141,8 @@ func (m *Manager) BeginRestore(ctx context.Context, file uint64, anyFile bool) (
 	}, m.cfg.Txns.Flush)
 }
 
-// Restore appends jobs regardless of the limits. It calls done once, when they are on disk or have failed.
+// Restore appends jobs regardless of the limits. It calls done once, when they are on disk or have failed. The node has to know the
+// declarations of their groups.
 func (r *Restorer) Restore(page []msgstore.Stored, done func(error)) {
 	m := r.m
 	if err := m.cfg.Txns.Admit(); err != nil {
@@ -168,7 +177,26 @@ func (r *Restorer) chooseSegment(tx *txn.Tx, p *partition, c class, j *msgstore.
 	if p.isExpendable(j) {
 		return p.findSegment(nameExpendableSegment(p.key, r.id))
 	}
+	p.updateMembers(tx, r.m.cfg.Cluster.FindRoster(p.key)) // for the policy
+	if c == classNew && p.isByTopic(j) {
+		return p.findSegment(r.nameSortedSegment(tx, p.key, j.Since))
+	}
 	return p.findSegment(nameSegment(p.key, c, r.id))
+}
+
+// nameSortedSegment returns a segment in which no job is younger than since. The topic index needs fresh jobs sorted by age, but a
+// backup has the jobs of one member or node after the other. maxSortedSegments does not apply, because the jobs beyond that limit
+// would lose their order.
+func (r *Restorer) nameSortedSegment(tx *txn.Tx, k Key, since ticket.Time) message.SessionID {
+	for _, s := range r.sorted[k] {
+		if s.lastSince <= since {
+			s.lastSince = since
+			return s.name
+		}
+	}
+	name := nameSegment(k, classNew, ticket.ID{Run: r.id.Run, Time: tx.NewID().Time})
+	r.sorted[k] = append(r.sorted[k], &sortedSegment{name, since})
+	return name
 }
 
 func (p *partition) findSegment(name message.SessionID) *segment {

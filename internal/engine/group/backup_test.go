@@ -130,3 +130,21 @@ func TestCountStoredAddsToTheCounters(t *testing.T) {
 		expectEqual(c.t, "accepted jobs", a.report().Accepted, 3)
 	})
 }
+
+func TestRestoreSortsTheJobsOfATopicByAge(t *testing.T) {
+	withNode(t, func(c *testCluster, a *node) {
+		c.declare(groupinfo.Declaration{Policy: byTopic})
+		want := numbered("t:", 40)
+		var jobs []msgstore.Stored
+		for _, payload := range want {
+			jobs = append(jobs, storedJob(payload, msgstore.Job{}))
+			time.Sleep(time.Millisecond)
+		}
+		slices.Reverse(jobs) // each job needs a segment of its own
+		a.restoreJobs(1, jobs...)
+		a.restoreJobs(1, jobs...)
+		a.restart()
+		a.releaseHeld()
+		a.join("w", durable2).complete(want...)
+	})
+}

@@ -1,8 +1,11 @@
 package simulation_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
@@ -77,5 +80,38 @@ func TestRestoreOfAGroupWithoutSessions(t *testing.T) {
 		worker := connect(target, "worker", 5, false, target.Nodes[0])
 		subscribe(target, worker, "$share/g/t", 2)
 		expectOnly(target, worker, sent[1:]...)
+	})
+}
+
+// The file has the jobs of the worker first, and then those of one node after the other.
+func TestRestoreKeepsTheOrderOfATopic(t *testing.T) {
+	t.Parallel()
+	bubble(t, pairWith(), func(c *simulation.Cluster) {
+		d := &groupinfo.Declaration{Key: groupinfo.Key{Name: "g", Filter: "t"}, Overflow: "refuse", Policy: "by_topic", Window: 3}
+		if err := c.Nodes[0].Parts().Meta.PutGroup(c.T.Context(), nil, d); err != nil {
+			c.T.Fatal(err)
+		}
+		hung := connect(c, "hung", 5, true, c.Nodes[1])
+		hung.AckOnly = -1
+		subscribe(c, hung, "$share/g/t", 2)
+		publishers := []*simulation.Client{connect(c, "first", 5, false, c.Nodes[0]), connect(c, "second", 5, false, c.Nodes[1])}
+		var sent []string
+		for i := range 600 {
+			sent = append(sent, fmt.Sprint(i))
+			publish(c, publishers[i%2], "t", sent[i], 2, false)
+			time.Sleep(10 * time.Millisecond)
+		}
+		file, _ := mustSave(c, c.Nodes[0], false)
+		target := restoreIntoNew(c.T, file, pairWith("shared_subscription_look_ahead", "100")) // the index would sort a shorter backlog
+		worker := connect(target, "worker", 5, true, target.Nodes[0])
+		subscribe(target, worker, "$share/g/t", 2)
+		time.Sleep(time.Minute)
+		var got []string
+		for _, r := range worker.Got() {
+			got = append(got, r.Payload)
+		}
+		if diff := cmp.Diff(sent, got); diff != "" {
+			c.T.Errorf("the restored jobs (-want +got):\n%s", diff)
+		}
 	})
 }
