@@ -1,6 +1,7 @@
 package pebbledb_test
 
 import (
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"strings"
@@ -75,6 +76,41 @@ func TestOpenOnFailingDisk(t *testing.T) {
 	if failed < 10 {
 		t.Errorf("it failed %d times", failed)
 	}
+}
+
+// While a database is being opened, failed writes seem to succeed, so Pebble may read a table that it has not written completely.
+func TestFullDiskIsNoDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		o := pebbledb.Options{FS: disk, MemTableBytes: 4 << 20, Logger: slog.New(slog.DiscardHandler)}
+		db, err := pebbledb.Open("db", o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		value := make([]byte, 100<<10)
+		write := func() (err error) {
+			for i := range 5 {
+				rand.Read(value)
+				err = errors.Join(err, db.Set([]byte{byte(i)}, value, pebble.Sync))
+			}
+			return err
+		}
+		// The next opening flushes the second values, and then compacts them with the first.
+		if err := errors.Join(write(), db.Flush(), write(), db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		var tableWrites atomic.Int64
+		o.FS = faultfs.Wrap(disk, func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".sst") && tableWrites.Add(1) > 1 {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		o.OnDamage = func(err error) { t.Errorf("a full disk counts as damage: %v", err) }
+		if _, err := pebbledb.Open("db", o); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("Open returned %v, want ENOSPC", err)
+		}
+	})
 }
 
 // Pebble repeats a failed flush or compaction at once. Some of them write to no file but the manifest.

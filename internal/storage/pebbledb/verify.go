@@ -80,7 +80,12 @@ func (db *DB) ReportDamage(err error) {
 	db.onDamage(err)
 }
 
+// onCorruption ignores a corrupt table after a failed write, because the barrier may have dropped a part of it. The next opening
+// does not have such a table, and finds real damage when it reads it.
 func (db *DB) onCorruption(info pebble.DataCorruptionInfo) {
+	if db.Err() != nil {
+		return
+	}
 	db.ReportDamage(fmt.Errorf("%w: %s: %s", ErrDamaged, info.Path, info.Details.Error()))
 }
 
