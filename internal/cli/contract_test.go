@@ -203,11 +203,14 @@ func (r contractRun) run(flags string) commandResult {
 	}
 	done := make(chan commandResult, 1)
 	go func() { done <- r.execute(r.line+" "+flags, r.stdin) }()
-	r.await("the stream to end", func() bool {
-		return len(done) > 0 || r.execute(r.stop+" --dry-run --jq .changed", "").stdout == "true\n"
-	})
+	r.await("the stream to end", func() bool { return len(done) > 0 || r.hasStream() })
 	r.execute(r.stop, "")
 	return <-done
+}
+
+// hasStream reports whether the broker has a stream that the case's stop command would end.
+func (r contractRun) hasStream() bool {
+	return r.execute(r.stop+" --dry-run --jq .changed", "").stdout == "true\n"
 }
 
 // succeed runs the command and expects a result. A check that comes out false has a result too.
@@ -239,6 +242,9 @@ func (r contractRun) checkClosedPipe() {
 	})
 	if result.code != command.ExitOK && (result.code != command.ExitCheck || r.kind != reads) {
 		r.t.Errorf("expected success with a closed pipe: %s", result)
+	}
+	if r.stop != "" { // the command does not wait for the broker, which allows only one such stream
+		r.await("the broker to end the stream", func() bool { return !r.hasStream() })
 	}
 }
 

@@ -60,6 +60,7 @@ func newRealNode(t *testing.T, i int, settings ...string) *realNode {
 		"nodename = " + n.name, "data_dir = " + dir + "/data", "run_dir = " + dir + "/run", "log_dir = " + dir + "/log", "admin.socket = " + n.socket(),
 		"distributed_cookie = a-cookie-of-some-length", "listener.tcp.default = 127.0.0.1:0", "listener.vmq.clustering = 127.0.0.1:0",
 		"listener.http.default = 127.0.0.1:0", "allow_anonymous = on", "plugins.vmq_passwd = off", "vmq_acl.acl_file = " + dir + "/acl",
+		"metadata.leader_timeout = 10s", // on a busy machine, the default would cost a healthy cluster its leader
 	}, settings...)
 	for name, text := range map[string]string{n.file(): strings.Join(lines, "\n") + "\n", dir + "/acl": "topic #\n"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
