@@ -11,6 +11,7 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -150,17 +151,21 @@ func TestSystemWorkQueue(t *testing.T) {
 	w.startProgram(w.python, "testdata/jobs.py", "hung", "hung", "4", w.nodes[1].MQTT)
 	w.awaitEvents("ready", 5)
 	producers, longest := w.startTeam("producer", "p"), int64(0)
-	watch := func(isReached func(*pb.Group) bool) *pb.Group {
+	watch := func(isReached func(*pb.Group) bool) {
 		t.Helper()
-		return w.awaitGroup("g", func(g *pb.Group) bool {
+		w.awaitGroup("g", func(g *pb.Group) bool {
 			longest = max(longest, g.GetWaiting())
 			return isReached(g)
 		})
 	}
-	abandoned := watch(func(g *pb.Group) bool { return g.GetDead() > 0 && g.GetMembers() == 4 }).GetDead()
+	watch(func(g *pb.Group) bool { return g.GetDead() > 0 && g.GetMembers() == 4 })
 	w.checkRates()
 	w.publishPoison("jobs")
-	watch(func(g *pb.Group) bool { return g.GetDead() > abandoned && g.GetOnlineMembers() == 4 })
+	// The workers do not repeat an UNSUBSCRIBE, so the poison must not end their connections any more.
+	watch(func(*pb.Group) bool {
+		return slices.ContainsFunc(w.listDeadLetters(), func(d *pb.GroupJob) bool { return string(d.GetPayload()) == "poison" })
+	})
+	watch(func(g *pb.Group) bool { return g.GetOnlineMembers() == 4 })
 	w.dismiss(first)
 	watch(func(g *pb.Group) bool { return g.GetInFlight() == 0 && g.GetWaiting() >= limit })
 	for _, p := range first {
@@ -204,16 +209,22 @@ func (w *workshop) checkRates() {
 	}
 }
 
-func (w *workshop) checkJobs() {
+func (w *workshop) listDeadLetters() []*pb.GroupJob {
 	var letters pb.ShowDeadLettersResponse
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(w.nodes[1].Admin(w.t.Context(), "dead-letter", "show", "group=g", "--format", "api").Stdout), &letters); err != nil {
 		w.t.Fatal(err)
 	}
+	return letters.GetDeadLetters()
+}
+
+func (w *workshop) checkJobs() {
 	acked, done := w.listEvents("acked"), w.listEvents("done")
 	dead := map[string]int{}
-	for _, d := range letters.GetDeadLetters() {
+	for _, d := range w.listDeadLetters() {
 		job := string(d.GetPayload())
-		if d.GetReason() == "unconfirmed" && len(done[job]) == 1 { // the poison has ended its worker's connection before the PUBCOMP
+		// The poison ends the connections of the first team, possibly before a worker has read the job that follows it.
+		isUnread := len(done[job]) == 0 && strings.HasPrefix(d.GetMember(), "first")
+		if d.GetReason() == "unconfirmed" && (len(done[job]) == 1 || isUnread) {
 			dead[job]++
 			delete(done, job)
 			continue
