@@ -209,6 +209,40 @@ func TestNoClientWaitsForTheWitness(t *testing.T) {
 	}
 }
 
+// After a crash of the leader, the survivor needs the witness for its election and for each CONNECT. The log has the figures of
+// docs/guides/witness.md.
+func TestSurvivorServesBesideADistantWitness(t *testing.T) {
+	t.Parallel()
+	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 600 * time.Millisecond, 950 * time.Millisecond} {
+		t.Run(roundTrip.String(), func(t *testing.T) {
+			runWitnessedPair(t, nil, func(c witnessedPair) {
+				c.Net.MoveAway(c.witness.Name, roundTrip)
+				jobs, worker := c.storeJobs(c.first), c.startWorker(c.second)
+				pub := connect(c.Cluster, "shop", 5, true, c.second)
+				time.Sleep(10 * time.Second)
+
+				c.first.Kill()
+				crashedAt := time.Now()
+				publish(c.Cluster, pub, "jobs", "last", 2, false)
+				pause := time.Since(crashedAt)
+				expect(c.Cluster, worker, append(jobs, "last")...)
+
+				time.Sleep(10 * time.Second)
+				var connects []time.Duration
+				for i := range 10 {
+					began := time.Now()
+					connect(c.Cluster, fmt.Sprint("device", i%5), 5, i%5 < 3, c.second)
+					connects = append(connects, time.Since(began))
+				}
+				c.T.Logf("the publisher waited %v, and a CONNECT took %v to %v", pause, slices.Min(connects), slices.Max(connects))
+				if pause > 2*time.Second+16*roundTrip || slices.Max(connects) > 4*roundTrip {
+					c.T.Errorf("the survivor needs too many round trips to the witness\n%s", c.History.About(100))
+				}
+			})
+		})
+	}
+}
+
 // A distant witness never has the latest entry of a busy cluster, and must get its vote nevertheless.
 func TestDistantWitnessRejoinsBusyPairWithEmptyDisk(t *testing.T) {
 	t.Parallel()
