@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -69,7 +68,7 @@ func role(ctx context.Context, args []string) error {
 	f.StringVar(&o.against, "against", "", "`directory` with another build of our broker, with which alone -bin is compared")
 	f.StringVar(&o.profiles, "profiles", "", "`directory` that keeps a CPU profile of each node for the selected targets")
 	f.StringVar(&o.nats, "nats", "", "`path` of nats-server; without it, it is built")
-	f.StringVar(&o.rabbitmq, "rabbitmq", "", "`path` of rabbitmq-server; without it, it is looked up on PATH")
+	f.StringVar(&o.rabbitmq, "rabbitmq", "", "`path` of rabbitmq-server; without it, the installed one is used")
 	f.Func("running", "also measure a broker that already runs on this machine, as `NAME=HOST:PORT,PID`; may be repeated", func(text string) error {
 		r, err := bench.ParseRunning(text)
 		o.running = append(o.running, r)
@@ -273,16 +272,17 @@ func comparesNATS(o options, want *regexp.Regexp, chosen []bench.Scenario) bool 
 	return o.against == "" && (isNamed && hasScenario || bench.WantsReplicatedNATS(want.MatchString))
 }
 
-// findRabbitMQ returns the absolute path of rabbitmq-server. It is empty if none was named and none is on PATH.
+// findRabbitMQ returns the absolute path of rabbitmq-server. It is empty if none was named and none is installed.
 func findRabbitMQ(named string) (string, error) {
-	path, err := exec.LookPath(cmp.Or(named, "rabbitmq-server"))
-	switch {
-	case err == nil:
-		return filepath.Abs(path)
-	case named != "":
+	if named == "" {
+		path, _ := bench.FindRabbitMQ() // the scenario says that it skips RabbitMQ
+		return path, nil
+	}
+	path, err := exec.LookPath(named)
+	if err != nil {
 		return "", fmt.Errorf("-rabbitmq: %w", err)
 	}
-	return "", nil
+	return filepath.Abs(path)
 }
 
 // prepare finds or builds the brokers for the chosen scenarios.

@@ -130,8 +130,10 @@ func TestSystemReplicatedNATS(t *testing.T) {
 func TestSystemReplicatedRabbitMQ(t *testing.T) {
 	l := newLauncher(t)
 	var err error
-	if l.RabbitMQ, err = exec.LookPath("rabbitmq-server"); err != nil {
+	if l.RabbitMQ, err = FindRabbitMQ(); err != nil {
 		t.Skip(err)
 	}
-	expectTexts(t, runReplicated(t, l, "replicated rabbitmq"), "| RabbitMQ 4.")
+	if got := runReplicated(t, l, "replicated rabbitmq"); !regexp.MustCompile(`\| RabbitMQ (3\.1\d|4\.\d+)\.`).MatchString(got) {
+		t.Errorf("no row has a supported version of RabbitMQ:\n%s", got)
+	}
 }

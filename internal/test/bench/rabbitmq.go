@@ -26,6 +26,16 @@ type rabbitCluster struct {
 	version  string
 }
 
+// FindRabbitMQ returns the path of a rabbitmq-server that runs as the calling user.
+func FindRabbitMQ() (string, error) {
+	// Debian's rabbitmq-server on PATH is a script that starts this program as the user rabbitmq. That user cannot write to the
+	// temporary directory of the benchmark.
+	if path, err := exec.LookPath("/usr/lib/rabbitmq/bin/rabbitmq-server"); err == nil {
+		return path, nil
+	}
+	return exec.LookPath("rabbitmq-server")
+}
+
 func (l *Launcher) startRabbitMQ(ctx context.Context, dir string, size int) (_ replicatedCluster, err error) {
 	if l.RabbitMQ == "" {
 		return nil, fmt.Errorf("%w; put rabbitmq-server on PATH, or pass -rabbitmq", errNotInstalled)
