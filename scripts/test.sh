@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs one kind of tests in some modules, and lists the 20 slowest: test.sh {short|long|system} MODULE...
-#   short   the product's packages and the main job, with -short
+#   short   the product's packages, the main job, the manual and the rules of the checker, with -short
 #   long    the simulations, the other folders of internal/test and scripts, and each package that asks for testing.Short
 #   system  the tests that need other programs or root; their names begin with TestSystem
 set -euo pipefail
@@ -22,7 +22,7 @@ cores=$(getconf _NPROCESSORS_ONLN)
 read -ra flags <<<"-json -vet=off -ldflags=-s -timeout 30m -p $((cores + 1)) -parallel 4 ${TEST_FLAGS:-}"
 
 # These functions take the import path and the directory of a package.
-is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual)$ ]]; }
+is_short() { [[ ! $1 =~ /(internal/test|scripts)/ || $1 =~ /internal/test/(kit/.*|mainjob|manual|simulation/check)$ ]]; }
 is_simulation() { [[ $1 =~ /internal/test/(bridgesim|replay|simulation)$ ]]; }
 is_long() { ! is_simulation "$@" && { ! is_short "$@" || grep -qs 'testing\.Short()' "$2"/*_test.go; }; }
 is_system() { grep -Eqs "^func $system" "$2"/*_test.go; }
