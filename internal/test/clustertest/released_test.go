@@ -26,8 +26,8 @@ import (
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	skipShort(t)
-	const lastFormat = 6
-	for format := 1; format <= lastFormat; format++ {
+	const currentFormat = 7
+	for format := 1; format <= currentFormat; format++ {
 		dir := t.TempDir()
 		if err := unpack(fmt.Sprintf("testdata/released/format-%d.tar.gz", format), dir); err != nil {
 			t.Fatal(err)
@@ -35,7 +35,9 @@ func TestReleasedData(t *testing.T) {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			nodes := startArchivedCluster(t, dir)
 			checkReleased(t, nodes, format, dir, true)
-			mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			if format < currentFormat {
+				mustAdmin(t, nodes[1], "cluster", "finalize", "--must-change")
+			}
 		})
 		if format >= 3 {
 			t.Run(fmt.Sprint("backup ", format), func(t *testing.T) {
@@ -75,6 +77,16 @@ func checkReleased(t *testing.T, nodes []*clustertest.Node, format int, dir stri
 	if format >= 5 {
 		checkReleasedWork(t, nodes[0])
 	}
+	if format >= 7 {
+		checkReleasedOrder(t, nodes[1])
+	}
+}
+
+// checkReleasedOrder expects the jobs of one topic in a by_topic group. The three nodes have accepted them in turn.
+func checkReleasedOrder(t *testing.T, n *clustertest.Node) {
+	worker := connect(t, who{Addr: n.MQTT, ID: "meter-reader", Version: 4})
+	worker.subscribe(t, "$share/meters/meters/#", 2)
+	worker.expect(t, "0", "1", "2", "3", "4", "5")
 }
 
 // checkReleasedWork expects a paused sink with two jobs. A delayed message and the retry of a job have become due in the archive.
