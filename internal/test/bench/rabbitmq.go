@@ -49,17 +49,18 @@ func (l *Launcher) startRabbitMQ(ctx context.Context, dir string, size int) (_ r
 	if err := c.startMapper(ctx); err != nil {
 		return nil, err
 	}
+	// The nodes start one after the other. If nodes of RabbitMQ 3 start together, they may fail to form the Raft group that registers
+	// client IDs, and one of them then refuses all MQTT clients.
 	var names []string
 	for i := range size {
-		names = append(names, fmt.Sprintf("rabbit%d@localhost", i+1))
-	}
-	for _, name := range names {
+		name := fmt.Sprintf("rabbit%d@localhost", i+1)
+		names = append(names, name)
 		if err := c.startNode(name, names); err != nil {
 			return nil, err
 		}
-	}
-	if err := c.await(ctx); err != nil {
-		return nil, err
+		if err := c.await(ctx); err != nil {
+			return nil, err
+		}
 	}
 	version, err := c.control(ctx, "version")
 	c.version = strings.TrimSpace(string(version))
