@@ -18,8 +18,8 @@ import (
 type Client struct {
 	ID      string
 	Version byte
-	// User is the user name, or empty.
-	User string
+	// User and Password may be empty.
+	User, Password string
 	// Durable sessions outlive their connections.
 	Durable bool
 	// Expiry of a durable session of MQTT 5 in seconds.
@@ -129,7 +129,7 @@ func (cl *Client) Abort(n *Node) error {
 func (cl *Client) packet() *packet.Connect {
 	p := &packet.Connect{
 		Version: cl.Version, ClientID: cl.ID, CleanStart: cl.CleanStart || !cl.Durable, ReceiveMaximum: cl.Window, RequestProblem: true, Will: cl.Will,
-		Username: cl.User, HasUsername: cl.User != "",
+		Username: cl.User, HasUsername: cl.User != "", Password: []byte(cl.Password), HasPassword: cl.Password != "",
 	}
 	if cl.Version == 5 && cl.Durable {
 		p.SessionExpiry, p.HasSessionExpiry = cl.Expiry, true

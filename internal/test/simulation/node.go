@@ -69,7 +69,7 @@ type process struct {
 }
 
 func (c *Cluster) node(number int) *Node {
-	n := &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds, c: c, number: number}
+	n := &Node{Name: fmt.Sprintf("n%d", number), HasSeeds: c.o.Seeds || c.o.ConfigFiles != nil, c: c, number: number}
 	n.defects = &defects{schedule: c.Net.schedule, name: "disk of " + n.Name, syncTime: c.o.SyncTime, isSteady: c.o.HasSteadySyncs}
 	files := vfs.NewCrashableMem()
 	if c.o.NeverCrashes {
@@ -101,12 +101,11 @@ func (n *Node) dialAsClient(ctx context.Context, clientID string) (*Conn, error)
 	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: ErrRefused}
 }
 
-// config is that of a broker without a configuration file, on loopback: it
-// lets every client publish and subscribe.
+// config adds the addresses and directories of the simulation to the node's configuration file, if it has one.
 func (n *Node) config() (*config.Config, error) {
 	settings := map[string]string{
 		"nodename": n.Name + "@127.0.0.1", "data_dir": dataDir, "run_dir": "/run/broker", "log_dir": "/var/log/broker",
-		"allow_anonymous": "on", "listener.tcp.default": n.address(), "listener.vmq.clustering": n.port(),
+		"listener.tcp.default": n.address(), "listener.vmq.clustering": n.port(),
 		"listener.http.default": fmt.Sprintf("127.0.0.1:%d", 8880+n.number),
 		"shutdown_timeout":      "2s", "leveldb.maximum_memory": "8MB", "metadata.snapshot_min_bytes": "64KB",
 		"http_modules":    "vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api", // the console would record charts
@@ -123,9 +122,16 @@ func (n *Node) config() (*config.Config, error) {
 	if n.IsWitness {
 		settings["cluster.role"] = "witness"
 	}
+	files := n.c.o.ConfigFiles
+	if files == nil {
+		settings["allow_anonymous"] = "on"
+	}
 	maps.Copy(settings, n.c.o.Settings)
 	maps.Copy(settings, n.Settings)
-	return config.Default(config.Options{Flags: settings})
+	if files == nil {
+		return config.Default(config.Options{Flags: settings})
+	}
+	return config.Parse("/etc/broker/broker.conf", files[n.number-1], config.Options{Flags: settings})
 }
 
 // system returns the environment for the node's broker.
