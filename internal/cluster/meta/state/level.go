@@ -44,11 +44,13 @@ const (
 	LevelV06
 	// LevelV07 has every command and stored format that release 0.7 adds.
 	LevelV07
+	// LevelV08 has every command and stored format that release 0.8 adds.
+	LevelV08
 	// Level is the highest level that this version knows.
-	Level = LevelV07
+	Level = LevelV08
 	// LevelOfPreviousRelease is the lowest level that a running member can have, because the handshake refuses older nodes.
 	// The lower levels remain for stored logs and snapshots, which have to be applied as their release did.
-	LevelOfPreviousRelease = LevelV06
+	LevelOfPreviousRelease = LevelV07
 )
 
 // LevelOf returns the level that a command belongs to.
