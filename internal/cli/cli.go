@@ -34,6 +34,8 @@ type System struct {
 	Getenv                func(string) string
 	// Dial replaces the connection that the flags select. It may be nil.
 	Dial func(context.Context) (grpc.ClientConnInterface, error)
+	// OmitsCompletion is for a process that runs many lines, because cobra never frees the functions that complete flags.
+	OmitsCompletion bool
 }
 
 // Process returns the streams and environment of this process.
@@ -71,6 +73,9 @@ func Run(ctx context.Context, args []string, sys System) int {
 	var words []string
 	if len(args) > 1 {
 		words = args[1:]
+	}
+	if sys.OmitsCompletion {
+		return executeLine(ctx, f, newTree(f), words)
 	}
 	return execute(ctx, f, words)
 }

@@ -70,6 +70,7 @@ func (n *Node) Run(command installation.Command) error {
 	var output lockedBuilder
 	code := cli.Run(ctx, append([]string{"mqadmin"}, command.Args...), cli.System{
 		In: strings.NewReader(command.Input), Out: &output, Err: &output, Getenv: func(string) string { return "" }, Dial: n.DialAdmin,
+		OmitsCompletion: true,
 	})
 	line := strings.Join(command.Args, " ")
 	n.c.History.Add(n.Name, "mqadmin %s: exit code %d", line, code)
