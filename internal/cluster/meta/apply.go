@@ -172,7 +172,8 @@ func (s *Store) readCommittedIfCurrent() {
 	v := &s.node.state.Copy().View
 	s.mu.Unlock()
 	if complete {
-		s.cfg.Observer.Apply(v.Index(), events)
+		// Raft has built the accounts again, at another address. Observers compare their table with that of Accounts.
+		s.cfg.Observer.Apply(v.Index(), append(events, state.AccountsChanged{Table: v.Accounts()}))
 	} else {
 		s.cfg.Observer.Reset(v.Index(), v)
 	}

@@ -110,6 +110,7 @@ func (p *Plugin) awaitTable(ctx context.Context) (t *account.Table, isUsable boo
 		defer cancel()
 		cadence.Await(ctx, catchUpInterval, isDecided)
 	}
+	p.currentRules() // a node that admits a client must keep its rules, even if an election begins before Run has noticed the catch-up
 	return t, isUsable
 }
 

@@ -189,6 +189,20 @@ func TestStaleNodeFailsClosed(t *testing.T) {
 	})
 }
 
+func TestAdmittedClientKeepsItsRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, true)
+		n.setUser(t, "ann", "one")
+		n.setRule("ann", "#", account.ReadWrite)
+		n.set(func() { n.isStale = false })
+		n.expectLogin(t, "ann", "one", packet.Success)
+		n.set(func() { n.isStale = true })
+		if res := n.chain.AuthOnPublish(t.Context(), &hook.Publish{Client: client("ann"), Topic: "a"}); !res.Allowed() {
+			t.Errorf("a publish during an election right after the login: %+v", res)
+		}
+	})
+}
+
 func TestRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, false)

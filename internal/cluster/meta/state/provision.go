@@ -12,7 +12,7 @@ import (
 // ErrUserChanged is the result of a Provision command whose condition does not hold.
 var ErrUserChanged = errors.New("another request changed the same user account concurrently")
 
-// AccountsChanged reports that users or ACL rules changed. Table has all of them.
+// AccountsChanged reports that users or ACL rules changed, or that an equal table has replaced theirs. Table has all of them.
 type AccountsChanged struct {
 	Table   *account.Table
 	Revoked account.Revoked
