@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/mqadmin/mqadmin/internal/admin"
+	"github.com/mqadmin/mqadmin/internal/admin/readiness"
 	"github.com/mqadmin/mqadmin/internal/base/budget"
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
 	"github.com/mqadmin/mqadmin/internal/base/gctune"
@@ -151,6 +152,8 @@ type Parts struct {
 	Settings *config.Live
 	Bridges  func() *bridge.Set
 	Workers  *worker.Host
+	// ReadinessChecks returns the checks behind /health.
+	ReadinessChecks func() readiness.Checks
 }
 
 // Parts returns them; they are there from New until Run returns.
@@ -159,5 +162,6 @@ func (b *Broker) Parts() Parts {
 		Node: b.id.node, Cluster: b.cluster, Meta: b.meta, Queues: b.queues, Sessions: b.sessions, Port: b.port, Metrics: b.metrics, Store: b.store,
 		Losses: b.losses, Bans: b.bans, Settings: b.live, Bridges: b.bridgeSet, Backups: b.backups, Replica: b.replica,
 		Outboxes: b.outboxes, Groups: b.groups, Txns: b.txns, Holder: b.holder, Members: b.members, Workers: b.workers,
+		ReadinessChecks: b.readinessChecks,
 	}
 }

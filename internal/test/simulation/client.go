@@ -67,6 +67,7 @@ type Client struct {
 	ends    []*Conn // all connections so far
 
 	connections []record.Connection
+	denials     []record.Denial
 	incoming    []*incoming
 	busyUntil   time.Time // when the application has finished the messages that it has
 	work        []work    // in the order of their ends
@@ -386,6 +387,7 @@ func (cl *Client) take(conn *Conn, number int, p packet.Packet) {
 	if cl.conn != conn {
 		return // the client knows nothing any more of this connection
 	}
+	cl.recordDenial(p)
 	switch p := p.(type) {
 	case *packet.Connack:
 		if !p.Reason.Failed() {

@@ -24,7 +24,7 @@ type actor struct {
 
 func (w *workload) newActor(id string, part int, durable bool) actor {
 	rng := w.source(part)
-	a := actor{Client: w.c.Client(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, part: part, node: w.anyNode(rng)}
+	a := actor{Client: w.newClient(id, pick[byte](rng, 4, 5), durable), w: w, rng: rng, part: part, node: w.anyNode(rng)}
 	a.Timeout = pick(rng, 2*time.Second, 6*time.Second, 12*time.Second)
 	a.ReusesIDs, a.DeliversAtRelease = rng.IntN(2) == 0, rng.IntN(2) == 0
 	if w.plan.lifetime > 0 {

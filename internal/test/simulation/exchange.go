@@ -168,7 +168,7 @@ func (cl *Client) recordEnd(byClient bool) {
 func (cl *Client) Record() record.Client {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	return record.Client{ID: cl.ID, Version: cl.Version, Durable: cl.Durable, Connections: slices.Clone(cl.connections)}
+	return record.Client{ID: cl.ID, Version: cl.Version, Durable: cl.Durable, Connections: slices.Clone(cl.connections), Denials: slices.Clone(cl.denials)}
 }
 
 // RecordMessages returns the history of some of the client's messages, except those that it has never sent.

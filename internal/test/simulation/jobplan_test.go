@@ -19,6 +19,8 @@ type jobPlan struct {
 	// The publisher sends burst jobs at once, and then pauses for jobInterval for each of them.
 	burst                 int
 	hasDelays, hasBuiltIn bool
+	// neverFails: the workers complete each job at the first attempt, although the group would allow retries.
+	neverFails bool
 }
 
 const (
@@ -71,7 +73,7 @@ func (w *workload) addWorkQueue() {
 
 // newVerdict returns the function that says whether a worker fails on a job. None does in a group without retries.
 func (j *jobPlan) newVerdict() func(payload string) bool {
-	if j.rules.HasRetries() {
+	if j.rules.HasRetries() && !j.neverFails {
 		return newFailures()
 	}
 	return func(string) bool { return false }

@@ -82,9 +82,10 @@ func (c *Cluster) node(number int) *Node {
 	return n
 }
 
-// address is where clients connect, port where other nodes do.
-func (n *Node) address() string { return fmt.Sprintf("127.0.0.1:%d", 18830+n.number) }
+// ClientAddress is where clients connect.
+func (n *Node) ClientAddress() string { return fmt.Sprintf("127.0.0.1:%d", 18830+n.number) }
 
+// port is where other nodes connect.
 func (n *Node) port() string {
 	return fmt.Sprintf("127.0.0.1:%d", 44100+n.number+100*int(n.renumbered.Load()))
 }
@@ -92,7 +93,7 @@ func (n *Node) port() string {
 // dialAsClient opens a connection to the node's MQTT listener.
 func (n *Node) dialAsClient(ctx context.Context, clientID string) (*Conn, error) {
 	if !n.shutOut.Load() {
-		conn, err := n.c.Net.dial(ctx, n.c.clients, "client "+clientID, n.address())
+		conn, err := n.c.Net.dial(ctx, n.c.clients, "client "+clientID, n.ClientAddress())
 		if err != nil || !n.shutOut.Load() { // a partition may have delayed the connection for long
 			return conn, err
 		}
@@ -105,7 +106,7 @@ func (n *Node) dialAsClient(ctx context.Context, clientID string) (*Conn, error)
 func (n *Node) config() (*config.Config, error) {
 	settings := map[string]string{
 		"nodename": n.Name + "@127.0.0.1", "data_dir": dataDir, "run_dir": "/run/broker", "log_dir": "/var/log/broker",
-		"listener.tcp.default": n.address(), "listener.vmq.clustering": n.port(),
+		"listener.tcp.default": n.ClientAddress(), "listener.vmq.clustering": n.port(),
 		"listener.http.default": fmt.Sprintf("127.0.0.1:%d", 8880+n.number),
 		"shutdown_timeout":      "2s", "leveldb.maximum_memory": "8MB", "metadata.snapshot_min_bytes": "64KB",
 		"http_modules":    "vmq_metrics_http,vmq_http_mgmt_api,vmq_status_http,vmq_health_http,vmq_http_v2_api", // the console would record charts
@@ -140,7 +141,7 @@ func (n *Node) system(host *endpoint, disk *Disk) *broker.System {
 	caller := fmt.Sprint(n.Name, " after start ", n.starts)
 	isPortInUse := n.doom.failure == StartPortInUse
 	listen := func(_, address string) (net.Listener, error) {
-		if isPortInUse && address == n.address() {
+		if isPortInUse && address == n.ClientAddress() {
 			return nil, errDoomed
 		}
 		return n.c.Net.listen(host, address)

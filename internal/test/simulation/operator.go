@@ -3,7 +3,6 @@ package simulation
 import (
 	"context"
 	"errors"
-	"io"
 	"time"
 
 	"google.golang.org/grpc"
@@ -97,33 +96,6 @@ func (n *Node) leave(r *pb.LeaveClusterRequest) error {
 		})
 		return err
 	})
-}
-
-// Drain is `node drain`: the node sends its clients away, and accepts none until Uncordon.
-func (n *Node) Drain(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // otherwise a finalizer would end the stream from outside the bubble
-	conn, err := n.DialAdmin(ctx)
-	if err != nil {
-		return err
-	}
-	stream, err := pb.NewMaintenanceServiceClient(conn).DrainNode(ctx, &pb.DrainNodeRequest{})
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
-}
-
-// Uncordon lets a drained node accept clients again.
-func (n *Node) Uncordon(ctx context.Context) error {
-	conn, err := n.DialAdmin(ctx)
-	if err == nil {
-		_, err = pb.NewMaintenanceServiceClient(conn).UncordonNode(ctx, &pb.UncordonNodeRequest{})
-	}
-	return err
 }
 
 // WipeMetadata removes meta/ from the disk of a node that is down.

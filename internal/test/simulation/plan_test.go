@@ -37,7 +37,7 @@ const (
 // The operator's actions. They run one after the other, while the faults continue.
 const (
 	actionJoin         stepKind = "join"
-	actionLeave        stepKind = "leave"
+	actionLeave        stepKind = record.Leave
 	actionRemoveDead   stepKind = "remove-dead" // the node returns later with its disk
 	actionReplaceDead  stepKind = "replace-dead"
 	actionRecover      stepKind = "recover" // forced recovery; the nodes return later with their disks
@@ -148,8 +148,10 @@ type plan struct {
 	hasWitness bool
 	// isExact plans have only durable subscribers. With a witness, nothing excuses a lost or repeated message in them.
 	isExact bool
-	// isStrict plans have one event at a time, and clients that reconnect only because of an event.
+	// isStrict plans start from an installation. They have one event at a time, and clients that reconnect only because of an event.
 	isStrict bool
+	// changesAccounts: an operator adds users and rules while the load runs.
+	changesAccounts bool
 	// slowVoter is nil unless one voter takes long for each commit.
 	slowVoter *slowVoter
 	// isSequential plans begin a fault only when the cluster has recovered from the previous one.

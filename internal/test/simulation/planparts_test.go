@@ -9,7 +9,7 @@ import (
 
 // This file names the parts of a plan, and removes them. The flag -without takes these names, and those of the kinds of steps.
 
-// The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs, plan.hasWitness and plan.slowVoter.
+// The names of plan.badStarts, plan.syncTime, plan.hardware, plan.jobs, plan.hasWitness, plan.slowVoter and plan.changesAccounts.
 const (
 	partBadStarts = "bad-starts"
 	partFirewalls = "firewalls"
@@ -18,6 +18,7 @@ const (
 	partJobs      = "work-queue"
 	partSlowVoter = "slow-voter"
 	partWitness   = "witness"
+	partNewUsers  = "new-users"
 )
 
 // name identifies a step within its plan, for example kill@4.844s.
@@ -62,6 +63,9 @@ func (p *plan) listParts() [][]string {
 	if p.slowVoter != nil {
 		rest = append(rest, partSlowVoter)
 	}
+	if p.changesAccounts {
+		rest = append(rest, partNewUsers)
+	}
 	return [][]string{faults, actions, rest, settings}
 }
 
@@ -75,6 +79,7 @@ func (p *plan) without(names []string) *plan {
 	rest.badStarts = p.badStarts && !isNamed(partBadStarts) && !isNamed(string(faultBadDisk))
 	rest.hasFirewalls = p.hasFirewalls && !isNamed(partFirewalls)
 	rest.failedStarts = p.failedStarts && !isNamed(partFailedStarts)
+	rest.changesAccounts = p.changesAccounts && !isNamed(partNewUsers)
 	if isNamed(partSlowSyncs) {
 		rest.syncTime = 0
 	}
@@ -105,6 +110,9 @@ func (p *plan) describe() string {
 		p.describeNodes(), p.delay, p.findHardware().roundTrip, p.findHardware().syncTime, p.badStarts, p.settings)
 	if p.failedStarts {
 		b.WriteString("some starts crash or fail\n")
+	}
+	if p.changesAccounts {
+		b.WriteString("users and rules are added under load\n")
 	}
 	if p.jobs != nil {
 		fmt.Fprintf(&b, "work queue: %v\n", p.jobs)

@@ -35,6 +35,7 @@ var workloads = map[string]func(seed uint64) plan{
 	"restart": newRestartPlan,
 	"clock":   newClockPlan,
 	"strict":  newStrictPlan,
+	"planned": newPlannedPlan,
 	"witness": newWitnessPlan,
 }
 

@@ -91,6 +91,7 @@ func (w *workload) deleteEverything() {
 		leave(&d.actor, d.topic())
 	}
 	wg.Wait()
+	w.deleteAddedUsers()
 	w.repeat("deleting the groups", func() (err error) {
 		store := w.c.Nodes[0].Parts().Meta
 		for _, d := range store.View().Declarations() {
@@ -103,7 +104,7 @@ func (w *workload) deleteEverything() {
 // leave ends the session with a clean one, which deletes the retained message of a topic unless that is empty.
 func (a *actor) leave(topic string) error {
 	a.Disconnect()
-	cl := a.w.c.Client(a.ID, 4, false)
+	cl := a.w.newClient(a.ID, 4, false)
 	if _, err := cl.Connect(a.node); err != nil {
 		return err
 	}

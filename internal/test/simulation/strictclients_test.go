@@ -30,15 +30,14 @@ func (w *workload) addStrictClients() {
 		s.node, s.steady, s.Work, s.Window = n, true, work, pick[uint16](rng, 1, 20, 1000)
 		return s
 	}
-	plain, work := groupinfo.NewDeclaration(groupinfo.Key{Name: "g", Filter: "t/+"}), drawWork()
-	w.declareGroup(plain)
+	plain, work := w.addDefaultGroup(groupinfo.Key{Name: "g", Filter: "t/+"}), drawWork()
 	for _, n := range w.dataNodes() {
 		w.addPublisher("publisher-"+n.Name, n, true)
 		addConsumer("worker", plain.Subscription(), n, work).group = plain.Name
 	}
 	addConsumer("reader", "t/#", w.anyNode(rng), drawWork()/2)
 	if j := w.plan.jobs; j != nil {
-		w.declareGroup(j.rules)
+		j.rules = w.addDefaultGroup(j.rules.Key, "policy="+j.rules.Policy)
 		fails, work := j.newVerdict(), drawWork()
 		for _, n := range w.dataNodes() {
 			w.addPublisher("device-"+n.Name, n, true).feeds = true

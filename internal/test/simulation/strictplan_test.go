@@ -3,12 +3,14 @@ package simulation_test
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -23,7 +25,7 @@ func TestStrictWorkload(t *testing.T) {
 // The steps that only strict plans have.
 const (
 	eventReconnect   stepKind = "reconnect" // the clients of a node move to others
-	eventDrain       stepKind = "drain"
+	eventRolling     stepKind = "rolling-restart"
 	eventFailedStart stepKind = "failed-start"
 	eventPowerCut    stepKind = record.PowerCut
 )
@@ -45,17 +47,26 @@ func (p *plan) findSlowCommit() time.Duration {
 	return p.slowVoter.commit
 }
 
-// newStrictPlan uses the pair for even seeds. Odd ones have the pair with a witness, and three nodes, in turn.
-func newStrictPlan(seed uint64) plan {
-	rng := rand.New(rand.NewPCG(seed, 70))
+// drawInstallation returns a strict plan without events. Even seeds have the pair. Odd ones have the pair with a witness, and three
+// nodes, in turn. Half of the pairs add pairSettings to the files of "broker init".
+func drawInstallation(rng *rand.Rand, seed uint64) plan {
 	p := drawCluster(rng, seed, seed%4 != 3)
 	p.isStrict, p.hasWitness = true, seed%4 == 1
-	p.settings["max_online_messages"], p.settings["max_offline_messages"] = "-1", "-1"
-	p.jobs = &jobPlan{rules: drawJobPlan(rng).rules, burst: 1, hasBuiltIn: rng.IntN(3) == 0}
-	p.jobs.rules.MaxMessages, p.jobs.rules.Policy = 0, pick(rng, "by_topic", "by_topic", "random")
+	if rng.IntN(2) == 0 { // the checker has to know the netsplit settings, which the files of a pair have too
+		maps.DeleteFunc(p.settings, func(key, _ string) bool { return pairSettings[key] != "" && !slices.Contains(netsplitSettings, key) })
+	}
+	p.changesAccounts = rng.IntN(3) == 0 // not always, because each change gives all nodes fresh rules
+	rules := groupinfo.NewDeclaration(groupinfo.Key{Name: jobGroup, Filter: jobFilter})
+	rules.Policy = pick(rng, "by_topic", "by_topic", "random")
+	p.jobs = &jobPlan{rules: rules, burst: 1, hasBuiltIn: rng.IntN(3) == 0, neverFails: rng.IntN(3) == 0}
+	return p
+}
 
+func newStrictPlan(seed uint64) plan {
+	rng := rand.New(rand.NewPCG(seed, 70))
+	p := drawInstallation(rng, seed)
 	kinds := []stepKind{
-		eventReconnect, eventDrain, faultRestart, faultRestart, faultKill, faultKill, faultPowerOff, eventFailedStart, actionReplaceDead,
+		eventReconnect, eventRolling, faultRestart, faultRestart, faultKill, faultKill, faultPowerOff, eventFailedStart, actionReplaceDead,
 		faultDiskFull, eventPowerCut, eventPowerCut,
 	}
 	if p.countMembers() == 3 {
@@ -120,8 +131,10 @@ func (w *workload) runEvent(s step, rng *rand.Rand) {
 		defer w.timeline.begin(s.kind, "", w.c.Nodes[s.node])()
 		w.dropClients(w.c.Nodes[s.node], time.Second, rng)
 		time.Sleep(time.Second)
-	case eventDrain:
-		w.drain(s, w.c.Nodes[s.node])
+	case eventRolling:
+		w.restartAll(s)
+	case eventDrain, eventRebalance, actionLeave, eventListenerStop, eventReload:
+		w.runPlannedAction(s, w.c.Nodes[s.node], rng)
 	case eventFailedStart:
 		w.takeDown(s, func(n *simulation.Node) {
 			n.Stop()
@@ -139,11 +152,16 @@ func (w *workload) runEvent(s step, rng *rand.Rand) {
 	}
 }
 
-func (w *workload) drain(s step, n *simulation.Node) {
-	defer w.timeline.begin(s.kind, "", n)()
-	w.repeat("draining "+n.Name, func() error { return n.Drain(w.c.T.Context()) })
-	time.Sleep(s.lasts / 4)
-	w.repeat("uncordoning "+n.Name, func() error { return n.Uncordon(w.c.T.Context()) })
+// restartAll is the rolling restart of the manual, in which the leader comes last.
+func (w *workload) restartAll(s step) {
+	s.kind, s.lasts = faultRestart, s.lasts/4
+	leader := w.c.Leader()
+	for _, n := range append(w.others(leader), leader) {
+		if n != nil {
+			w.restartInTurn(s, n)
+			w.repeat("recovering from the restart of "+n.Name, w.checkWhole)
+		}
+	}
 }
 
 // cutAllPower lets the nodes die together or seconds apart, and start in another order.

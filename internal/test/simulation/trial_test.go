@@ -114,6 +114,10 @@ func TestSeed(t *testing.T) {
 			reportRun(t, p, r)
 		}
 	}()
+	options := p.listOptions()
+	if p.isStrict {
+		options.ConfigFiles = simulation.InstalledFiles(t, p.nodes, p.hasWitness)
+	}
 	replay.Test(t, p.seed, func(t *testing.T) {
 		go func() {
 			for cadence.Pause(t.Context(), time.Second) {
@@ -121,7 +125,7 @@ func TestSeed(t *testing.T) {
 			}
 		}()
 		r = &record.Run{Plan: p.summary(), Seed: p.seed, Findings: []record.Finding{{Kind: record.KindStart, Text: "the cluster did not form"}}}
-		r = newWorkload(simulation.New(t, p.listOptions()), *p).runAndCheck()
+		r = newWorkload(simulation.New(t, options), *p).runAndCheck()
 		replay.Observe("workload", "checker", encodeWithoutEvents(t, *r))
 	})
 }

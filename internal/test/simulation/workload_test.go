@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/engine/group/groupinfo"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation"
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
@@ -35,6 +36,8 @@ type workload struct {
 	builtIns     []*builtInMember
 	builtInJobs  atomic.Int64                     // received by all of them
 	declared     map[string]groupinfo.Declaration // by name
+	readiness    simulation.ReadinessLog
+	addedUsers   []string // while the load ran
 
 	mu       sync.Mutex       // guards findings
 	findings []record.Finding // failures of the cluster that end the run early
@@ -183,6 +186,10 @@ func (w *workload) runAndCheck() *record.Run {
 	var watching sync.WaitGroup
 	ctx, stopWatching := context.WithCancel(context.Background())
 	watching.Go(func() { w.watchEffort(ctx) })
+	if w.plan.isStrict {
+		watching.Go(func() { w.readiness.Watch(ctx, w.c) })
+		w.runCommands(installation.ListCommands("t/#", "j/#", "r/#")...)
+	}
 	awaitWholeSecond()
 	checksResidue := w.plan.checksResidue()
 	var start simulation.Footprint
@@ -228,6 +235,9 @@ func (w *workload) run() {
 	}
 	if !w.plan.basic && !w.plan.isStrict {
 		w.startDevices()
+	}
+	if w.plan.changesAccounts {
+		w.wg.Go(w.changeAccounts)
 	}
 	w.wg.Go(w.supervise)
 	disturb()

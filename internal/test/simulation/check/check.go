@@ -72,6 +72,7 @@ func Run(r *record.Run) Result {
 	}
 	k.checkEvictions()
 	k.checkService()
+	k.checkTreatment()
 	return k.result
 }
 

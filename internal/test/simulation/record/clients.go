@@ -8,6 +8,7 @@ type Client struct {
 	Version     byte
 	Durable     bool
 	Connections []Connection
+	Denials     []Denial
 	// Expiry is set if the durable session is meant to expire during the run.
 	Expiry time.Duration
 }

@@ -50,7 +50,9 @@ type Run struct {
 	Devices     []*Device
 	Faults      []Fault
 	Evidence
-	Groups map[string]*Group // by name
+	// ReadyTimes are sampled only in strict runs.
+	ReadyTimes []ReadyTime
+	Groups     map[string]*Group // by name
 	// Retained has the retained payload of each topic at the end.
 	Retained map[string]string
 	// Findings were made by inspecting the running brokers.

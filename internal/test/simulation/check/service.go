@@ -1,0 +1,78 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
+)
+
+// This file checks how the nodes of a strict run treat their clients. Those have every permission that they need, and break no rule of
+// the protocol. No allowance applies to these findings.
+
+// readyMargin is how long before and after the end of a connection its node must have been ready to count as staying ready. The client
+// learns of the end a little later, and a node may close its connections just before its health check fails.
+const readyMargin = time.Second
+
+func (k *checker) checkTreatment() {
+	if !k.IsStrict {
+		return
+	}
+	for _, p := range k.Publishers {
+		k.checkClient(&p.Client)
+	}
+	for _, s := range k.Subscribers {
+		k.checkClient(&s.Client)
+		k.checkInterruptions(s)
+	}
+	for _, d := range k.Drops { // MQTT 3 and QoS 0 have no packet for a denial, and neither has a withheld message
+		if d.Reason == "publish_denied" || d.Reason == "not_authorized" {
+			k.report(record.KindDenied, d.Client, "%s has counted a message of %s as %s at %.3f", d.Node, d.Client, d.Reason, d.At.Seconds())
+		}
+	}
+}
+
+func (k *checker) report(kind record.Kind, client, format string, args ...any) {
+	k.judge(nil, record.Finding{Kind: kind, Text: fmt.Sprintf(format, args...), Clients: []string{client}})
+}
+
+func (k *checker) checkClient(cl *record.Client) {
+	for _, d := range cl.Denials {
+		k.report(record.KindDenied, cl.ID, "%s got %s from %s at %.3f", cl.ID, d.Packet, d.Node, d.At.Seconds())
+	}
+	for _, c := range cl.Connections {
+		if isClosedByNode(c) && k.staysReady(c.Node, c.To) && !k.isDuring(c.To, c.Node, record.Rebalance) {
+			k.report(record.KindDisconnected, cl.ID, "%s has disconnected %s at %.3f, although it stayed ready", c.Node, cl.ID, c.To.Seconds())
+		}
+	}
+}
+
+func isClosedByNode(c record.Connection) bool {
+	return c.Accepted != record.Never && c.To != record.Never && !c.ClosedByClient
+}
+
+func (k *checker) staysReady(node string, at record.Time) bool {
+	return slices.ContainsFunc(k.ReadyTimes, func(r record.ReadyTime) bool {
+		return r.Node == node && r.From <= at-readyMargin && at+readyMargin <= r.To
+	})
+}
+
+// isDuring reports whether an event of one of the kinds affects a node at some time.
+func (k *checker) isDuring(at record.Time, node string, kinds ...string) bool {
+	return slices.ContainsFunc(k.Faults, func(f record.Fault) bool {
+		return slices.Contains(kinds, f.Kind) && slices.Contains(f.Nodes, node) && f.Overlaps(at-readyMargin, at)
+	})
+}
+
+// checkInterruptions demands that a planned event lets a worker finish its QoS 2 exchanges. Otherwise the broker cannot know whether
+// those jobs were done, and some libraries never do them.
+func (k *checker) checkInterruptions(s *record.Subscriber) {
+	for _, r := range s.Receipts {
+		c := s.Connections[r.Connection]
+		isCutShort := s.Group != "" && r.QoS == 2 && isClosedByNode(c) && r.Completed > c.To
+		if isCutShort && k.isDuring(c.To, c.Node, record.PlannedStop, record.Drain, record.Rebalance, record.Leave, record.ListenerStop) {
+			k.report(record.KindInterrupted, s.ID, "%s has disconnected %s at %.3f, while the exchange of %s was open", c.Node, s.ID, c.To.Seconds(), r.Payload)
+		}
+	}
+}
