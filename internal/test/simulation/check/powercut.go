@@ -6,7 +6,8 @@ import (
 	"github.com/mqadmin/mqadmin/internal/test/simulation/record"
 )
 
-// This file has the one exception of strict runs: after a power cut, a node may serve while the only copy of newer data is still off.
+// This file has the rules for the one choice that strict runs accept: after a power cut, a node serves before all others are back,
+// although one of them may have the only copy of newer data.
 
 // absence is a time in which node was still off, although another one had returned from the same power cut.
 type absence struct {

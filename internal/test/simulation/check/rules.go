@@ -31,6 +31,8 @@ const (
 	limitReset      = "Session reset"
 	limitOvertaking = "Overtaking"
 	limitCounts     = "Group counts"
+	// limitEarlyService is the only one that strict runs accept.
+	limitEarlyService = "Serving before all nodes are back"
 )
 
 // rule is a Rule with its condition.
@@ -74,17 +76,17 @@ func newRules() rules {
 		},
 		twice: []rule[duplicate]{
 			impossible("twice/destroyed", (*checker).wasProgressDestroyed),
-			impossible("twice/power-cut", (*checker).wasOpenOnMissingNode),
+			chosen("twice/power-cut", limitEarlyService, (*checker).wasOpenOnMissingNode),
 			chosen("twice/split-brain", limitSplitBrain, (*checker).wasHandledOnBothSides),
 			chosen("twice/resent", limitResent, (*checker).wasAcceptedAgain),
 			chosen("twice/reset", limitReset, (*checker).wasInFlightAtReset),
 		},
 		order: []rule[swap]{
-			impossible("order/power-cut", (*checker).wasOvertakenOnMissingNode),
-			impossible("order/held", (*checker).wasHeldForMissingNode),
+			chosen("order/power-cut", limitEarlyService, (*checker).wasOvertakenOnMissingNode),
+			chosen("order/held", limitEarlyService, (*checker).wasHeldForMissingNode),
 			chosen("order/unreachable", limitOvertaking, (*checker).wasOvertakenOutOfReach),
 		},
-		lastValue: []rule[relapse]{impossible("last-value/power-cut", (*checker).hasComeFromMissingNode)},
+		lastValue: []rule[relapse]{chosen("last-value/power-cut", limitEarlyService, (*checker).hasComeFromMissingNode)},
 		late: []rule[delay]{
 			impossible("late/unreachable", (*checker).hasWaitedForOutcome),
 			impossible("late/bound-job", (*checker).hasWaitedForMember),
@@ -94,7 +96,7 @@ func newRules() rules {
 		retained:   []rule[staleValue]{impossible("retained/destroyed", (*checker).wasRetainedInLostMetadata)},
 		counts: []rule[imbalance]{
 			impossible("counts/destroyed", (*checker).wasCountedOnLostDisk),
-			impossible("counts/power-cut", (*checker).wasCountedOnMissingNode),
+			chosen("counts/power-cut", limitEarlyService, (*checker).wasCountedOnMissingNode),
 			chosen("counts/unknown-outcome", limitCounts, (*checker).wasCountedWithoutOutcome),
 		},
 		will: []rule[willFault]{
@@ -122,7 +124,7 @@ func describe[V any](list []rule[V]) (all []Rule) {
 // findExcuses returns the names of the rules that apply to a violation.
 func findExcuses[V any](k *checker, violation V, list []rule[V]) (names []string) {
 	for _, r := range list {
-		isInForce := !k.IsStrict || r.Label == Impossible
+		isInForce := !k.IsStrict || r.Label == Impossible || r.Limit == limitEarlyService
 		if isInForce && r.applies(k, violation) {
 			names = append(names, r.Name)
 		}

@@ -33,7 +33,8 @@ type Run struct {
 	Settings map[string]string
 	// IsExact means that no rule excuses a lost or repeated message.
 	IsExact bool
-	// IsStrict means that events have happened one at a time. No chosen rule applies then, and the checker demands more.
+	// IsStrict means that events have happened one at a time. The checker then demands more, and applies no chosen rule except
+	// those on power cuts.
 	IsStrict bool
 	// SlowCommit is the time that one voter adds to a commit of the metadata.
 	SlowCommit time.Duration
