@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -88,7 +89,7 @@ func (w *workload) recordRun() *record.Run {
 	for _, s := range r.Subscribers {
 		if d, isDeclared := w.declared[s.Group]; s.Group != "" {
 			dropsJobs := d.MaxMessages > 0 && d.Overflow != groupinfo.Refuse
-			r.Groups[s.Group] = &record.Group{IsDeclared: isDeclared, DropsJobs: dropsJobs, Policy: d.Policy}
+			r.Groups[s.Group] = &record.Group{IsDeclared: isDeclared, DropsJobs: dropsJobs, BuriesUnconfirmed: d.BuriesUnconfirmed, Policy: d.Policy}
 		}
 	}
 	for _, d := range w.devices {
@@ -171,6 +172,7 @@ func (in inspection) inspectLeftovers() {
 	for _, n := range in.w.nodes() {
 		in.inspectQueues(n)
 		in.addCounts(n)
+		in.addDeadLetters(n)
 		if err := checkWitnessUnused(n); err != nil {
 			in.report(record.KindLeftover, "", "%v", err)
 		}
@@ -204,6 +206,24 @@ func (in inspection) addCounts(n *simulation.Node) {
 		sum.Accepted, sum.Waiting, sum.InFlight = sum.Accepted+int(r.Accepted), sum.Waiting+int(r.Waiting), sum.InFlight+int(r.InFlight)
 		sum.Completed, sum.Dead, sum.Dropped = sum.Completed+int(r.Completed), sum.Dead+int(r.Dead), sum.Dropped+int(r.Dropped)
 		sum.Retrying, sum.Moved = sum.Retrying+int(r.Retrying), sum.Moved+int(r.Moved)
+	}
+}
+
+// addDeadLetters lists the dead letters as an operator would, so that one that was counted but not kept does not appear.
+func (in inspection) addDeadLetters(n *simulation.Node) {
+	for _, name := range slices.Sorted(maps.Keys(in.w.declared)) {
+		declared := in.w.declared[name]
+		if !declared.BuriesUnconfirmed {
+			continue
+		}
+		err := n.Parts().Groups.DeadLetters(declared.Key, "", func(d groupinfo.DeadLetter) bool {
+			payload := string(simulation.Unpad(d.Message.Payload))
+			in.run.DeadLetters = append(in.run.DeadLetters, record.DeadLetter{Group: name, Client: d.Member, Payload: payload, Reason: d.Reason})
+			return true
+		})
+		if err != nil {
+			in.report(record.KindOperator, "", "listing the dead letters of %s on %s: %v", name, n.Name, err)
+		}
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 func (k *checker) checkLoss(d delivery) {
-	if !d.isDone() && k.isPromised(d) {
+	if !d.isDone() && k.isPromised(d) && !k.isKeptAsUnconfirmed(d) {
 		k.judge(findExcuses(k, d, k.rules.lost), d.describe(record.KindLost, "%v lacks %s", d.to, d.Payload))
 	}
 }
@@ -18,10 +18,27 @@ func (d delivery) isDone() bool {
 	return slices.ContainsFunc(d.copies, func(a arrival) bool { return !a.HasFailed })
 }
 
+// isKeptAsUnconfirmed reports whether a QoS 2 job is a dead letter because a connection of its member broke after the dispatch. That
+// is what unconfirmed=dead promises, so the job is not lost.
+func (k *checker) isKeptAsUnconfirmed(d delivery) bool {
+	return d.QoS == 2 && slices.ContainsFunc(k.listDispatches(d, record.Never), func(x record.Dispatch) bool {
+		member := d.to.find(x.Client)
+		return k.hasUnconfirmedLetter(member, d.Payload) && slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
+			isNoticed := c.To < x.At-transit && !c.IsAbandoned && !k.isImpaired(c.Node, c.To, x.At)
+			return c.To != record.Never && !isNoticed && k.isBroken(c)
+		})
+	})
+}
+
+// hasUnconfirmedLetter reports whether the group of a member has a dead letter for a job whose exchange with that member was interrupted.
+func (k *checker) hasUnconfirmedLetter(member *record.Subscriber, payload string) bool {
+	return slices.Contains(k.DeadLetters, record.DeadLetter{Group: member.Group, Client: member.ID, Payload: payload, Reason: "unconfirmed"})
+}
+
 // mayHaveLostRequest reports whether a worker's request for a retry may have been lost with its connection or its node. The request
-// has QoS 0, and the next connection completes a QoS 2 exchange without it.
+// has QoS 0, and the next connection completes a QoS 2 exchange without it. With unconfirmed=dead, the job must become a dead letter.
 func (k *checker) mayHaveLostRequest(d delivery) bool {
-	return slices.ContainsFunc(d.copies, func(a arrival) bool {
+	return !k.findGroup(d.to).BuriesUnconfirmed && slices.ContainsFunc(d.copies, func(a arrival) bool {
 		until := a.Completed + transit
 		isInterrupted := a.by.Connections[a.Connection].To < until || k.isImpaired(a.Node, a.At, until)
 		return a.QoS == 2 && (isInterrupted || k.hasCrashedBeforeSync(a.Node, a.Completed))

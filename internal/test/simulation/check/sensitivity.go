@@ -39,7 +39,7 @@ func inventFaults(r *record.Run, report func(invention, Result)) {
 			first := d.copies[0]
 			// A job that became a dead letter when its worker expired would not be lost without its copy.
 			isDead := first.by.Expiry > 0 && k.hasDrop(d.Payload, first.by.ID, "session_ended")
-			if k.isPromised(d) && !isDead {
+			if k.isPromised(d) && !isDead && !k.isKeptAsUnconfirmed(d) {
 				try(inventedLoss, func() { k.checkLoss(d.replaceCopies()) })
 			}
 			if d.isAtMostOnce() {

@@ -8,10 +8,11 @@ import (
 )
 
 // checkReleases reports each QoS 2 exchange that never got its PUBREL. The client would lose a message when the
-// packet identifiers wrap, which takes more messages than a run has.
+// packet identifiers wrap, which takes more messages than a run has. The identifier of an unconfirmed dead letter stays reserved on
+// purpose, because a PUBREL would make some clients do the job.
 func (k *checker) checkReleases(s *record.Subscriber) {
 	for _, r := range s.Receipts {
-		if r.Unreleased {
+		if r.Unreleased && !k.hasUnconfirmedLetter(s, r.Payload) {
 			k.judge(findExcuses(k, arrival{r, s}, k.rules.unreleased), record.Finding{
 				Kind: record.KindUnreleased, Text: fmt.Sprintf("%s has no PUBREL for %s", s.ID, r.Payload),
 				Payloads: []string{r.Payload}, Clients: []string{s.ID},

@@ -101,11 +101,16 @@ type Setback struct {
 // Group has the declaration of a shared group, and its figures at the end, summed over all nodes.
 type Group struct {
 	IsDeclared, DropsJobs bool
+	// BuriesUnconfirmed stands for unconfirmed=dead.
+	BuriesUnconfirmed bool
 	// Policy replaces shared_subscription_policy, unless it is empty.
 	Policy string
 
 	Accepted, Waiting, Retrying, InFlight, Completed, Dead, Dropped, Moved int
 }
+
+// DeadLetter is a job that a group has given up. Client is the member that had it last.
+type DeadLetter struct{ Group, Client, Payload, Reason string }
 
 // Dispatch says that the partition on Dispatcher has dispatched a job to a member on Node.
 type Dispatch struct {

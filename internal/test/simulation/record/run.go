@@ -54,6 +54,8 @@ type Run struct {
 	// ReadyTimes are sampled only in strict runs.
 	ReadyTimes []ReadyTime
 	Groups     map[string]*Group // by name
+	// DeadLetters are those that the nodes list at the end, for the groups with unconfirmed=dead.
+	DeadLetters []DeadLetter
 	// Retained has the retained payload of each topic at the end.
 	Retained map[string]string
 	// Findings were made by inspecting the running brokers.
