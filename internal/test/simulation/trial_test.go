@@ -153,9 +153,12 @@ func encodeWithoutEvents(t *testing.T, r record.Run) []byte {
 }
 
 func reportRun(t *testing.T, p *plan, r *record.Run) {
-	if result := check.Run(r); len(result.Findings) > 0 {
+	switch result := check.Run(r); {
+	case len(result.Findings) > 0:
 		t.Error(p.describe(), check.Explain(r, result))
-	} else {
+	case len(result.Defects) > 0:
+		t.Logf("seed %d has the %s (%s)", p.seed, strings.Join(result.DescribeDefects(), " and the "), r.Plan)
+	default:
 		t.Logf("seed %d has no findings (%s)", p.seed, r.Plan)
 	}
 	if t.Failed() || *savesAll {

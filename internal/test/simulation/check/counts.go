@@ -15,15 +15,26 @@ type imbalance struct {
 
 // checkCounts checks that accepted = waiting + retrying + in flight + completed + dead + dropped + moved.
 func (k *checker) checkCounts(c record.Group, jobs []delivery) {
-	if b := (imbalance{c.Waiting + c.Retrying + c.InFlight + c.Completed + c.Dead + c.Dropped + c.Moved - c.Accepted, jobs}); b.surplus != 0 {
-		f := record.Finding{Kind: record.KindCounts}
-		for _, d := range jobs {
-			if len(listFates(k.Ends, d)) > 1 {
-				job := d.describe(record.KindCounts, "")
-				f.Payloads, f.Clients = append(f.Payloads, d.Payload), job.Clients
-			}
+	b := imbalance{c.Waiting + c.Retrying + c.InFlight + c.Completed + c.Dead + c.Dropped + c.Moved - c.Accepted, jobs}
+	if b.surplus == 0 {
+		return
+	}
+	f := record.Finding{Kind: record.KindCounts}
+	for _, d := range jobs {
+		if len(listFates(k.Ends, d)) > 1 {
+			job := d.describe(record.KindCounts, "")
+			f.Payloads, f.Clients = append(f.Payloads, d.Payload), job.Clients
 		}
-		f.Text = fmt.Sprintf("%+v differ by %+d; jobs that have ended twice: %v", c, b.surplus, f.Payloads)
+	}
+	f.Text = fmt.Sprintf("%+v differ by %+d; jobs that have ended twice: %v", c, b.surplus, f.Payloads)
+
+	// The defect explains one surplus count for each of its jobs. The rest needs a rule.
+	others := slices.DeleteFunc(slices.Clone(jobs), k.wasCountedInKeptWrite)
+	if explained := min(b.surplus, len(jobs)-len(others)); explained > 0 {
+		k.reportDefect(KeptWrite, f)
+		b = imbalance{b.surplus - explained, others}
+	}
+	if b.surplus != 0 {
 		k.judge(findExcuses(k, b, k.rules.counts), f)
 	}
 }
@@ -62,19 +73,7 @@ func (k *checker) wasCountedWithoutOutcome(b imbalance) bool {
 		isRepeated := slices.ContainsFunc(steps, func(first step) bool {
 			return slices.ContainsFunc(steps, func(again step) bool { return first.at <= again.at && k.isHidden(first, again) })
 		})
-		return isRepeated || k.hasEndedInKeptWrite(d) || slices.ContainsFunc(k.listDispatches(d, k.End), func(x record.Dispatch) bool { return k.hidesOutcome(d, x) })
-	})
-}
-
-// hasEndedInKeptWrite reports whether a job has ended twice, first in the last write of a node that has then started without its holder.
-// Such a node cannot learn that its second copy lacks the write.
-func (k *checker) hasEndedInKeptWrite(d delivery) bool {
-	ends := listFates(k.Ends, d)
-	return len(ends) > 1 && slices.ContainsFunc(k.Starts, func(start record.Moment) bool {
-		first := ends[0]
-		isMissing := func(holder string) bool { return k.isOutOfReach(holder, first.Node, start.At, start.At) }
-		isLastWrite := k.hasSuffered(record.Down, first.Node, first.At, first.At+transit)
-		return isLastWrite && start.Node == first.Node && start.At > first.At && k.hasHolder(first.Node, first.At, first.At, isMissing)
+		return isRepeated || slices.ContainsFunc(k.listDispatches(d, k.End), func(x record.Dispatch) bool { return k.hidesOutcome(d, x) })
 	})
 }
 

@@ -12,18 +12,32 @@ type duplicate struct {
 	first, second arrival
 }
 
+// listDuplicates returns the further copies of a message, except those for which a worker has asked.
+func (d delivery) listDuplicates() (all []duplicate) {
+	for i := 1; i < len(d.copies); i++ {
+		if !d.copies[i-1].HasFailed {
+			all = append(all, duplicate{d, d.copies[i-1], d.copies[i]})
+		}
+	}
+	return all
+}
+
 // checkDuplicates requires an excuse for each further copy. QoS 0 is never sent again, but a declared group
 // stores it as a job, and the record of its dispatch can be destroyed.
 func (k *checker) checkDuplicates(d delivery) {
-	for i := 1; i < len(d.copies) && d.isAtMostOnce(); i++ {
-		if d.copies[i-1].HasFailed { // the worker has asked for this copy
-			continue
+	if !d.isAtMostOnce() {
+		return
+	}
+	for _, again := range d.listDuplicates() {
+		f := d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, again.second.At.Seconds())
+		switch defect := k.findDefect(again); {
+		case defect != "":
+			k.reportDefect(defect, f)
+		case d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1:
+			k.judge(findExcuses(k, again, k.rules.twice), f)
+		default:
+			k.judge(nil, f)
 		}
-		var excuses []string
-		if again := (duplicate{d, d.copies[i-1], d.copies[i]}); d.QoS == 2 || len(k.listDispatches(d, again.second.At)) > 1 {
-			excuses = findExcuses(k, again, k.rules.twice)
-		}
-		k.judge(excuses, d.describe(record.KindTwice, "%v got %s again at %.3f", d.to, d.Payload, d.copies[i].At.Seconds()))
 	}
 }
 

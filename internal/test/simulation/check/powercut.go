@@ -51,12 +51,7 @@ func (k *checker) wasOpenOnMissingNode(d duplicate) bool {
 }
 
 func (k *checker) wasRepeatedForMissingNode(d delivery) bool {
-	for i := 1; i < len(d.copies); i++ {
-		if !d.copies[i-1].HasFailed && k.wasOpenOnMissingNode(duplicate{d, d.copies[i-1], d.copies[i]}) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(d.listDuplicates(), k.wasOpenOnMissingNode)
 }
 
 // wasOvertakenOnMissingNode reports whether a step of the message was only on a missing node while another one handled the later message.
@@ -92,7 +87,7 @@ func (k *checker) findStart(a absence) record.Time {
 
 // hasComeFromMissingNode applies the rule for repeats if the old value had been processed before, and otherwise that for order.
 func (k *checker) hasComeFromMissingNode(r relapse) bool {
-	if slices.ContainsFunc(r.copies, func(a arrival) bool { return !a.HasFailed && a.isBefore(r.final) }) {
+	if r.isRepeat() {
 		return k.wasRepeatedForMissingNode(r.delivery)
 	}
 	return k.wasOvertakenOnMissingNode(r.swap) || k.wasHeldForMissingNode(r.swap)

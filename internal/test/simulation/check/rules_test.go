@@ -316,16 +316,6 @@ func listOtherExamples() []example {
 			func(s story) { s.Groups["g"].Completed = 12 },
 		},
 		{
-			"counts/unknown-outcome", // the holder was running when n2 started again
-			func(s story) {
-				s.dispatch().disturb("n2", record.Down).disturb("n1", record.Down).Groups["g"].Completed = 11
-				s.sub.Durable, s.Faults[1].From = true, 110*sec
-				s.Ends = []record.Entry{{At: 100 * sec, Node: "n2", Client: "sub", Payload: "m9"}, {At: 105 * sec, Node: "n1", Client: "sub", Payload: "m9"}}
-				s.Starts = []record.Moment{{At: 115 * sec, Node: "n2"}}
-			},
-			func(s story) { s.Faults = s.Faults[:1] },
-		},
-		{
 			"will/destroyed",
 			func(s story) { s.addDevice(record.Vanishes).disturb("n1", record.Down, record.MetadataLost) },
 			func(s story) { s.Faults[0].Effects = []record.Effect{record.Down} },

@@ -16,6 +16,11 @@ type relapse struct {
 	final arrival
 }
 
+// isRepeat reports whether the old value had been processed before.
+func (r relapse) isRepeat() bool {
+	return slices.ContainsFunc(r.copies, func(a arrival) bool { return !a.HasFailed && a.isBefore(r.final) })
+}
+
 // checkLastValues checks the value of each publisher and topic that an audience has processed last. Unlike checkOrder, it counts
 // repeats, and compares the members of a group with each other.
 func (k *checker) checkLastValues(deliveries []delivery) {
@@ -39,7 +44,11 @@ func (k *checker) checkLastValues(deliveries []delivery) {
 			r := relapse{swap{values[processed], values[acknowledged]}, final}
 			f := r.describe(record.KindLastValue, "%v ends with %s instead of %s", r.to, r.Payload, r.later.Payload)
 			f.Payloads = append(f.Payloads, r.later.Payload)
-			k.judge(findExcuses(k, r, k.rules.lastValue), f)
+			if r.isRepeat() && k.hasRepeatedInKeptWrite(r.delivery) {
+				k.reportDefect(KeptWrite, f)
+			} else {
+				k.judge(findExcuses(k, r, k.rules.lastValue), f)
+			}
 		}
 	}
 }

@@ -21,6 +21,7 @@ const (
 type Tally struct {
 	runs, failed, messages, wills int
 	usage                         map[string]usage // by the name of the rule
+	defects                       map[Defect]occurrences
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
 }
@@ -28,24 +29,31 @@ type Tally struct {
 // usage counts the violations that a rule has excused, those among them to which no other rule applied, and the runs with the latter.
 type usage struct{ used, sole, runs int }
 
-// sample counts the verdicts on invented faults of one kind.
+// occurrences counts the violations that a known defect has caused, and the runs with them.
+type occurrences struct{ violations, runs int }
+
+// sample counts the verdicts on invented faults of one kind. One that is taken for a known defect would not fail its run either, so it
+// counts against the checker like one that a rule excuses.
 type sample struct {
-	total, noticed, allowed int
-	excused                 map[string]int // by the name of the rule
+	total, noticed, passed int
+	causes                 map[string]int // by the name of the rule or defect
 }
 
 type samples map[invention]*sample
 
 func (all samples) add(kind invention, verdict Result) {
 	if all[kind] == nil {
-		all[kind] = &sample{excused: map[string]int{}}
+		all[kind] = &sample{causes: map[string]int{}}
 	}
 	s := all[kind]
 	s.total++
 	s.noticed += len(verdict.Findings)
-	s.allowed += len(verdict.Excuses)
+	s.passed += len(verdict.Excuses) + len(verdict.Defects)
+	for _, o := range verdict.Defects {
+		s.causes["known defect "+string(o.Defect)]++
+	}
 	for _, name := range slices.Concat(verdict.Excuses...) {
-		s.excused[name]++
+		s.causes[name]++
 	}
 }
 
@@ -54,7 +62,7 @@ func (s *sample) percent(n int) float64 { return 100 * float64(n) / float64(s.to
 // Add counts a run with its result.
 func (t *Tally) Add(r *record.Run, result Result) {
 	if t.runs == 0 {
-		*t = Tally{usage: map[string]usage{}, invented: samples{}, planned: samples{}}
+		*t = Tally{usage: map[string]usage{}, defects: map[Defect]occurrences{}, invented: samples{}, planned: samples{}}
 	}
 	t.runs++
 	for _, p := range r.Publishers {
@@ -62,6 +70,11 @@ func (t *Tally) Add(r *record.Run, result Result) {
 	}
 	t.wills += len(r.Devices)
 	t.countUsage(result)
+	for _, name := range knownDefects {
+		if n := len(result.selectDefect(name)); n > 0 {
+			t.defects[name] = occurrences{t.defects[name].violations + n, t.defects[name].runs + 1}
+		}
+	}
 	if len(result.Findings) > 0 {
 		t.failed++
 		return
@@ -97,16 +110,16 @@ func (t *Tally) countUsage(result Result) {
 func (t *Tally) CheckSensitivity() error {
 	var errs []error
 	for kind, s := range t.invented {
-		if n := s.total - s.noticed - s.allowed; n != 0 {
+		if n := s.total - s.noticed - s.passed; n != 0 {
 			errs = append(errs, fmt.Errorf("the checker overlooks %d invented %s", n, kind))
 		}
-		if share := s.percent(s.allowed); share >= maxAllowedShare && t.runs-t.failed >= minRuns {
+		if share := s.percent(s.passed); share >= maxAllowedShare && t.runs-t.failed >= minRuns {
 			errs = append(errs, fmt.Errorf("the rules excuse %.1f %% of invented %s; the limit is %d %%", share, kind, maxAllowedShare))
 		}
 	}
 	for kind, s := range t.planned {
-		if s.allowed > 0 {
-			errs = append(errs, fmt.Errorf("the rules excuse %d invented %s in plans with only planned stops", s.allowed, kind))
+		if s.passed > 0 {
+			errs = append(errs, fmt.Errorf("the rules excuse %d invented %s in plans with only planned stops", s.passed, kind))
 		}
 	}
 	return errors.Join(errs...)
@@ -120,6 +133,10 @@ func (t *Tally) String() string {
 		u := t.usage[r.Name]
 		fmt.Fprintf(&b, "%-22s %-10s %8d %8d %8d\n", r.Name, r.Label, u.used, u.sole, u.runs)
 	}
+	fmt.Fprintf(&b, "%-33s %8s %17s\n", "known defect", "found", "in runs")
+	for _, name := range knownDefects {
+		fmt.Fprintf(&b, "%-33s %8d %17d\n", name, t.defects[name].violations, t.defects[name].runs)
+	}
 	t.invented.format(&b, "")
 	t.planned.format(&b, " with only planned stops")
 	return b.String()
@@ -128,9 +145,9 @@ func (t *Tally) String() string {
 func (all samples) format(b *strings.Builder, scope string) {
 	for _, kind := range slices.Sorted(maps.Keys(all)) {
 		s := all[kind]
-		fmt.Fprintf(b, "%d invented %s%s: the rules excuse %.2f %%\n", s.total, kind, scope, s.percent(s.allowed))
-		for _, excuse := range slices.Sorted(maps.Keys(s.excused)) {
-			fmt.Fprintf(b, "%8.2f %% %v\n", s.percent(s.excused[excuse]), excuse)
+		fmt.Fprintf(b, "%d invented %s%s: the rules excuse %.2f %%\n", s.total, kind, scope, s.percent(s.passed))
+		for _, cause := range slices.Sorted(maps.Keys(s.causes)) {
+			fmt.Fprintf(b, "%8.2f %% %v\n", s.percent(s.causes[cause]), cause)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	explains := flag.Bool("explain", false, "print the faults and findings of each failed history")
+	explains := flag.Bool("explain", false, "print the faults and findings of each history that fails or has a known defect")
 	printsEvents := flag.Bool("events", false, "like -explain, but also print all events, including the brokers' logs")
 	flag.Parse()
 	if err := checkFiles(flag.Args(), *explains || *printsEvents, *printsEvents); err != nil {
@@ -67,12 +67,14 @@ func checkFiles(args []string, explains, printsEvents bool) error {
 		}
 		result := check.Run(r)
 		tally.Add(r, result)
-		if len(result.Findings) == 0 {
-			continue
+		if len(result.Findings) > 0 {
+			failure = errors.New("some histories have findings")
+			fmt.Printf("%s: %s (%s)\n", path, result.Summary(), r.Plan)
 		}
-		failure = errors.New("some histories have findings")
-		fmt.Printf("%s: %s (%s)\n", path, result.Summary(), r.Plan)
-		if explains {
+		for _, line := range result.DescribeDefects() {
+			fmt.Printf("%s: %s\n", path, line)
+		}
+		if explains && len(result.Findings)+len(result.Defects) > 0 {
 			fmt.Println(check.Explain(r, result))
 		}
 	}
