@@ -18,15 +18,23 @@ func (d delivery) isDone() bool {
 	return slices.ContainsFunc(d.copies, func(a arrival) bool { return !a.HasFailed })
 }
 
-// isKeptAsUnconfirmed reports whether a QoS 2 job is a dead letter because a connection of its member broke after the dispatch. That
-// is what unconfirmed=dead promises, so the job is not lost.
+// isKeptAsUnconfirmed reports whether a QoS 2 job is a dead letter because its member was interrupted. That is what unconfirmed=dead
+// promises, so the job is not lost.
 func (k *checker) isKeptAsUnconfirmed(d delivery) bool {
-	return d.QoS == 2 && slices.ContainsFunc(k.listDispatches(d, record.Never), func(x record.Dispatch) bool {
-		member := d.to.find(x.Client)
-		return k.hasUnconfirmedLetter(member, d.Payload) && slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
-			isNoticed := c.To < x.At-transit && !c.IsAbandoned && !k.isImpaired(c.Node, c.To, x.At)
-			return c.To != record.Never && !isNoticed && k.isBroken(c)
-		})
+	return d.QoS == 2 && slices.ContainsFunc(listFates(k.Ends, d), func(end record.Entry) bool {
+		member := d.to.find(end.Client)
+		wasInterrupted := func(x record.Dispatch) bool { return x.Client == member.ID && k.wasInterrupted(member, x.At, end.At) }
+		return k.hasUnconfirmedLetter(member, d.Payload) && slices.ContainsFunc(k.listDispatches(d, end.At), wasInterrupted)
+	})
+}
+
+// wasInterrupted reports whether a trouble or the client itself has ended a connection during an interval, as its node saw it. A planned
+// stop or action has to let a member finish its jobs, so it does not count.
+func (k *checker) wasInterrupted(member *record.Subscriber, from, to record.Time) bool {
+	return slices.ContainsFunc(member.Connections, func(c record.Connection) bool {
+		isNoticed := c.To < from-transit && !c.IsAbandoned && !k.isImpaired(c.Node, c.To, from)
+		hasEnded := c.To < to+transit && k.isBroken(c) || k.isImpaired(c.Node, from, min(c.To, to))
+		return c.From < to && !isNoticed && hasEnded
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 func (s story) bury() story {
 	s.dispatch().move().Groups["g"] = &record.Group{IsDeclared: true, BuriesUnconfirmed: true, Accepted: 10, Completed: 9, Dead: 1}
 	s.sub.Durable, s.sub.Connections[0].To, s.sub.Connections[0].ClosedByClient = true, 100*sec+3*ms, true
+	s.Ends = []record.Entry{{At: 102 * sec, Node: "n1", Client: "sub", Payload: "m9"}}
 	s.DeadLetters = []record.DeadLetter{{Group: "g", Client: "sub", Payload: "m9", Reason: "unconfirmed"}}
 	return s
 }
@@ -33,6 +34,9 @@ func TestJobIsDoneOnceOrIsADeadLetter(t *testing.T) {
 		"the letter has another reason":    {func(s story) { fail(s).DeadLetters[0].Reason = "rejected" }, "lost ×1"},
 		"the job has QoS 1":                {func(s story) { s.lose("m9").pub.Messages[9].QoS = 1 }, "lost ×1"},
 		"nothing interrupted the worker":   {func(s story) { fail(s).sub.Connections[0].To = record.Never }, "lost ×1"},
+		"the worker left only later":       {func(s story) { fail(s).sub.Connections[0].To = 110 * sec }, "lost ×1"},
+		"a planned stop interrupted it":    {func(s story) { fail(s).disturb("n2").sub.Connections[0].ClosedByClient = false }, "lost ×1"},
+		"a crash interrupted it":           {func(s story) { fail(s).disturb("n2", record.Down).sub.Connections[0].ClosedByClient = false }, ""},
 		"the worker had left long before":  {func(s story) { s.lose("m9").sub.Connections[0].To = 95 * sec }, "lost ×1"},
 		"its identifier stays reserved":    {func(s story) { s.sub.Receipts[9].Unreleased = true }, ""},
 		"another identifier stays in use":  {func(s story) { s.sub.Receipts[8].Unreleased = true }, "unreleased ×1"},
