@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/mqadmin/mqadmin/internal/engine/txn"
@@ -51,6 +52,15 @@ func (in *inbound) len() int { return in.byID.len() }
 func (in *inbound) isRouting(pid uint16) bool {
 	m := in.byID.find(pid)
 	return m != nil && m.state == InboundRouting
+}
+
+// hasEarlier reports whether a packet identifier belongs to a message that the same node has accepted before another one.
+func (in *inbound) hasEarlier(pid uint16, other message.ID) bool {
+	m := in.byID.find(pid)
+	if m == nil || m.id.Origin != other.Origin {
+		return false
+	}
+	return cmp.Or(cmp.Compare(m.id.Incarnation, other.Incarnation), cmp.Compare(m.id.Sequence, other.Sequence)) < 0
 }
 
 // restoreID adds a packet identifier from a store, unless it is in memory already.

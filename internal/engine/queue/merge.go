@@ -146,6 +146,7 @@ func (g *merger) reportJob(ours, theirs, winner *Stored) {
 
 // mergeInbound keeps the inbound packet identifiers of the later connection, even if it has none. An open connection need not be the
 // later one, because a majority keeps a connection that its client has left unnoticed. Its identifiers stay too, in case a clock is wrong.
+// If both versions are of one connection, one of them can be an outdated copy, so each identifier stays with its later message.
 func (g *merger) mergeInbound() {
 	q, p := g.q, g.page
 	isLater := p.ConnectedAt > q.ledger.connectedAt
@@ -166,7 +167,7 @@ func (g *merger) mergeInbound() {
 		return
 	}
 	for pid, in := range p.Inbound {
-		if isLater {
+		if isLater || q.inbound.hasEarlier(pid, in.ID) {
 			if q.inbound.isRouting(pid) { // the connection waits for the result
 				continue
 			}

@@ -227,3 +227,37 @@ func TestResentPublishWaitsThroughAShortLossOfTheLink(t *testing.T) {
 		expectOnly(c, worker, "once")
 	})
 }
+
+// The outdated copy of a removed node has an earlier message under the same packet identifier as the store with which that node returns.
+// Both belong to one connection.
+func TestResentPublishIsKnownDespiteAnOutdatedCopy(t *testing.T) {
+	runWorkQueue(t, func(q *workQueue, a, b *simulation.Node) {
+		q.declare(groupRules{})
+		pub := connect(q.Cluster, "pub", 5, true, a)
+		pub.ReusesIDs = true
+		publishWithoutAnswer := func(job string) []*simulation.Sending {
+			q.Net.Partition(a.Name, "client")
+			defer time.Sleep(time.Second)
+			return q.send(pub, 2, job)
+		}
+		first := publishWithoutAnswer("first")
+		q.Split([]*simulation.Node{a}, []*simulation.Node{b})
+		q.Net.Restore(a.Name, "client")
+		q.awaitAnswers(first)
+		time.Sleep(10 * time.Second) // a now writes without its copy
+		publishWithoutAnswer("once")
+		a.Kill()
+		pub.Drop()
+		q.Heal()
+		q.Await("the recovery", func() error { return b.GiveUp(a.FullName()) })
+		time.Sleep(5 * time.Second)
+		q.rejoin(a, b)
+		awaitCopies(q.Cluster)
+		mustResume(q.Cluster, pub, a)
+		w := q.join(q.newWorker("w", true, 0), a)
+		time.Sleep(10 * time.Second)
+		if got := slices.Sorted(slices.Values(payloads(w))); !slices.Equal(got, []string{"first", "once"}) {
+			q.T.Errorf("the worker has got %v\n%s", got, q.History.About(60, "pub", "once"))
+		}
+	})
+}
