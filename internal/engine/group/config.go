@@ -68,8 +68,6 @@ type Tracer interface {
 	OnRefused(by dispatch.Member, job *message.Message)
 	// OnReleased is called for each delayed message that leaves its segment, to be routed or for another segment.
 	OnReleased(m *message.Message)
-	// OnHoldChanged is called when the stored jobs begin and cease to wait for the report of the holder.
-	OnHoldChanged(isHeld bool)
 	// OnMoved is called for each waiting job that enters a segment of this node from another segment.
 	OnMoved(group string, job *message.Message)
 }

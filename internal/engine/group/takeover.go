@@ -188,7 +188,6 @@ func (m *Manager) Hold() {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
 		m.hold = hold{edition: m.hold.edition + 1}
 		m.peers.beginEpoch(tx)
-		m.traceHold(true)
 		for s := range m.ownSegments {
 			if s.CountStored() > 0 {
 				s.isHeld, s.isOpen = true, false
@@ -196,12 +195,6 @@ func (m *Manager) Hold() {
 			}
 		}
 	})
-}
-
-func (m *Manager) traceHold(isHeld bool) {
-	if m.cfg.Tracer != nil {
-		m.cfg.Tracer.OnHoldChanged(isHeld)
-	}
 }
 
 func (m *Manager) ownSegments(yield func(*segment) bool) {
@@ -273,7 +266,6 @@ func (m *Manager) ReleaseNewer(after msgstore.Position) {
 // Release ends a Hold, unless another has begun since ListSegments.
 func (m *Manager) Release(edition uint64) {
 	m.cfg.Txns.Do(func(tx *txn.Tx) {
-		m.traceHold(edition != m.hold.edition)
 		for s := range m.ownSegments {
 			if s.isHeld && edition == m.hold.edition {
 				s.isHeld = false

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/mqadmin/mqadmin/internal/base/cadence"
@@ -36,7 +35,7 @@ func (c *Cluster) Evidence() record.Evidence {
 		Entries: slices.Clone(e.Entries), Merges: slices.Clone(e.Merges), Dispatches: slices.Clone(e.Dispatches), Drops: slices.Clone(e.Drops),
 		Placements: slices.Clone(e.Placements), Outages: slices.Clone(e.Outages), Holdings: slices.Clone(e.Holdings), Refusals: slices.Clone(e.Refusals),
 		Releases: slices.Clone(e.Releases), Returns: slices.Clone(e.Returns), Starts: slices.Clone(e.Starts), CatchUps: slices.Clone(e.CatchUps),
-		Ends: slices.Clone(e.Ends), Moves: slices.Clone(e.Moves), Waits: slices.Clone(e.Waits), Setbacks: slices.Clone(e.Setbacks),
+		Ends: slices.Clone(e.Ends), Moves: slices.Clone(e.Moves), Waits: slices.Clone(e.Waits),
 	}
 }
 
@@ -49,8 +48,7 @@ type witness struct {
 	// linkLostAt has a record.Time for each node id.
 	linkLostAt sync.Map
 	// hadCopy: the second copy was current at the last sample.
-	hadCopy   bool
-	holdsJobs atomic.Bool
+	hadCopy bool
 }
 
 // Apply implements meta.Observer.
@@ -197,8 +195,6 @@ func (w *witness) OnReleased(m *message.Message) {
 	e.Releases = append(e.Releases, record.Entry{At: h.Now(), Node: w.n.Name, Payload: string(Unpad(m.Payload))})
 }
 
-func (w *witness) OnHoldChanged(isHeld bool) { w.holdsJobs.Store(isHeld) }
-
 func (w *witness) OnMoved(group string, m *message.Message) {
 	if w.host.hasLostDisk.Load() {
 		return
@@ -250,7 +246,6 @@ func (w *witness) attach(ctx context.Context, p broker.Parts) {
 		for cadence.Sleep(ctx, sampleInterval) {
 			w.sampleOutages()
 			w.sampleStart(p)
-			w.sampleClock(p)
 		}
 	})
 }
@@ -278,9 +273,6 @@ func (w *witness) sampleOutages() {
 		w.recordOutage(record.NoCopy, "")
 	}
 	w.recordCopy(p.Replica.IsCurrent())
-	if w.holdsJobs.Load() {
-		w.recordOutage(record.NoReport, "")
-	}
 	if p.Port.IsIsolated() {
 		w.recordOutage(record.Aside, "client")
 	}
@@ -304,16 +296,6 @@ func (w *witness) sampleStart(p broker.Parts) {
 	if r, ok := p.Meta.Replica(p.Node); ok && r.Behind {
 		w.recordOutage(record.NoCopy, "")
 	}
-}
-
-func (w *witness) sampleClock(p broker.Parts) {
-	e, lag := &w.n.c.evidence, time.Since(p.Txns.Clock().Now())
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if by := lag - w.n.clockLag; by > sampleInterval {
-		e.Setbacks = append(e.Setbacks, record.Setback{Moment: record.Moment{At: w.n.c.History.Now(), Node: w.n.Name}, By: by})
-	}
-	w.n.clockLag = lag
 }
 
 // recordOutage extends an outage to the next sample, or begins one at the previous sample.

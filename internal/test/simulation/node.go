@@ -55,8 +55,6 @@ type Node struct {
 	renumbered atomic.Int32
 	shutOut    atomic.Bool  // clients cannot connect
 	clockAhead atomic.Int64 // offset of the wall clock in nanoseconds
-	// clockLag is how far the steady clock was behind at the last sample. evidence.mu guards it.
-	clockLag time.Duration
 }
 
 // process is one run of a broker.

@@ -22,6 +22,7 @@ type checker struct {
 	*record.Run
 	rules      rules
 	troubles   []trouble
+	hasOverlap bool                         // of faults; see overlap.go
 	placements map[string][]placement       // by client
 	arrivals   map[string][]arrival         // by payload, in the order of time
 	steps      map[string][]step            // likewise
@@ -37,7 +38,7 @@ func newChecker(r *record.Run) *checker {
 	if r.IsExact {
 		k.rules.lost, k.rules.twice = nil, nil
 	}
-	k.troubles = k.listTroubles()
+	k.troubles, k.hasOverlap = k.listTroubles(), k.findOverlap()
 	return k
 }
 
@@ -56,7 +57,7 @@ func Run(r *record.Run) Result {
 			k.checkOrder(flow)
 		}
 		k.checkLastValues(deliveries)
-		if to.isGroup() {
+		if to.isGroup() && !k.hasOverlap {
 			k.checkCounts(k.findGroup(to), deliveries)
 		}
 	}

@@ -53,12 +53,7 @@ func (t trouble) blocks(a, b string) bool {
 func (k *checker) listTroubles() (all []trouble) {
 	add := func(f record.Fault) {
 		repaired := f.To
-		f.To += transit
-		for _, o := range k.Outages {
-			if o.Lack != record.NoLease && o.Lack != record.NoReport && o.Overlaps(f.To-transit, f.To) {
-				f.To = o.To + transit
-			}
-		}
+		f.To = k.findRecovery(repaired)
 		all = append(all, trouble{f, repaired})
 	}
 	for _, f := range k.Faults {
@@ -78,6 +73,17 @@ func (k *checker) listTroubles() (all []trouble) {
 		}
 	}
 	return all
+}
+
+// findRecovery returns the time by which the nodes had recovered from a fault that was repaired at some time.
+func (k *checker) findRecovery(repaired record.Time) record.Time {
+	end := repaired + transit
+	for _, o := range k.Outages {
+		if o.Lack != record.NoLease && o.Overlaps(end-transit, end) {
+			end = o.To + transit
+		}
+	}
+	return end
 }
 
 func (k *checker) hasTrouble(from, to record.Time, match func(trouble) bool) bool {

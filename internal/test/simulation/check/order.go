@@ -15,8 +15,12 @@ type swap struct {
 
 // listFlows returns the sequences of delivered messages whose order is promised: those of one publisher, topic and QoS
 // at one subscriber. Nothing orders QoS 0 across a publisher's connections, and a group has an order only by_topic.
-// Unless the run is strict, that holds only among the jobs that have passed through the same partitions.
+// Unless the run is strict, that holds only among the jobs that have passed through the same partitions. No order is promised if
+// faults overlap.
 func (k *checker) listFlows(deliveries []delivery) (flows [][]delivery) {
+	if k.hasOverlap {
+		return nil
+	}
 	type key struct {
 		from, to, topic, route string
 		qos                    byte
@@ -81,7 +85,6 @@ func (k *checker) describeRoute(d delivery) string {
 func (k *checker) haveParted(s swap) bool {
 	overtaken := s.later.copies[0]
 	own, stops := k.listSteps(s.delivery, overtaken.At, queued), k.listSteps(s.later, overtaken.At, queued)
-	own = slices.DeleteFunc(own, func(entry step) bool { return k.wasNeverStored(s.delivery, entry) })
 	if len(stops) == 0 { // a queue that reads from a spool leaves no entry
 		return s.First().Node != s.later.Last().Node
 	}
@@ -103,16 +106,6 @@ func (k *checker) haveParted(s swap) bool {
 // countWithheld returns how often the node of an arrival had withheld a message by then.
 func (k *checker) countWithheld(d delivery, before arrival) int {
 	return len(slices.DeleteFunc(k.listSteps(d, before.At, withheld), func(s step) bool { return s.node != before.Node }))
-}
-
-// wasNeverStored reports whether a crash has interrupted the write of an entry. The publisher then had to send the message again, and the
-// same node has queued it again, but it has arrived only once.
-func (k *checker) wasNeverStored(d delivery, entry step) bool {
-	crash := findCrash(k.Run, entry.node, entry.at-transit)
-	isInterrupted := crash < entry.at+transit && entry.at < d.Last().At && crash < d.Last().At
-	return isInterrupted && len(d.copies) == 1 && slices.ContainsFunc(k.listSteps(d, d.copies[0].At, queued), func(again step) bool {
-		return again.node == entry.node && again.at >= d.Last().At
-	})
 }
 
 // findNodeBefore returns the node of the last step before another one, or "".

@@ -19,6 +19,8 @@ type delay struct {
 	due  record.Time
 }
 
+// checkProgress reports a message that has kept an idle subscriber waiting. If faults overlap, only the time after the last one counts.
+// The workload ends with new connections, which would otherwise hide a queue that is stuck.
 func (k *checker) checkProgress(d delivery, all []delivery) {
 	if len(d.copies) == 0 || d.copies[0].At < d.Acknowledged+Patience || k.detectsSlowly() {
 		return
@@ -27,47 +29,23 @@ func (k *checker) checkProgress(d delivery, all []delivery) {
 	if len(d.withheld) > 0 {
 		arrived = min(arrived, d.withheld[0].At)
 	}
-	turns := k.listOlderAttempts(d, all)
+	kind, since := record.KindLate, record.Time(0)
+	if k.hasOverlap {
+		kind, since = record.KindStuck, k.findCalm()+d.Delay // a wrong clock can make the delay begin again
+	}
+	turns, wait := k.listOlderAttempts(d, all), Patience+takeoverCommits*k.SlowCommit
 	for _, s := range d.to {
-		wait := Patience + takeoverCommits*k.SlowCommit + k.sumHolds(d, arrived) + k.sumSetbacks(d, arrived)
-		due := k.findDue(d, s, wait)
+		due := k.findDueSince(since, d, s, wait)
 		for _, turn := range turns {
-			if turn <= due && due < arrived {
+			if since < turn && turn <= due && due < arrived {
 				due = k.findDueSince(turn, d, s, wait)
 			}
 		}
 		if due < arrived && !k.belongsToOther(d, s, due) {
-			f := d.describe(record.KindLate, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
+			f := d.describe(kind, "%s had room for %s until %.3f, but it arrived at %.3f", s.ID, d.Payload, due.Seconds(), arrived.Seconds())
 			k.judge(findExcuses(k, delay{d, s, due}, k.rules.late), f)
 		}
 	}
-}
-
-// sumHolds returns the time for which the nodes of a job have held it while their holders were failing. Patience covers only one such
-// pause, and a long backlog can meet several. A hold that exceeds it does not count.
-func (k *checker) sumHolds(d delivery, until record.Time) (sum time.Duration) {
-	for _, o := range k.Outages {
-		isPause := o.Lack == record.NoReport && o.To-o.From < Patience && o.Overlaps(d.Acknowledged, until)
-		if !isPause || !d.to.isGroup() || !slices.Contains(k.listPath(d, o.To), o.Node) {
-			continue
-		}
-		if k.hasHolder(o.Node, o.From, o.To, func(holder string) bool { return k.hasSuffered(record.Down, holder, o.From, o.To) }) {
-			sum += o.To - o.From
-		}
-	}
-	return sum
-}
-
-// sumSetbacks returns the longest time that the steady clock of one node has lost while a delayed message was waiting.
-func (k *checker) sumSetbacks(d delivery, until record.Time) (longest time.Duration) {
-	lost := map[string]time.Duration{}
-	for _, s := range k.Setbacks {
-		if d.Delay > 0 && d.First().At < s.At && s.At < until {
-			lost[s.Node] += s.By
-			longest = max(longest, lost[s.Node])
-		}
-	}
-	return longest
 }
 
 // listOlderAttempts returns the times at which the older jobs of a topic have arrived while a job with by_topic was waiting. Each

@@ -268,16 +268,6 @@ func listOtherExamples() []example {
 			func(s story) { s.Merges[1].Node = "n2" },
 		},
 		{
-			"order/unreachable", // no crash explains why the first entry was not sent
-			func(s story) { s.requeue() },
-			func(s story) { s.Faults = s.Faults[:1] },
-		},
-		{
-			"order/unreachable", // the first entry has outlived the crash
-			func(s story) { s.requeue() },
-			func(s story) { s.Entries = slices.Delete(s.Entries, 8, 9) },
-		},
-		{
 			"late/unreachable",
 			func(s story) { s.delayJob().disturb("n1", record.Cut).Faults[0].Peers = []string{"n3"} },
 			func(s story) { s.Faults[0].Nodes = []string{"n4"} },

@@ -178,17 +178,6 @@ func (s story) overtake() story {
 	return s
 }
 
-// requeue lets n2 lose its power while it stores m8. The publisher sends m8 again to n1, from where it arrives after m9.
-func (s story) requeue() story {
-	s.overtake().enqueue("m8", "n2", 90*sec).disturb("n1", record.Cut).disturb("n2", record.Down)
-	s.Faults[0].From = 90*sec + 500*ms
-	s.Faults[1].Kind, s.Faults[1].Interval = "power-off", record.Interval{From: 90 * sec, To: 90*sec + 100*ms}
-	m := s.pub.Messages[8]
-	m.Attempts, m.Acknowledged = []record.Attempt{{At: 90 * sec, Node: "n2"}, {At: 90*sec + 600*ms, Node: "n1"}}, 90*sec+700*ms
-	s.pub.Messages[9].Attempts[0].Node = "n2"
-	return s
-}
-
 // withhold lets n2 keep m8 back until it has sent m9. Only the order is judged, because m8 is acknowledged late.
 func (s story) withhold() story {
 	s.Merges = []record.Merge{{Entry: s.Entries[8], IsWaiting: true}}

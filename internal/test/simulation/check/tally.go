@@ -19,9 +19,9 @@ const (
 
 // Tally sums the results of runs, and measures the sensitivity of the checker on those that passed. Its zero value is empty.
 type Tally struct {
-	runs, failed, messages, wills int
-	usage                         map[string]usage // by the name of the rule
-	defects                       map[Defect]occurrences
+	runs, failed, overlapping, messages, wills int
+	usage                                      map[string]usage // by the name of the rule
+	defects                                    map[Defect]occurrences
 	// invented has all runs, and planned those with only planned stops.
 	invented, planned samples
 }
@@ -69,6 +69,9 @@ func (t *Tally) Add(r *record.Run, result Result) {
 		t.messages += len(p.Messages)
 	}
 	t.wills += len(r.Devices)
+	if (&checker{Run: r}).findOverlap() {
+		t.overlapping++
+	}
 	t.countUsage(result)
 	for _, name := range knownDefects {
 		if n := len(result.selectDefect(name)); n > 0 {
@@ -127,7 +130,7 @@ func (t *Tally) CheckSensitivity() error {
 
 func (t *Tally) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d runs, %d failed, %d messages, %d wills\n", t.runs, t.failed, t.messages, t.wills)
+	fmt.Fprintf(&b, "%d runs, %d failed, %d with overlapping faults, %d messages, %d wills\n", t.runs, t.failed, t.overlapping, t.messages, t.wills)
 	fmt.Fprintf(&b, "%-22s %-10s %8s %8s %8s\n", "rule", "label", "used", "alone", "in runs")
 	for _, r := range listRules() {
 		u := t.usage[r.Name]

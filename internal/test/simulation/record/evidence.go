@@ -55,7 +55,6 @@ type Evidence struct {
 	Outages    []Outage
 	Holdings   []Holding
 	Waits      []Wait
-	Setbacks   []Setback
 	// Starts are the times at which processes began to talk to other nodes, which is before the end of their faults.
 	Starts []Moment
 	// CatchUps are the times at which the second copy of a serving node became current.
@@ -90,12 +89,6 @@ type Move struct {
 type Wait struct {
 	Interval
 	Node, Client, Awaited string
-}
-
-// Setback says that the steady clock of a node has lost some time, which it does if a wrong clock hides the length of an outage.
-type Setback struct {
-	Moment
-	By Time
 }
 
 // Group has the declaration of a shared group, and its figures at the end, summed over all nodes.
@@ -145,7 +138,6 @@ const (
 	NoLease  Lack = "no lease"        // so the leader does not wait for it
 	NoCopy   Lack = "no current copy" // of its message store
 	Aside    Lack = "stepped aside"   // from Peer, which is a node or the clients
-	NoReport Lack = "no report"       // of its holder, so it holds its stored jobs
 	NoDisk   Lack = "disk errors"     // an operation has failed, or the message store has not recovered from that
 )
 

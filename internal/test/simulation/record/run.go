@@ -36,6 +36,8 @@ type Run struct {
 	// IsStrict means that events have happened one at a time. The checker then demands more, and applies no chosen rule except
 	// those on power cuts.
 	IsStrict bool
+	// MayOverlap means that a fault did not wait until the cluster had recovered from the previous one.
+	MayOverlap bool
 	// SlowCommit is the time that one voter adds to a commit of the metadata.
 	SlowCommit time.Duration
 	// Delay is the longest time that a network segment ordinarily takes.
