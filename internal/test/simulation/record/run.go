@@ -36,7 +36,7 @@ type Run struct {
 	// IsStrict means that events have happened one at a time. The checker then demands more, and applies no chosen rule except
 	// those on power cuts.
 	IsStrict bool
-	// MayOverlap means that a fault did not wait until the cluster had recovered from the previous one.
+	// MayOverlap means that the test has injected faults without waiting for the cluster to recover between them.
 	MayOverlap bool
 	// SlowCommit is the time that one voter adds to a commit of the metadata.
 	SlowCommit time.Duration
