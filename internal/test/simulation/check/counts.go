@@ -28,9 +28,11 @@ func (k *checker) checkCounts(c record.Group, jobs []delivery) {
 	}
 	f.Text = fmt.Sprintf("%+v differ by %+d; jobs that have ended twice: %v", c, b.surplus, f.Payloads)
 
-	// The defect explains one surplus count for each of its jobs. The rest needs a rule.
+	// The defect explains one surplus count for each of its jobs. The rest needs a rule. A kept write does not always change the
+	// counts, so a surplus belongs first to the jobs that were done twice for another reason.
 	others := slices.DeleteFunc(slices.Clone(jobs), k.wasCountedInKeptWrite)
-	if explained := min(b.surplus, len(jobs)-len(others)); explained > 0 {
+	repeated := slices.DeleteFunc(slices.Clone(others), func(d delivery) bool { return !k.wasRepeatedForMissingNode(d) })
+	if explained := min(b.surplus-len(repeated), len(jobs)-len(others)); explained > 0 {
 		k.reportDefect(KeptWrite, f)
 		b = imbalance{b.surplus - explained, others}
 	}

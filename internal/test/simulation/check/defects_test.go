@@ -122,6 +122,19 @@ func TestKnownDefectExplainsOneCountForEachJob(t *testing.T) {
 	}
 }
 
+// m8 has ended in a kept write, and m9 was done twice while n2 was missing.
+func TestKnownDefectLeavesTheCountOfARepeatedJob(t *testing.T) {
+	for completed, defects := range map[int]int{11: 0, 12: 1} {
+		s := newStory().keepEnd()
+		s.Ends[0].Payload, s.Ends[1].Payload, s.Groups["g"].Completed = "m8", "m8", completed
+		s.sub.Receipts[9].Completed = 105 * sec
+		s.enqueue("m9", "n1", 108*sec).receive("m9", 108*sec)
+		if got := Run(s.Run); len(got.Findings) > 0 || len(got.Defects) != defects || len(got.Excuses) != 2 {
+			t.Errorf("%d completed: findings %q, defects %v and excuses %v", completed, got.Summary(), got.Defects, got.Excuses)
+		}
+	}
+}
+
 func TestKnownDefectsArePrintedAndCounted(t *testing.T) {
 	s := newStory().keepRetry()
 	result := Run(s.Run)

@@ -46,7 +46,8 @@ func (r Result) selectDefect(name Defect) []Occurrence {
 // Explain prints the plan, the faults, the outages, the first findings of each kind with the events of one, and the known defects.
 func Explain(r *record.Run, result Result) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %s\nplan: %s; network delay up to %v\nsettings: %v\n", r.Seed, cmp.Or(result.Summary(), "no findings"), r.Plan, r.Delay, r.Settings)
+	verdict := cmp.Or(result.Summary(), "no findings")
+	fmt.Fprintf(&b, "seed %d: %s\nplan: %s; network delay up to %v\nsettings: %v\n", r.Seed, verdict, r.Plan, r.Delay, r.Settings)
 	for _, f := range r.Faults {
 		fmt.Fprintf(&b, "fault  %7.3f to %7.3f  %s %v %s\n", f.From.Seconds(), min(f.To, r.End).Seconds(), f.Kind, f.Nodes, f.Detail)
 	}
