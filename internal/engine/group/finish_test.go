@@ -95,6 +95,34 @@ func TestJobLeavesItsMember(t *testing.T) {
 	}
 }
 
+// A planned stop waits for a silent member only if its exchange is fragile.
+func TestStopWaitsForAJobThatWouldBecomeADeadLetter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		profile                          profile
+		buries, hasSentPubrec, isFragile bool
+	}{
+		"before PUBREC":        {durable2, true, false, true},
+		"after PUBREC":         {durable2, true, true, true},
+		"unconfirmed=complete": {durable2, false, true, false},
+		"QoS 1":                {durable1, true, false, false},
+		"clean session":        {clean2, false, false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, func(c *testCluster, a, b *node) {
+				c.declare(groupinfo.Declaration{BuriesUnconfirmed: tc.buries})
+				w := b.join("w", tc.profile)
+				a.publish("job")
+				w.expect("job")
+				if tc.hasSentPubrec {
+					b.must(w.Pubrec(w.held["job"].PacketID, packet.Success))
+					w.read()
+				}
+				expectEqual(c.t, "IsFragile", w.CountExchanges().IsFragile, tc.isFragile)
+			})
+		})
+	}
+}
+
 func TestJobOfACleanMemberWhoseNodeIsLost(t *testing.T) {
 	for p, want := range map[profile]figures{clean1: {waiting: 1}, clean2: {dead: 1}} {
 		withPair(t, func(c *testCluster, a, b *node) {

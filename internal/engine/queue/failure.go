@@ -92,13 +92,19 @@ func (a *Attachment) interruptJobs(hasFailed bool) {
 // their next process would do the job a second time. q.mu is held.
 func (q *Queue) endInterrupted(tx *txn.Tx) {
 	for _, e := range q.inflight.entries() {
-		if e.turn != turnBegun || e.qos < 2 || e.state != entrySent || !q.stored {
-			continue
-		}
-		if d := q.m.groups.FindDeclaration(new(e.asStored())); d != nil && d.BuriesUnconfirmed {
+		if e.qos == 2 && e.state == entrySent && q.stored && q.buriesIfInterrupted(e) {
 			q.endJob(tx, e, fate.Interrupted)
 		}
 	}
+}
+
+// buriesIfInterrupted reports whether an entry is a job that this connection has been given, of a group with unconfirmed=dead. q.mu is held.
+func (q *Queue) buriesIfInterrupted(e *entry) bool {
+	if e.turn != turnBegun || q.m.groups == nil {
+		return false
+	}
+	d := q.m.groups.FindDeclaration(new(e.asStored()))
+	return d != nil && d.BuriesUnconfirmed
 }
 
 // findCulprit prefers a job after its PUBREC, because many clients begin their work only at PUBREL. q.mu is held.

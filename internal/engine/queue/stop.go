@@ -9,7 +9,8 @@ func (m *Manager) StopSending() { m.isStopping.Store(true) }
 type Exchanges struct {
 	// Outbound is the number of acknowledgements that the client owes, and Inbound that of its PUBREL packets.
 	Outbound, Inbound int
-	// IsFragile: an outbound QoS 2 exchange is open, and no later connection can finish it.
+	// IsFragile: an outbound QoS 2 exchange is open, and no later connection can finish it. Either the session ends with this connection,
+	// or the job would become a dead letter.
 	IsFragile bool
 }
 
@@ -22,17 +23,20 @@ func (a *Attachment) CountExchanges() (x Exchanges) {
 		return x
 	}
 	x.Inbound = q.inbound.len()
-	hasQoS2 := false
+	endsWithConnection := !q.stored || q.expiry == 0
 	for _, e := range q.inflight.byID.all() {
+		isQoS2 := false
 		switch {
 		case e.isRetired():
 		case e.state == entryReceived:
-			x.Outbound, hasQoS2 = x.Outbound+1, true
+			x.Outbound, isQoS2 = x.Outbound+1, true
 		case e.sentHere:
-			x.Outbound, hasQoS2 = x.Outbound+int(e.qos), hasQoS2 || e.qos == 2
+			x.Outbound, isQoS2 = x.Outbound+int(e.qos), e.qos == 2
+		}
+		if isQoS2 && !x.IsFragile {
+			x.IsFragile = endsWithConnection || q.buriesIfInterrupted(e)
 		}
 	}
-	x.IsFragile = hasQoS2 && (!q.stored || q.expiry == 0)
 	return x
 }
 
