@@ -106,6 +106,7 @@ nightly: ## Run every fuzz target for a minute
 	scripts/fuzz.sh 60s
 
 bench: ## Measure the broker beside other brokers, then run make latency; BENCH=-quick for a short run
+	$(if $(BENCH),,$(GO) test -count=1 -v ./internal/test/bench -run '^TestSystem' -other-brokers)
 	$(GO) run ./scripts/bench $(BENCH)
 	$(if $(BENCH),,$(MAKE) latency)
 	$(if $(BENCH),,$(GO) test -count=1 -v -timeout 30m ./internal/test/scale -size 3000 -cpu-time)

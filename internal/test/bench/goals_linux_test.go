@@ -116,6 +116,7 @@ func TestReplicated(t *testing.T) {
 }
 
 func TestSystemReplicatedNATS(t *testing.T) {
+	requireOtherBrokers(t)
 	l := newLauncher(t)
 	var err error
 	if l.NATS, err = exec.LookPath("nats-server"); err != nil {
@@ -128,6 +129,7 @@ func TestSystemReplicatedNATS(t *testing.T) {
 }
 
 func TestSystemReplicatedRabbitMQ(t *testing.T) {
+	requireOtherBrokers(t)
 	l := newLauncher(t)
 	var err error
 	if l.RabbitMQ, err = FindRabbitMQ(); err != nil {

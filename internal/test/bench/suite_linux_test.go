@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -84,7 +85,18 @@ func TestServerThatDoesNotStart(t *testing.T) {
 	}
 }
 
+var otherBrokers = flag.Bool("other-brokers", false, "run the benchmarks of the other brokers that are installed, at a small size")
+
+// requireOtherBrokers keeps the result of CI independent of the brokers that a machine happens to have.
+func requireOtherBrokers(t *testing.T) {
+	t.Helper()
+	if !*otherBrokers {
+		t.Skip("benchmarks another broker; make bench runs it")
+	}
+}
+
 func TestSystemNATS(t *testing.T) {
+	requireOtherBrokers(t)
 	l := newLauncher(t)
 	var err error
 	if l.NATS, err = exec.LookPath("nats-server"); err != nil { // to build it takes longer than all other tests here
