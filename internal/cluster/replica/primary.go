@@ -251,9 +251,9 @@ func (p *Primary) readMetadata() ownMetadata {
 
 // hasLastingMajority is false while this node is about to lose its leader. The record waits then, because a node that records Behind and
 // then loses its majority leaves no usable replica. A witness passes the leadership on, and among three or more voters, a leader to
-// which no majority can connect loses it.
+// which no majority can connect loses it. A node that cannot write its Raft log still gets its proposals committed, but then steps aside.
 func (p *Primary) hasLastingMajority(st meta.Status) bool {
-	if p.cfg.Metadata.IsWitness(st.Leader) {
+	if p.cfg.Metadata.IsWitness(st.Leader) || p.cfg.Metadata.LogError() != nil {
 		return false
 	}
 	if len(st.Voters) < 3 {

@@ -37,6 +37,20 @@ func TestSlowWitnessDoesNotStopTheJobs(t *testing.T) {
 	}
 }
 
+// A node whose disk is full soon leaves its work to its partner, so it must not declare its own copy to be behind just before.
+func TestFullDiskLeavesTheCopyUsableAfterABrokenLink(t *testing.T) {
+	t.Parallel()
+	runWitnessedPair(t, nil, func(c witnessedPair) {
+		jobs := c.storeJobs(c.second)
+		c.second.FillDisk()
+		defer c.second.EmptyDisk()
+		connect(c.Cluster, "newcomer", 5, false, c.first) // the entry in the log of the metadata finds the disk full
+		time.Sleep(100 * time.Millisecond)
+		c.Net.Reset(c.first.Name, c.second.Name)
+		expectOnly(c.Cluster, c.startWorker(c.first), jobs...)
+	})
+}
+
 // A vote takes three writes, which together outlast the time that Raft gives an election.
 func TestVoterWithASlowDiskElectsALeader(t *testing.T) {
 	t.Parallel()
