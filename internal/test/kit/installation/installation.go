@@ -18,17 +18,33 @@ const (
 // DeniedFilter has a deny rule. No test uses its topics, but the rule makes the broker check each delivery.
 const DeniedFilter = "jobs/secret/#"
 
-// WriteFiles does the work of "broker init" for data nodes on these hosts, and for a witness unless that is empty.
-func WriteFiles(dir string, hosts []setup.Host, witness setup.Host) (setup.Dir, error) {
+const lifetime = 365 * 24 * time.Hour // of the certificates
+
+// WriteFiles does the work of "broker init" for data nodes on these hosts, and for a witness unless that is empty. The
+// certificates also get the names, as with --name.
+func WriteFiles(dir string, hosts []setup.Host, witness setup.Host, names ...setup.Host) (setup.Dir, error) {
 	var o setup.Options
 	if witness != "" {
 		o.Witnesses = []setup.Host{witness}
 	}
 	all := append(hosts[:len(hosts):len(hosts)], o.Witnesses...)
-	if _, err := setup.Dir(dir).Create(all, setup.Certificates{Lifetime: 365 * 24 * time.Hour}, o); err != nil {
+	if _, err := setup.Dir(dir).Create(all, setup.Certificates{Names: names, Lifetime: lifetime}, o); err != nil {
 		return "", fmt.Errorf("writing the files of the cluster: %w", err)
 	}
 	return setup.Dir(dir), nil
+}
+
+// AddHost does the work of "broker init --add".
+func AddHost(dir setup.Dir, host setup.Host, isWitness bool, names ...setup.Host) error {
+	hosts := []setup.Host{host}
+	var o setup.Options
+	if isWitness {
+		o.Witnesses = hosts
+	}
+	if _, err := dir.Add(hosts, setup.Certificates{Names: names, Lifetime: lifetime}, o); err != nil {
+		return fmt.Errorf("writing the files of %s: %w", host, err)
+	}
+	return nil
 }
 
 // Command is a line of mqadmin.
