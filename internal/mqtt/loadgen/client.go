@@ -21,6 +21,8 @@ type client struct {
 	endpoints []Endpoint
 	current   int   // the index of the endpoint that was tried last
 	conn      *Conn // the last connection
+	// dialedAt is when the client began to open conn.
+	dialedAt time.Time
 	// mayHaveSession is set with the first attempt to connect, because the broker can create a session without its CONNACK arriving.
 	mayHaveSession bool
 }
@@ -72,9 +74,10 @@ func (c *client) connect(ctx context.Context, filter string) error {
 	l := c.login
 	l.Filter, l.QoS = filter, c.flow.cfg.QoS
 	c.mayHaveSession = l.Durable
+	began := time.Now()
 	conn, err := c.endpoints[c.current].dial(ctx, l)
 	if err == nil {
-		c.conn = conn
+		c.conn, c.dialedAt = conn, began
 	}
 	return err
 }
@@ -91,6 +94,9 @@ func (c *client) stayConnected(ctx context.Context, serve func(context.Context) 
 			return
 		}
 		c.flow.recordFault(fmt.Errorf("lost the connection to %s: %w", c.conn.address, err))
+		if notify := c.flow.cfg.OnDisconnect; notify != nil {
+			notify(c.login.ID, c.conn.address, c.dialedAt, err)
+		}
 		if !c.reconnect(ctx) {
 			return
 		}

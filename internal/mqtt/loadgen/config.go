@@ -56,6 +56,8 @@ type Config struct {
 	// ToleratesFaults makes clients reconnect to the next endpoint, and count refused and repeated messages. Without it, each of
 	// these faults ends the flow. It needs the shape Shared.
 	ToleratesFaults bool
+	// OnDisconnect is called when a client tolerates the loss of a connection, which it began to open at the given time. It may be nil.
+	OnDisconnect func(client, address string, since time.Time, cause error)
 	// Patience is how long the flow may go without any progress.
 	Patience time.Duration
 
