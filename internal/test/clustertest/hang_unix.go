@@ -9,4 +9,7 @@ import "syscall"
 func (n *Node) Hang() error { return n.cmd.Process.Signal(syscall.SIGSTOP) }
 
 // Resume ends Hang.
-func (n *Node) Resume() error { return n.cmd.Process.Signal(syscall.SIGCONT) }
+func (n *Node) Resume() error {
+	defer n.Disturb()() // the others may have taken over its sessions
+	return n.cmd.Process.Signal(syscall.SIGCONT)
+}

@@ -48,22 +48,32 @@ type Node struct {
 	exited chan struct{}
 	err    error // of the process, readable once exited is closed
 	tail   tail
+
+	installation *Installation // nil for a node from New
+	disturbances disturbances
 }
 
 // ServingLine is how the line starts that a broker prints when it serves.
 const ServingLine = "broker serves"
 
-// New writes the node's configuration file; Start runs it.
-func New(cfg Config) (*Node, error) {
-	for _, addr := range []*string{&cfg.MQTT, &cfg.Cluster, &cfg.HTTP} {
+func (c *Config) fillAddresses() error {
+	for _, addr := range []*string{&c.MQTT, &c.Cluster, &c.HTTP} {
 		if *addr != "" {
 			continue
 		}
 		free, err := machine.FreeAddress()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		*addr = free
+	}
+	return nil
+}
+
+// New writes the configuration file of a node that accepts anonymous clients over TCP; Start runs it. Fault tests use Install instead.
+func New(cfg Config) (*Node, error) {
+	if err := cfg.fillAddresses(); err != nil {
+		return nil, err
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o755); err != nil {
 		return nil, err
@@ -173,6 +183,7 @@ func (n *Node) Kill() {
 	if n.cmd == nil || n.cmd.Process == nil {
 		return
 	}
+	defer n.Disturb()()
 	_ = n.cmd.Process.Kill()
 	<-n.exited
 }
@@ -183,6 +194,10 @@ func (n *Node) Stop(timeout time.Duration) error {
 	if n.cmd == nil || n.cmd.Process == nil || !n.Running() {
 		return nil
 	}
+	if n.installation != nil {
+		n.installation.checkDenials(n)
+	}
+	defer n.Disturb()()
 	if err := n.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -244,8 +259,15 @@ func (n *Node) Broker(ctx context.Context, args ...string) Result {
 
 // Run runs a command to its end. Code is −1 when it could not be started.
 func Run(ctx context.Context, name string, args ...string) Result {
+	return runWithInput(ctx, "", name, args)
+}
+
+func runWithInput(ctx context.Context, input, name string, args []string) Result {
 	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(ctx, name, args...)
+	if input != "" {
+		cmd.Stdin = strings.NewReader(input)
+	}
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
 	r := Result{Stdout: out.String(), Stderr: errs.String()}
