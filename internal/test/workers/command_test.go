@@ -141,5 +141,5 @@ func (s *commandScripts) restart(ts *testscript.TestScript, _ bool, args []strin
 	awaitInScript(ts, func() error {
 		return clustertest.CheckCopies(s.t.Context(), clustertest.CopyCurrent, s.pair.nodes[:]...)
 	})
-	s.pair.producers[1] = connectProducer(s.t, n)
+	s.pair.producers[1] = s.pair.connectProducer(s.t, n)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mqadmin/mqadmin/internal/test/databasetest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 	"github.com/mqadmin/mqadmin/internal/test/kit/poll"
 )
 
@@ -101,7 +102,7 @@ func TestSystemDevicesFillTheTablesOfTheGuide(t *testing.T) {
 		"SELECT sensor, celsius FROM history":                          f.history,
 		"SELECT sensor, celsius FROM latest":                           slices.Collect(maps.Values(f.latest)),
 		"SELECT DISTINCT time FROM latest WHERE sensor LIKE 'shelly%'": {"2027-01-15 08:00:16.25+00"},
-		"SELECT DISTINCT * FROM senders":                               {"producer|127.0.0.1|f"},
+		"SELECT DISTINCT * FROM senders":                               {installation.User + "|127.0.0.1|f"},
 	} {
 		if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(db.Query(t, sql)))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", sql, diff)

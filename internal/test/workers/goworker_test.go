@@ -2,15 +2,19 @@ package workers
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
 
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
 // envGoWorker turns the test program into a worker, so that a test can kill a worker that uses paho.golang.
@@ -27,15 +31,26 @@ func runGoWorker(argument string) error {
 	if err != nil {
 		return err
 	}
-	conn, err := net.Dial("tcp", w.Address)
+	ca, err := os.ReadFile(os.Getenv("MQTT_CA_FILE"))
+	if err != nil {
+		return err
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(ca)
+	conn, err := tls.Dial("tcp", w.Address, &tls.Config{RootCAs: trusted})
 	if err != nil {
 		return err
 	}
 	client := paho.NewClient(paho.ClientConfig{
-		Conn: conn, PacketTimeout: patience,
-		OnPublishReceived: []func(paho.PublishReceived) (bool, error){w.onJob},
+		Conn: packets.NewThreadSafeConn(conn), PacketTimeout: patience,
+		OnClientError:      func(error) { printRecord(record{Event: eventDropped}) },
+		OnServerDisconnect: func(*paho.Disconnect) { printRecord(record{Event: eventDropped}) },
+		OnPublishReceived:  []func(paho.PublishReceived) (bool, error){w.onJob},
 	})
-	connect := &paho.Connect{ClientID: w.ClientID, CleanStart: !w.IsDurable, KeepAlive: 60}
+	connect := &paho.Connect{
+		ClientID: w.ClientID, CleanStart: !w.IsDurable, KeepAlive: 60,
+		Username: installation.User, UsernameFlag: true, Password: []byte(installation.Password), PasswordFlag: true,
+	}
 	if w.IsDurable {
 		connect.Properties = &paho.ConnectProperties{SessionExpiryInterval: new(uint32(3600)), RequestProblemInfo: true}
 	}

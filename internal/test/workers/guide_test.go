@@ -105,6 +105,7 @@ func (g *guide) newReader(t *testing.T, l language, group, topic string) *reader
 	r.worker = names.Replace(g.workers[l])
 	r.runAdmin(names.Replace(g.commands[0]))
 	must(t, os.Mkdir(filepath.Join(r.dir, "out"), 0o700))
+	must(t, os.Symlink(filepath.Dir(g.pair.cluster.CAFile()), filepath.Join(r.dir, "cluster")))
 	return r
 }
 
@@ -134,9 +135,10 @@ func (r *reader) replaceWork(inPython, inJS string) {
 func (r *reader) startProgram(source string, node int, args ...string) *process {
 	r.t.Helper()
 	file := filepath.Join(r.t.TempDir(), "program")
-	must(r.t, os.WriteFile(file, []byte(source), 0o600))
 	host, port, _ := net.SplitHostPort(r.pair.nodes[node].MQTT)
-	cmd := r.runtimes.newCommand(r.t, r.language, file, append([]string{host, port}, args...)...)
+	source = strings.ReplaceAll(source, `"8883"`, strconv.Quote(port)) // the port at which the program uses TLS
+	must(r.t, os.WriteFile(file, []byte(source), 0o600))
+	cmd := r.runtimes.newCommand(r.t, r.pair, r.language, file, append([]string{host, port}, args...)...)
 	cmd.Dir = r.dir
 	return startProcess(r.t, cmd)
 }

@@ -11,9 +11,10 @@ import (
 // hardware has the times that a test adds to the link between the nodes, and to each of their syncs.
 type hardware struct{ roundTrip, sync time.Duration }
 
-func (h hardware) startNode(t *testing.T, name string) *clustertest.Node {
+func (h hardware) configureNode(t *testing.T, name string) clustertest.Config {
 	t.Helper()
-	cfg := configureNode(t, name)
+	cfg := configureNode(name)
+	cfg.Dir = t.TempDir() // for the script of DelaySyncs
 	if h.sync > 0 {
 		if _, err := exec.LookPath("strace"); err != nil {
 			t.Skip(err)
@@ -23,5 +24,5 @@ func (h hardware) startNode(t *testing.T, name string) *clustertest.Node {
 	if h.roundTrip > 0 {
 		must(t, cfg.DelayLinks(t.Context(), h.roundTrip))
 	}
-	return startNode(t, cfg)
+	return cfg
 }

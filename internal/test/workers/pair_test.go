@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 	"golang.org/x/sync/errgroup"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
 	"github.com/mqadmin/mqadmin/internal/test/clustertest"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
 // callInterval is the pause between two calls that poll a node.
@@ -21,6 +21,7 @@ const callInterval = 500 * time.Millisecond
 
 // pair is a cluster of two that many cases use at once, each with its own group.
 type pair struct {
+	cluster   *clustertest.Installation
 	nodes     [2]*clustertest.Node
 	producers [2]*paho.Client
 	groups    pb.GroupServiceClient
@@ -28,64 +29,57 @@ type pair struct {
 
 func startPair(t *testing.T) *pair {
 	t.Helper()
-	return joinPair(t, startNode(t, configureNode(t, "n1")), startNode(t, configureNode(t, "n2")))
+	return installPair(t, configureNode("n1"), configureNode("n2"))
 }
 
-func joinPair(t *testing.T, first, second *clustertest.Node) *pair {
+func installPair(t *testing.T, first, second clustertest.Config) *pair {
 	t.Helper()
-	p := &pair{nodes: [2]*clustertest.Node{first, second}}
-	must(t, p.nodes[1].Join(t.Context(), p.nodes[0]))
+	p := &pair{cluster: clustertest.Install(t, first, second)}
+	p.nodes = [2]*clustertest.Node(p.cluster.Nodes())
+	t.Cleanup(func() {
+		for _, n := range p.nodes {
+			if !n.Running() {
+				t.Errorf("%s has crashed", n.Name)
+			}
+		}
+	})
 	p.awaitCopies(t)
 	conn, err := p.nodes[0].DialAdmin()
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	p.groups = pb.NewGroupServiceClient(conn)
 	for i, n := range p.nodes {
-		p.producers[i] = connectProducer(t, n)
+		p.producers[i] = p.connectProducer(t, n)
 	}
 	return p
 }
 
 func (p *pair) awaitCopies(t *testing.T) {
 	t.Helper()
-	await(t, callInterval, func() error {
+	await(t, callInterval/10, func() error {
 		return clustertest.CheckCopies(t.Context(), clustertest.CopyCurrent, p.nodes[:]...)
 	})
 }
 
-func configureNode(t *testing.T, name string) clustertest.Config {
-	return clustertest.Config{
-		Bin: clustertest.Bin(), Dir: filepath.Join(t.TempDir(), name), Name: name + "@127.0.0.1",
-		Settings: append(clustertest.PairSettings(), "message_store.copies = 2"),
-	}
+// configureNode adds the settings of a production pair, because its max_inflight_messages lets the window of a worker grow.
+func configureNode(name string) clustertest.Config {
+	return clustertest.Config{Bin: clustertest.Bin(), Name: name + "@127.0.0.1", Settings: clustertest.PairTuning()}
 }
 
-func startNode(t *testing.T, cfg clustertest.Config) *clustertest.Node {
+func (p *pair) connectProducer(t *testing.T, n *clustertest.Node) *paho.Client {
 	t.Helper()
-	n, err := clustertest.New(cfg)
-	must(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	must(t, n.Start(ctx))
-	t.Cleanup(func() {
-		if !n.Running() {
-			t.Errorf("%s has crashed", n.Name)
-		}
-		if t.Failed() {
-			t.Logf("%s printed last:\n%s", n.Name, n.Tail())
-		}
-		n.Kill()
-	})
-	return n
-}
-
-func connectProducer(t *testing.T, n *clustertest.Node) *paho.Client {
-	t.Helper()
-	conn, err := net.Dial("tcp", n.MQTT)
+	id, began := "producer-"+n.Name, time.Now()
+	conn, err := p.cluster.Dial(t.Context(), n.MQTT)
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
-	client := paho.NewClient(paho.ClientConfig{Conn: conn, PacketTimeout: patience})
-	_, err = client.Connect(t.Context(), &paho.Connect{ClientID: "producer-" + n.Name, CleanStart: true, Username: "producer", UsernameFlag: true})
+	checkEnd := func(cause error) { p.cluster.CheckDisconnect(id, n.MQTT, began, cause) }
+	client := paho.NewClient(paho.ClientConfig{
+		Conn: packets.NewThreadSafeConn(conn), PacketTimeout: patience, OnClientError: checkEnd,
+		OnServerDisconnect: func(d *paho.Disconnect) { checkEnd(fmt.Errorf("DISCONNECT %#x", d.ReasonCode)) },
+	})
+	_, err = client.Connect(t.Context(), &paho.Connect{
+		ClientID: id, CleanStart: true, Username: installation.User, UsernameFlag: true, Password: []byte(installation.Password), PasswordFlag: true,
+	})
 	must(t, err)
 	return client
 }

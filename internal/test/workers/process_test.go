@@ -48,20 +48,22 @@ func (r *runtimes) skipIfMissing(t *testing.T, l language) {
 	}
 }
 
-// newCommand returns the command that runs a source file. The program in Go is always the worker in this package.
-func (r *runtimes) newCommand(t *testing.T, l language, file string, args ...string) *exec.Cmd {
+// newCommand returns the command that runs a client of the pair. The program in Go is always the worker in this package.
+func (r *runtimes) newCommand(t *testing.T, p *pair, l language, file string, args ...string) *exec.Cmd {
 	switch l {
 	case python:
-		return exec.Command(r.python, append([]string{file}, args...)...)
+		cmd := exec.Command(r.python, append([]string{file}, args...)...)
+		cmd.Env = p.cluster.Environ()
+		return cmd
 	case javaScript:
 		cmd := exec.Command(r.node, append([]string{file}, args...)...)
-		cmd.Env = append(os.Environ(), "NODE_PATH="+r.nodeModules)
+		cmd.Env = append(p.cluster.Environ(), "NODE_PATH="+r.nodeModules)
 		return cmd
 	default:
 		self, err := os.Executable()
 		must(t, err)
 		cmd := exec.Command(self, args...)
-		cmd.Env = append(os.Environ(), envGoWorker+"=1")
+		cmd.Env = append(p.cluster.Environ(), envGoWorker+"=1")
 		return cmd
 	}
 }

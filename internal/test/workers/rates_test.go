@@ -22,7 +22,7 @@ func TestSystemRates(t *testing.T) {
 		for _, sync := range []time.Duration{0, 10 * time.Millisecond, 30 * time.Millisecond} {
 			t.Run(fmt.Sprintf("link=%v,sync=%v", roundTrip, sync), func(t *testing.T) {
 				h := hardware{roundTrip, sync}
-				pair := joinPair(t, h.startNode(t, "n1"), h.startNode(t, "n2"))
+				pair := installPair(t, h.configureNode(t, "n1"), h.configureNode(t, "n2"))
 				for _, qos := range []byte{1, 2} {
 					compareWindows(t, testCase{number: int(qos), library: libraries[0], qos: qos, isDurable: true, pair: pair, runtimes: runtimes})
 				}

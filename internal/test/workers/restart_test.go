@@ -13,7 +13,7 @@ func testKills(t *testing.T, c testCase) { testRestarts(t, c, syscall.SIGKILL) }
 
 // testRestarts replaces workers in the middle of their work: one on the same node, one on the other node, and then both at once.
 func testRestarts(t *testing.T, c testCase, signal syscall.Signal) {
-	m := declareGroup(t, c, "", "unconfirmed=dead")
+	m := declareGroup(t, c, "")
 	m.startWorkers(2)
 
 	busy := m.awaitBusyWorker()
@@ -29,6 +29,10 @@ func testRestarts(t *testing.T, c testCase, signal syscall.Signal) {
 	m.stopWorkers(signal, both...)
 	for i, w := range both {
 		m.startSuccessor(w, i)
+	}
+
+	if c.isDurable { // only some cases change the users and rules while jobs are open
+		must(t, m.pair.cluster.ChangeAccounts(t.Context(), m.pair.nodes[0]))
 	}
 
 	letters := m.finishWork()

@@ -35,7 +35,7 @@ func TestSystemSteadyWork(t *testing.T) {
 	c := testCase{library: libraries[0], qos: 2, isDurable: true, jobTime: fastJob, runtimes: findRuntimes(t)}
 	c.runtimes.skipIfMissing(t, python)
 	c.pair = startPair(t)
-	m := declareGroup(t, c, "", "unconfirmed=dead", "retry-delay=1s", fmt.Sprint("delivery-limit=", steadyDeliveryLimit))
+	m := declareGroup(t, c, "", "retry-delay=1s", fmt.Sprint("delivery-limit=", steadyDeliveryLimit))
 	m.failureShare = 0.1
 	m.startWorkers(4)
 	producers := []*process{m.startProducer(0), m.startProducer(1)}
@@ -65,7 +65,7 @@ func (m *team) startProducer(node int) *process {
 	const rate = steadyRate / 2
 	jobs := m.addJobs(int(steadyTime.Seconds() * rate))
 	args := []string{m.pair.nodes[node].MQTT, m.group, jobs[0], fmt.Sprint(len(jobs)), fmt.Sprint(rate)}
-	return startProcess(m.t, m.runtimes.newCommand(m.t, python, "testdata/producer.py", args...))
+	return startProcess(m.t, m.runtimes.newCommand(m.t, m.pair, python, "testdata/producer.py", args...))
 }
 
 // replaceOldestWorker kills every third worker, and moves the sessions to the other node in every second round of four.

@@ -3,6 +3,7 @@ package workers
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	pb "github.com/mqadmin/mqadmin/api/mqadmin/v1"
+	"github.com/mqadmin/mqadmin/internal/test/kit/installation"
 )
 
 // workerSpec is the argument of a worker program, in JSON.
@@ -33,6 +35,7 @@ const (
 	eventBegun   = "begun"   // it has started on a job
 	eventDone    = "done"    // it has finished the job, and the library has not acknowledged it yet
 	eventRefused = "refused" // it is about to ask for a retry
+	eventDropped = "dropped" // its node has ended the connection
 )
 
 // record is a line that a worker prints, in JSON.
@@ -62,6 +65,7 @@ type worker struct {
 	clientID  string
 	node      int
 	records   []record
+	startedAt time.Time
 	stoppedAt time.Time // zero while it runs
 }
 
@@ -89,7 +93,7 @@ type team struct {
 func declareGroup(t *testing.T, c testCase, suffix string, settings ...string) *team {
 	t.Helper()
 	m := &team{t: t, testCase: c, group: fmt.Sprint("g", c.number, suffix), outageFile: filepath.Join(t.TempDir(), "outage")}
-	m.pair.runAdmin(t, append([]string{"group", "add", "name=" + m.group, "topic=" + m.group}, settings...)...)
+	m.pair.runAdmin(t, installation.AddGroup(m.group, m.group, settings...).Args...)
 	return m
 }
 
@@ -102,8 +106,8 @@ func (m *team) launchWorker(clientID string, node int) {
 		JobMillis: m.jobTime.Milliseconds(), OutageFile: m.outageFile, FailureShare: m.failureShare,
 	})
 	must(m.t, err)
-	cmd := m.runtimes.newCommand(m.t, m.library.language, m.library.file, string(spec))
-	w := &worker{process: startProcess(m.t, cmd), clientID: clientID, node: node}
+	cmd := m.runtimes.newCommand(m.t, m.pair, m.library.language, m.library.file, string(spec))
+	w := &worker{startedAt: time.Now(), process: startProcess(m.t, cmd), clientID: clientID, node: node}
 	m.workers = append(m.workers, w)
 	await(m.t, 50*time.Millisecond, func() error {
 		if len(w.listRecords(eventReady)) == 0 {
@@ -143,6 +147,11 @@ func (m *team) stopWorkers(signal syscall.Signal, workers ...*worker) {
 	}
 	for _, w := range workers {
 		w.awaitExit()
+		for _, r := range w.listRecords(eventDropped) {
+			if r.Millis < float64(w.stoppedAt.UnixMilli()) {
+				m.pair.cluster.CheckDisconnect(w.clientID, m.pair.nodes[w.node].MQTT, w.startedAt, errors.New(r.String()))
+			}
+		}
 	}
 }
 

@@ -2,6 +2,7 @@
 
 Publishes numbered QoS 2 jobs at a steady rate, and exits when all are acknowledged. Paho keeps them while the node is down.
 """
+import os
 import sys
 import threading
 import time
@@ -15,6 +16,8 @@ acknowledged = threading.Semaphore(0)
 
 client = mqtt.Client(client_id=f"producer-{first}", clean_session=False)
 client.on_publish = lambda *_: acknowledged.release()
+client.tls_set(os.environ["MQTT_CA_FILE"])
+client.username_pw_set(os.environ["MQTT_USER"], os.environ["MQTT_PASSWORD"])
 client.connect(host, int(port))
 client.loop_start()
 start = time.monotonic()

@@ -8,7 +8,11 @@ function report(event, job) {
   console.log(JSON.stringify({ Event: event, Millis: Date.now(), Job: job?.payload.toString(), PacketID: job?.messageId, IsDup: job?.dup }));
 }
 
-const client = mqtt.connect(`mqtt://${spec.Address}`, { clientId: spec.ClientID, clean: !spec.IsDurable });
+const client = mqtt.connect(`mqtts://${spec.Address}`, {
+  clientId: spec.ClientID, clean: !spec.IsDurable,
+  ca: fs.readFileSync(process.env.MQTT_CA_FILE), username: process.env.MQTT_USER, password: process.env.MQTT_PASSWORD,
+});
+client.on("close", () => report("dropped"));
 client.on("error", (error) => console.error(error.message));
 client.subscribe(spec.Filter, { qos: spec.QoS }, (error) => error || report("ready"));
 client.handleMessage = (job, acknowledge) => {

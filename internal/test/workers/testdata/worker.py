@@ -43,6 +43,9 @@ client = mqtt.Client(client_id=spec["ClientID"], protocol=spec["Version"], **cli
 client.on_connect = lambda *_: client.subscribe(spec["Filter"], spec["QoS"])
 client.on_subscribe = lambda *_: report("ready")
 client.on_message = work
+client.on_disconnect = lambda *_: report("dropped")
+client.tls_set(os.environ["MQTT_CA_FILE"])
+client.username_pw_set(os.environ["MQTT_USER"], os.environ["MQTT_PASSWORD"])
 host, port = spec["Address"].split(":")
 client.connect(host, int(port), **connect_options)
 
